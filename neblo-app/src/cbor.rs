@@ -76,14 +76,8 @@ pub(crate) mod bytes32 {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
-
-    /// The generator that also fuzzes the protocol. A plain `cargo test` builds the protocol without it.
-    #[allow(unreachable_pub)]
-    pub(crate) mod fuzz {
-        include!("../../neblo-behaviour/src/sim/fuzz.rs");
-    }
 
     #[test]
     fn bytes_after_the_value_are_refused() {

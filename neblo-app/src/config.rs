@@ -349,7 +349,7 @@ pub fn check_network(name: &str) -> Result<(), Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
 
     fn parse(text: &str) -> Result<Config, Problem> {
         let config = Config::parse(text, Path::new("neblo.toml"))?;

@@ -323,7 +323,7 @@ fn too_large(text: &str) -> LinkError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
     use proptest::prelude::*;
 
     fn link() -> Link {

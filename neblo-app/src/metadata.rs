@@ -217,7 +217,7 @@ mod kind {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
     use proptest::prelude::*;
 
     fn metadata() -> Metadata {

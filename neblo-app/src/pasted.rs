@@ -112,7 +112,7 @@ fn is_quote(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
 
     const ADDRESS: &str = "/ip4/192.0.2.7/udp/4001/quic-v1/p2p/12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA";
 

@@ -18,9 +18,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use neblo_behaviour::protocol::context::Time;
-use neblo_behaviour::protocol::interface::{Announcement, Command, Purpose, Token};
-use neblo_behaviour::sim::{BEGINS, Conditions, Simulation, contact};
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::{Announcement, Command, Purpose, Token};
+use neblo_sim::{BEGINS, Conditions, Simulation, contact};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

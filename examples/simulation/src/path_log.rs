@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use neblo_behaviour::protocol::context::Time;
-use neblo_behaviour::protocol::paper::PaperMessage;
-use neblo_behaviour::protocol::path::PathMessage;
+use neblo_protocol::context::Time;
+use neblo_protocol::paper::PaperMessage;
+use neblo_protocol::path::PathMessage;
 
 /// Relays in a row over which colluders follow a value. An owner creates values for as many.
 const FOLLOWED: usize = 24;

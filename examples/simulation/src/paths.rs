@@ -21,12 +21,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::protocol::context::{Contact, Time};
-use neblo_behaviour::protocol::interface::{Announcement, Event, StreamHeader};
-use neblo_behaviour::protocol::paper::{Members, Paper, PaperCast, PaperEvent, PaperMessage, PaperTimer};
-use neblo_behaviour::protocol::seal::KeyCtx;
-use neblo_behaviour::sim::{BEGINS, StandInKeys, Trace};
+use neblo_protocol::OverlayAddr;
+use neblo_protocol::context::{Contact, Time};
+use neblo_protocol::interface::{Announcement, Event, StreamHeader};
+use neblo_protocol::paper::{Members, Paper, PaperCast, PaperEvent, PaperMessage, PaperTimer};
+use neblo_protocol::seal::KeyCtx;
+use neblo_sim::{BEGINS, StandInKeys, Trace};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

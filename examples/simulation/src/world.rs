@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use neblo_behaviour::sim::traces::{Latencies, Lifetimes};
+use neblo_sim::traces::{Latencies, Lifetimes};
 use rand::Rng;
 use serde::Deserialize;
 

@@ -11,7 +11,7 @@ use neblo_behaviour::protocol::node::Frame;
 use neblo_behaviour::protocol::node::RingRequest;
 use neblo_behaviour::protocol::paper::{Download, PaperCast, Reference};
 use neblo_behaviour::protocol::subgroup::{RegistryRequest, Rows};
-use neblo_behaviour::sim::fuzz::Run;
+use neblo_fuzz::Run;
 
 use super::golden;
 

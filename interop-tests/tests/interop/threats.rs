@@ -4,10 +4,11 @@ use std::fs;
 use std::path::Path;
 
 /// The words before the names of tests, and where these tests are.
-const FOLDERS: [(&str, &str); 6] = [
-    ("sim", "neblo-behaviour/tests/sim"),
+const FOLDERS: [(&str, &str); 7] = [
+    ("sim", "neblo-behaviour/sim/tests/sim"),
     ("simulation", "examples/simulation/tests"),
     ("swarm", "neblo-behaviour/tests/swarm"),
+    ("protocol", "neblo-behaviour/protocol/src"),
     ("lib", "neblo-behaviour/src"),
     ("app", "neblo-app/src"),
     ("interop", "interop-tests/tests/interop"),

@@ -10,10 +10,8 @@ use super::{
     ExtendedGetRequest, ExtendedPublishRequest, FileId, FolderListing, GetEvent, GetRequest, PublishEvent,
     PublishRequest, SearchEvent, SearchHit, SearchRequest, Status, UserFolder,
 };
-use crate::{
-    cbor::tests::fuzz::{Run, fuzz_tests},
-    problem::Problem,
-};
+use crate::problem::Problem;
+use neblo_fuzz::{Run, fuzz_tests};
 
 /// Checks that each accepted value stays the same when it is written and read again.
 fn fuzz_json<T: Serialize + DeserializeOwned + PartialEq + Debug>(run: Run, parser: &str, samples: &[T]) {

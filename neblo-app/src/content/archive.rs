@@ -84,7 +84,7 @@ fn read_header(header: &[u8]) -> Option<(PathBuf, u64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
 
     /// A tar archive of these files.
     fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {

@@ -93,7 +93,7 @@ fn make_executable(_: &File) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::cbor;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
 
     #[test]
     fn dates_stay_between_1970_and_now() {

@@ -239,7 +239,7 @@ fn check_next_path<'a>(previous: &mut Option<&'a str>, path: &'a str) -> Result<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
     use proptest::prelude::*;
 
     fn entry(path: &str) -> ManifestEntry {

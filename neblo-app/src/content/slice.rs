@@ -202,8 +202,8 @@ impl Sink for MemoryTarget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
     use crate::content::{Content, MAX_WINDOW, MemoryContent};
+    use neblo_fuzz::{Run, fuzz_tests};
     use proptest::prelude::*;
 
     fn bytes(len: usize) -> Vec<u8> {

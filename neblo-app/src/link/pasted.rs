@@ -141,7 +141,7 @@ fn read_queried(root: Root, rest: &str) -> Option<Link> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
     use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
     use proptest::prelude::*;
 

@@ -109,7 +109,7 @@ mod tests {
     use tokio::net::UdpSocket;
 
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
 
     /// Starts a name server on this machine, and returns a resolver that asks it. Each name has a list of TXT records.
     async fn serve_names(lists: Vec<(&'static str, Vec<String>)>) -> TokioResolver {

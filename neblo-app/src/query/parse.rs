@@ -457,7 +457,7 @@ fn scale(number: &str, unit: u64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
     use proptest::prelude::*;
 
     fn term(text: &str) -> Query {

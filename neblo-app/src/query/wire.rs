@@ -153,8 +153,8 @@ fn take(done: &mut Vec<Query>, n: u8) -> Result<Vec<Query>, WireError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
     use crate::query::tests::any_query;
+    use neblo_fuzz::{Run, fuzz_tests};
     use proptest::prelude::*;
 
     #[test]

@@ -49,7 +49,7 @@ impl EarlyRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+    use neblo_fuzz::{Run, fuzz_tests};
 
     fn request(end: u64, attributes: bool) -> EarlyRequest {
         EarlyRequest(Window { root: [1; 32], len: end, start: 0, end, attributes, packed: false })

@@ -156,8 +156,8 @@ pub(crate) async fn write<W: AsyncWrite + Unpin, T: Serialize>(stream: &mut W, m
 #[cfg(test)]
 mod unit_tests {
     use super::*;
-    use crate::cbor::tests::fuzz::{Run, fuzz_tests};
     use futures::{executor::block_on, io::Cursor};
+    use neblo_fuzz::{Run, fuzz_tests};
     use proptest::prelude::*;
 
     fn window(end: u64, attributes: bool, packed: bool) -> Window {

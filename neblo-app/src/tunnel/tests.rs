@@ -14,8 +14,8 @@ use tokio_util::compat::TokioAsyncReadCompatExt;
 
 use super::mux::MAX_CONNECTIONS;
 use super::*;
-use crate::cbor::tests::fuzz::{Run, fuzz_tests};
 use crate::transfer::RateLimiter;
+use neblo_fuzz::{Run, fuzz_tests};
 
 const PASSWORD: Password = [7; 16];
 

@@ -14,7 +14,6 @@ use snow::resolvers::{CryptoResolver, DefaultResolver};
 
 use super::proof_of_work::JoinProofs;
 use crate::protocol::cost::JoinCost;
-use crate::protocol::interface::{Announcement, PublicationId, publication_id};
 use crate::protocol::seal::{Keys, LAYER, LAYER_PLAIN, SEAL_OVERHEAD};
 
 const PATTERN: &str = "Noise_N_25519_ChaChaPoly_BLAKE2s";
@@ -42,18 +41,6 @@ impl SwarmKeys {
             Ok(identity) => blake3::derive_key("neblo 1 service keys", &[&identity, network.as_bytes()].concat()),
             Err(_) => rand::random(),
         }
-    }
-}
-
-impl Announcement {
-    /// The publication's X25519 key, as a [`Hit`](crate::protocol::interface::Hit) holds it.
-    pub fn key(&self) -> [u8; 32] {
-        public(&self.secret)
-    }
-
-    /// The publication's id, as [`Handle::announce`](super::Handle::announce) returns it.
-    pub fn id(&self) -> PublicationId {
-        publication_id(&self.key(), self.expiry_day, &self.payload)
     }
 }
 

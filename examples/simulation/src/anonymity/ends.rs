@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use neblo_behaviour::protocol::policy::Mechanism;
+use neblo_protocol::policy::Mechanism;
 
 use super::formulas::last_is_owner;
 use super::{MEMBERS, Plan, row};

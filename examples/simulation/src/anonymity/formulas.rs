@@ -4,8 +4,8 @@
 //!
 //! In the published formulas a relay may pick itself; in the code it may not ([`Walk::code`]). At n = 100 the difference is below 0.005.
 
-use neblo_behaviour::protocol::path::RELAYS;
-use neblo_behaviour::protocol::policy::Mechanism;
+use neblo_protocol::path::RELAYS;
+use neblo_protocol::policy::Mechanism;
 
 use crate::subgroup::{Setting, Ttl};
 

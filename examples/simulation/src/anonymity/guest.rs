@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use neblo_behaviour::protocol::Config;
-use neblo_behaviour::protocol::interface::{Announcement, Answer, Command};
+use neblo_protocol::Config;
+use neblo_protocol::interface::{Announcement, Answer, Command};
 
 use super::leader::HOURS;
 use super::watched::{SETTLE, Watched, leaders};

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::Result;
-use neblo_behaviour::protocol::Config;
-use neblo_behaviour::protocol::context::Time;
-use neblo_behaviour::protocol::interface::{Command, Purpose};
+use neblo_protocol::Config;
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::{Command, Purpose};
 
 use super::leader::{BETWEEN, HOURS, NODES};
 use super::watched::{SETTLE, Watched, leaders};

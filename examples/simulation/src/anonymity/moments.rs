@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::Result;
-use neblo_behaviour::protocol::Config;
-use neblo_behaviour::protocol::context::Time;
+use neblo_protocol::Config;
+use neblo_protocol::context::Time;
 
 use super::leader::{BETWEEN, NODES};
 use super::watched::Watched;

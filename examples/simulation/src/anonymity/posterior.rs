@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Result;
-use neblo_behaviour::PathPolicy;
-use neblo_behaviour::protocol::Config;
-use neblo_behaviour::protocol::path::RELAYS;
-use neblo_behaviour::protocol::policy::Mechanism;
+use neblo_protocol::Config;
+use neblo_protocol::PathPolicy;
+use neblo_protocol::path::RELAYS;
+use neblo_protocol::policy::Mechanism;
 
 use super::formulas::{self, Walk};
 use super::watched::Watched;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::Result;
-use neblo_behaviour::protocol::leader_rpc::{LeaderRequest, REPAIRING_RELAYS, REPAIRS_PER_RELAY};
+use neblo_protocol::leader_rpc::{LeaderRequest, REPAIRING_RELAYS, REPAIRS_PER_RELAY};
 
 use super::{Plan, row};
 use crate::path_log::{Log, Tag, Truth, next_value};

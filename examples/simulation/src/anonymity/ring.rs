@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::sim::IdealRing;
+use neblo_protocol::OverlayAddr;
+use neblo_sim::IdealRing;
 
 use super::{Plan, row};
 use crate::chart::{Line, chart};

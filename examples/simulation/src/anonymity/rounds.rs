@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::Result;
-use neblo_behaviour::protocol::path::RELAYS;
+use neblo_protocol::path::RELAYS;
 
 use super::formulas::Walk;
 use super::{MEMBERS, Plan, row};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use neblo_behaviour::protocol::Config;
-use neblo_behaviour::sim::{Conditions, Simulation};
+use neblo_protocol::Config;
+use neblo_sim::{Conditions, Simulation};
 
 use super::formulas::{binomial_above, colluders_borne, members_needed};
 use super::{P, Plan, row};

@@ -4,13 +4,13 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::protocol::Config;
-use neblo_behaviour::protocol::context::Time;
-use neblo_behaviour::protocol::interface::Purpose;
-use neblo_behaviour::protocol::node::Frame;
-use neblo_behaviour::protocol::path::PathMessage;
-use neblo_behaviour::sim::{Conditions, Sent, Simulation};
+use neblo_protocol::Config;
+use neblo_protocol::OverlayAddr;
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::Purpose;
+use neblo_protocol::node::Frame;
+use neblo_protocol::path::PathMessage;
+use neblo_sim::{Conditions, Sent, Simulation};
 
 use crate::path_log::{Log, Step, Truth};
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use neblo_behaviour::protocol::leader_rpc::{LeaderReply, LeaderRequest};
-use neblo_behaviour::protocol::node::Frame;
-use neblo_behaviour::protocol::path::{Down, PathMessage, Up};
-use neblo_behaviour::sim::StandInKeys;
+use neblo_protocol::leader_rpc::{LeaderReply, LeaderRequest};
+use neblo_protocol::node::Frame;
+use neblo_protocol::path::{Down, PathMessage, Up};
+use neblo_sim::StandInKeys;
 
 use crate::paths::{UPKEEP, kind as paper_kind};
 

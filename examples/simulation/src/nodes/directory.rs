@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use neblo_behaviour::protocol::interface::{Command, Event};
-use neblo_behaviour::sim::{Application, Sent, Simulation};
+use neblo_protocol::interface::{Command, Event};
+use neblo_sim::{Application, Sent, Simulation};
 
 use super::content_of;
 use super::counts::{LINKS, Load, MULTICAST, Traffic, kind};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::protocol::context::Time;
-use neblo_behaviour::protocol::interface::{Answer, Command, Failure, Hit, Token};
+use neblo_protocol::OverlayAddr;
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::{Answer, Command, Failure, Hit, Token};
 use rand::Rng;
 
 use super::{Due, Nodes, content_of};

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use neblo_behaviour::protocol::{Config, PathPolicy};
+use neblo_protocol::{Config, PathPolicy};
 use serde::Deserialize;
 
 use crate::world::{World, WorldFile, nothing_else, seconds, text_of};

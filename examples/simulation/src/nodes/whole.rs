@@ -1,6 +1,6 @@
 //! Checks paths from outside, to measure how long they stay broken after a peer leaves.
 
-use neblo_behaviour::protocol::interface::Purpose;
+use neblo_protocol::interface::Purpose;
 
 use super::Nodes;
 

@@ -1,6 +1,6 @@
 //! Hourly results of a run.
 
-use neblo_behaviour::protocol::paper::PaperMessage;
+use neblo_protocol::paper::PaperMessage;
 
 /// Kinds of messages, in the order of [`Hour::messages`].
 pub const KINDS: [&str; 12] = [

@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::protocol::context::{Contact, Sink, Time};
-use neblo_behaviour::protocol::interface::StreamHeader;
-use neblo_behaviour::protocol::node::Frame;
-use neblo_behaviour::protocol::paper::{Paper, PaperEvent, PaperMessage, PaperTimer, Ping};
-use neblo_behaviour::sim::Queue;
-use neblo_behaviour::sim::traces::Latencies;
+use neblo_protocol::context::{Contact, Sink, Time};
+use neblo_protocol::interface::StreamHeader;
+use neblo_protocol::node::Frame;
+use neblo_protocol::paper::{Paper, PaperEvent, PaperMessage, PaperTimer, Ping};
+use neblo_sim::Queue;
+use neblo_sim::traces::Latencies;
 
 use super::Scenario;
 use super::counts::{Hour, kind};
@@ -64,7 +64,7 @@ impl Network {
         if let Some(matrix) = &self.matrix {
             return matrix.between(a, b);
         }
-        neblo_behaviour::sim::latency::between(a, b, (self.shortest, self.span))
+        neblo_sim::latency::between(a, b, (self.shortest, self.span))
     }
 
     pub(super) fn after(&mut self, after: Duration, due: Due) {

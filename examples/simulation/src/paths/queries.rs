@@ -1,6 +1,6 @@
 //! Simulates users' queries: a lookup, a download of the first hit, and later retries after a failure.
 
-use neblo_behaviour::protocol::interface::{Answer, Hit, Search};
+use neblo_protocol::interface::{Answer, Hit, Search};
 use rand::Rng;
 
 use super::PathLayer;

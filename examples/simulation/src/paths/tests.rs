@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::sim::traces::{Latencies, Lifetimes};
+use neblo_sim::traces::{Latencies, Lifetimes};
 
 use super::network::Due;
 use super::{HOUR, Hour, PathLayer, Rejoin, Scenario};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use neblo_behaviour::protocol::context::{Contact, Sink, Time};
-use neblo_behaviour::protocol::leader_rpc::{Envelope, LeaderRequest};
-use neblo_behaviour::protocol::paper::{Paper, PaperEvent, PaperMessage, PaperTimer};
-use neblo_behaviour::protocol::path::{PathEvent, PathMessage, PathTimer, Paths};
-use neblo_behaviour::protocol::seal::KeyCtx;
-use neblo_behaviour::sim::{BEGINS, Queue, StandInKeys};
+use neblo_protocol::context::{Contact, Sink, Time};
+use neblo_protocol::leader_rpc::{Envelope, LeaderRequest};
+use neblo_protocol::paper::{Paper, PaperEvent, PaperMessage, PaperTimer};
+use neblo_protocol::path::{PathEvent, PathMessage, PathTimer, Paths};
+use neblo_protocol::seal::KeyCtx;
+use neblo_sim::{BEGINS, Queue, StandInKeys};
 use rand_chacha::ChaCha8Rng;
 
 use crate::path_log::Log;
@@ -17,7 +17,7 @@ const LATENCY: (u64, u64) = (5_000, 55_000);
 
 /// The latency between two peers. It is a hash of both, so messages on one link arrive in order.
 pub(super) fn latency(a: u32, b: u32) -> Duration {
-    neblo_behaviour::sim::latency::between(a, b, LATENCY)
+    neblo_sim::latency::between(a, b, LATENCY)
 }
 
 pub(super) enum Member {

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use neblo_behaviour::protocol::path::odds_of_exposure;
+use neblo_protocol::path::odds_of_exposure;
 use simulation::anonymity::formulas::{self, Walk};
 use simulation::anonymity::*;
 use simulation::subgroup::{Setting, Subgroup, Ttl};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::protocol::{Config, PathPolicy};
-use neblo_behaviour::sim::traces::{Latencies, Lifetimes};
+use neblo_protocol::{Config, PathPolicy};
+use neblo_sim::traces::{Latencies, Lifetimes};
 use simulation::nodes::{Hour, Nodes, Scenario};
 use simulation::world::World;
 

@@ -1,6 +1,6 @@
 use super::*;
-use crate::cbor::tests::fuzz::{Run, fuzz_tests};
 use crate::content::{Content, MemoryContent, SliceError};
+use neblo_fuzz::{Run, fuzz_tests};
 
 const LEN: usize = 100_000;
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use proptest::prelude::*;
 
 use super::*;
-use crate::cbor::tests::fuzz::{Run, fuzz_tests};
+use neblo_fuzz::{Run, fuzz_tests};
 
 /// One end of a tunnel, with the program that uses it.
 #[derive(Default)]

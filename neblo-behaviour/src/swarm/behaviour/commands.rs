@@ -175,11 +175,6 @@ impl Behaviour {
                 }
                 return;
             }
-            // `dispatch` has taken these.
-            NodeEvent::Delivered { .. }
-            | NodeEvent::Asked { .. }
-            | NodeEvent::Passing { .. }
-            | NodeEvent::RangeWork { .. } => return,
             NodeEvent::Subscribed { address, range } => Event::Subscribed { address, range },
             NodeEvent::Isolated => Event::Isolated,
             NodeEvent::RangeChanged { range, epoch } => Event::RangeChanged { range, epoch },
@@ -199,6 +194,8 @@ impl Behaviour {
                 }
                 Event::Known { peer: contact.peer, addresses }
             }
+            // `dispatch` has taken the others.
+            _ => return,
         };
         self.events.push_back(ToSwarm::GenerateEvent(event));
     }

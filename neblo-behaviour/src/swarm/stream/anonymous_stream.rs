@@ -8,7 +8,6 @@ use futures::{AsyncRead, AsyncWrite};
 
 use super::OwnStream;
 use super::session::Session;
-use crate::protocol::interface::Failure;
 
 /// An encrypted stream between two programs that do not know each other.
 ///
@@ -46,22 +45,5 @@ impl AsyncWrite for AnonymousStream {
     }
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_close(cx)
-    }
-}
-
-/// Lets functions that handle streams use `?` on a [`Handle`](crate::Handle) too:
-///
-/// ```no_run
-/// use futures::{AsyncWriteExt, io::copy};
-/// use neblo_behaviour::{AnonymousStream, Handle};
-///
-/// async fn mirror(neblo: &Handle, mut stream: AnonymousStream) -> std::io::Result<()> {
-///     copy(neblo.open("site").await?, &mut stream).await?;
-///     stream.close().await
-/// }
-/// ```
-impl From<Failure> for io::Error {
-    fn from(failure: Failure) -> Self {
-        Self::other(failure)
     }
 }

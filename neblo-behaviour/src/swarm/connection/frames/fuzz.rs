@@ -6,7 +6,7 @@ use futures::io::Cursor;
 use unsigned_varint::encode;
 
 use super::{FrameReader, ReadError};
-use crate::sim::fuzz::{Run, fuzz_tests};
+use neblo_fuzz::{Run, fuzz_tests};
 
 fn frame(len: usize) -> Vec<u8> {
     let mut frame = encode::usize(len, &mut encode::usize_buffer()).to_vec();

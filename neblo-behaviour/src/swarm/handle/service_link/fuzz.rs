@@ -1,7 +1,7 @@
 //! Fuzzes links to services. A damaged link never counts as a name.
 
 use super::{Target, write_link};
-use crate::sim::fuzz::{Run, fuzz_tests};
+use neblo_fuzz::{Run, fuzz_tests};
 
 fn fuzz(run: Run) {
     let samples = [write_link(&[0xa7; 32], "phone book/1"), "phone book/1".to_owned()];

@@ -6,7 +6,7 @@ use unsigned_varint::encode;
 
 use super::parse;
 use crate::protocol::interface::StreamHeader;
-use crate::sim::fuzz::{Run, fuzz_tests};
+use neblo_fuzz::{Run, fuzz_tests};
 
 fn write(header: &StreamHeader) -> Vec<u8> {
     let header = header.to_bytes();

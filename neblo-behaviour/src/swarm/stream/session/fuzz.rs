@@ -9,8 +9,8 @@ use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
 use super::testing::{Pipe, duplex, initiate, respond};
 use crate::protocol::interface::PublicationId;
 use crate::protocol::seal::Keys;
-use crate::sim::fuzz::{Inputs, Run};
 use crate::swarm::keys::SwarmKeys;
+use neblo_fuzz::{Inputs, Run};
 
 const ID: PublicationId = PublicationId([5; 32]);
 const WINDOW: usize = 1 << 20;

@@ -1,0 +1,269 @@
+//! This peer's publications, and their state at the leader.
+//!
+//! There may be very many. So each step looks up only those that it needs: by time, or by registration.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::{ClientCtx, ClientEvent, send_request};
+use crate::context::{Peer, Time, draw};
+use crate::interface::{Announcement, Answer, PublicationId, Purpose, Token};
+use crate::leader_rpc::{LeaderRequest, Withdraw};
+
+/// Wait before repeating an unanswered announcement or renewal. Tuned by hand.
+pub(super) const REPEAT_AFTER: Duration = Duration::from_secs(4);
+/// How long requesters may use a hit. A publication keeps its registration for as long after a change of leader. Tuned by hand: a download
+/// looks for its publisher again after some seconds without data.
+const HITS_LAST: Duration = Duration::from_secs(120);
+/// The publishing paths, in the same order as a publication's `paths`.
+pub(super) const PATHS: [Purpose; 2] = [Purpose::Publishing, Purpose::PublishingAgain];
+
+/// How the publisher keeps a publication at its leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// No leader has stored it, so the publisher announces it.
+    Announcing,
+    /// A leader has stored it, so a renewal is enough.
+    Renewing,
+    /// The publisher announces it under another registration. It withdraws the `former` one once a leader has stored the new one.
+    Replacing { former: [u8; 16] },
+}
+
+#[derive(Debug)]
+pub(super) struct Publication {
+    pub(super) announcement: Announcement,
+    pub(super) key: [u8; 32],
+    /// The secret that this peer shares with its leader. It authorises renewal and withdrawal.
+    pub(super) registration: [u8; 16],
+    pub(super) stage: Stage,
+    /// When a former leader may have learned the registration. It could withdraw the publication with it, or take over its streams.
+    pub(super) exposed_since: Option<Time>,
+    /// Commands that wait until a leader has stored it.
+    pub(super) tokens: Vec<Token>,
+    /// Whether the subgroup is large enough, or need not be.
+    pub(super) may_send: bool,
+    /// Its state on the publishing path and on the second one.
+    pub(super) paths: [PathState; 2],
+}
+
+/// State of a publication on one path.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PathState {
+    /// Time of the next announcement or renewal.
+    pub(super) due: Time,
+    /// Whether an announcement or renewal on the current path is unanswered.
+    pub(super) unanswered: bool,
+    /// Whether the leader has stored it.
+    pub(super) stored: bool,
+}
+
+/// When a publication needs its next announcement or renewal on a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Due {
+    purpose: Purpose,
+    /// Whether a renewal is enough.
+    renews: bool,
+    pub(super) at: Time,
+    pub(super) id: PublicationId,
+}
+
+impl Publication {
+    /// Returns its places in the schedule. It has none while the subgroup is too small.
+    fn due(&self, id: PublicationId) -> impl Iterator<Item = Due> {
+        let (may_send, renews) = (self.may_send, self.stage == Stage::Renewing);
+        let paths = PATHS.into_iter().zip(&self.paths).filter(move |_| may_send);
+        paths.map(move |(purpose, path)| Due { purpose, renews, at: path.due, id })
+    }
+
+    /// Returns the registrations by which a leader may know it.
+    fn registrations(&self) -> impl Iterator<Item = [u8; 16]> {
+        let former = match self.stage {
+            Stage::Replacing { former } => Some(former),
+            Stage::Announcing | Stage::Renewing => None,
+        };
+        former.into_iter().chain([self.registration])
+    }
+
+    /// Counts a new announcement or renewal on this path. Returns whether the one before is unanswered.
+    pub(super) fn start_request(&mut self, now: Time, purpose: Purpose) -> bool {
+        let Some(path) = self.path_mut(purpose) else { return false };
+        path.due = now + REPEAT_AFTER;
+        std::mem::take(&mut path.unanswered)
+    }
+
+    /// Returns whether a leader has stored it, over either path.
+    pub(super) fn is_stored(&self) -> bool {
+        self.paths.iter().any(|path| path.stored)
+    }
+
+    /// Returns the first path over which a leader has stored it. The other one may be broken.
+    pub(super) fn working_path(&self) -> Purpose {
+        let stored = PATHS.into_iter().zip(&self.paths).find(|(_, path)| path.stored);
+        stored.map_or(Purpose::Publishing, |(purpose, _)| purpose)
+    }
+
+    pub(super) fn path_mut(&mut self, purpose: Purpose) -> Option<&mut PathState> {
+        PATHS.iter().zip(&mut self.paths).find(|(path, _)| **path == purpose).map(|(_, path)| path)
+    }
+
+    /// Makes it due now, unless the leader holds it, because the path has been repaired.
+    pub(super) fn hurry(&mut self, purpose: Purpose) {
+        if let Some(path) = self.path_mut(purpose).filter(|path| !path.stored) {
+            (path.unanswered, path.due) = (false, Time(0));
+        }
+    }
+
+    /// Resets its state after a path broke.
+    pub(super) fn forget_leader(&mut self, purpose: Purpose) {
+        if let Some(path) = self.path_mut(purpose) {
+            (path.stored, path.unanswered, path.due) = (false, false, Time(0));
+        }
+    }
+
+    /// Records that the leader has stored it, over this path.
+    pub(super) fn record_stored<P: Peer>(
+        &mut self,
+        ctx: &mut ClientCtx<'_, P>,
+        id: PublicationId,
+        purpose: Purpose,
+        due: Time,
+    ) {
+        if let Stage::Replacing { former } = std::mem::replace(&mut self.stage, Stage::Renewing) {
+            withdraw_from_leader(ctx, purpose, former);
+        }
+        // The next renewal draws another registration, which a former leader does not know.
+        let exposed_since = self.exposed_since.filter(|_| purpose == Purpose::Publishing);
+        let due = exposed_since.map_or(due, |since| due.min(since + HITS_LAST));
+        let Some(path) = self.path_mut(purpose) else { return };
+        let was_stored = path.stored;
+        *path = PathState { due, unanswered: false, stored: true };
+        if !was_stored {
+            ctx.emit(ClientEvent::Stored(id));
+        }
+        for token in std::mem::take(&mut self.tokens) {
+            ctx.emit(ClientEvent::Answer(token, Answer::Announced(id)));
+        }
+    }
+
+    /// Records that the leader has no room for it, so the publisher tries again `later`. Returns the commands that have failed.
+    pub(super) fn record_declined(&mut self, purpose: Purpose, later: Time) -> Vec<Token> {
+        match self.stage {
+            Stage::Announcing => {
+                if let Some(path) = self.path_mut(purpose) {
+                    (path.due, path.unanswered) = (later, false);
+                }
+                std::mem::take(&mut self.tokens)
+            }
+            Stage::Renewing => Vec::new(),
+            Stage::Replacing { former } => {
+                // The leader still holds it under the former registration.
+                (self.registration, self.stage, self.exposed_since) = (former, Stage::Renewing, Some(later));
+                self.paths.iter_mut().for_each(|path| (path.due, path.unanswered) = (Time(0), false));
+                Vec::new()
+            }
+        }
+    }
+
+    /// Draws another registration if an earlier leader may know the present one.
+    ///
+    /// This waits until the present leader has held the publication for a while, because hits name the registration.
+    pub(super) fn replace_registration<P: Peer>(&mut self, ctx: &mut ClientCtx<'_, P>) {
+        let is_old = self.exposed_since.is_some_and(|since| ctx.now.since(since) >= HITS_LAST);
+        if is_old && self.path_mut(Purpose::Publishing).is_some_and(|path| path.stored) {
+            self.exposed_since = None;
+            self.stage = Stage::Replacing { former: std::mem::replace(&mut self.registration, draw(ctx.rng)) };
+            // The leader knows no path of the new registration, so announce it over both.
+            self.paths.iter_mut().for_each(|path| path.due = ctx.now);
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Publications {
+    by_id: BTreeMap<PublicationId, Publication>,
+    by_registration: BTreeMap<[u8; 16], PublicationId>,
+    schedule: BTreeSet<Due>,
+    /// Number of those that a leader has stored.
+    stored: usize,
+}
+
+impl Publications {
+    pub(super) fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
+    /// Returns the number of publications that a leader has stored.
+    pub(super) fn stored(&self) -> usize {
+        self.stored
+    }
+
+    pub(super) fn get(&self, id: PublicationId) -> Option<&Publication> {
+        self.by_id.get(&id)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (PublicationId, &Publication)> {
+        self.by_id.iter().map(|(id, publication)| (*id, publication))
+    }
+
+    /// Finds the publication that a leader knows by this registration.
+    pub(super) fn find(&self, registration: &[u8; 16]) -> Option<PublicationId> {
+        self.by_registration.get(registration).copied()
+    }
+
+    /// Returns the publications to announce over this path, or those to renew, the earliest first.
+    pub(super) fn due(&self, purpose: Purpose, renews: bool) -> impl Iterator<Item = &Due> {
+        let first = Due { purpose, renews, at: Time(0), id: PublicationId([0; 32]) };
+        self.schedule.range(first..).take_while(move |due| (due.purpose, due.renews) == (purpose, renews))
+    }
+
+    /// Returns when the next publication is due on this path.
+    pub(super) fn next_due(&self, purpose: Purpose) -> Option<Time> {
+        [false, true].into_iter().filter_map(|renews| self.due(purpose, renews).next()).map(|due| due.at).min()
+    }
+
+    pub(super) fn insert(&mut self, id: PublicationId, publication: Publication) {
+        self.stored += usize::from(publication.is_stored());
+        self.schedule.extend(publication.due(id));
+        self.by_registration.extend(publication.registrations().map(|registration| (registration, id)));
+        self.by_id.insert(id, publication);
+    }
+
+    pub(super) fn remove(&mut self, id: PublicationId) -> Option<Publication> {
+        let publication = self.by_id.remove(&id)?;
+        self.stored -= usize::from(publication.is_stored());
+        publication.due(id).for_each(|due| _ = self.schedule.remove(&due));
+        publication.registrations().for_each(|registration| _ = self.by_registration.remove(&registration));
+        Some(publication)
+    }
+
+    /// Removes the publications whose last day is before `today`.
+    pub(super) fn remove_expired(&mut self, today: u32) {
+        let expired = self.iter().filter(|(_, publication)| publication.announcement.expiry_day < today);
+        for id in expired.map(|(id, _)| id).collect::<Vec<_>>() {
+            self.remove(id);
+        }
+    }
+
+    /// Changes one publication.
+    pub(super) fn change<R>(&mut self, id: PublicationId, act: impl FnOnce(&mut Publication) -> R) -> Option<R> {
+        let mut publication = self.remove(id)?;
+        let result = act(&mut publication);
+        self.insert(id, publication);
+        Some(result)
+    }
+
+    /// Changes all publications, but not their registrations.
+    pub(super) fn change_all(&mut self, act: impl FnMut(&mut Publication)) {
+        self.by_id.values_mut().for_each(act);
+        self.schedule = self.by_id.iter().flat_map(|(id, publication)| publication.due(*id)).collect();
+        self.stored = self.by_id.values().filter(|publication| publication.is_stored()).count();
+    }
+}
+
+pub(super) fn withdraw_from_leader<P: Peer>(ctx: &mut ClientCtx<'_, P>, purpose: Purpose, registration: [u8; 16]) {
+    send_request(ctx, purpose, LeaderRequest::Withdraw(Withdraw { registration }));
+}

@@ -1,0 +1,349 @@
+//! Publishing: announces each publication until a leader has stored it, and renews it before it expires.
+//!
+//! ```text
+//!            a leader stores it
+//! Announcing ──────────────────▶ Renewing ◀───▶ Replacing
+//!      ▲                            │
+//!      └───── a leader lacks it ────┘
+//! ```
+//!
+//! Announcements and renewals are *publish requests*. One request renews many publications. After a change of path or leader, the
+//! publisher renews all of them. It announces the missing ones again (paths paper §3.1: "re-publishes all its contents").
+
+use std::time::Duration;
+
+use super::publications::{PATHS, PathState, Publication, REPEAT_AFTER, Stage, withdraw_from_leader};
+use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer, open_path, report_unanswered, send_request};
+use crate::codec::{Blob, List};
+use crate::context::{Peer, Time, draw};
+use crate::interface::{Announcement, Answer, Failure, PublicationId, Purpose, Token, day_at, publication_id};
+use crate::leader_rpc::{Announce, LeaderRequest, MAX_RENEWED, Renew, prove_ownership};
+
+/// Most publications of one peer. Tuned by hand.
+const MAX_OWN_PUBLICATIONS: usize = 100_000;
+/// Most commands that wait for one publication. Tuned by hand.
+const MAX_WAITING_COMMANDS: usize = 16;
+/// Announcements sent at once. The rest follow at the next check. Tuned by hand.
+const ANNOUNCEMENTS_AT_ONCE: usize = 64;
+/// Most unanswered publish requests on a path. The rest follow as the leader answers.
+///
+/// Tuned by hand: most take 1 KiB, so a slow home connection sends them in two seconds. More would delay everything else.
+const MAX_UNANSWERED: usize = 256;
+/// How long the leader's answer counts. Tuned by hand: it may come after the publisher has repeated the request.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(60);
+/// Shortest time between checks for due announcements. Tuned by hand.
+const SHORTEST_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// Longest time between checks for due announcements. Tuned by hand.
+const LONGEST_CHECK_INTERVAL: Duration = Duration::from_secs(600);
+/// Renewals sent at once. Tuned by hand.
+const RENEWALS_AT_ONCE: usize = 8;
+/// Time after a path change until the publisher renews everything again.
+///
+/// The leader sends streams over the path that it heard from last. The old path stays open for 10 s, and its last messages arrive
+/// before this time. Tuned by hand.
+pub(super) const PATH_SETTLES_WITHIN: Duration = Duration::from_secs(8);
+
+/// An unanswered announcement, or an unanswered renewal of several publications.
+#[derive(Debug)]
+pub(super) struct PublishRequest {
+    /// The purpose of the path.
+    pub(super) purpose: Purpose,
+    registrations: Vec<[u8; 16]>,
+    at: Time,
+}
+
+impl<P: Peer> Client<P> {
+    /// Updates the leader that holds the publications. Its predecessor keeps their registrations.
+    pub fn set_leader(&mut self, now: Time, leader: P) {
+        if self.leader.replace(leader).is_some_and(|former| former != leader) {
+            // Later changes do not count. Otherwise, the first leader could use the registration for as long as leaders change.
+            self.publications
+                .change_all(|publication| publication.exposed_since = publication.exposed_since.or(Some(now)));
+        }
+    }
+
+    /// Returns the number of publications, and of those that a leader holds.
+    pub fn publications(&self) -> (usize, usize) {
+        (self.publications.len(), self.publications.stored())
+    }
+
+    /// Publishes an announcement.
+    pub fn announce(
+        &mut self,
+        ctx: &mut ClientCtx<'_, P>,
+        anonymity_set: AnonymitySet,
+        token: Token,
+        allow_weak: bool,
+        announcement: Announcement,
+    ) -> Result<(), Failure> {
+        let may_send = anonymity_set.check(allow_weak)?;
+        announcement.check(ctx.unix)?;
+        let key = ctx.keys.public(&announcement.secret);
+        let id = publication_id(&key, announcement.expiry_day, &announcement.payload);
+        if let Some(publication) = self.publications.get(id) {
+            if publication.is_stored() {
+                ctx.emit(ClientEvent::Answer(token, Answer::Announced(id)));
+                return Ok(());
+            }
+            if publication.tokens.len() >= MAX_WAITING_COMMANDS {
+                return Err(Failure::Overloaded);
+            }
+            self.publications.change(id, |publication| {
+                publication.tokens.push(token);
+                publication.may_send |= may_send;
+            });
+            self.announce_due(ctx);
+            return Ok(());
+        }
+        if self.publications.len() >= MAX_OWN_PUBLICATIONS {
+            return Err(Failure::Overloaded);
+        }
+        let publication = Publication {
+            announcement,
+            key,
+            registration: draw(ctx.rng),
+            stage: Stage::Announcing,
+            exposed_since: None,
+            tokens: vec![token],
+            may_send,
+            paths: [PathState { due: Time(0), unanswered: false, stored: false }; 2],
+        };
+        self.publications.insert(id, publication);
+        open_path(ctx, Purpose::Publishing);
+        self.announce_due(ctx);
+        Ok(())
+    }
+
+    /// Withdraws a publication.
+    pub fn withdraw(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId) {
+        if let Some(publication) = self.publications.remove(id) {
+            let purpose = publication.working_path();
+            if let Stage::Replacing { former } = publication.stage {
+                withdraw_from_leader(ctx, purpose, former);
+            }
+            withdraw_from_leader(ctx, purpose, publication.registration);
+            for token in publication.tokens {
+                ctx.emit(ClientEvent::Answer(token, Answer::Failed(Failure::Gone)));
+            }
+        }
+    }
+
+    /// Cancels a command that waits for an announcement.
+    ///
+    /// The application then counts the publication as not announced. So the client withdraws it, unless a leader already holds it
+    /// or another command waits.
+    pub(super) fn cancel_announcement(&mut self, ctx: &mut ClientCtx<'_, P>, token: Token) {
+        let waiting = self.publications.iter().find(|(_, publication)| publication.tokens.contains(&token));
+        let Some(id) = waiting.map(|(id, _)| id) else { return };
+        let is_unwanted = self.publications.change(id, |publication| {
+            publication.tokens.retain(|waiting| *waiting != token);
+            publication.tokens.is_empty() && publication.stage == Stage::Announcing
+        });
+        if is_unwanted == Some(true) {
+            self.withdraw(ctx, id);
+        }
+    }
+
+    /// Announces everything over a path that has become ready.
+    pub(super) fn announce_all(&mut self, ctx: &mut ClientCtx<'_, P>, purpose: Purpose) {
+        if purpose == Purpose::Publishing && !self.publications.is_empty() {
+            // The path from joining carries no publication. This opens another one.
+            open_path(ctx, purpose);
+        }
+        self.publications.change_all(|publication| {
+            if let Some(path) = publication.path_mut(purpose) {
+                (path.due, path.unanswered) = (Time(0), false);
+            }
+        });
+        self.announce_due(ctx);
+    }
+
+    /// Runs the check for due announcements, unless it has already run.
+    pub(super) fn run_check(&mut self, ctx: &mut ClientCtx<'_, P>) {
+        if self.next_check.take_if(|at| *at <= ctx.now).is_some() {
+            self.announce_due(ctx);
+        }
+    }
+
+    /// Announces and renews what is due, and schedules the next check.
+    pub(super) fn announce_due(&mut self, ctx: &mut ClientCtx<'_, P>) {
+        let today = day_at(ctx.unix);
+        if std::mem::replace(&mut self.last_day, today) != today {
+            self.publications.remove_expired(today);
+        }
+        while self.unanswered.first_key_value().is_some_and(|(_, sent)| sent.at + ANSWERED_WITHIN <= ctx.now) {
+            self.unanswered.pop_first();
+        }
+        for purpose in self.paths() {
+            let was_renewal_unanswered = self.renew_due(ctx, *purpose);
+            let was_announcement_unanswered = self.announce_new(ctx, *purpose);
+            if was_renewal_unanswered || was_announcement_unanswered {
+                report_unanswered(ctx, *purpose);
+            }
+        }
+        self.schedule_check(ctx);
+    }
+
+    /// Returns the purposes of the publishing paths that this peer uses.
+    fn paths(&self) -> &'static [Purpose] {
+        if self.second_path { &PATHS } else { &[Purpose::Publishing] }
+    }
+
+    /// Counts the requests that may go over this path before the leader answers earlier ones.
+    fn count_room(&self, now: Time, purpose: Purpose) -> usize {
+        let recent = self.unanswered.values().rev().take_while(|sent| sent.at + REPEAT_AFTER > now);
+        MAX_UNANSWERED.saturating_sub(recent.filter(|sent| sent.purpose == purpose).count())
+    }
+
+    /// Announces the publications that no leader has stored, over the path for this purpose.
+    ///
+    /// Returns whether an earlier announcement on this path was unanswered.
+    fn announce_new(&mut self, ctx: &mut ClientCtx<'_, P>, purpose: Purpose) -> bool {
+        let now = ctx.now;
+        let room = self.count_room(now, purpose).min(ANNOUNCEMENTS_AT_ONCE);
+        let due = self.publications.due(purpose, false).take_while(|due| due.at <= now).map(|due| due.id);
+        let due: Vec<_> = due.take(room).collect();
+        let (mut unanswered, keys, leader_key) = (false, ctx.keys, ctx.paths.leader_key(purpose));
+        for id in due {
+            // The leader ignores lower numbers, such as that of a late copy from a broken path.
+            let request = self.next_number(ctx);
+            let announce = self.publications.change(id, |publication| {
+                unanswered |= publication.start_request(now, purpose);
+                Announce {
+                    request,
+                    registration: publication.registration,
+                    key: publication.key,
+                    expiry_day: publication.announcement.expiry_day,
+                    payload: Blob::new(publication.announcement.payload.clone()).unwrap_or_default(),
+                    second: purpose == Purpose::PublishingAgain,
+                    proof: leader_key
+                        .and_then(|leader_key| prove_ownership(keys, &publication.announcement.secret, &leader_key)),
+                }
+            });
+            let Some(announce) = announce else { continue };
+            let registration = announce.registration;
+            if send_request(ctx, purpose, LeaderRequest::Announce(announce)) {
+                self.on_publish_request_sent(ctx.now, purpose, request, &[registration]);
+            }
+        }
+        unanswered
+    }
+
+    /// Schedules the next check for due announcements.
+    fn schedule_check(&mut self, ctx: &mut ClientCtx<'_, P>) {
+        let due = self.paths().iter().filter_map(|purpose| self.publications.next_due(*purpose));
+        let Some(next) = due.min() else { return };
+        let next = next.max(ctx.now + SHORTEST_CHECK_INTERVAL).min(ctx.now + LONGEST_CHECK_INTERVAL);
+        if self.next_check.is_none_or(|at| next < at) {
+            self.next_check = Some(next);
+            ctx.arm(next.since(ctx.now), ClientTimer::AnnounceDue);
+        }
+    }
+
+    /// Renews the publications that leaders hold, including those due soon, over the path for this purpose.
+    ///
+    /// Returns whether an earlier request on this path was unanswered.
+    fn renew_due(&mut self, ctx: &mut ClientCtx<'_, P>, purpose: Purpose) -> bool {
+        let (now, soon) = (ctx.now, ctx.now + self.renew_every / 8);
+        if self.publications.due(purpose, true).next().is_none_or(|due| due.at > now) {
+            return false;
+        }
+        let due = self.publications.due(purpose, true).take_while(|due| due.at <= soon).map(|due| due.id);
+        let room = self.count_room(now, purpose).min(RENEWALS_AT_ONCE);
+        let due: Vec<_> = due.take(room * MAX_RENEWED).collect();
+        let (mut renewed, mut unanswered) = (Vec::with_capacity(due.len()), false);
+        for id in due {
+            self.publications.change(id, |publication| {
+                publication.replace_registration(ctx);
+                if publication.stage == Stage::Renewing {
+                    unanswered |= publication.start_request(now, purpose);
+                    renewed.push(publication.registration);
+                }
+            });
+        }
+        for batch in renewed.chunks(MAX_RENEWED) {
+            let request = self.next_number(ctx);
+            let registrations = List::chop(batch.to_vec());
+            let renew = Renew { request, registrations, second: purpose == Purpose::PublishingAgain };
+            if send_request(ctx, purpose, LeaderRequest::Renew(renew)) {
+                self.on_publish_request_sent(ctx.now, purpose, request, batch);
+            }
+        }
+        unanswered
+    }
+
+    /// Records that a publish request was sent.
+    fn on_publish_request_sent(&mut self, now: Time, purpose: Purpose, request: u64, registrations: &[[u8; 16]]) {
+        for registration in registrations {
+            let Some(id) = self.publications.find(registration) else { continue };
+            self.publications.change(id, |publication| {
+                if let Some(path) = publication.path_mut(purpose) {
+                    path.unanswered = true;
+                }
+            });
+        }
+        self.unanswered.insert(request, PublishRequest { purpose, registrations: registrations.to_vec(), at: now });
+    }
+
+    /// Handles the leader's answer to a publish request. The client announces the `unknown` publications again.
+    pub(super) fn on_publish_request_answered(
+        &mut self,
+        ctx: &mut ClientCtx<'_, P>,
+        request: u64,
+        unknown: &[[u8; 16]],
+    ) {
+        let Some(sent) = self.unanswered.remove(&request) else { return };
+        let due = self.renew_at(ctx.now, sent.purpose);
+        for registration in sent.registrations {
+            let is_unknown = unknown.contains(&registration);
+            let Some(id) = self.publications.find(&registration) else {
+                if !is_unknown {
+                    // The withdrawal went over the other path, and arrived first.
+                    withdraw_from_leader(ctx, sent.purpose, registration);
+                }
+                continue;
+            };
+            self.publications.change(id, |publication| {
+                if publication.registration != registration {
+                    // The answer is about the former registration.
+                } else if is_unknown {
+                    publication.stage = Stage::Announcing;
+                    publication.forget_leader(sent.purpose);
+                } else {
+                    publication.record_stored(ctx, id, sent.purpose, due);
+                }
+            });
+        }
+        if !unknown.is_empty() {
+            self.announce_due(ctx);
+        }
+    }
+
+    /// Returns when to renew a publication over this path.
+    fn renew_at(&self, now: Time, purpose: Purpose) -> Time {
+        let usual = now + self.renew_every;
+        self.new_until.get(&purpose).filter(|until| **until > now).map_or(usual, |until| usual.min(*until))
+    }
+
+    /// Handles a leader that has no room for a publication.
+    pub(super) fn on_publish_request_declined(&mut self, ctx: &mut ClientCtx<'_, P>, request: u64) {
+        let Some(sent) = self.unanswered.remove(&request) else { return };
+        let later = ctx.now + self.renew_every;
+        for registration in sent.registrations {
+            let Some(id) = self.publications.find(&registration) else { continue };
+            let failed = self.publications.change(id, |publication| {
+                let is_current = publication.registration == registration;
+                if is_current { publication.record_declined(sent.purpose, later) } else { Vec::new() }
+            });
+            let failed = failed.unwrap_or_default();
+            if !failed.is_empty() {
+                // The application hears that publishing failed, so withdraw it.
+                self.withdraw(ctx, id);
+            }
+            for token in failed {
+                ctx.emit(ClientEvent::Answer(token, Answer::Failed(Failure::Refused)));
+            }
+        }
+        self.announce_due(ctx);
+    }
+}

@@ -1,0 +1,89 @@
+//! Shares the space for rows among last relays.
+//!
+//! A publisher may announce endlessly, over many paths. So the leader refuses a row if all rows from its last relay would then
+//! take more space than is free.
+
+use std::collections::BTreeMap;
+
+use derive_where::derive_where;
+
+use super::rows::MAX_ROWS;
+use crate::context::Peer;
+
+/// Space for a subgroup's rows, at the leader and at each candidate, in bytes. Tuned by hand.
+pub(super) const MAX_TABLE_BYTES: usize = 256 << 20;
+/// Approximate size of a row without its payload, in bytes. Measured.
+const ROW_BYTES: usize = 512;
+
+/// Returns the space charged for a row. Small rows are charged for more than they take, so the table holds at most [`MAX_ROWS`].
+fn size(payload: usize) -> usize {
+    (payload + ROW_BYTES).max(MAX_TABLE_BYTES.div_ceil(MAX_ROWS))
+}
+
+/// Space used by rows, for each last relay.
+#[derive(Clone, Debug)]
+#[derive_where(Default)]
+pub(super) struct Room<P> {
+    taken: BTreeMap<P, usize>,
+    all: usize,
+}
+
+impl<P: Peer> Room<P> {
+    /// Returns whether there is space for another row through `last`.
+    pub(super) fn has(&self, last: P, payload: usize) -> bool {
+        let taken = self.taken.get(&last).copied().unwrap_or(0);
+        taken + size(payload) <= MAX_TABLE_BYTES.saturating_sub(self.all)
+    }
+
+    /// Reserves the space of a row.
+    pub(super) fn take(&mut self, last: P, payload: usize) {
+        *self.taken.entry(last).or_insert(0) += size(payload);
+        self.all += size(payload);
+    }
+
+    /// Releases the space of a row.
+    pub(super) fn give_back(&mut self, last: P, payload: usize) {
+        let size = size(payload);
+        self.all = self.all.saturating_sub(size);
+        if let Some(taken) = self.taken.get_mut(&last) {
+            *taken = taken.saturating_sub(size);
+            if *taken == 0 {
+                self.taken.remove(&last);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_relay_uses_at_most_half_of_the_free_space() {
+        let mut room = Room::default();
+        let fill = |room: &mut Room<u32>, last: u32| {
+            let mut rows = 0usize;
+            while room.has(last, 8_192) {
+                room.take(last, 8_192);
+                rows += 1;
+            }
+            rows
+        };
+        let rows = [1, 2, 3].map(|last| fill(&mut room, last));
+        let all = MAX_TABLE_BYTES / (8_192 + ROW_BYTES);
+        assert!(rows.iter().zip([2, 4, 8]).all(|(rows, part)| rows.abs_diff(all / part) <= 1), "{rows:?} of {all}");
+        (0..rows[0]).for_each(|_| room.give_back(1, 8_192));
+        assert_eq!(room.taken.len(), 2);
+        assert!(room.has(4, 8_192));
+    }
+
+    #[test]
+    fn a_relay_with_small_rows_uses_at_most_half_of_them() {
+        let (mut room, mut rows) = (Room::<u32>::default(), 0);
+        while room.has(1, 0) {
+            room.take(1, 0);
+            rows += 1;
+        }
+        assert!(rows <= MAX_ROWS / 2 && room.has(2, 0), "{rows}");
+    }
+}

@@ -1,0 +1,131 @@
+//! Answers to commands.
+
+use super::{Hit, Ownership, PublicationId, Refusal, Status};
+use crate::address::OverlayAddr;
+
+/// Why a command failed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+#[non_exhaustive]
+pub enum Failure {
+    /// This node has no next hop for the request.
+    #[error("no route: this node is not a member of the ring, or has lost its neighbours")]
+    NoRoute,
+    /// The owner has no receiver on the port.
+    #[error("the owner of the address has no receiver on this port")]
+    NoReceiver,
+    /// The receiver refused.
+    #[error("the receiver refused the request")]
+    Refused,
+    /// A forwarder suppressed the message.
+    #[error("a forwarder on the way suppressed it")]
+    Suppressed,
+    /// A peer on the way died before the answer came back.
+    #[error("a peer on the way died before the answer came back")]
+    NextHopDied,
+    /// A peer on the way is overloaded.
+    #[error("a peer on the way is overloaded")]
+    Overloaded,
+    /// No answer came in time.
+    #[error("no answer came in time")]
+    TimedOut,
+    /// An argument is out of bounds. The text names it.
+    #[error("invalid argument: {0}")]
+    Invalid(&'static str),
+    /// None of the known peers answered and let this node join.
+    #[error("none of the known peers let us in: are they running, on this network, and reachable from here?")]
+    NoBootstrap,
+    /// This node has joined already, or is joining.
+    #[error("already subscribed")]
+    AlreadySubscribed,
+    /// The application told the node to leave before it had joined.
+    #[error("the node left before it had joined the ring")]
+    Left,
+    /// The subgroup is too small to hide this node.
+    #[error(
+        "only {members} subgroup members, anonymity needs at least 4: wait for more peers, or allow weak anonymity, which lets the \
+         others tell what you do"
+    )]
+    TooWeak {
+        /// Current number of members.
+        members: usize,
+    },
+    /// The node is not a member of a ring.
+    #[error("this node is not a member of a ring yet: subscribe first")]
+    NotSubscribed,
+    /// Too few subgroup members for any path.
+    #[error("only {members} subgroup members, too few for any path: wait for more peers")]
+    TooFew {
+        /// Current number of members.
+        members: usize,
+    },
+    /// The node leads one of several subgroups, and the others are too small to hide it. The leader of the only subgroup hides in that.
+    #[error(
+        "this node leads one of several subgroups, and the others are too small to hide it: let another node do this, wait for \
+         more peers, or allow weak anonymity, which lets the others tell what you do"
+    )]
+    LeadsAlone,
+    /// No leader knows a service of this name.
+    #[error("nobody serves this")]
+    NotFound,
+    /// The behaviour does not answer.
+    #[error("the node does not answer: is its swarm being polled?")]
+    NotPolled,
+    /// No path was ready in time.
+    #[error("no anonymous path was ready in time")]
+    NoPath,
+    /// The leader does not know this publication, or no longer does.
+    #[error("the leader no longer knows this publication")]
+    Gone,
+    /// A peer on the way refused the stream.
+    #[error("the stream was refused: {0}")]
+    StreamRefused(Refusal),
+    /// The node shut down.
+    #[error("the node has shut down")]
+    Closed,
+}
+
+/// Lets `?` pass a failure on in a function that returns `io::Result`.
+impl From<Failure> for std::io::Error {
+    fn from(failure: Failure) -> Self {
+        Self::other(failure)
+    }
+}
+
+/// The answer to a command.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "some fields explain themselves")]
+pub enum Answer {
+    /// The command succeeded.
+    Ok,
+    /// The command failed.
+    Failed(Failure),
+    /// The node has joined the ring.
+    Subscribed {
+        /// The node's overlay address.
+        address: OverlayAddr,
+    },
+    /// The response to a request.
+    Response(Vec<u8>),
+    /// Whether this node owns the address.
+    Owns(Ownership),
+    /// A leader has stored the publication.
+    Announced(PublicationId),
+    /// Some hits; more may follow.
+    Hits {
+        hits: Vec<Hit>,
+        /// Leaders that have answered so far.
+        answered: u32,
+        /// Leaders that were asked.
+        asked: u32,
+    },
+    /// No more hits will come.
+    LookupEnded {
+        /// Leaders that answered.
+        answered: u32,
+        /// Leaders that were asked.
+        asked: u32,
+    },
+    /// A snapshot of the node.
+    Status(Box<Status>),
+}

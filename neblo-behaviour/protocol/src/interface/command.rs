@@ -1,0 +1,178 @@
+//! Commands from the application to a node.
+
+use std::time::Duration;
+
+use super::{Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, Token};
+use crate::address::OverlayAddr;
+use crate::context::Contact;
+
+/// A search at all leaders.
+#[derive(Clone, Debug)]
+pub struct Search {
+    /// The query.
+    pub query: Vec<u8>,
+    /// Most hits from one leader.
+    pub limit: u16,
+    /// How long to wait for leaders.
+    pub window: Duration,
+}
+
+/// A command from the application to a node.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "some fields explain themselves")]
+pub enum Command<P> {
+    /// Join the ring through one of these peers. Without any, create a ring. Ends with `Subscribed` or `Failed`.
+    Subscribe {
+        token: Token,
+        /// Contacts of known members.
+        known: Vec<Contact<P>>,
+    },
+    /// Create a ring now, and join the known peers' ring once one of them answers. Ends with `Subscribed` or `Failed`.
+    CreateRing {
+        token: Token,
+        /// Contacts of former members.
+        known: Vec<Contact<P>>,
+    },
+    /// Rejoin the ring through one of these peers, or create one if none of them has a ring.
+    ///
+    /// Use it for a node that was a member before. If several such nodes find each other, the one with the lowest peer id creates
+    /// the ring. Ends with `Subscribed` or `Failed`.
+    Rejoin {
+        token: Token,
+        /// Contacts of former members.
+        known: Vec<Contact<P>>,
+    },
+    /// Ask these peers for their ring soon, and join it if it is another one. No answer follows.
+    AddKnownPeers {
+        /// Peers that the application has found after subscribing.
+        known: Vec<Contact<P>>,
+    },
+    /// Publish, search and connect from now on as if every command accepted weak anonymity. No answer follows.
+    AllowWeak,
+    /// Leave the ring and the subgroup properly. Ends with `Ok`.
+    Leave { token: Token },
+    /// Send a message (`UD_send`). Ends with `Ok` once the first hop of every copy has it, or with `Failed`.
+    Send {
+        token: Token,
+        /// The owners that receive it.
+        recipients: Recipients,
+        port: u16,
+        /// The overlay address.
+        to: OverlayAddr,
+        /// The message.
+        payload: Vec<u8>,
+    },
+    /// Send a request (`REQ_send`). Ends with `Response` or `Failed` within `timeout`.
+    Request {
+        token: Token,
+        /// The owners that receive it. The first successful response wins.
+        recipients: Recipients,
+        port: u16,
+        /// The overlay address.
+        to: OverlayAddr,
+        /// The message.
+        payload: Vec<u8>,
+        /// The longest wait.
+        timeout: Duration,
+    },
+    /// Cancel a pending request, lookup or connect. No answer follows.
+    Cancel {
+        /// The token of the command.
+        token: Token,
+    },
+    /// Set or remove a handler on a port.
+    ///
+    /// Without a receiver, requests to the port fail with `NoReceiver`. Without a forwarder, the node forwards messages unchanged.
+    SetHandler {
+        port: u16,
+        kind: HandlerKind,
+        /// Whether to set it.
+        on: bool,
+    },
+    /// Set or remove the handlers for ranges. Without a handler, the node treats its work as done.
+    SetRangeHandlers {
+        /// The migration handler.
+        migration: Option<bool>,
+        /// The regeneration handler.
+        regeneration: Option<bool>,
+    },
+    /// A forwarder's decision on [`Event::Passing`](super::Event::Passing).
+    Pass {
+        /// Identifies the message.
+        pass: u64,
+        /// The decision, or `Overloaded` if the handler made none.
+        passage: Result<Passage, Failure>,
+    },
+    /// The handler has finished [`Event::RangeWork`](super::Event::RangeWork).
+    RangeWorkDone { work: u64 },
+    /// Ask whether this node owns an address. Ends with `Owns`.
+    Owns { token: Token, address: OverlayAddr },
+    /// Answer a request that arrived as [`Event::Asked`](super::Event::Asked).
+    Respond {
+        /// Identifies the request.
+        ask: u64,
+        /// The response, or `Refused` or `Overloaded`.
+        payload: Result<Vec<u8>, Failure>,
+    },
+    /// Publish anonymously until `Withdraw`. Answers with `Announced` when a leader has stored the publication.
+    ///
+    /// The node announces it again when its path or leader changes, and before the leader's copy expires.
+    Announce {
+        token: Token,
+        /// The publication.
+        announcement: Announcement,
+        /// Publish even with fewer than four subgroup members (design D18).
+        allow_weak: bool,
+    },
+    /// Withdraw a publication. Ends with `Ok`.
+    Withdraw { token: Token, publication: PublicationId },
+    /// Search at all leaders. Answers with any number of `Hits`, then `LookupEnded` or `Failed`.
+    Lookup {
+        /// Identifies the answers.
+        token: Token,
+        /// The query in the application's own format, at most [`MAX_PUBLICATION`](super::MAX_PUBLICATION) bytes.
+        query: Vec<u8>,
+        /// Most hits from one leader.
+        limit: u16,
+        /// How long to wait for leaders.
+        window: Duration,
+        /// Search even with fewer than four subgroup members (design D18).
+        allow_weak: bool,
+    },
+    /// Open a stream to the publisher of a hit. The node emits `StreamOpen`, once or several times. If no stream opens, it
+    /// answers `Failed`.
+    Connect {
+        token: Token,
+        /// A hit from a lookup.
+        hit: Box<Hit>,
+        /// Connect even with fewer than four subgroup members (design D18).
+        allow_weak: bool,
+    },
+    /// Answer a search that arrived as [`Event::DirectoryAsked`](super::Event::DirectoryAsked).
+    DirectoryAnswer {
+        /// Identifies the search.
+        ask: u64,
+        /// Matching rows, best first.
+        rows: Vec<u64>,
+    },
+    /// Emit all rows of the directory again, because the application has just begun to listen.
+    ///
+    /// The node emits [`Event::RowsCleared`](super::Event::RowsCleared), then [`Event::RowAdded`](super::Event::RowAdded) for each
+    /// row.
+    ReplayRows,
+    /// Request a snapshot for people and monitoring. Ends with `Status`.
+    Status { token: Token },
+    /// Prefer these first relays. An earlier run saved them from [`Event::FirstRelays`](super::Event::FirstRelays).
+    PreferRelays {
+        /// Subgroups, each with its first relay.
+        relays: Vec<(OverlayAddr, P)>,
+    },
+    /// The former name of [`CreateRing`](Self::CreateRing).
+    #[deprecated(note = "use `CreateRing`")]
+    Found {
+        token: Token,
+        /// Contacts of former members.
+        known: Vec<Contact<P>>,
+    },
+}

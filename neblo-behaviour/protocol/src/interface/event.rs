@@ -1,0 +1,195 @@
+//! Events for the application.
+
+use super::{Passing, PublicationId, RangeWork};
+use crate::address::{AddrRange, OverlayAddr};
+use crate::context::Contact;
+
+/// The purpose of a path. Each purpose has its own path (design D10).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Purpose {
+    /// Announces publications and carries their downloads.
+    Publishing,
+    /// Carries searches.
+    Searching,
+    /// Carries this node's downloads.
+    Downloading,
+    /// A second path for publishing, if the policy asks for one ([`PathPolicy::second_path`](crate::PathPolicy::second_path)).
+    PublishingAgain,
+}
+
+impl Purpose {
+    /// Purposes for which every node has a path.
+    pub const ALL: [Self; 3] = [Self::Publishing, Self::Searching, Self::Downloading];
+}
+
+/// An event for the application.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "some fields explain themselves")]
+pub enum Event<P> {
+    /// The node has joined the ring.
+    Subscribed {
+        /// The node's overlay address.
+        address: OverlayAddr,
+        /// The range that the node owns.
+        range: AddrRange,
+    },
+    /// The node has lost all ring neighbours. It tries to rejoin through known peers.
+    Isolated,
+    /// The node owns another range.
+    RangeChanged {
+        /// The range that it owns now.
+        range: AddrRange,
+        /// The range's epoch. It only grows (design D3).
+        epoch: u64,
+    },
+    /// A message passes through a port with a forwarder. Decide with [`Command::Pass`](super::Command::Pass).
+    Passing {
+        /// Identifies the message in the decision.
+        pass: u64,
+        /// Message, request or response.
+        kind: Passing,
+        port: u16,
+        /// The address it was sent to, before its translation for a copy. A response has the address of its request.
+        to: OverlayAddr,
+        /// The copy's number; 0 is the primary.
+        copy: u8,
+        /// The message.
+        payload: Vec<u8>,
+        /// The neighbour that delivered it, not the sender. Use it to share a queue fairly.
+        from: P,
+    },
+    /// Work on a range. Send [`Command::RangeWorkDone`](super::Command::RangeWorkDone) when the handler has finished.
+    RangeWork {
+        work: u64,
+        /// The work itself.
+        what: RangeWork,
+    },
+    /// The subgroup, its leader or this node's role changed.
+    SubgroupChanged {
+        subgroup: OverlayAddr,
+        leader: P,
+        /// Whether this node leads it.
+        is_leader: bool,
+        /// Number of members, including the leader.
+        members: usize,
+    },
+    /// A path is ready.
+    PathReady(Purpose),
+    /// A path broke, and the node rebuilds it.
+    PathLost(Purpose),
+    /// A leader holds this publication. This ends when the publishing path breaks.
+    Held(PublicationId),
+    /// The first relays in use. Save them for the next start.
+    FirstRelays(Vec<(OverlayAddr, P)>),
+    /// A member to save as a known peer for the next start.
+    Known(Contact<P>),
+    /// A message (UD) for a port's receiver.
+    Delivered {
+        port: u16,
+        /// The address it was sent to, before its translation for a copy.
+        to: OverlayAddr,
+        /// The copy's number; 0 is the primary.
+        copy: u8,
+        /// The message.
+        payload: Vec<u8>,
+        /// The neighbour that delivered it, not the sender. Use it to share a queue fairly. `None` for this node's own messages.
+        from: Option<P>,
+    },
+    /// A request (REQ) for a port's receiver. Answer with [`Command::Respond`](super::Command::Respond).
+    Asked {
+        /// Identifies the request in the answer.
+        ask: u64,
+        port: u16,
+        /// The address it was sent to, before its translation for a copy.
+        to: OverlayAddr,
+        /// The copy's number; 0 is the primary.
+        copy: u8,
+        /// The request.
+        payload: Vec<u8>,
+        /// The neighbour that delivered it, not the requester. Use it to share a queue fairly. `None` for this node's own requests.
+        from: Option<P>,
+    },
+    /// This leader has a new row for the index.
+    RowAdded {
+        row: u64,
+        /// The announced payload.
+        payload: Vec<u8>,
+    },
+    /// This leader has removed a row.
+    RowRemoved { row: u64 },
+    /// This node no longer leads, so all rows are gone.
+    RowsCleared,
+    /// A search for this leader's index. Answer with [`Command::DirectoryAnswer`](super::Command::DirectoryAnswer) within a second.
+    DirectoryAsked {
+        /// Identifies the search in the answer.
+        ask: u64,
+        /// The query in the application's own format. The node has not validated it.
+        query: Vec<u8>,
+        /// Most rows to return.
+        limit: u16,
+    },
+}
+
+/// A snapshot of a node for people and monitoring.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// The overlay address, once joined.
+    pub address: Option<OverlayAddr>,
+    /// The range that this node owns.
+    pub range: Option<AddrRange>,
+    /// Length of the successor list.
+    pub successors: usize,
+    /// The peers on that list, as the bytes of their ids. In a small network, these are all others.
+    pub neighbours: Vec<Vec<u8>>,
+    /// Number of known fingers.
+    pub fingers: usize,
+    /// The home subgroup.
+    pub subgroup: Option<OverlayAddr>,
+    /// Whether this node leads it.
+    pub is_leader: bool,
+    /// Its leader, as the bytes of the peer id.
+    pub leader: Option<Vec<u8>>,
+    /// Number of members in the home subgroup, including the leader.
+    pub members: usize,
+    /// This node's rank among the candidates for leader, from 1. `None` for a leader.
+    pub candidate: Option<usize>,
+    /// Members of the subgroup in which this node publishes and searches. A leader does so as a guest elsewhere.
+    pub anonymity_set: usize,
+    /// Peers that can relay this node's own paths. Neither this node nor the leader at the end counts.
+    pub carriers: usize,
+    /// Whether this node can publish and search now.
+    pub ready: bool,
+    /// Number of leaders that this leader knows.
+    pub leaders: usize,
+    /// Purposes with a ready path.
+    pub paths_ready: Vec<Purpose>,
+    /// Purposes whose path is being set up.
+    pub paths_building: Vec<Purpose>,
+    /// Purposes whose path starts on demand or at a random time ([`PathPolicy::search_anew`](crate::PathPolicy::search_anew)).
+    pub paths_later: Vec<Purpose>,
+    /// Number of path links that this node relays.
+    pub relayed_paths: usize,
+    /// Number of streams that this node relays.
+    pub relayed_streams: usize,
+    /// Number of publications that this node offers.
+    pub publications: usize,
+    /// Number of those that a leader has confirmed on the current path.
+    pub publications_held: usize,
+    /// Number of rows in this leader's directory.
+    pub rows: usize,
+    /// Rows of the leader's table that this candidate stores, sealed (design D20). It can read them only as the next leader.
+    pub copied_rows: usize,
+    /// Counters by name, such as frames, bytes and drops.
+    pub counters: Vec<(&'static str, u64)>,
+}
+
+impl Status {
+    /// Whether this node can publish and search: all paths that it starts with are ready.
+    ///
+    /// A leader starts its paths on demand, as a guest in another subgroup.
+    pub fn has_paths(&self) -> bool {
+        // A ready publishing path is enough, even while others are being set up.
+        self.paths_ready.contains(&Purpose::Publishing) || self.is_leader && self.paths_building.is_empty()
+    }
+}

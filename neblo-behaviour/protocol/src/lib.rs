@@ -1,0 +1,81 @@
+//! The protocol without any I/O: no sockets, no clock and no randomness of its own. From libp2p it uses only the peer id.
+//!
+//! Nodes form a *ring*, on which each owns a range of addresses. They send each other messages there, and find a *subgroup* to join. Its
+//! leader indexes what the members publish, and asks all other leaders when a member searches. Members reach the leader over *paths* of
+//! three relays, so it does not learn who publishes or searches. Downloads cross the relays of both sides, but no leader.
+//!
+//! Each of these jobs is a *part*, a state machine of its own. [`Node`] joins them. Only `client` and `directory` call another part, `path`:
+//!
+//! | part | does |
+//! |---|---|
+//! | [`ring`] | decides who owns an address |
+//! | [`messaging`] | sends messages to the owners of addresses |
+//! | [`subgroup`] | joins a subgroup, and agrees with the others on its leader |
+//! | [`path`] | sets up paths, and relays those of others |
+//! | [`directory`] | as a leader: keeps what members publish, searches in it, and prepares downloads |
+//! | [`client`] | publishes, searches and requests downloads over this node's paths |
+//! | [`link`] | notices when a neighbour dies |
+//! | [`paper`] | replaces `path`, `directory` and `client` under the paper's policy |
+//!
+//! Several parts need these modules:
+//!
+//! | module | has |
+//! |---|---|
+//! | [`interface`] | the types that programs use too: commands, events, publications |
+//! | [`context`] | time, randomness and outputs for a part, and contacts of peers |
+//! | [`leader_rpc`] | requests to a leader over a path, and its replies |
+//! | [`address`] | addresses on the ring |
+//! | [`config`], [`policy`] | settings |
+//! | [`seal`], [`cost`] | keys and signatures, and the proof of work for joining |
+//! | `codec` | the encoding of frames |
+//! | `rate`, `shares`, `seen` | limits for neighbours, and a filter for repeated messages |
+//! | `timers`, `backoff` | timers that replace each other, and growing pauses |
+//! | [`prefix`] | what a transport address tells about a peer's network |
+
+#![deny(missing_docs)]
+// This crate reads data from strangers, so nothing in it may panic. Tests may.
+#![cfg_attr(
+    not(test),
+    deny(clippy::indexing_slicing, clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::unreachable)
+)]
+
+#[macro_use]
+mod released;
+
+pub mod address;
+pub mod backoff;
+pub mod client;
+#[doc(hidden)]
+pub mod codec;
+pub mod config;
+pub mod context;
+pub mod cost;
+pub mod directory;
+mod hashing;
+pub mod interface;
+pub mod leader_rpc;
+pub mod link;
+pub mod messaging;
+pub mod node;
+pub mod paper;
+pub mod path;
+pub mod policy;
+pub mod prefix;
+pub mod rate;
+pub mod ring;
+pub mod seal;
+mod seen;
+#[doc(hidden)]
+pub mod shares;
+#[doc(hidden)]
+pub mod stand_in;
+pub mod subgroup;
+mod timers;
+
+pub use address::{AddrRange, OverlayAddr};
+pub use codec::{Blob, List, Shared, WireError};
+pub use config::{Config, ReturnWay};
+pub use node::{Node, Timer};
+pub use policy::{Mechanism, PathPolicy};
+
+former_names!(protocol);

@@ -1,0 +1,158 @@
+//! Hides this peer's user. The rest of the node never asks how.
+
+use super::{Frame, Node, Step, members::is_leader_of, paper::PaperPaths, part};
+use crate::client::AnonymitySet;
+use crate::context::Peer;
+use crate::directory::DirectoryMessage;
+use crate::interface::{Answer, Command, Purpose, Search, Status, StreamHeader, Verdict};
+use crate::path::PathMessage;
+
+/// A mechanism that hides this peer's user. By default, its methods use the parts `path`, `client` and `directory`.
+pub(super) trait Anonymity<P: Peer> {
+    /// Handles a message of another peer with the same mechanism.
+    fn on_frame(&self, node: &mut Node<P>, step: &mut Step<'_, P>, from: P, frame: Frame<P>) {
+        match frame {
+            Frame::Path(message) => {
+                let changes_paths = !matches!(message, PathMessage::Up(_) | PathMessage::Down(_));
+                part!(node, step, |ctx| node.paths.on_message(ctx, &node.leader_secret, from, message));
+                if changes_paths {
+                    node.refresh_after_setup(step);
+                }
+            }
+            Frame::Directory(message) => {
+                if matches!(message, DirectoryMessage::Lookup(_)) {
+                    part!(node, step, |ctx| node.subgroups.refuse_to_lead(ctx, from));
+                }
+                let is_leader = |peer, subgroup| is_leader_of(&node.subgroups, peer, subgroup);
+                part!(node, step, over_paths | ctx | node.directory.on_message(ctx, is_leader, from, message));
+            }
+            // The libp2p binding separates the mechanisms by their protocol names.
+            _ => {}
+        }
+    }
+
+    /// Handles a multicast message. Returns whether to forward it.
+    fn on_multicast(&self, node: &mut Node<P>, step: &mut Step<'_, P>, bytes: &[u8]) -> Verdict {
+        let is_leader = |peer, subgroup| is_leader_of(&node.subgroups, peer, subgroup);
+        part!(node, step, over_paths | ctx | node.directory.on_multicast(ctx, is_leader, bytes))
+    }
+
+    /// Handles a neighbour's request for a stream.
+    fn on_stream_request(
+        &self,
+        node: &mut Node<P>,
+        step: &mut Step<'_, P>,
+        stream: u64,
+        from: P,
+        header: &StreamHeader,
+    ) {
+        part!(node, step, |ctx| node.paths.on_stream_request(ctx, stream, from, header));
+    }
+
+    /// Updates the mechanism after a change of members. With `refresh`, it also checks which connections to hold.
+    fn on_members_changed(&self, node: &mut Node<P>, step: &mut Step<'_, P>, refresh: bool) {
+        node.update_paths(step, refresh);
+    }
+
+    /// Updates this peer's own addresses.
+    fn on_addresses(&self, node: &mut Node<P>, step: &mut Step<'_, P>) {
+        node.directory.set_contact(node.me.clone());
+        if node.paths.set_contact(&node.me) {
+            part!(node, step, |ctx| node.paths.check_own(ctx));
+        }
+    }
+
+    /// Handles a command to publish, search or download, or about the directory.
+    fn on_command(&self, node: &mut Node<P>, step: &mut Step<'_, P>, command: Command<P>) {
+        match command {
+            Command::Announce { token, announcement, allow_weak } => {
+                let set = node.prepare_anonymity_set(step);
+                let announce = part!(
+                    node,
+                    step,
+                    over_paths | ctx | node.client.announce(ctx, set, token, allow_weak, announcement)
+                );
+                Node::answer_failure(step, token, announce);
+            }
+            Command::Withdraw { token, publication } => {
+                part!(node, step, over_paths | ctx | node.client.withdraw(ctx, publication));
+                Node::answer(step, token, Answer::Ok);
+            }
+            Command::Lookup { token, query, limit, window, allow_weak } => {
+                let (set, search) = (node.prepare_anonymity_set(step), Search { query, limit, window });
+                let look_up =
+                    part!(node, step, over_paths | ctx | node.client.look_up(ctx, set, token, allow_weak, search));
+                Node::answer_failure(step, token, look_up);
+            }
+            Command::Connect { token, hit, allow_weak } => {
+                let set = node.prepare_anonymity_set(step);
+                let connect =
+                    part!(node, step, over_paths | ctx | node.client.connect(ctx, set, token, allow_weak, &hit));
+                Node::answer_failure(step, token, connect);
+            }
+            Command::Cancel { token } => part!(node, step, over_paths | ctx | node.client.cancel(ctx, token)),
+            Command::DirectoryAnswer { ask, rows } => {
+                part!(node, step, over_paths | ctx | node.directory.answer(ctx, ask, &rows));
+            }
+            Command::ReplayRows => part!(node, step, over_paths | ctx | node.directory.replay(ctx)),
+            _ => {}
+        }
+    }
+
+    /// Abandons this peer's paths, because it leaves the network.
+    fn leave(&self, node: &mut Node<P>, step: &mut Step<'_, P>) {
+        part!(node, step, |ctx| node.paths.leave(ctx));
+    }
+
+    /// Adds what concerns the mechanism to a snapshot of the node.
+    fn complete_status(&self, _: &Node<P>, status: Status) -> Status {
+        status
+    }
+
+    /// Returns whether a path for this purpose is ready.
+    fn is_ready(&self, node: &Node<P>, purpose: Purpose) -> bool {
+        node.paths.ready().contains(&purpose)
+    }
+}
+
+/// The usual mechanism.
+struct HardenedPaths;
+
+impl<P: Peer> Anonymity<P> for HardenedPaths {}
+
+impl<P: Peer> Node<P> {
+    /// Returns the mechanism that all nodes of this network use.
+    pub(super) fn mechanism(&self) -> &'static dyn Anonymity<P> {
+        if self.config.path_policy.is_paper() { &PaperPaths } else { &HardenedPaths }
+    }
+
+    /// Returns whether a path for this purpose is ready.
+    pub fn is_ready(&self, purpose: Purpose) -> bool {
+        self.mechanism().is_ready(self, purpose)
+    }
+
+    /// Returns the anonymity set of this peer's paths. A leader, or a member of a tiny subgroup, also starts to look for a guest
+    /// place.
+    fn prepare_anonymity_set(&mut self, step: &mut Step<'_, P>) -> AnonymitySet {
+        if self.subgroups.leads() || self.paths.anonymity_set() < AnonymitySet::LEAST {
+            part!(self, step, |ctx| self.subgroups.want_guest(ctx));
+        }
+        self.anonymity_set()
+    }
+
+    /// Returns the current anonymity set of this peer's paths. An application that accepts weak anonymity finds any set large enough.
+    pub(super) fn anonymity_set(&self) -> AnonymitySet {
+        let has_subgroup = self.subgroups.home().is_some() && self.paths.has_view();
+        let least = if self.allows_weak { AnonymitySet::LEAST } else { 0 };
+        AnonymitySet { known: has_subgroup, members: self.paths.anonymity_set().max(least) }
+    }
+
+    /// Resends requests after a connection to their first relay has ended. They may have been lost with it.
+    pub(super) fn resend_requests(&mut self, step: &mut Step<'_, P>, first: P) {
+        for purpose in [Purpose::Searching, Purpose::Downloading] {
+            if self.paths.leads_over(purpose, first) {
+                part!(self, step, over_paths | ctx | self.client.on_path_mended(ctx, purpose));
+            }
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Passes the application's commands to the parts.
+
+use super::log::log_answer;
+use super::{Node, Output, ReplyTo, Step, check_port};
+use crate::context::Peer;
+use crate::interface::{Answer, Command, Failure, Token};
+use crate::messaging::OutgoingRequest;
+
+impl<P: Peer> Node<P> {
+    pub(super) fn on_command(&mut self, step: &mut Step<'_, P>, command: Command<P>) {
+        match command {
+            Command::Subscribe { token, known } => self.subscribe(step, token, known),
+            Command::CreateRing { token, known } => self.create_ring(step, token, known),
+            Command::Rejoin { token, known } => self.rejoin(step, token, known),
+            Command::AddKnownPeers { known } => self.add_known_peers(known),
+            Command::AllowWeak => {
+                self.allows_weak = true;
+                self.mechanism().on_members_changed(self, step, false);
+            }
+            Command::Leave { token } => self.leave(step, token),
+            Command::Send { token, recipients, port, to, payload } => {
+                let result = check_port(port).and_then(|()| {
+                    self.messaging(step, |messaging, ctx, router| {
+                        messaging.send(ctx, router, recipients, port, to, payload)
+                    })
+                });
+                let answer = match result {
+                    Ok(()) => Answer::Ok,
+                    Err(failure) => Answer::Failed(failure),
+                };
+                Self::answer(step, token, answer);
+            }
+            Command::Request { token, recipients, port, to, payload, timeout } => match check_port(port) {
+                Ok(()) => {
+                    let request = OutgoingRequest { recipients, port, to, payload, wait: timeout, via: None };
+                    self.send_request(step, request, ReplyTo::Application(token));
+                }
+                Err(failure) => Self::answer(step, token, Answer::Failed(failure)),
+            },
+            Command::Cancel { token } => self.cancel(step, token),
+            Command::SetHandler { port, kind, on } => self.set_handler(port, kind, on),
+            Command::SetRangeHandlers { migration, regeneration } => {
+                let handlers = &mut self.handlers;
+                handlers.migration = migration.unwrap_or(handlers.migration);
+                handlers.regeneration = regeneration.unwrap_or(handlers.regeneration);
+            }
+            Command::Pass { pass, passage } => {
+                self.messaging(step, |messaging, ctx, router| messaging.pass(ctx, router, pass, passage));
+            }
+            Command::RangeWorkDone { work } => self.on_range_work_done(step, work),
+            Command::Owns { token, address } => {
+                Self::answer(step, token, Answer::Owns(self.ring.ownership(address)));
+            }
+            Command::Respond { ask, payload } => self.respond(step, ask, payload),
+            Command::Announce { .. }
+            | Command::Withdraw { .. }
+            | Command::Lookup { .. }
+            | Command::Connect { .. }
+            | Command::DirectoryAnswer { .. }
+            | Command::ReplayRows => self.mechanism().on_command(self, step, command),
+            Command::Status { token } => {
+                let status = self.status();
+                Self::answer(step, token, Answer::Status(Box::new(status)));
+            }
+            Command::PreferRelays { relays } => self.paths.prefer(relays),
+            #[allow(deprecated)]
+            Command::Found { token, known } => self.create_ring(step, token, known),
+        }
+    }
+
+    fn cancel(&mut self, step: &mut Step<'_, P>, token: Token) {
+        let requests: Vec<u64> = self
+            .open_requests
+            .iter()
+            .filter(|(_, reply_to)| matches!(reply_to, ReplyTo::Application(other) if *other == token))
+            .map(|(request, _)| *request)
+            .collect();
+        for request in requests {
+            self.open_requests.remove(&request);
+            self.messaging.cancel(request);
+        }
+        if self.subscription.token == Some(token) {
+            self.stop_joining(step);
+        }
+        self.mechanism().on_command(self, step, Command::Cancel { token });
+    }
+
+    pub(super) fn answer(step: &mut Step<'_, P>, token: Token, answer: Answer) {
+        log_answer(&answer);
+        step.out.push(Output::Done { token, answer });
+    }
+
+    pub(super) fn answer_failure(step: &mut Step<'_, P>, token: Token, result: Result<(), Failure>) {
+        if let Err(failure) = result {
+            Self::answer(step, token, Answer::Failed(failure));
+        }
+    }
+}

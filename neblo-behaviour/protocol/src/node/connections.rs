@@ -1,0 +1,352 @@
+//! Holds the connections that ring, subgroups and paths need, and tells the parts when one is lost.
+
+use std::time::Duration;
+
+use derive_where::derive_where;
+
+use super::log::log_death;
+use super::{Node, Output, Step, Timer, arm, part};
+use crate::address::OverlayAddr;
+use crate::context::{Contact, Peer, Time};
+use crate::link::{DialFailure, LinkMessage, LinkTimer, LinkUse};
+
+/// Delay before checking connections, so that many changes need one check. Tuned by hand.
+const REFRESH_AFTER: Duration = Duration::from_millis(50);
+/// The same after a change of relayed paths. Tuned by hand: most path setups end within this time, so one check is enough.
+const REFRESH_AFTER_SETUP: Duration = Duration::from_millis(300);
+
+/// A connection that this node holds.
+#[derive(Clone, Debug)]
+struct HeldConnection<P> {
+    contact: Contact<P>,
+    used_for: LinkUse,
+}
+
+/// The connections that this node holds, and the ring at the last check of them.
+#[derive(Debug)]
+#[derive_where(Default)]
+pub(super) struct Connections<P> {
+    /// Sorted by peer.
+    held: Vec<HeldConnection<P>>,
+    next_check: Option<Time>,
+    circuit_relays: Vec<P>,
+    pub(super) ring_neighbours: Vec<Contact<P>>,
+    /// The successor list that the predecessor knows.
+    pub(super) list_at_predecessor: Vec<(P, OverlayAddr)>,
+}
+
+/// A connection that a part needs.
+struct WantedConnection<'a, P> {
+    peer: P,
+    contact: Option<&'a Contact<P>>,
+    used_for: LinkUse,
+}
+
+impl<'a, P: Peer> WantedConnection<'a, P> {
+    fn new(contact: &'a Contact<P>, used_for: LinkUse) -> Self {
+        Self { peer: contact.peer, contact: Some(contact), used_for }
+    }
+
+    /// Returns whether the node already holds exactly this connection.
+    fn is_same(&self, held: &HeldConnection<P>) -> bool {
+        let same_contact = || match self.contact {
+            Some(contact) => contact.is_same(&held.contact),
+            None => held.contact.addresses.is_none(),
+        };
+        self.peer == held.contact.peer && self.used_for == held.used_for && same_contact()
+    }
+
+    fn to_held(&self) -> HeldConnection<P> {
+        let contact = self.contact.cloned().unwrap_or_else(|| Contact::bare(self.peer));
+        HeldConnection { contact, used_for: self.used_for }
+    }
+}
+
+/// The difference between the connections that a node holds and those that it needs.
+struct ConnectionChanges<P> {
+    /// All connections to hold from now on, sorted by peer.
+    held: Vec<HeldConnection<P>>,
+    /// Peers to which no connection is needed any more.
+    released: Vec<P>,
+    /// Peers to which this node held no connection before.
+    added: Vec<P>,
+    /// The connections to these peers, and those with another purpose or contact.
+    changed: Vec<HeldConnection<P>>,
+}
+
+impl<P: Peer> ConnectionChanges<P> {
+    /// Compares two lists. Both are sorted by peer.
+    fn between(before: &[HeldConnection<P>], wanted: &[WantedConnection<'_, P>]) -> Self {
+        let mut before = before.iter().peekable();
+        let held = Vec::with_capacity(wanted.len());
+        let mut changes = Self { held, released: Vec::new(), added: Vec::new(), changed: Vec::new() };
+        for wanted in wanted {
+            while let Some(old) = before.next_if(|old| old.contact.peer < wanted.peer) {
+                changes.released.push(old.contact.peer);
+            }
+            let old = before.next_if(|old| old.contact.peer == wanted.peer);
+            if old.is_none() {
+                changes.added.push(wanted.peer);
+            }
+            let connection = wanted.to_held();
+            if old.is_none_or(|old| !wanted.is_same(old)) {
+                changes.changed.push(connection.clone());
+            }
+            changes.held.push(connection);
+        }
+        changes.released.extend(before.map(|old| old.contact.peer));
+        changes
+    }
+}
+
+impl<P: Peer> Node<P> {
+    /// Checks soon which connections to hold.
+    pub(super) fn refresh_soon(&mut self, step: &mut Step<'_, P>) {
+        self.refresh_within(step, REFRESH_AFTER);
+    }
+
+    /// Like [`refresh_soon`](Self::refresh_soon), but after a change of relayed paths.
+    pub(super) fn refresh_after_setup(&mut self, step: &mut Step<'_, P>) {
+        self.refresh_within(step, REFRESH_AFTER_SETUP);
+    }
+
+    fn refresh_within(&mut self, step: &mut Step<'_, P>, after: Duration) {
+        let at = step.now + after;
+        if self.connections.next_check.is_none_or(|sooner| at < sooner) {
+            self.connections.next_check = Some(at);
+            arm(step, after, Timer::RefreshConnections);
+        }
+    }
+
+    /// Holds the connections that ring, subgroups and paths need, and releases the others.
+    pub(super) fn refresh_connections(&mut self, step: &mut Step<'_, P>) {
+        if self.connections.next_check.take_if(|at| *at <= step.now).is_none() {
+            // Another check has already run, or will run.
+            return;
+        }
+        if !self.is_ring_unchanged() {
+            self.connections.ring_neighbours = self.ring.neighbours().cloned().collect();
+            self.update_known_addresses(step);
+        }
+        if let Some(changes) = self.compare_connections() {
+            self.change_connections(step, changes);
+        }
+        self.nudge_predecessor(step);
+    }
+
+    /// Compares the connections held with those that the parts need. Returns `None` if they are the same.
+    fn compare_connections(&self) -> Option<ConnectionChanges<P>> {
+        let wanted = self.list_wanted_connections();
+        // Usually nothing has changed. So compare first, and copy only after a change.
+        let mut both = wanted.iter().zip(&self.connections.held);
+        let unchanged = wanted.len() == self.connections.held.len() && both.all(|(wanted, held)| wanted.is_same(held));
+        (!unchanged).then(|| ConnectionChanges::between(&self.connections.held, &wanted))
+    }
+
+    /// Returns the connections that the parts need, sorted by peer.
+    fn list_wanted_connections(&self) -> Vec<WantedConnection<'_, P>> {
+        let watched = self.subgroups.watched(|peer| self.links.is_patient(peer));
+        // Others watch most fellow members, and the leader reports their deaths.
+        let choose_use = |peer: P, if_stranger: LinkUse| match self.fellow_members.binary_search(&peer) {
+            Err(_) => if_stranger,
+            Ok(_) if watched.iter().all(|member| member.peer != peer) => LinkUse::Reported,
+            Ok(_) if self.subgroups.memberships().any(|membership| membership.is_led_by(peer)) => LinkUse::Leader,
+            Ok(_) => LinkUse::Neighbour,
+        };
+        let new = |contact, if_stranger| WantedConnection::new(contact, choose_use(contact.peer, if_stranger));
+        let mut wanted = Vec::with_capacity(self.connections.held.len() + 8);
+        wanted.extend(self.fingers.iter().map(|finger| new(&finger.contact, LinkUse::Seldom)));
+        wanted.extend(self.connections.ring_neighbours.iter().map(|contact| match self.ring.is_spare(contact.peer) {
+            // Another member watches it as a neighbour.
+            true => new(contact, LinkUse::Seldom),
+            false => new(contact, LinkUse::Neighbour),
+        }));
+        let members = self.subgroups.neighbours().chain(watched.iter().copied());
+        wanted.extend(members.map(|contact| new(contact, LinkUse::Neighbour)));
+        wanted.extend(self.paths.neighbours().map(|(peer, contact, busy)| {
+            let used_for = if busy { LinkUse::Streams } else { choose_use(peer, LinkUse::Neighbour) };
+            WantedConnection { peer, contact, used_for }
+        }));
+        let circuit_relays = self.connections.circuit_relays.iter();
+        wanted.extend(circuit_relays.map(|relay| WantedConnection {
+            peer: *relay,
+            contact: None,
+            used_for: choose_use(*relay, LinkUse::Neighbour),
+        }));
+        wanted.retain(|wanted| wanted.peer != self.me.peer);
+        // Keep one entry for each peer, with the first contact that has addresses and the most urgent purpose.
+        wanted.sort_by_key(|wanted| wanted.peer);
+        wanted.dedup_by(|next, kept| {
+            let same = next.peer == kept.peer;
+            if same && !kept.contact.is_some_and(Contact::has_addresses) {
+                kept.contact = next.contact.or(kept.contact);
+            }
+            if same {
+                kept.used_for = kept.used_for.max(next.used_for);
+            }
+            same
+        });
+        wanted
+    }
+
+    fn change_connections(&mut self, step: &mut Step<'_, P>, changes: ConnectionChanges<P>) {
+        self.connections.held = changes.held;
+        for peer in changes.released {
+            self.links.forget(peer);
+            step.out.push(Output::Release(peer));
+        }
+        for HeldConnection { contact, used_for } in changes.changed {
+            if changes.added.contains(&contact.peer) {
+                step.out.push(Output::Hold(contact.clone()));
+            }
+            part!(self, step, keyless | ctx | self.links.watch(ctx, &contact, used_for));
+        }
+    }
+
+    /// Returns whether the ring's neighbours are the same as at the last check.
+    fn is_ring_unchanged(&self) -> bool {
+        let mut before = self.connections.ring_neighbours.iter();
+        self.ring.neighbours().all(|now| before.next().is_some_and(|old| now.is_same(old))) && before.next().is_none()
+    }
+
+    /// Checks connections after a message for the ring, but only if the ring has changed. A check each time would be a third of an
+    /// idle node's work.
+    pub(super) fn refresh_if_ring_changed(&mut self, step: &mut Step<'_, P>) {
+        if !self.is_ring_unchanged() || !self.successor_list().eq(self.connections.list_at_predecessor.iter().copied())
+        {
+            self.hurry_upkeep(step);
+            self.refresh_soon(step);
+        }
+    }
+
+    /// Returns the place of a peer among the connections, or where it would be.
+    pub(super) fn find_connection(&self, peer: P) -> Result<usize, usize> {
+        self.connections.held.binary_search_by_key(&peer, |held| held.contact.peer)
+    }
+
+    pub(super) fn set_circuit_relays(&mut self, step: &mut Step<'_, P>, relays: Vec<P>) {
+        self.connections.circuit_relays = relays;
+        self.refresh_soon(step);
+    }
+
+    /// Handles a closed connection.
+    ///
+    /// Everything over it has ended. If this node held the connection and used it lately, the peer counts as dead. Other connections
+    /// may close when they are idle.
+    pub(super) fn on_disconnected(&mut self, step: &mut Step<'_, P>, peer: P) {
+        let is_held = self.find_connection(peer).is_ok();
+        if is_held && part!(self, step, keyless | ctx | self.links.on_disconnected(ctx, peer)) {
+            return self.on_peer_gone(step, peer);
+        }
+        self.on_link_gone(step, peer);
+        if is_held {
+            self.hurry_upkeep(step);
+            self.refresh_soon(step);
+        }
+    }
+
+    /// Checks soon whether the others still count this peer as a neighbour and member. They may have declared it dead while a connection
+    /// was broken, as when a laptop moves.
+    pub(super) fn on_reconnected(&mut self, step: &mut Step<'_, P>, peer: P) {
+        let is_alone = self.ring.is_alone();
+        if is_alone {
+            self.upkeep.search_soon();
+        }
+        if is_alone || self.find_connection(peer).is_ok() {
+            self.hurry_upkeep(step);
+            part!(self, step, |ctx| self.subgroups.restart_fast_rounds(ctx));
+        }
+    }
+
+    /// Handles a probe or its answer. It may show that the peer watches others.
+    pub(super) fn on_link_message(&mut self, step: &mut Step<'_, P>, from: P, message: LinkMessage) {
+        let was_patient = self.links.is_patient(from);
+        part!(self, step, keyless | ctx | self.links.on_message(ctx, from, message));
+        if self.links.is_patient(from) != was_patient && self.subgroups.leads() {
+            self.refresh_soon(step);
+        }
+    }
+
+    /// Checks a link, and reports a fellow member that is silent.
+    pub(super) fn on_link_timer(&mut self, step: &mut Step<'_, P>, timer: LinkTimer<P>) {
+        let was_missing = self.links.is_missing(timer.peer());
+        part!(self, step, keyless | ctx | self.links.on_timer(ctx, timer));
+        if !was_missing && self.links.is_missing(timer.peer()) {
+            part!(self, step, |ctx| self.subgroups.report_silent(ctx, timer.peer()));
+        }
+    }
+
+    /// Handles the death of a peer that has not answered.
+    ///
+    /// Others may have died at the same moment, or this machine is offline. So those who watch the peer check all their links.
+    pub(super) fn on_silent_death(&mut self, step: &mut Step<'_, P>, peer: P) {
+        let held = self.find_connection(peer).ok().and_then(|at| self.connections.held.get(at));
+        let is_watched = self.subgroups.leads() || held.is_some_and(|held| held.used_for > LinkUse::Seldom);
+        self.on_peer_gone(step, peer);
+        if is_watched {
+            part!(self, step, keyless | ctx | self.links.suspect_silent(ctx));
+        }
+    }
+
+    /// Tells all parts that a peer is gone.
+    pub(super) fn on_peer_gone(&mut self, step: &mut Step<'_, P>, peer: P) {
+        log_death();
+        if let Ok(at) = self.find_connection(peer) {
+            self.connections.held.remove(at);
+            step.out.push(Output::Release(peer));
+        }
+        self.connections.circuit_relays.retain(|relay| *relay != peer);
+        self.links.forget(peer);
+        self.remember_lost(step.now, peer);
+        self.hurry_upkeep(step);
+        part!(self, step, keyless | ctx | self.ring.on_peer_dead(ctx, peer));
+        self.on_link_gone(step, peer);
+        self.refresh_soon(step);
+    }
+
+    /// Tells the parts that used a connection that it is gone.
+    fn on_link_gone(&mut self, step: &mut Step<'_, P>, peer: P) {
+        self.fingers.remove(peer);
+        self.fingers.back_off(peer, step.now);
+        self.probe_relays_of(step, peer);
+        part!(self, step, keyless | ctx | self.messaging.on_peer_dead(ctx, peer));
+        part!(self, step, |ctx| self.subgroups.on_peer_dead(ctx, peer));
+        part!(self, step, |ctx| self.paths.on_peer_dead(ctx, peer));
+        if self.subgroups.leads() {
+            part!(self, step, over_paths | ctx | self.directory.on_peer_dead(ctx, peer));
+        }
+    }
+
+    /// Probes the neighbours on all paths if the dead peer led this peer's subgroup.
+    ///
+    /// Relays may have died with it, and now no leader reports them.
+    fn probe_relays_of(&mut self, step: &mut Step<'_, P>, dead: P) {
+        if !self.subgroups.memberships().any(|membership| membership.is_led_by(dead)) {
+            return;
+        }
+        let relays: Vec<P> = self.paths.neighbours().map(|(peer, ..)| peer).filter(|peer| *peer != dead).collect();
+        for relay in relays {
+            part!(self, step, keyless | ctx | self.links.suspect(ctx, relay));
+        }
+    }
+
+    /// Handles a failed dial. Messages to the peer are lost, but it does not count as dead.
+    pub(super) fn on_unreachable(&mut self, step: &mut Step<'_, P>, peer: P, failure: DialFailure) {
+        let no_room = failure == DialFailure::NoRoom;
+        self.fingers.back_off(peer, step.now);
+        part!(self, step, keyless | ctx | self.links.on_peer_unreachable(ctx, peer, failure));
+        part!(self, step, keyless | ctx | self.messaging.on_peer_dead(ctx, peer));
+        part!(self, step, |ctx| self.paths.on_peer_dead(ctx, peer));
+        if !no_room {
+            part!(self, step, |ctx| self.subgroups.on_peer_unreachable(ctx, peer));
+        }
+        if self.subgroups.leads() {
+            part!(self, step, over_paths | ctx | self.directory.on_peer_dead(ctx, peer));
+        }
+        if !no_room && self.ring.is_asked_to_let_in(peer) {
+            // This node cannot dial the owner of its new address. Try another address.
+            self.enter_ring(step);
+        }
+        self.refresh_soon(step);
+    }
+}

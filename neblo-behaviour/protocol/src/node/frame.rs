@@ -1,0 +1,115 @@
+//! Frames: the messages between two nodes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::codec::{Pieces, WireError, choice, encoded_len, from_bytes, from_shared, record, to_bytes, to_pieces};
+use crate::context::{Addresses, Peer};
+use crate::directory::DirectoryMessage;
+use crate::interface::Lane;
+use crate::link::LinkMessage;
+use crate::messaging::MessagingMessage;
+use crate::paper::PaperMessage;
+use crate::path::PathMessage;
+use crate::ring::RingMessage;
+use crate::subgroup::SubgroupMessage;
+
+record! {
+    /// The first frame on every lane.
+    #[derive(Default)]
+    pub struct Hello {
+        /// Protocol versions of the sender, as a bit set (bit 1 = version 1).
+        1 => versions: u64,
+        /// Features and notices, as a bit set. Bit 0 is [`TWIN`](Hello::TWIN).
+        2 => features: u64,
+        /// A random number that identifies this run of the node.
+        3 => incarnation: u64,
+        /// The largest frame that the sender accepts, in bytes.
+        4 => max_frame: u32,
+        /// Direct addresses of the sender. It includes them only on a circuit.
+        5 => addresses: Option<Arc<Addresses>>,
+        /// Seconds since 1970, by the sender's clock.
+        6 => clock: Option<u64>,
+    }
+}
+
+impl Hello {
+    /// Version 1 in [`versions`](Self::versions).
+    pub const VERSION_1: u64 = 1 << 1;
+    /// In [`features`](Self::features): another node runs with the identity of the receiver.
+    pub const TWIN: u64 = 1;
+}
+
+choice! {
+    /// A message to another node.
+    pub enum Frame<P> {
+        /// The first frame on every lane. The libp2p binding handles it, never the node.
+        0 => Hello(Hello),
+        /// Probes of a link.
+        1 => Link(LinkMessage),
+        /// Ring maintenance.
+        2 => Ring(RingMessage<P>),
+        /// Messages to overlay addresses.
+        3 => Messaging(MessagingMessage),
+        /// Subgroups.
+        4 => Subgroup(SubgroupMessage<P>),
+        /// Paths.
+        5 => Path(PathMessage<P>),
+        /// Messages between leaders.
+        6 => Directory(DirectoryMessage<P>),
+        /// Paths under the paper's policy.
+        7 => Paper(PaperMessage<P>),
+    }
+}
+
+impl<P: Peer> Frame<P> {
+    /// Encodes the frame.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        to_bytes(self)
+    }
+
+    /// Decodes a frame that fills `bytes` exactly. Callers should ignore and count [`WireError::UnknownKind`].
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
+        from_bytes(bytes)
+    }
+
+    /// Returns the length of the encoded frame.
+    pub fn encoded_len(&self) -> usize {
+        encoded_len(self)
+    }
+
+    /// Encodes the frame without copying its payload, for the libp2p binding.
+    #[doc(hidden)]
+    pub fn to_pieces(&self) -> Pieces {
+        to_pieces(self)
+    }
+
+    /// Decodes like [`from_bytes`](Self::from_bytes), but shares `bytes` for a large payload, for the libp2p binding.
+    #[doc(hidden)]
+    pub fn from_shared(bytes: &Bytes) -> Result<Self, WireError> {
+        from_shared(bytes)
+    }
+
+    /// Returns the lane that carries the frame.
+    pub fn lane(&self) -> Lane {
+        match self {
+            Self::Messaging(_) => Lane::App,
+            _ => Lane::Urgent,
+        }
+    }
+
+    /// Returns the name of the frame's part, for counters.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::Hello(_) => "hello",
+            Self::Link(_) => "link",
+            Self::Ring(_) => "ring",
+            Self::Messaging(_) => "messaging",
+            Self::Subgroup(_) => "subgroup",
+            Self::Path(_) => "path",
+            Self::Directory(_) => "directory",
+            Self::Paper(_) => "paper",
+        }
+    }
+}

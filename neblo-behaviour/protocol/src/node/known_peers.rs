@@ -1,0 +1,167 @@
+//! Peers that a node knows from before. Through them it joins its ring again, and finds other rings.
+
+use derive_where::derive_where;
+
+use super::{Node, Step};
+use crate::context::{Contact, Peer};
+use crate::interface::Event;
+
+/// Most known peers. Tuned by hand.
+pub(super) const MAX_KNOWN: usize = 32;
+/// How many of the first known peers are never removed. Tuned by hand.
+pub(super) const MAX_PERMANENT: usize = 8;
+
+/// The known peers. The node asks them in turn.
+#[derive(Debug)]
+#[derive_where(Default)]
+pub(super) struct KnownPeers<P> {
+    peers: Vec<Contact<P>>,
+    /// The first of them, as the application has named them. They are never removed, and keep these addresses.
+    permanent: Vec<Contact<P>>,
+    /// Number of turns so far. The next one belongs to the peer at this index, modulo the number of peers.
+    turn: usize,
+}
+
+impl<P: Peer> KnownPeers<P> {
+    /// Starts with these peers. The first `permanent` ones are never removed.
+    pub(super) fn new(peers: Vec<Contact<P>>, permanent: usize) -> Self {
+        let permanent = peers.iter().take(permanent).cloned().collect();
+        Self { peers, permanent, turn: 0 }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.peers.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.peers.is_empty()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Contact<P>> {
+        self.peers.iter()
+    }
+
+    /// Returns the peers whose turn is next, at most `most`. They keep their turn.
+    pub(super) fn peek(&self, most: usize) -> Vec<Contact<P>> {
+        let first = self.turn % self.peers.len().max(1);
+        self.peers.iter().cycle().skip(first).take(self.peers.len().min(most)).cloned().collect()
+    }
+
+    /// Skips this many peers.
+    pub(super) fn skip(&mut self, count: usize) {
+        self.turn += count;
+    }
+
+    /// Gives a peer the next turn.
+    pub(super) fn turn_to(&mut self, peer: P) {
+        self.turn = self.peers.iter().position(|known| known.peer == peer).unwrap_or(self.turn);
+    }
+
+    /// Puts a peer before all others, and gives it the next turn.
+    pub(super) fn put_first(&mut self, contact: Contact<P>) {
+        self.peers.retain(|known| known.peer != contact.peer);
+        self.peers.insert(0, contact);
+        self.turn = 0;
+    }
+
+    /// Adds the known addresses of a peer to those that it states.
+    ///
+    /// The peer may have another address by now, or its router lets nobody at home dial the stated one.
+    pub(super) fn with_known_addresses(&self, stated: Contact<P>) -> Contact<P> {
+        let known = self.peers.iter().find(|known| known.peer == stated.peer);
+        known.map_or_else(|| stated.clone(), |known| known.with_addresses_of(&stated))
+    }
+
+    /// Returns the latest contact of a peer. If the peer is permanent, the addresses that the application has named come first.
+    fn with_permanent_addresses(&self, latest: &Contact<P>) -> Contact<P> {
+        let permanent = self.permanent.iter().find(|permanent| permanent.peer == latest.peer);
+        permanent.map_or_else(|| latest.clone(), |permanent| permanent.with_addresses_of(latest))
+    }
+
+    /// Adds a peer that the application has found, or new addresses of a known one.
+    fn add_found(&mut self, found: Contact<P>) {
+        let latest = self.with_permanent_addresses(&found);
+        if let Some(known) = self.peers.iter_mut().find(|known| known.peer == found.peer) {
+            // The latest addresses come first. A contact has room for eight, and many homes get another one each night.
+            *known = latest.with_addresses_of(known);
+        } else if self.make_room() {
+            self.peers.push(found);
+        }
+    }
+
+    /// Adds a member of the ring, or replaces its addresses. Returns whether anything has changed.
+    fn add_member(&mut self, member: &Contact<P>) -> bool {
+        let latest = self.with_permanent_addresses(member);
+        if let Some(known) = self.peers.iter_mut().find(|known| known.peer == member.peer) {
+            let has_changed = !known.is_same(&latest);
+            *known = latest;
+            return has_changed;
+        }
+        let has_room = self.make_room();
+        if has_room {
+            self.peers.push(member.clone());
+        }
+        has_room
+    }
+
+    /// Makes room for another peer. Returns false if all are permanent.
+    fn make_room(&mut self) -> bool {
+        if self.peers.len() < MAX_KNOWN {
+            return true;
+        }
+        // Peers behind a relay go first, because they may have changed their relay.
+        let can_go = |known: &Contact<P>| !self.permanent.contains(known);
+        let relayed = self.peers.iter().position(|known| can_go(known) && known.is_relayed());
+        let Some(at) = relayed.or_else(|| self.peers.iter().position(can_go)) else { return false };
+        self.peers.remove(at);
+        true
+    }
+}
+
+impl<P: Peer> Node<P> {
+    /// Returns these contacts without this peer itself, and only as many as it keeps.
+    pub(super) fn without_self(&self, known: Vec<Contact<P>>) -> Vec<Contact<P>> {
+        known.into_iter().filter(|contact| contact.peer != self.me.peer).take(MAX_KNOWN).collect()
+    }
+
+    /// Remembers a peer for later joins.
+    pub(super) fn remember_member(&mut self, step: &mut Step<'_, P>, contact: Contact<P>) {
+        if contact.peer != self.me.peer && contact.has_addresses() && self.known_peers.add_member(&contact) {
+            Self::emit(step, Event::Known(contact));
+        }
+    }
+
+    /// Adds peers that the application has found. They may have a ring of their own, so this node asks them soon.
+    pub(super) fn add_known_peers(&mut self, found: Vec<Contact<P>>) {
+        for contact in self.without_self(found) {
+            self.known_peers.add_found(contact);
+        }
+        self.upkeep.search_soon();
+    }
+
+    /// Updates the known addresses of ring neighbours. Many homes get another address each night.
+    pub(super) fn update_known_addresses(&mut self, step: &mut Step<'_, P>) {
+        let is_known = |neighbour: &&Contact<P>| self.known_peers.peers.contains(neighbour);
+        let neighbours: Vec<_> = self.connections.ring_neighbours.iter().filter(is_known).cloned().collect();
+        neighbours.into_iter().for_each(|neighbour| self.remember_member(step, neighbour));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_that_moves_each_night_is_known_at_its_latest_address() {
+        let contact = |peer: u32, night: u8| Contact::new(peer, vec![vec![night]]);
+        let mut known = KnownPeers::new(vec![contact(2, 0), contact(1, 0)], 1);
+        for night in 1..20 {
+            known.add_found(contact(1, night));
+            known.add_found(contact(2, night));
+        }
+        let addresses = |at: usize| known.peers[at].addresses().map(<[u8]>::to_vec).collect::<Vec<_>>();
+        assert_eq!(addresses(1)[..2], [[19], [18]]);
+        // The application named this one when it joined.
+        assert_eq!(addresses(0)[..2], [[0], [19]]);
+    }
+}

@@ -1,0 +1,113 @@
+//! Collects the outputs of the parts. Frames and timers leave at once, while events wait for `Node`.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::{Frame, Output};
+use crate::client::{Client, ClientEvent, ClientTimer};
+use crate::context::{Contact, Part, Peer, Sink};
+use crate::directory::{Directory, DirectoryEvent, DirectoryTimer};
+use crate::link::{LinkEvent, LinkTimer, Links};
+use crate::messaging::{Messaging, MessagingEvent, MessagingTimer};
+use crate::paper::{Paper, PaperEvent, PaperTimer};
+use crate::path::{PathEvent, PathMessage, PathTimer, Paths};
+use crate::ring::{Ring, RingEvent, RingTimer};
+use crate::subgroup::{SubgroupEvent, SubgroupTimer, Subgroups};
+
+/// A timer of a node. It comes with [`Output::Arm`], and returns with [`Input::Expired`](super::Input::Expired). Callers need not know
+/// its content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Timer<P> {
+    /// A timer of the ring.
+    Ring(RingTimer),
+    /// A timer of a link.
+    Link(LinkTimer<P>),
+    /// A timer of messaging.
+    Messaging(MessagingTimer),
+    /// A timer of subgroups.
+    Subgroup(SubgroupTimer),
+    /// A timer of paths.
+    Path(PathTimer),
+    /// A timer of the directory.
+    Directory(DirectoryTimer),
+    /// A timer of the client.
+    Client(ClientTimer),
+    /// A timer of the paper's mechanism.
+    Paper(PaperTimer),
+    /// Ask the owners of an interval again to restore lost data.
+    RetryInterval(u64),
+    /// Run a round of regular maintenance.
+    RunUpkeep(u64),
+    /// Check which connections to hold.
+    RefreshConnections,
+    /// Answer the `Leave` commands.
+    AnswerLeave,
+}
+
+/// An event of a part that `Node` has not handled yet.
+pub(super) enum PartEvent<P> {
+    Ring(RingEvent<P>),
+    Link(LinkEvent<P>),
+    Messaging(MessagingEvent<P>),
+    Subgroup(SubgroupEvent<P>),
+    Path(PathEvent<P>),
+    Directory(DirectoryEvent<P>),
+    Client(ClientEvent),
+    Paper(PaperEvent<P>),
+    /// This node has sent itself a message, as the only relay of its own path.
+    ToSelf(PathMessage<P>),
+}
+
+pub(super) struct NodeSink<'a, P> {
+    pub(super) me: P,
+    pub(super) out: &'a mut Vec<Output<P>>,
+    pub(super) queue: &'a mut VecDeque<PartEvent<P>>,
+    /// Decides how late timers expire, so that neighbours do not act in step.
+    pub(super) random: u64,
+}
+
+impl<P: Peer> NodeSink<'_, P> {
+    fn send_frame(&mut self, to: &Contact<P>, frame: Frame<P>) {
+        if to.peer == self.me
+            && let Frame::Path(message) = frame
+        {
+            return self.queue.push_back(PartEvent::ToSelf(message));
+        }
+        self.out.push(Output::Send { to: to.clone(), lane: frame.lane(), frame: Box::new(frame) });
+    }
+}
+
+macro_rules! sinks {
+    ($($part:ident: $name:ident, $frame:expr, $jitter_steps:expr;)*) => {$(
+        impl<P: Peer> Sink<P, $part<P>> for NodeSink<'_, P> {
+            fn send(&mut self, to: &Contact<P>, message: <$part<P> as Part<P>>::Message) {
+                let frame: fn(<$part<P> as Part<P>>::Message) -> Frame<P> = $frame;
+                self.send_frame(to, frame(message));
+            }
+            fn arm(&mut self, after: Duration, timer: <$part<P> as Part<P>>::Timer) {
+                let steps = self.random.checked_rem($jitter_steps).unwrap_or(0) as u32;
+                let jitter = after / 64 * steps;
+                self.out.push(Output::Arm { after: after + jitter, timer: Timer::$name(timer) });
+            }
+            fn emit(&mut self, event: <$part<P> as Part<P>>::Event) {
+                self.queue.push_back(PartEvent::$name(event));
+            }
+        }
+    )*};
+}
+
+/// Timers may expire up to an eighth late, in steps of 1/64. Nodes that start together then drift apart.
+const JITTER_STEPS: u64 = 9;
+/// Requests must end exactly at their time-out, so their timers have no delay.
+const NO_JITTER: u64 = 0;
+
+sinks! {
+    Ring: Ring, Frame::Ring, JITTER_STEPS;
+    Links: Link, Frame::Link, JITTER_STEPS;
+    Messaging: Messaging, Frame::Messaging, NO_JITTER;
+    Subgroups: Subgroup, Frame::Subgroup, JITTER_STEPS;
+    Paths: Path, Frame::Path, JITTER_STEPS;
+    Directory: Directory, Frame::Directory, JITTER_STEPS;
+    Client: Client, |never| void::unreachable(never), JITTER_STEPS;
+    Paper: Paper, Frame::Paper, JITTER_STEPS;
+}

@@ -1,0 +1,122 @@
+//! The state of a node, for people, monitoring and tests.
+
+use super::Node;
+use crate::address::OverlayAddr;
+use crate::client::AnonymitySet;
+use crate::context::Peer;
+use crate::directory::Directory;
+use crate::interface::{Purpose, Status, Token};
+use crate::link::Links;
+use crate::messaging::Messaging;
+use crate::path::Paths;
+use crate::ring::{Fingers, Ring};
+use crate::subgroup::Subgroups;
+
+impl<P: Peer> Node<P> {
+    /// Returns the overlay address of a member.
+    pub fn address(&self) -> Option<OverlayAddr> {
+        self.ring.me().filter(|_| self.ring.is_member()).map(|me| me.address)
+    }
+
+    /// Returns the ring part.
+    pub fn ring(&self) -> &Ring<P> {
+        &self.ring
+    }
+
+    /// Returns the links, for simulations that model idle ones.
+    pub fn links(&self) -> &Links<P> {
+        &self.links
+    }
+
+    /// Returns the subgroup part.
+    pub fn subgroups(&self) -> &Subgroups<P> {
+        &self.subgroups
+    }
+
+    /// Returns the directory.
+    pub fn directory(&self) -> &Directory<P> {
+        &self.directory
+    }
+
+    /// Returns the path part.
+    pub fn paths(&self) -> &Paths<P> {
+        &self.paths
+    }
+
+    /// Returns the messaging part.
+    pub fn messages(&self) -> &Messaging<P> {
+        &self.messaging
+    }
+
+    /// Returns the long links.
+    pub fn fingers(&self) -> &Fingers<P> {
+        &self.fingers
+    }
+
+    /// Returns the ticket with which a stream has reached this publisher. The requester's handshake names it.
+    pub fn arrived_ticket(&self, stream: u64) -> Option<[u8; 16]> {
+        self.paths.arrived_ticket(stream)
+    }
+
+    /// Returns the ticket by which the publisher knows the stream that is being opened for this command. The requester's handshake
+    /// names it.
+    pub fn publisher_ticket(&self, token: Token) -> Option<[u8; 16]> {
+        self.client.publisher_ticket(token)
+    }
+
+    /// Returns a snapshot of the node.
+    pub fn status(&self) -> Status {
+        let home = self.subgroups.home();
+        let (publications, publications_held) = self.client.publications();
+        let leader = home.and_then(|home| home.leader());
+        let anonymity_set = self.anonymity_set();
+        let (paths_ready, has_view) = (self.paths.ready(), self.paths.has_view());
+        let is_hidden = paths_ready.contains(&Purpose::Publishing) && anonymity_set.members >= AnonymitySet::LEAST;
+        let future_set = self.future_anonymity_set();
+        let carriers = match future_set {
+            Some(members) => members.saturating_sub(AnonymitySet::NON_CARRIERS),
+            None => self.paths.carriers(),
+        };
+        // The leader of the only subgroup has its paths there, once it needs them.
+        let leads_all = self.subgroups.leads()
+            && self.subgroups.largest_other() == 0
+            && home
+                .is_some_and(|home| home.list.members.len() >= if self.allows_weak { 2 } else { AnonymitySet::LEAST });
+        let status = Status {
+            address: self.address(),
+            range: self.ring.range().map(|(range, _)| range),
+            successors: self.ring.successors().len(),
+            neighbours: self.ring.successors().iter().map(|entry| entry.contact.peer.to_bytes()).collect(),
+            fingers: self.fingers.iter().count(),
+            subgroup: home.map(|home| home.subgroup()),
+            is_leader: self.subgroups.leads(),
+            leader: leader.map(|leader| leader.contact.peer.to_bytes()),
+            members: home.map_or(0, |home| home.list.members.len()),
+            candidate: self.subgroups.candidate_rank(),
+            anonymity_set: self.paths.anonymity_set(),
+            carriers,
+            ready: is_hidden || leads_all || future_set.is_some_and(|members| members >= AnonymitySet::LEAST),
+            leaders: self.subgroups.leaders().count() + usize::from(self.subgroups.leads()),
+            paths_ready,
+            // Without a subgroup, the paths are wanted but not under way.
+            paths_building: if has_view { self.paths.building() } else { Vec::new() },
+            paths_later: self.paths.later(),
+            relayed_paths: self.paths.relayed(),
+            relayed_streams: self.paths.relayed_streams(),
+            publications,
+            publications_held,
+            rows: self.directory.rows(),
+            copied_rows: self.directory.copied_rows(),
+            counters: self.counters.iter().map(|(name, count)| (*name, *count)).collect(),
+        };
+        self.mechanism().complete_status(self, status)
+    }
+
+    /// Returns the size of another subgroup, including this peer, where this leader would become a guest.
+    ///
+    /// Returns `None` for other members, and for a leader that is a guest already.
+    fn future_anonymity_set(&self) -> Option<usize> {
+        let others = self.subgroups.largest_other();
+        (self.subgroups.leads() && self.subgroups.guest().is_none() && others > 0).then_some(others + 1)
+    }
+}

@@ -1,0 +1,167 @@
+//! Paths that end at this peer, because it leads their subgroup.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::forwarding::{open, seal};
+use super::relay_table::MAX_PER_PREVIOUS_HOP;
+use super::{Down, Opened, PathCtx, PathEvent, PathMessage, Paths, send_broken_to_owner};
+use crate::context::{Contact, Peer, Time};
+use crate::hashing::{finish, hasher};
+use crate::leader_rpc::{Envelope, LeaderReply, PathEnd};
+use crate::rate::{Limit, Rates};
+use crate::seal::Keys;
+use crate::seen::Seen;
+
+/// Most paths that may end at a leader. Tuned by hand.
+const MAX_ENDS: usize = 65_536;
+/// Requests from one path that the leader cannot open. Each one costs it a key exchange.
+///
+/// Beyond this limit, it drops all requests of this path unopened. Tuned by hand: honest owners send none.
+pub(super) const BAD_REQUESTS_PER_PATH: Limit = Limit { per_second: 1, burst: 8 };
+/// The same for all paths of one last relay.
+///
+/// Tuned by hand: one owner needs a hundred paths through a relay to block the others there.
+const BAD_REQUESTS_PER_RELAY: Limit = Limit { per_second: 100, burst: 512 };
+/// How long a leader remembers a request. A relay that resends one gets no second reply. Tuned by hand.
+const REQUESTS_SEEN_FOR: Duration = Duration::from_secs(3_600);
+/// Most requests that it remembers. Tuned by hand: 18 a second for an hour.
+const MAX_SEEN_REQUESTS: usize = 65_536;
+
+pub(super) struct Ends<P> {
+    ends: BTreeSet<PathEnd<P>>,
+    /// Requests that the leader has opened. It ignores repeated ones.
+    seen_requests: Seen,
+    /// Limits the requests that the leader cannot open.
+    bad_requests_by_path: Rates<PathEnd<P>>,
+    bad_requests_by_relay: Rates<P>,
+}
+
+impl<P: Peer> Ends<P> {
+    pub(super) fn new() -> Self {
+        Self {
+            ends: BTreeSet::new(),
+            seen_requests: Seen::new(MAX_SEEN_REQUESTS, REQUESTS_SEEN_FOR),
+            bad_requests_by_path: Rates::new(BAD_REQUESTS_PER_PATH),
+            bad_requests_by_relay: Rates::new(BAD_REQUESTS_PER_RELAY),
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &PathEnd<P>> {
+        self.ends.iter()
+    }
+
+    pub(super) fn contains(&self, end: &PathEnd<P>) -> bool {
+        self.ends.contains(end)
+    }
+
+    /// Adds a path. Returns false if there are too many, in all or from this last relay.
+    fn insert(&mut self, end: PathEnd<P>) -> bool {
+        let with_id = |id| PathEnd { id, ..end };
+        let of_relay = self.ends.range(with_id(0)..=with_id(u64::MAX)).count();
+        let has_room = self.ends.len() < MAX_ENDS && of_relay < MAX_PER_PREVIOUS_HOP;
+        if has_room {
+            self.ends.insert(end);
+        }
+        has_room
+    }
+
+    /// Opens a sealed request. Returns `None` for a damaged or repeated one, or if too many were damaged.
+    fn open_request(
+        &mut self,
+        now: Time,
+        keys: &dyn Keys<P>,
+        leader_secret: &[u8; 32],
+        end: PathEnd<P>,
+        sealed: &[u8],
+    ) -> Option<Envelope> {
+        if !self.bad_requests_by_path.has_one(now, end) || !self.bad_requests_by_relay.has_one(now, end.last_relay) {
+            return None;
+        }
+        let request = finish(hasher!("neblo 1 record").update(sealed));
+        if self.seen_requests.contains(&request) {
+            return None;
+        }
+        let envelope = open(keys, leader_secret, sealed);
+        if envelope.is_some() {
+            self.seen_requests.insert(now, request);
+        } else {
+            self.bad_requests_by_path.take(now, end, 1);
+            self.bad_requests_by_relay.take(now, end.last_relay, 1);
+        }
+        envelope
+    }
+}
+
+impl<P: Peer> Paths<P> {
+    /// Completes the setup of a path at this leader.
+    pub(super) fn accept_path(&mut self, ctx: &mut PathCtx<'_, P>, last_relay: P, id: u64) {
+        if self.ends.insert(PathEnd { last_relay, id }) {
+            ctx.out.send(&Contact::bare(last_relay), PathMessage::Opened(Opened { id }));
+        } else {
+            send_broken_to_owner(ctx, last_relay, id);
+        }
+    }
+
+    /// Handles a sealed request to this leader.
+    pub(super) fn on_request(
+        &mut self,
+        ctx: &mut PathCtx<'_, P>,
+        leader_secret: &[u8; 32],
+        end: PathEnd<P>,
+        sealed: &[u8],
+    ) {
+        if let Some(envelope) = self.ends.open_request(ctx.now, ctx.keys, leader_secret, end, sealed) {
+            ctx.out.emit(PathEvent::RequestArrived { end, envelope: Box::new(envelope) });
+        }
+    }
+
+    /// Sends a reply from this leader down a path.
+    pub fn send_down(&mut self, ctx: &mut PathCtx<'_, P>, end: PathEnd<P>, reply: &[u8; 32], message: &LeaderReply) {
+        if !self.ends.contains(&end) {
+            return;
+        }
+        if let Some(sealed) = seal(ctx.keys, ctx.rng, reply, message) {
+            ctx.out.send(&Contact::bare(end.last_relay), PathMessage::Down(Down { id: end.id, sealed }));
+        }
+    }
+
+    /// Forgets a path that ends at this leader. Returns false if there is none.
+    pub(super) fn forget_end(&mut self, ctx: &mut PathCtx<'_, P>, end: PathEnd<P>) -> bool {
+        let is_known = self.ends.ends.remove(&end);
+        if is_known {
+            ctx.out.emit(PathEvent::EndLost(end));
+        }
+        is_known
+    }
+
+    /// Forgets all paths from a dead last relay.
+    pub(super) fn forget_ends_from(&mut self, ctx: &mut PathCtx<'_, P>, last_relay: P) {
+        let lost: Vec<_> = self.ends.iter().filter(|end| end.last_relay == last_relay).copied().collect();
+        for end in lost {
+            self.forget_end(ctx, end);
+        }
+    }
+
+    /// Closes a path that ends at this leader.
+    pub fn close_end(&mut self, ctx: &mut PathCtx<'_, P>, end: PathEnd<P>) {
+        if self.ends.contains(&end) {
+            send_broken_to_owner(ctx, end.last_relay, end.id);
+            self.forget_end(ctx, end);
+        }
+    }
+
+    /// Closes all paths that end here, because this peer leads another subgroup or none.
+    pub(super) fn close_all_ends(&mut self, ctx: &mut PathCtx<'_, P>) {
+        for end in self.ends.iter().copied().collect::<Vec<_>>() {
+            self.close_end(ctx, end);
+        }
+    }
+
+    /// Closes the old end of a repaired path at this leader.
+    pub fn close_moved_end(&mut self, ctx: &mut PathCtx<'_, P>, old: PathEnd<P>) {
+        if self.ends.ends.remove(&old) {
+            send_broken_to_owner(ctx, old.last_relay, old.id);
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Sends and forwards what travels along a path: sealed requests and replies, and reports of breaks.
+//!
+//! Each message ends at this peer if it owns the path, or leads the subgroup. Otherwise, this peer relays it. Sealed messages are
+//! padded to one of two sizes.
+
+use rand::Rng;
+
+use super::own_paths::{BrokenBy, Role};
+use super::relay_table::{PathKey, RelayState};
+use super::{
+    Broken, Down, PathCtx, PathEvent, PathMessage, Paths, Sealed, Up, send_broken_to_leader, send_broken_to_owner,
+};
+use crate::codec::{Wire, from_bytes, to_bytes};
+use crate::context::{Contact, Peer, Time};
+use crate::interface::Purpose;
+use crate::leader_rpc::{Envelope, LeaderReply, LeaderRequest, MAX_SEALED_PLAIN, PathEnd, SEALED_SIZES};
+use crate::seal::{Keys, SEAL_OVERHEAD};
+
+impl<P: Peer> Paths<P> {
+    pub(super) fn on_up(&mut self, ctx: &mut PathCtx<'_, P>, leader_secret: &[u8; 32], from: P, up: Up) {
+        if !self.admit(ctx.now, from, &up.sealed) {
+            return;
+        }
+        let end = PathEnd { last_relay: from, id: up.id };
+        if self.ends.contains(&end) {
+            self.on_request(ctx, leader_secret, end, &up.sealed);
+        } else if let Some(link) = self.relay_table.towards_leader(ctx.now, from, up.id) {
+            let up = Up { id: link.id, ..up };
+            ctx.out.send(&link.contact, PathMessage::Up(up));
+            ctx.out.emit(PathEvent::Forwarded(link.contact.peer));
+        } else {
+            send_broken_to_owner(ctx, from, up.id);
+        }
+    }
+
+    pub(super) fn on_down(&mut self, ctx: &mut PathCtx<'_, P>, from: P, down: Down) {
+        if !self.admit(ctx.now, from, &down.sealed) {
+            return;
+        }
+        if let Some(own) = self.own.at_mut(from, down.id) {
+            let reply = open(ctx.keys, &own.secret, &down.sealed);
+            if let Some(reply) = reply.filter(|reply| counts_on(own.role, reply)) {
+                own.record_answer();
+                ctx.out.emit(PathEvent::LeaderReply(Box::new(reply)));
+            }
+        } else if let Some(link) = self.relay_table.towards_owner(ctx.now, from, down.id) {
+            let down = Down { id: link.id, ..down };
+            ctx.out.send(&link.contact, PathMessage::Down(down));
+            ctx.out.emit(PathEvent::Forwarded(link.contact.peer));
+        } else if !self.delayed_breaks.has(from, down.id) {
+            // A delayed break waits for the next report. Otherwise, the leader could send a message to find out who has just left.
+            send_broken_to_leader(ctx, &Contact::bare(from), down.id);
+        }
+    }
+
+    /// Checks the size of a sealed payload, and counts its bytes for the sender. Returns whether to accept it.
+    fn admit(&mut self, now: Time, from: P, sealed: &Sealed) -> bool {
+        SEALED_SIZES.contains(&sealed.len()) && self.byte_rates.take(now, from, sealed.len() as u64)
+    }
+
+    pub(super) fn on_broken(&mut self, ctx: &mut PathCtx<'_, P>, from: P, broken: Broken) {
+        if broken.up {
+            self.on_broken_before(ctx, from, broken.id);
+        } else {
+            self.on_broken_behind(ctx, from, broken.id);
+        }
+    }
+
+    /// Handles a path that broke between its owner and this peer.
+    fn on_broken_before(&mut self, ctx: &mut PathCtx<'_, P>, previous: P, id: u64) {
+        if self.forget_end(ctx, PathEnd { last_relay: previous, id }) {
+            return;
+        }
+        let Some(entry) = self.relay_table.take(PathKey { previous, id }) else { return };
+        self.streams.forget_path(entry.key());
+        if entry.state == RelayState::Opening {
+            // The next hop never answered, so the next path setup avoids it.
+            self.backed_off.add_silent(ctx.now, entry.next.peer);
+        }
+        send_broken_to_leader(ctx, &entry.next, entry.next_id);
+    }
+
+    /// Handles a path that broke between this peer and the leader.
+    fn on_broken_behind(&mut self, ctx: &mut PathCtx<'_, P>, next: P, id: u64) {
+        // The next hop knows already, so it needs no report.
+        self.delayed_breaks.take(next, id);
+        if let Some(purpose) = self.own_at(next, id) {
+            return self.rebuild(ctx, purpose, BrokenBy::AnyRelay);
+        }
+        if !self.own.take(|path| path.is_at(next, id)).is_empty() {
+            // The path was not in use.
+            return;
+        }
+        let Some(entry) = self.relay_table.take_by_next(next, id) else { return };
+        if matches!(entry.state, RelayState::Repairing(_)) {
+            // This repair failed. Another attempt may succeed.
+            return self.repair_or_break(ctx, entry);
+        }
+        self.streams.forget_path(entry.key());
+        send_broken_to_owner(ctx, entry.previous, entry.previous_id);
+    }
+
+    /// Returns the key that seals requests over this path, if it is ready.
+    pub fn leader_key(&self, purpose: Purpose) -> Option<[u8; 32]> {
+        self.own.get(purpose).filter(|path| path.is_ready()).map(|path| path.leader_key)
+    }
+
+    /// Sends a request to the leader. Returns false if the path is not ready or the request is too long.
+    pub fn send_up(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, request: LeaderRequest) -> bool {
+        let Some(path) = self.own.get(purpose) else { return false };
+        let Some(first) = path.ready_link() else { return false };
+        let envelope = Envelope { reply: path.public, request };
+        let Some(sealed) = seal(ctx.keys, ctx.rng, &path.leader_key, &envelope) else { return false };
+        ctx.out.send(&first.contact, PathMessage::Up(Up { id: first.id, sealed }));
+        ctx.out.emit(PathEvent::Forwarded(first.contact.peer));
+        true
+    }
+}
+
+/// Returns whether a leader's reply counts on an own path with this role.
+fn counts_on(role: Role, reply: &LeaderReply) -> bool {
+    match reply {
+        // Streams use the current path, so only its last relay can prepare them.
+        LeaderReply::Resolved(_) => role == Role::InUse,
+        LeaderReply::Hits(_) | LeaderReply::Incoming(_) => true,
+        // A former leader cannot answer for the present one.
+        LeaderReply::Announced(_) | LeaderReply::Renewed(_) | LeaderReply::Declined(_) => role != Role::Former,
+    }
+}
+
+/// Seals a value to a key. Returns `None` if it does not fit the larger size.
+pub(super) fn seal<P: Peer, T: Wire>(
+    keys: &dyn Keys<P>,
+    rng: &mut dyn Rng,
+    to: &[u8; 32],
+    value: &T,
+) -> Option<Sealed> {
+    let bytes = to_bytes(value);
+    if bytes.len() > MAX_SEALED_PLAIN {
+        return None;
+    }
+    let fits = SEALED_SIZES.into_iter().find(|size| bytes.len() + 4 + SEAL_OVERHEAD <= *size)?;
+    let mut plain = u32::try_from(bytes.len()).ok()?.to_be_bytes().to_vec();
+    plain.extend(bytes);
+    plain.resize(fits - SEAL_OVERHEAD, 0);
+    Sealed::new(keys.seal(rng, to, &plain))
+}
+
+/// Opens a message with the secret of its key.
+pub(super) fn open<P: Peer, T: Wire>(keys: &dyn Keys<P>, secret: &[u8; 32], sealed: &[u8]) -> Option<T> {
+    let plain = keys.open(secret, sealed)?;
+    let (len, rest) = plain.split_first_chunk::<4>()?;
+    let len = usize::try_from(u32::from_be_bytes(*len)).ok()?;
+    from_bytes(rest.get(..len)?).ok()
+}

@@ -1,0 +1,116 @@
+//! Read access to the paths of a peer.
+
+use std::sync::Arc;
+
+use super::own_paths::OwnPath;
+use super::{FirstRelays, Paths, View};
+use crate::context::Peer;
+use crate::interface::{Purpose, Status};
+use crate::leader_rpc::PathEnd;
+
+/// Returns the chance that a path's first relay is one of `colluding` peers, out of `carriers` that can relay. The first relay
+/// knows the owner.
+pub fn odds_of_exposure(colluding: usize, carriers: usize) -> f64 {
+    if carriers == 0 { 0.0 } else { colluding.min(carriers) as f64 / carriers as f64 }
+}
+
+/// Returns the same chance for an owner with several first relays, as with a [second path](crate::PathPolicy::second_path).
+pub fn odds_of_exposure_to(first_relays: usize, colluding: usize, carriers: usize) -> f64 {
+    let is_honest = |drawn| 1.0 - odds_of_exposure(colluding, carriers.saturating_sub(drawn));
+    1.0 - (0..first_relays).map(is_honest).product::<f64>()
+}
+
+impl Status {
+    /// Returns the chance that others know which paths are this node's, if `colluding` of its [`carriers`](Self::carriers) work
+    /// together. Does not hold under [`PathPolicy::paper`](crate::PathPolicy::paper), which hides less.
+    pub fn odds_of_exposure(&self, colluding: usize) -> f64 {
+        let mut purposes = self.paths_ready.iter().chain(&self.paths_building).chain(&self.paths_later);
+        // The second path for publishing has another first relay.
+        let first_relays = if purposes.any(|purpose| *purpose == Purpose::PublishingAgain) { 2 } else { 1 };
+        odds_of_exposure_to(first_relays, colluding, self.carriers)
+    }
+}
+
+impl<P: Peer> Paths<P> {
+    /// Returns the first relays. Applications save them for the next start.
+    pub fn first_relays(&self) -> &FirstRelays<P> {
+        &self.first_relays
+    }
+
+    /// Returns the number of paths that this peer relays.
+    pub fn relayed(&self) -> usize {
+        self.relay_table.len()
+    }
+
+    /// Lists relayed paths for tests and simulations: previous hop and id, next hop and id.
+    pub fn relayed_links(&self) -> impl Iterator<Item = ((P, u64), (P, u64))> {
+        self.relay_table.links()
+    }
+
+    /// Returns the next hop and id of a path from this link, for tests and simulations.
+    pub fn next_link(&self, (previous, id): (P, u64)) -> Option<(P, u64)> {
+        self.relay_table.by_previous(previous, id).map(|entry| (entry.next.peer, entry.next_id))
+    }
+
+    /// Returns the previous hop and id of a path to this link, for tests and simulations.
+    pub fn previous_link(&self, (next, id): (P, u64)) -> Option<(P, u64)> {
+        self.relay_table.by_next_hop(next, id).map(|entry| (entry.previous, entry.previous_id))
+    }
+
+    /// Lists the last relay and id of all paths that end here, for tests and simulations.
+    pub fn all_ends(&self) -> impl Iterator<Item = (P, u64)> {
+        self.ends.iter().map(|end| (end.last_relay, end.id))
+    }
+
+    /// Returns whether a path with this last relay and id ends here, for tests and simulations.
+    pub fn is_end(&self, (last_relay, id): (P, u64)) -> bool {
+        self.ends.contains(&PathEnd { last_relay, id })
+    }
+
+    /// Returns the first relay and id of one of this peer's ready paths, for tests and simulations.
+    pub fn first_link(&self, purpose: Purpose) -> Option<(P, u64)> {
+        self.own.get(purpose).and_then(OwnPath::ready_link).map(|first| (first.contact.peer, first.id))
+    }
+
+    /// Returns the number of streams that this peer relays.
+    pub fn relayed_streams(&self) -> usize {
+        self.streams.relayed()
+    }
+
+    /// Returns the size of the subgroup for this peer's paths, including the leader and this peer.
+    ///
+    /// The leader of the only subgroup is both.
+    pub fn anonymity_set(&self) -> usize {
+        let others = |view: &Arc<View<P>>| if view.leader.peer == self.me { 1 } else { 2 };
+        self.own_view.as_ref().map_or(0, |view| view.relays.len() + others(view))
+    }
+
+    /// Returns the number of peers that can relay this peer's paths.
+    pub fn carriers(&self) -> usize {
+        self.own_view.as_ref().map_or(0, |view| view.relays.len())
+    }
+
+    /// Returns whether this peer has a subgroup for its paths.
+    pub fn has_view(&self) -> bool {
+        self.own_view.is_some()
+    }
+
+    /// Returns purposes with a ready path.
+    pub fn ready(&self) -> Vec<Purpose> {
+        let mut ready: Vec<_> = self.own.in_use().filter(|path| path.is_ready()).map(|path| path.purpose).collect();
+        ready.sort_unstable();
+        ready
+    }
+
+    /// Returns purposes whose path is being set up.
+    pub fn building(&self) -> Vec<Purpose> {
+        let ready = self.ready();
+        self.wanted.iter().filter(|purpose| !ready.contains(purpose)).copied().collect()
+    }
+
+    /// Returns purposes whose path starts on demand or at a random time.
+    pub fn later(&self) -> Vec<Purpose> {
+        let purposes = Purpose::ALL.into_iter().chain([Purpose::PublishingAgain]);
+        purposes.filter(|purpose| self.starts_later(*purpose)).collect()
+    }
+}

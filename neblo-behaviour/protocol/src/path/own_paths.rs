@@ -1,0 +1,472 @@
+//! The paths of this peer: one each for publishing, searching and downloading (design D10).
+//!
+//! ```text
+//!           its wait is over             Opened
+//! Waiting ────────────────────▶ Building ───────▶ Ready
+//!    ▲                              │               │
+//!    └────────────── Broken ────────┴───────────────┘
+//! ```
+//!
+//! If path setup takes too long, the owner starts again at once. It also rebuilds a ready path at once after the first few breaks.
+//!
+//! A path in use may have a successor, and older ones stay open for a while. [`Role`] tells them apart.
+
+use std::time::Duration;
+
+use derive_where::derive_where;
+
+use super::breaks::DOUBTED_AFTER;
+use super::first_relays::Candidates;
+use super::reach::Reach;
+use super::relay_table::LinkEnd;
+use super::{Open, PathCtx, PathEvent, PathMessage, PathTimer, Paths, RELAYS, View, send_broken_to_leader};
+use crate::address::OverlayAddr;
+use crate::backoff::Backoff;
+use crate::context::{Contact, Peer, Time, draw};
+use crate::interface::Purpose;
+use crate::timers::TimerTable;
+
+/// Time-out for the first path setup. Each failure extends it by half.
+///
+/// Tuned by hand: several dials in a row fit, and a dead relay costs little time.
+const SETUP_WITHIN: Duration = Duration::from_millis(1_500);
+/// Longest time-out for path setup. Tuned by hand.
+const LONGEST_SETUP: Duration = Duration::from_secs(8);
+/// Waits after refused path setups. Tuned by hand.
+const RETRY: Backoff = Backoff { first: Duration::from_millis(100), longest: Duration::from_secs(10) };
+
+/// Weight of one answer in a path's success rate. Tuned by hand: two missing answers in a row bring it below [`LEAST_SUCCESS`].
+const ANSWER_WEIGHT: f32 = 0.3;
+/// Success rate below which the owner rebuilds a path, because a relay may drop everything. Tuned by hand.
+const LEAST_SUCCESS: f32 = 0.5;
+
+enum State<P> {
+    /// The path waits for its next setup, or for a member that can relay.
+    Waiting {
+        /// Number of failed setups in a row.
+        failures: u32,
+    },
+    /// The owner has sent `Open` to the first relay, and waits for `Opened`.
+    Building { first: LinkEnd<P>, failures: u32 },
+    /// The path carries messages.
+    Ready {
+        first: LinkEnd<P>,
+        /// Average success of requests, from 0 to 1.
+        success: f32,
+        /// Whether it is due for early replacement, because the subgroup has grown.
+        hastened: bool,
+    },
+}
+
+/// What an own path is for now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// It carries requests, once it is ready.
+    InUse,
+    /// It replaces the path in use as soon as it is ready.
+    Next {
+        /// Whether the other path is just old.
+        due_to_age: bool,
+    },
+    /// Another path has replaced it. It closes at this time.
+    Replaced { closes_at: Time },
+    /// It leads to a subgroup that this peer has left. It closes with the next report of breaks.
+    Former,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BrokenBy {
+    /// The first relay has died.
+    DeadFirstRelay,
+    /// Any relay on the path, perhaps on purpose. Each such break makes the owner wait longer.
+    AnyRelay,
+}
+
+/// One of this peer's own paths.
+pub(super) struct OwnPath<P> {
+    pub(super) purpose: Purpose,
+    pub(super) role: Role,
+    state: State<P>,
+    pub(super) subgroup: OverlayAddr,
+    leader: P,
+    pub(super) leader_key: [u8; 32],
+    /// Number of possible relays at path setup. The owner replaces the path once there are twice as many.
+    relays_at_setup: usize,
+    /// The repair secret of the first relay (design D11).
+    repair_secret: [u8; 16],
+    /// The X25519 key pair to which the leader seals its replies.
+    pub(super) secret: [u8; 32],
+    pub(super) public: [u8; 32],
+    /// Number of paths in a row that this peer abandoned for lack of answers.
+    abandoned_in_a_row: u8,
+}
+
+impl<P: Peer> OwnPath<P> {
+    pub(super) fn is_ready(&self) -> bool {
+        matches!(self.state, State::Ready { .. })
+    }
+    /// Returns the link to the first relay, once path setup has begun.
+    fn link(&self) -> Option<&LinkEnd<P>> {
+        match &self.state {
+            State::Waiting { .. } => None,
+            State::Building { first, .. } | State::Ready { first, .. } => Some(first),
+        }
+    }
+    /// Returns the same link, once the path is ready.
+    pub(super) fn ready_link(&self) -> Option<&LinkEnd<P>> {
+        self.link().filter(|_| self.is_ready())
+    }
+    pub(super) fn first(&self) -> Option<&Contact<P>> {
+        self.link().map(|first| &first.contact)
+    }
+    pub(super) fn is_at(&self, first: P, id: u64) -> bool {
+        self.link().is_some_and(|link| link.contact.peer == first && link.id == id)
+    }
+    pub(super) fn goes_through(&self, first: P) -> bool {
+        self.first().is_some_and(|contact| contact.peer == first)
+    }
+    /// Records an answer from the leader.
+    pub(super) fn record_answer(&mut self) {
+        if let State::Ready { success, .. } = &mut self.state {
+            *success += ANSWER_WEIGHT * (1.0 - *success);
+        }
+        self.abandoned_in_a_row = 0;
+    }
+    /// Tells the relays to close the path.
+    pub(super) fn close(&self, ctx: &mut PathCtx<'_, P>) {
+        if let Some(first) = self.link() {
+            send_broken_to_leader(ctx, &first.contact, first.id);
+        }
+    }
+    /// Returns whether the path leads to the leader in this view. A path without relays fits only while there are none.
+    ///
+    /// Another key of the same leader does not count. Otherwise a leader could show one member a new key and watch whose paths restart.
+    pub(super) fn fits(&self, view: &View<P>) -> bool {
+        let is_same_leader = self.subgroup == view.subgroup && self.leader == view.leader.peer;
+        is_same_leader && (self.relays_at_setup > 0 || view.relays.is_empty())
+    }
+    /// Returns whether the subgroup has outgrown this path. In a small subgroup, a path goes back and forth between the same
+    /// members.
+    fn is_outgrown(&self, relays: usize) -> bool {
+        relays >= 2 * self.relays_at_setup && self.relays_at_setup > 0
+    }
+    /// Marks a ready path for early replacement. Returns whether this is the first time.
+    pub(super) fn hasten(&mut self) -> bool {
+        match &mut self.state {
+            State::Ready { hastened, .. } => !std::mem::replace(hastened, true),
+            _ => false,
+        }
+    }
+}
+
+/// All paths of this peer. For each purpose, one is in use.
+#[derive_where(Default)]
+pub(super) struct OwnPaths<P>(Vec<OwnPath<P>>);
+
+impl<P: Peer> OwnPaths<P> {
+    pub(super) fn iter(&self) -> std::slice::Iter<'_, OwnPath<P>> {
+        self.0.iter()
+    }
+
+    /// Returns the paths in use.
+    pub(super) fn in_use(&self) -> impl Iterator<Item = &OwnPath<P>> {
+        self.iter().filter(|path| path.role == Role::InUse)
+    }
+
+    pub(super) fn get(&self, purpose: Purpose) -> Option<&OwnPath<P>> {
+        self.in_use().find(|path| path.purpose == purpose)
+    }
+
+    pub(super) fn get_mut(&mut self, purpose: Purpose) -> Option<&mut OwnPath<P>> {
+        self.0.iter_mut().find(|path| path.role == Role::InUse && path.purpose == purpose)
+    }
+
+    /// Returns the successor of the path in use.
+    pub(super) fn next_mut(&mut self, purpose: Purpose) -> Option<&mut OwnPath<P>> {
+        self.0.iter_mut().find(|path| matches!(path.role, Role::Next { .. }) && path.purpose == purpose)
+    }
+
+    /// Returns the path with this link to its first relay.
+    pub(super) fn at_mut(&mut self, first: P, id: u64) -> Option<&mut OwnPath<P>> {
+        self.0.iter_mut().find(|path| path.is_at(first, id))
+    }
+
+    pub(super) fn add(&mut self, path: OwnPath<P>) {
+        self.0.push(path);
+    }
+
+    /// Removes and returns these paths, the oldest first.
+    pub(super) fn take(&mut self, which: impl Fn(&OwnPath<P>) -> bool) -> Vec<OwnPath<P>> {
+        self.0.extract_if(.., |path| which(path)).collect()
+    }
+
+    /// Removes and returns the oldest of these paths, if there are more than `most`.
+    pub(super) fn take_surplus(&mut self, most: usize, which: impl Fn(&OwnPath<P>) -> bool) -> Option<OwnPath<P>> {
+        let oldest = self.iter().position(&which)?;
+        (self.iter().filter(|path| which(path)).count() > most).then(|| self.0.remove(oldest))
+    }
+
+    /// Removes and returns the path in use.
+    pub(super) fn take_used(&mut self, purpose: Purpose) -> Option<OwnPath<P>> {
+        self.take(|path| path.role == Role::InUse && path.purpose == purpose).pop()
+    }
+}
+
+impl<P: Peer> Paths<P> {
+    /// Starts a path for a purpose now. The node rebuilds it whenever it breaks.
+    pub fn open_path(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose) {
+        self.timers.stop(PathTimer::StartPath(purpose));
+        if self.wanted.insert(purpose) {
+            match self.own.take_used(purpose) {
+                Some(mut joining) if joining.is_ready() => {
+                    // It closes some time after the new path is ready.
+                    joining.role = Role::Replaced { closes_at: Time(u64::MAX) };
+                    self.own.add(joining);
+                }
+                Some(joining) => joining.close(ctx),
+                None => {}
+            }
+            self.build(ctx, purpose, 0);
+        }
+    }
+
+    /// Returns whether the path for a purpose is ready, and has this first relay.
+    pub fn leads_over(&self, purpose: Purpose, first: P) -> bool {
+        self.own.get(purpose).is_some_and(|path| path.is_ready() && path.goes_through(first))
+    }
+
+    /// Abandons all paths of this peer. Relays hear of it later, so that the time does not reveal who left.
+    pub fn leave(&mut self, ctx: &mut PathCtx<'_, P>) {
+        self.wanted.clear();
+        self.timers = TimerTable::default();
+        self.abandon_replacements(ctx, None);
+        for path in self.own.take(|path| path.role == Role::InUse) {
+            if let Some(first) = path.ready_link() {
+                self.report_later(ctx, &first.contact, first.id);
+            }
+        }
+    }
+
+    /// Returns the purpose of the path in use on this link.
+    pub(super) fn own_at(&self, first: P, id: u64) -> Option<Purpose> {
+        self.own.in_use().find(|path| path.is_at(first, id)).map(|path| path.purpose)
+    }
+
+    pub(super) fn build(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, failures: u32) {
+        let path = self.set_up(ctx, purpose, Role::InUse, failures);
+        self.own.take_used(purpose);
+        let Some(path) = path else { return };
+        let time_out = (0..failures.min(8)).fold(SETUP_WITHIN, |time, _| time + time / 2).min(LONGEST_SETUP);
+        self.timers.set(ctx, time_out, PathTimer::RetryPath(purpose));
+        self.own.add(path);
+    }
+
+    /// Starts path setup. Returns `None` without a subgroup.
+    pub(super) fn set_up(
+        &mut self,
+        ctx: &mut PathCtx<'_, P>,
+        purpose: Purpose,
+        role: Role,
+        failures: u32,
+    ) -> Option<OwnPath<P>> {
+        let view = self.own_view.clone()?;
+        let candidates = Candidates::new(&view, &self.backed_off, self.reach);
+        let order = self.first_relays.order();
+        let first = self.first_relays.choose(ctx.rng, ctx.now, candidates, purpose == Purpose::PublishingAgain);
+        // With nobody between this peer and the leader, it relays for itself. Both know each other anyway (design D18).
+        let is_alone_with_leader = view.relays.is_empty() && view.leader.peer != self.me;
+        let first = first.or_else(|| is_alone_with_leader.then(|| Contact::bare(self.me)));
+        if self.first_relays.order() != order {
+            ctx.out.emit(PathEvent::FirstRelaysChanged);
+        }
+        let (secret, public) = ctx.keys.generate(ctx.rng);
+        let id = ctx.rng.next_u64();
+        let repair_secret = draw(ctx.rng);
+        let state = match first {
+            Some(contact) => {
+                let open = Open { id, subgroup: view.subgroup, resume: repair_secret, left: Some(RELAYS) };
+                ctx.out.send(&contact, PathMessage::Open(open));
+                ctx.out.emit(PathEvent::SetupBegan(contact.peer));
+                State::Building { first: LinkEnd { contact, id }, failures }
+            }
+            None => State::Waiting { failures },
+        };
+        Some(OwnPath {
+            purpose,
+            role,
+            state,
+            subgroup: view.subgroup,
+            leader: view.leader.peer,
+            leader_key: view.leader_key,
+            relays_at_setup: view.relays.len(),
+            repair_secret,
+            secret,
+            public,
+            abandoned_in_a_row: self.own.get(purpose).map_or(0, |path| path.abandoned_in_a_row),
+        })
+    }
+
+    pub(super) fn on_own_opened(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose) {
+        let Some(path) = self.own.get_mut(purpose) else { return };
+        let State::Building { first, .. } = &path.state else { return };
+        self.first_relays.mark_working(first.contact.peer);
+        path.state = State::Ready { first: first.clone(), success: 1.0, hastened: false };
+        let repair_secret = path.repair_secret;
+        self.send_checks(ctx, purpose, repair_secret);
+        self.schedule_replacement(ctx, purpose);
+        let is_old = |path: &OwnPath<P>| matches!(path.role, Role::Replaced { .. }) && path.purpose == purpose;
+        let old_path_works = self.own.iter().any(is_old);
+        ctx.out.emit(PathEvent::Ready { purpose, old_path_works });
+        self.retry_others(ctx);
+    }
+
+    /// Retries refused paths at once, because path setup works again.
+    fn retry_others(&mut self, ctx: &mut PathCtx<'_, P>) {
+        let refused = self.own.in_use().filter_map(|path| match path.state {
+            State::Waiting { failures } if failures > 0 => Some((path.purpose, failures)),
+            _ => None,
+        });
+        for (purpose, failures) in refused.collect::<Vec<_>>() {
+            self.retry_after(ctx, purpose, failures, Duration::ZERO);
+        }
+    }
+
+    /// Rebuilds a broken path behind the same first relay, unless that relay died.
+    pub(super) fn rebuild(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, by: BrokenBy) {
+        let first = match self.own.get(purpose).map(|path| &path.state) {
+            None | Some(State::Waiting { .. }) => return,
+            Some(State::Building { first, failures }) => {
+                let (first, failures) = (first.contact.peer, *failures);
+                return self.on_setup_refused(ctx, purpose, first, failures);
+            }
+            Some(State::Ready { first, .. }) => first.contact.peer,
+        };
+        ctx.out.emit(PathEvent::Lost(purpose));
+        match by {
+            // All paths broke together with their first relay. Starting them together again would link them.
+            BrokenBy::DeadFirstRelay if self.starts_at_random(purpose) => self.postpone(ctx, purpose),
+            BrokenBy::DeadFirstRelay => self.build(ctx, purpose, 0),
+            BrokenBy::AnyRelay => {
+                let reaction = self.breaks.entry(purpose).or_default().count_break(ctx.now);
+                if reaction.doubt {
+                    self.replace_first_relay(ctx, first);
+                }
+                if reaction.wait.is_zero() {
+                    self.build(ctx, purpose, 0);
+                } else {
+                    self.retry_after(ctx, purpose, 0, reaction.wait);
+                }
+            }
+        }
+    }
+
+    /// Waits before the next path setup. `failures` counts those before this one.
+    fn on_setup_refused(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, first: P, failures: u32) {
+        let wait = RETRY.after(failures);
+        let failures = failures + 1;
+        self.first_relays.record_refusal(first);
+        if failures.is_multiple_of(DOUBTED_AFTER) {
+            self.replace_first_relay(ctx, first);
+        }
+        self.retry_after(ctx, purpose, failures, wait);
+    }
+
+    /// Uses a spare instead of this first relay, because paths behind it keep failing.
+    fn replace_first_relay(&mut self, ctx: &mut PathCtx<'_, P>, first: P) {
+        self.first_relays.put_last(first);
+        ctx.out.emit(PathEvent::FirstRelaysChanged);
+    }
+
+    fn retry_after(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, failures: u32, wait: Duration) {
+        if let Some(path) = self.own.get_mut(purpose) {
+            path.state = State::Waiting { failures };
+            self.timers.set(ctx, wait, PathTimer::RetryPath(purpose));
+        }
+    }
+
+    /// Records that the leader did not answer a request in time.
+    pub fn on_unanswered_request(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose) {
+        let Some(path) = self.own.get_mut(purpose) else { return };
+        let State::Ready { success, .. } = &mut path.state else { return };
+        *success -= ANSWER_WEIGHT * *success;
+        if *success < LEAST_SUCCESS {
+            self.replace_silent_path(ctx, purpose);
+        }
+    }
+
+    /// Replaces a path over which no answers come any more.
+    pub fn replace_silent_path(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose) {
+        let Some(path) = self.own.get_mut(purpose) else { return };
+        let State::Ready { first, .. } = &path.state else { return };
+        send_broken_to_leader(ctx, &first.contact, first.id);
+        path.abandoned_in_a_row = path.abandoned_in_a_row.saturating_add(1);
+        if path.abandoned_in_a_row > 1 {
+            // Two paths in a row behind this first relay gave no answers. It may drop everything.
+            self.first_relays.doubt(first.contact.peer);
+        }
+        self.rebuild(ctx, purpose, BrokenBy::AnyRelay);
+    }
+
+    pub(super) fn retry_path(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose) {
+        let Some(path) = self.own.get(purpose) else { return };
+        match path.state {
+            State::Ready { .. } => {}
+            State::Waiting { failures } => self.build(ctx, purpose, failures),
+            State::Building { ref first, failures } => {
+                // Close the partial path. A first relay that never answers is a bad one.
+                send_broken_to_leader(ctx, &first.contact, first.id);
+                let first = first.contact.peer;
+                if failures == 0 {
+                    self.first_relays.record_refusal(first);
+                } else {
+                    self.first_relays.doubt(first);
+                }
+                self.build(ctx, purpose, failures + 1);
+            }
+        }
+    }
+
+    /// Rebuilds paths to a former leader, now or at random times. Replaces outdated ones.
+    pub fn check_own(&mut self, ctx: &mut PathCtx<'_, P>) {
+        for purpose in self.wanted.clone() {
+            let fits = match (self.own.get(purpose), &self.own_view) {
+                (Some(path), Some(view)) => path.fits(view),
+                (path, view) => path.is_none() && view.is_none(),
+            };
+            if !fits {
+                self.restart(ctx, purpose);
+            } else if self.own.get(purpose).is_some_and(|path| path.is_ready() && self.is_outdated(ctx.now, path)) {
+                self.replace_outdated(ctx, purpose);
+            }
+        }
+    }
+
+    /// Closes the path for a purpose, and starts another one to the present leader.
+    fn restart(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose) {
+        self.abandon_replacements(ctx, Some(purpose));
+        let had_path = self.own.get(purpose).is_some();
+        if self.close_outdated(ctx, purpose) {
+            ctx.out.emit(PathEvent::Lost(purpose));
+        }
+        if had_path && self.starts_at_random(purpose) {
+            self.postpone(ctx, purpose);
+        } else {
+            self.build(ctx, purpose, 0);
+        }
+    }
+
+    /// Returns whether a path is outdated. The subgroup has outgrown it, or streams cannot reach its first relay, because neither
+    /// side can dial the other.
+    fn is_outdated(&self, now: Time, path: &OwnPath<P>) -> bool {
+        let Some((view, first)) = self.own_view.as_ref().zip(path.first()) else { return false };
+        if path.is_outgrown(view.relays.len()) {
+            return true;
+        }
+        // The member list has its latest addresses.
+        let first = view.relays.iter().find(|relay| *relay == first).unwrap_or(first);
+        let carries_streams = Candidates::new(view, &self.backed_off, self.reach).fits(first);
+        // If no fitting relay has answered lately, a new path would be no better. The owner would replace it again and again.
+        let mut fitting = view.relays.iter().filter(|relay| self.reach.can_connect(Reach::of(relay)));
+        !carries_streams && fitting.any(|relay| !self.first_relays.is_dead(now, relay.peer))
+    }
+}

@@ -1,0 +1,269 @@
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+use super::*;
+use crate::context::{Outputs, Time};
+use crate::interface::Status;
+use crate::leader_rpc::{LeaderRequest, SEALED_SIZES, Withdraw};
+use crate::seal::Keys;
+use crate::stand_in::StandInKeys;
+
+type Out = Outputs<u32, Paths<u32>>;
+
+/// `/ip4/203.0.113.7/tcp/80`.
+const V4: &[u8] = &[4, 203, 0, 113, 7, 6, 0, 80];
+/// `/ip6/2001:db8::1/tcp/80`.
+const V6: &[u8] = &[41, 32, 1, 13, 184, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 6, 0, 80];
+
+fn paths(me: u32) -> Paths<u32> {
+    let config =
+        PathConfig { p: 0.7, search_anew: None, max_streams: 8, max_streams_per_neighbour: 8, carry_rate: 1_000_000 };
+    Paths::new(config, me)
+}
+
+fn view(subgroup: u32, leader: u32, relays: &[u32]) -> View<u32> {
+    View {
+        subgroup: OverlayAddr(u128::from(subgroup)),
+        leader: Contact::bare(leader),
+        leader_key: [0; 32],
+        relays: relays.iter().map(|relay| Contact::bare(*relay)).collect(),
+    }
+}
+
+/// Lets the paths act at a second. Returns their outputs.
+fn at(paths: &mut Paths<u32>, second: u64, act: impl FnOnce(&mut Paths<u32>, &mut PathCtx<'_, u32>)) -> Out {
+    let mut out = Out::default();
+    let mut rng = StdRng::seed_from_u64(paths.last_number);
+    act(
+        paths,
+        &mut KeyCtx {
+            now: Time(second * 1_000_000),
+            unix: second,
+            rng: &mut rng,
+            keys: &StandInKeys::new(0),
+            out: &mut out,
+        },
+    );
+    out
+}
+
+#[test]
+fn a_second_first_relay_raises_the_odds_of_exposure() {
+    // Of the 45 pairs among ten members, 28 have neither of two colluders.
+    for (first_relays, expected) in [(0, 0.0), (1, 0.2), (2, 17.0 / 45.0)] {
+        assert!((odds_of_exposure_to(first_relays, 2, 10) - expected).abs() < 1e-9, "{first_relays}");
+    }
+    assert_eq!([odds_of_exposure_to(2, 1, 1), odds_of_exposure_to(2, 1, 0)], [1.0, 0.0]);
+    let mut status = Status { carriers: 10, paths_ready: Purpose::ALL.to_vec(), ..Status::default() };
+    assert_eq!(status.odds_of_exposure(2), odds_of_exposure_to(1, 2, 10));
+    status.paths_building.push(Purpose::PublishingAgain);
+    assert_eq!(status.odds_of_exposure(2), odds_of_exposure_to(2, 2, 10));
+}
+
+#[test]
+fn a_leader_pauses_a_path_that_sends_bad_records() {
+    let stand_in = StandInKeys::new(0);
+    let keys: &dyn Keys<u32> = &stand_in;
+    let mut rng = StdRng::seed_from_u64(1);
+    let (secret, public) = keys.generate(&mut rng);
+    let mut leader = paths(0);
+    let subgroup = OverlayAddr(1);
+    at(&mut leader, 0, |leader, ctx| leader.set_views(ctx, vec![view(1, 0, &[7])], None, Some(subgroup)));
+    for id in [1, 2] {
+        let open = PathMessage::Open(Open { id, subgroup, resume: [0; 16], left: None });
+        at(&mut leader, 0, |leader, ctx| leader.on_message(ctx, &secret, 7, open));
+    }
+    let mut arrives = |second: u64, id: u64, sealed: Sealed| {
+        let up = PathMessage::Up(Up { id, sealed });
+        let out = at(&mut leader, second, |leader, ctx| leader.on_message(ctx, &secret, 7, up));
+        out.events.iter().any(|event| matches!(event, PathEvent::RequestArrived { .. }))
+    };
+    let mut sound = || {
+        let request = LeaderRequest::Withdraw(Withdraw { registration: [0; 16] });
+        forwarding::seal::<u32, _>(keys, &mut rng, &public, &Envelope { reply: [0; 32], request }).unwrap()
+    };
+    assert!(arrives(0, 1, sound()));
+    for _ in 0..ends::BAD_REQUESTS_PER_PATH.burst {
+        assert!(!arrives(0, 1, Sealed::new(vec![1; SEALED_SIZES[0]]).unwrap()));
+    }
+    assert!(!arrives(0, 1, sound()), "the leader would open any number of records");
+    assert!(arrives(0, 2, sound()), "another path has its own rate");
+    assert!(arrives(1, 1, sound()), "the path has rested");
+}
+
+#[test]
+fn a_member_that_keeps_moving_keeps_few_paths() {
+    const MOVES: u32 = 5;
+    let mut member = paths(1);
+    let ended = |out: &Out| {
+        let ends = |message: &PathMessage<u32>| matches!(message, PathMessage::Broken(broken) if broken.up);
+        out.sent.iter().filter(|(_, message)| ends(message)).count()
+    };
+    for subgroup in 0..=MOVES {
+        let leader = 100 + 10 * subgroup;
+        let relays = [leader + 1, leader + 2, leader + 3];
+        let own = OverlayAddr(u128::from(subgroup));
+        let mut out = at(&mut member, 1, |member, ctx| {
+            member.set_views(ctx, vec![view(subgroup, leader, &relays)], Some(own), None);
+            Purpose::ALL.into_iter().for_each(|purpose| member.open_path(ctx, purpose));
+        });
+        assert_eq!(ended(&out), 0, "a path ended at the time of the move");
+        for (first, message) in out.sent.drain(..) {
+            if let PathMessage::Open(open) = message {
+                let opened = PathMessage::Opened(Opened { id: open.id });
+                at(&mut member, 1, |member, ctx| member.on_message(ctx, &[0; 32], first, opened));
+            }
+        }
+        assert_eq!(member.ready().len(), Purpose::ALL.len());
+    }
+    assert_eq!(member.own.iter().filter(|path| path.role == Role::Former).count(), 8);
+    let out = at(&mut member, 60, |member, ctx| member.on_timer(ctx, PathTimer::ReportBreaks));
+    assert_eq!(ended(&out), MOVES as usize * Purpose::ALL.len());
+}
+
+/// A publisher proves the ownership of its keys to the leader. Each proof costs two key exchanges, so it must not repeat them while it has
+/// no path.
+#[test]
+fn a_path_has_a_leader_key_once_it_is_ready() {
+    let mut member = paths(1);
+    let out = at(&mut member, 0, |member, ctx| {
+        member.set_views(ctx, vec![view(1, 0, &[7, 8])], Some(OverlayAddr(1)), None);
+        member.open_path(ctx, Purpose::Publishing);
+    });
+    assert_eq!(member.leader_key(Purpose::Publishing), None);
+    let Some((first, PathMessage::Open(open))) = out.sent.last() else { panic!("no path setup") };
+    let opened = PathMessage::Opened(Opened { id: open.id });
+    at(&mut member, 0, |member, ctx| member.on_message(ctx, &[0; 32], *first, opened));
+    assert_eq!(member.leader_key(Purpose::Publishing), Some([0; 32]));
+}
+
+/// Creates the last relay of a path. Its previous hop is 7, where the path has the id 1. Also returns the path's id at the leader, 0.
+fn last_relay() -> (Paths<u32>, u64) {
+    let mut relay = paths(5);
+    let open = PathMessage::Open(Open { id: 1, subgroup: OverlayAddr(1), resume: [0; 16], left: Some(1) });
+    let out = at(&mut relay, 0, |relay, ctx| {
+        relay.set_views(ctx, vec![view(1, 0, &[7, 8])], None, None);
+        relay.on_message(ctx, &[0; 32], 7, open);
+    });
+    match out.sent.last() {
+        Some((0, PathMessage::Open(open))) => (relay, open.id),
+        _ => panic!("the relay does not extend the path to the leader"),
+    }
+}
+
+/// The header of an early stream over that path.
+fn early_header(ticket: u8) -> StreamHeader {
+    StreamHeader { link: Some(1), ticket: [ticket; 16], version: 1, download: None, early: true }
+}
+
+#[test]
+fn a_last_relay_holds_an_early_stream_until_the_leader_says_where_it_goes() {
+    let header = StreamHeader { link: None, ticket: [4; 16], early: false, ..early_header(9) };
+    let forwarded = |stream| PathEvent::ForwardStream { stream, next: Contact::bare(3), header: header.clone() };
+    for early in [true, false] {
+        let (mut relay, id) = last_relay();
+        let out = at(&mut relay, 0, |relay, ctx| relay.on_stream_request(ctx, 5, 7, &early_header(9)));
+        assert!(out.events.is_empty());
+        let bind = Bind { id, ticket: [9; 16], next: Contact::bare(3), next_ticket: [4; 16], early };
+        let bind = PathMessage::Bind(bind);
+        let out = at(&mut relay, 1, |relay, ctx| relay.on_message(ctx, &[0; 32], 0, bind));
+        if early {
+            assert_eq!(out.events, [forwarded(5)]);
+            continue;
+        }
+        // Leaders of release 0.1 choose a ticket that the early stream does not name. A usual stream still passes.
+        assert_eq!(out.events, [PathEvent::RefuseStream { stream: 5, reason: Refusal::Unknown }]);
+        let usual = StreamHeader { early: false, ..early_header(9) };
+        let out = at(&mut relay, 1, |relay, ctx| relay.on_stream_request(ctx, 6, 7, &usual));
+        assert_eq!(out.events, [forwarded(6)]);
+    }
+}
+
+/// Last relays connect to those of other paths.
+#[test]
+fn the_last_relay_is_a_public_node_with_ipv4_if_there_is_one() {
+    let mut members = view(1, 0, &[1]);
+    members.relays.extend([Contact::new(2, vec![V6.to_vec()]), Contact::new(3, vec![V4.to_vec()])]);
+    let mut relay = paths(5);
+    for expected in [3, 2, 1] {
+        at(&mut relay, 0, |relay, ctx| {
+            for _ in 0..20 {
+                assert_eq!(relay.choose_next_hop(ctx, &members, Some(2)).0.peer, expected);
+            }
+        });
+        members.relays.retain(|member| member.peer != expected);
+    }
+}
+
+/// Its router blocks incoming connections over IPv4 alone.
+#[test]
+fn a_peer_with_a_public_ipv6_address_still_picks_relays_with_ipv4() {
+    let mut members = view(1, 0, &[1]);
+    members.relays.push(Contact::new(2, vec![V4.to_vec()]));
+    let mut relay = paths(5);
+    let me = Contact::new(5, vec![V6.to_vec()]);
+    let next = |relay: &mut Paths<u32>| {
+        let mut next = None;
+        at(relay, 0, |relay, ctx| next = Some(relay.choose_next_hop(ctx, &members, Some(2)).0.peer));
+        next
+    };
+    assert!(relay.set_contact(&me));
+    assert_eq!(next(&mut relay), Some(1));
+    relay.record_connection(V4);
+    assert_eq!(next(&mut relay), Some(2));
+    assert!(!relay.set_contact(&me), "it remembers IPv4");
+}
+
+/// Other relays of the path know the ticket.
+#[test]
+fn an_early_stream_over_another_path_is_not_forwarded() {
+    let (mut relay, id) = last_relay();
+    relay.last_number += 1;
+    let out = at(&mut relay, 0, |relay, ctx| {
+        let open = Open { id: 1, subgroup: OverlayAddr(1), resume: [0; 16], left: Some(1) };
+        relay.on_message(ctx, &[0; 32], 8, PathMessage::Open(open));
+        relay.on_stream_request(ctx, 5, 7, &early_header(9));
+        relay.on_stream_request(ctx, 6, 8, &early_header(9));
+        let bind = Bind { id, ticket: [9; 16], next: Contact::bare(3), next_ticket: [4; 16], early: true };
+        relay.on_message(ctx, &[0; 32], 0, PathMessage::Bind(bind));
+    });
+    assert!(matches!(out.events[..], [.., PathEvent::ForwardStream { stream: 5, .. }]), "{:?}", out.events);
+}
+
+#[test]
+fn a_last_relay_holds_few_early_streams_and_only_briefly() {
+    let (mut relay, _) = last_relay();
+    for stream in 0..20 {
+        let header = early_header(stream as u8);
+        let out = at(&mut relay, 0, |relay, ctx| relay.on_stream_request(ctx, stream, 7, &header));
+        let is_full = out.events == [PathEvent::RefuseStream { stream, reason: Refusal::Full }];
+        assert_eq!((is_full, out.events.len()), (stream >= 16, usize::from(is_full)));
+    }
+    let mut refused = |second| {
+        let out = at(&mut relay, second, |relay, ctx| relay.on_timer(ctx, PathTimer::RefuseEarly));
+        out.events.len()
+    };
+    assert_eq!([refused(2), refused(3), refused(4)], [0, 16, 0]);
+}
+
+/// A leader could send something over all paths each second, to see whose owner has just left.
+#[test]
+fn a_leader_cannot_find_out_early_who_has_left() {
+    let (owner, leader) = (3, 0);
+    let mut relay = paths(5);
+    at(&mut relay, 1, |relay, ctx| {
+        relay.set_views(ctx, vec![view(1, leader, &[6, 7])], None, None);
+        let open = Open { id: 9, subgroup: OverlayAddr(1), resume: [0; 16], left: Some(1) };
+        relay.on_message(ctx, &[0; 32], owner, PathMessage::Open(open));
+    });
+    let (_, (next, id)) = relay.relayed_links().next().expect("a path");
+    assert_eq!(next, leader);
+    let opened = PathMessage::Opened(Opened { id });
+    at(&mut relay, 1, |relay, ctx| relay.on_message(ctx, &[0; 32], leader, opened));
+    at(&mut relay, 2, |relay, ctx| relay.on_peer_dead(ctx, owner));
+    let down = PathMessage::Down(Down { id, sealed: Sealed::new(vec![1; SEALED_SIZES[0]]).unwrap() });
+    let out = at(&mut relay, 3, |relay, ctx| relay.on_message(ctx, &[0; 32], leader, down));
+    assert!(out.sent.is_empty(), "{:?}", out.sent);
+    let out = at(&mut relay, 60, |relay, ctx| relay.on_timer(ctx, PathTimer::ReportBreaks));
+    assert!(matches!(&out.sent[..], [(0, PathMessage::Broken(broken))] if broken.up && broken.id == id));
+}

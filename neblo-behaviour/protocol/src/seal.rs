@@ -1,0 +1,122 @@
+//! Keys: sign a member's statements, and seal messages for a leader.
+//!
+//! This is a trait, so that the protocol contains no cryptography. `SwarmKeys` of `neblo_behaviour` implements it with libp2p's identity and Noise.
+//! The simulator uses a stand-in with the same lengths.
+
+use std::fmt;
+
+use rand::Rng;
+
+use super::context::{Part, Peer, Sink, Time};
+use super::cost::JoinCost;
+
+/// Bytes that sealing adds: an ephemeral X25519 key and a tag (Noise pattern N).
+pub const SEAL_OVERHEAD: usize = 32 + 16;
+
+/// Bytes of an onion's sealed layer: a nonce, the plain text and a tag (XChaCha20-Poly1305).
+pub const LAYER: usize = 24 + LAYER_PLAIN + 16;
+/// Bytes of plain text in a layer.
+pub const LAYER_PLAIN: usize = 88;
+
+/// The keys of a node, and operations with other peers' keys.
+pub trait Keys<P: Peer>: Send {
+    /// Generates an X25519 pair: secret, public.
+    fn generate(&self, rng: &mut dyn Rng) -> ([u8; 32], [u8; 32]);
+
+    /// Returns the public half of an X25519 secret.
+    fn public(&self, secret: &[u8; 32]) -> [u8; 32];
+
+    /// Runs an X25519 key exchange. If it returns `None`, the node cannot prove that it owns a key.
+    fn agree(&self, _secret: &[u8; 32], _public: &[u8; 32]) -> Option<[u8; 32]> {
+        None
+    }
+
+    /// Seals `plain` to an X25519 key (`Noise_N_25519_ChaChaPoly_BLAKE2s`). The result has `plain.len() + SEAL_OVERHEAD` bytes.
+    fn seal(&self, rng: &mut dyn Rng, to: &[u8; 32], plain: &[u8]) -> Vec<u8>;
+
+    /// Opens a message with its secret key. Returns `None` if the key does not fit or the message was changed.
+    fn open(&self, secret: &[u8; 32], sealed: &[u8]) -> Option<Vec<u8>>;
+
+    /// Seals a layer of an onion with a key that this node has drawn.
+    ///
+    /// It encrypts and authenticates `head`. It encrypts `rest` in place, so that it looks random (XChaCha20 with the same nonce
+    /// and another key). Each layer has a new nonce.
+    fn seal_layer(&self, rng: &mut dyn Rng, key: &[u8; 32], head: &[u8; LAYER_PLAIN], rest: &mut [u8]) -> [u8; LAYER];
+
+    /// Opens a layer and decrypts `rest`. Returns `None` and leaves `rest` unchanged if the key does not fit or the layer was
+    /// changed.
+    fn open_layer(&self, key: &[u8; 32], layer: &[u8; LAYER], rest: &mut [u8]) -> Option<[u8; LAYER_PLAIN]>;
+
+    /// Returns the encoded public key of this node's identity, at most 64 bytes.
+    fn identity(&self) -> Vec<u8>;
+
+    /// Returns the proof of work for this node's identity and a week ([`JoinCost::find_proof`]).
+    ///
+    /// Returns `None` while it is being computed. The first call starts the computation.
+    #[allow(deprecated)]
+    fn find_join_proof(&self, cost: &JoinCost, week: u64) -> Option<u64> {
+        // Keys written for earlier releases implement only this method.
+        self.paid(cost, week)
+    }
+
+    /// The former name of [`find_join_proof`](Self::find_join_proof).
+    #[deprecated(note = "use `find_join_proof`")]
+    fn paid(&self, _cost: &JoinCost, _week: u64) -> Option<u64> {
+        None
+    }
+
+    /// Signs with this node's identity, in at most 96 bytes.
+    fn sign(&self, message: &[u8]) -> Vec<u8>;
+
+    /// Returns whether `identity` is the key of `peer` and has signed `message`.
+    fn verify(&self, peer: &P, identity: &[u8], message: &[u8], signature: &[u8]) -> bool;
+}
+
+/// The environment of a part that signs or seals: a [`Ctx`](super::context::Ctx) with the node's keys.
+pub struct KeyCtx<'a, P: Peer, X: Part<P> + ?Sized> {
+    /// The current time.
+    pub now: Time,
+    /// Seconds since 1970, for values that peers compare, such as expiry dates.
+    pub unix: u64,
+    /// The source of randomness.
+    pub rng: &'a mut dyn Rng,
+    /// The node's keys.
+    pub keys: &'a dyn Keys<P>,
+    /// The sink for outputs.
+    pub out: &'a mut dyn Sink<P, X>,
+}
+
+impl<P: Peer, X: Part<P> + ?Sized> fmt::Debug for KeyCtx<'_, P, X> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyCtx").field("now", &self.now).finish_non_exhaustive()
+    }
+}
+
+/// Adds signatures to records. They cover the record without its signature, and a context that separates the types.
+macro_rules! signed {
+    ($($name:ident $(<$p:ident>)? : $context:literal),* $(,)?) => { $(
+        impl $(<$p: $crate::context::Peer>)? $name $(<$p>)? {
+            fn to_sign(&self) -> Vec<u8> {
+                let unsigned = Self { signature: Default::default(), ..self.clone() };
+                [$context.as_slice(), &$crate::codec::to_bytes(&unsigned)].concat()
+            }
+
+            /// Signs the record with this node's identity.
+            pub fn sign<Q: $crate::context::Peer>(mut self, keys: &dyn $crate::seal::Keys<Q>) -> Self {
+                self.signature = $crate::codec::Blob::new(keys.sign(&self.to_sign())).unwrap_or_default();
+                self
+            }
+
+            /// Returns whether `peer`, with the public key `identity`, signed the record.
+            pub fn is_signed_by<Q: $crate::context::Peer>(
+                &self,
+                keys: &dyn $crate::seal::Keys<Q>,
+                peer: &Q,
+                identity: &[u8],
+            ) -> bool {
+                keys.verify(peer, identity, &self.to_sign(), &self.signature)
+            }
+        }
+    )* };
+}
+pub(crate) use signed;

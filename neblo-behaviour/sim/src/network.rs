@@ -1,0 +1,213 @@
+//! Connections and frames under simulated conditions.
+
+use std::collections::BTreeSet;
+use std::hash::Hash;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::Rng;
+
+use super::queue::Due;
+use super::traces::Latencies;
+use super::{Sent, Simulation, latency};
+use neblo_protocol::context::{Contact, chance};
+use neblo_protocol::node::{Frame, Input};
+
+/// Conditions of the simulated network.
+#[derive(Clone, Debug)]
+pub struct Conditions {
+    /// Shortest and longest one-way latency. Each pair of hosts has a fixed value between them.
+    pub latency: (Duration, Duration),
+    /// One-way latencies that replace `latency`.
+    pub matrix: Option<Arc<Latencies>>,
+    /// Maximum extra delay of a frame. Each frame draws its own, so frames can overtake each other.
+    pub jitter: Duration,
+    /// Probability that a frame is lost.
+    pub loss: f64,
+    /// How long a dial to a dead host takes to fail.
+    pub dial_fails_after: Duration,
+    /// The group of each host; 0 if missing. Hosts in different groups cannot communicate.
+    pub partition: Vec<u8>,
+    /// Hosts that nobody can dial, as behind a home router. They can dial others.
+    pub undialable: BTreeSet<u32>,
+}
+
+impl Default for Conditions {
+    fn default() -> Self {
+        Self {
+            latency: (Duration::from_millis(5), Duration::from_millis(60)),
+            matrix: None,
+            jitter: Duration::ZERO,
+            loss: 0.0,
+            dial_fails_after: Duration::from_millis(300),
+            partition: Vec::new(),
+            undialable: BTreeSet::new(),
+        }
+    }
+}
+
+impl Conditions {
+    /// Returns the latency between two hosts, from the matrix or a hash of the pair.
+    pub(super) fn latency(&self, a: u32, b: u32) -> Duration {
+        if let Some(matrix) = &self.matrix {
+            return matrix.between(a, b).max(Duration::from_micros(1));
+        }
+        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+        let (shortest, longest) = self.latency;
+        latency::between(a, b, (micros(shortest), micros(longest.saturating_sub(shortest))))
+    }
+
+    fn are_apart(&self, a: u32, b: u32) -> bool {
+        let group = |peer: u32| self.partition.get(peer as usize).copied().unwrap_or(0);
+        group(a) != group(b)
+    }
+
+    fn can_dial(&self, from: u32, to: u32) -> bool {
+        !self.are_apart(from, to) && !self.undialable.contains(&to)
+    }
+}
+
+/// How long a QUIC connection stays open after its other end has died.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Simulation {
+    /// Gives a host a transport address, as a binary multiaddr. It announces the address, and peers see it as its origin.
+    pub fn set_origin(&mut self, peer: u32, address: Vec<u8>) {
+        self.origins.insert(peer, address.clone());
+        self.input(peer, Input::Addresses(vec![address]));
+    }
+
+    fn report_origins(&mut self, one: u32, other: u32) {
+        for (to, peer) in [(one, other), (other, one)] {
+            if let Some(address) = self.origins.get(&peer).cloned() {
+                self.input(to, Input::Remote { peer, address });
+            }
+        }
+    }
+
+    pub(super) fn latency(&self, a: u32, b: u32) -> Duration {
+        self.conditions.latency(a, b)
+    }
+
+    fn jitter(&mut self) -> Duration {
+        let most = u64::try_from(self.conditions.jitter.as_micros()).unwrap_or(u64::MAX);
+        if most == 0 { Duration::ZERO } else { Duration::from_micros(self.rng.next_u64() % most) }
+    }
+
+    pub(super) fn send(&mut self, from: u32, to: &Contact<u32>, frame: Box<Frame<u32>>) {
+        let other = to.peer;
+        if self.connections.has(from, other) {
+            return self.transmit(from, other, frame);
+        }
+        self.dial(from, to, Some(frame));
+    }
+
+    fn transmit(&mut self, from: u32, to: u32, frame: Box<Frame<u32>>) {
+        if self.counts_bytes {
+            *self.bytes.entry(frame.kind()).or_insert(0) += frame.encoded_len() as u64;
+        }
+        *self.frames.entry(frame.kind()).or_insert(0) += 1;
+        frame.hash(&mut self.trace);
+        if let Some(watcher) = &mut self.watcher {
+            watcher(Sent { at: self.now, from, to, frame: &frame });
+        }
+        let sent = Sent { at: self.now, from, to, frame: &frame };
+        if self.filter.as_mut().is_some_and(|passes| !passes(&sent)) {
+            return;
+        }
+        if self.hosts[from as usize].stale.contains(&to) {
+            return;
+        }
+        let is_lost = self.conditions.loss > 0.0 && chance(&mut self.rng, self.conditions.loss);
+        if is_lost || self.conditions.are_apart(from, to) {
+            return;
+        }
+        let after = self.latency(from, to) + self.jitter();
+        self.queue.push(self.now + after, Due::Frame { from, to, frame });
+    }
+
+    pub(super) fn dial(&mut self, from: u32, to: &Contact<u32>, frame: Option<Box<Frame<u32>>>) {
+        if self.connections.has(from, to.peer) {
+            return;
+        }
+        let reachable = to.has_addresses()
+            && self.hosts.get(to.peer as usize).is_some_and(|host| host.alive)
+            && self.conditions.can_dial(from, to.peer);
+        let after = if reachable { self.latency(from, to.peer) * 2 } else { self.conditions.dial_fails_after };
+        self.queue.push(self.now + after, Due::Dialled { from, to: to.peer, frame });
+    }
+
+    pub(super) fn on_dialled(&mut self, from: u32, to: u32, frame: Option<Box<Frame<u32>>>) {
+        if !self.hosts[from as usize].alive {
+            return;
+        }
+        // The other host may have dialled back meanwhile.
+        let there = self.connections.has(from, to) || self.conditions.can_dial(from, to);
+        if !there || self.hosts.get(to as usize).is_none_or(|host| !host.alive) {
+            return self.input(from, Input::Unreachable(to));
+        }
+        if self.connections.insert(from, to) {
+            self.connections.insert(to, from);
+            self.report_origins(from, to);
+            self.input(from, Input::Connected(to));
+            if self.hosts[to as usize].stale.remove(&from) {
+                self.input(to, Input::Restarted(from));
+            }
+            self.input(to, Input::Connected(from));
+        }
+        if let Some(frame) = frame {
+            self.transmit(from, to, frame);
+        }
+    }
+
+    pub(super) fn on_frame(&mut self, from: u32, to: u32, frame: Box<Frame<u32>>) {
+        if self.connections.has(to, from) {
+            return self.input(to, Input::Received { from, frame });
+        }
+        if self.hosts[from as usize].stale.contains(&to) {
+            return;
+        }
+        // This end closed the connection and could not tell the other, so reset it.
+        if self.hosts[to as usize].alive {
+            self.disconnect(to, from);
+        }
+    }
+
+    /// Reports a closed connection to the other end.
+    pub(super) fn disconnect(&mut self, closer: u32, other: u32) {
+        if self.conditions.are_apart(closer, other) {
+            // The partition blocks this. The other end finds out when it sends a frame after the partition.
+            return;
+        }
+        if self.connections.remove(other, closer) {
+            self.unlink_multicast(other, closer);
+            let after = self.latency(closer, other);
+            let at = self.now + after;
+            self.queue.push(at, Due::Input(other, Box::new(Input::Disconnected(closer))));
+        }
+    }
+
+    /// Marks the old connections of a restarted host as dead at their other ends.
+    pub(super) fn mark_connections_stale(&mut self, peer: u32) {
+        self.hosts[peer as usize].stale.clear();
+        for other in self.connections.take(peer) {
+            if self.connections.has(other, peer) {
+                self.hosts[other as usize].stale.insert(peer);
+                self.queue.push(self.now + IDLE_TIMEOUT, Due::StaleTimeout { peer: other, of: peer });
+            }
+        }
+    }
+
+    pub(super) fn on_stale_timeout(&mut self, peer: u32, of: u32) {
+        if self.hosts[peer as usize].stale.remove(&of) {
+            self.connections.remove(peer, of);
+            self.unlink_multicast(peer, of);
+            self.input(peer, Input::Disconnected(of));
+        }
+    }
+
+    /// Draws a number below `below` from the simulation's random generator.
+    pub fn draw(&mut self, below: usize) -> usize {
+        (self.rng.next_u64() % below.max(1) as u64) as usize
+    }
+}
