@@ -9,6 +9,7 @@ pub mod config;
 pub mod content;
 pub mod demo;
 mod descriptors;
+mod desktop;
 mod disks;
 pub mod files;
 pub mod index;

@@ -169,6 +169,15 @@ pub struct Transfer {
     pub reason: Option<String>,
 }
 
+/// A [`Transfer`] for the page. All are fields of one JSON object.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct ListedTransfer {
+    #[serde(flatten)]
+    pub(crate) transfer: Transfer,
+    /// Whether it is a folder.
+    pub(crate) collection: bool,
+}
+
 /// State of a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -1,6 +1,7 @@
 //! The API of a running node: HTTP over a Unix socket in its data directory, which only its owner can open.
 //!
-//! Web sites in the user's browser can reach a local port, but not a socket in the file system. Long answers are
+//! Web sites in the user's browser can reach a local port, but not a socket in the file system. The page reaches the
+//! same calls through the guard of [`neblo_page`]. Long answers are
 //! streams of JSON, one object a line. The last line is a result or an error.
 //!
 //! A command calls [`Client`]. In the node, `server` passes the request to [`Service`](crate::node::Service). The other modules define
@@ -8,9 +9,12 @@
 
 mod client;
 mod computers;
+mod drafts;
 #[cfg(test)]
 mod fuzz;
 mod getting;
+pub(crate) mod metrics;
+mod page;
 mod publishing;
 mod searching;
 mod server;
@@ -23,11 +27,13 @@ use std::path::{Path, PathBuf};
 pub(crate) use client::cut_off;
 pub use client::{Client, Lines};
 pub use computers::Computers;
+pub(crate) use drafts::{DraftFile, NewDraft, Preview};
 pub use getting::*;
+pub(crate) use page::{PageAddress, PageRequest};
 pub use publishing::*;
 pub use searching::*;
-pub(crate) use server::keep_serving;
 pub use server::{bind, serve};
+pub(crate) use server::{build_router, keep_serving};
 pub use services::*;
 pub use status::*;
 pub use types::*;

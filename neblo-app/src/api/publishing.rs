@@ -138,6 +138,9 @@ pub(crate) struct ListedPublication {
     /// Whether the node publishes each new version.
     #[serde(default)]
     pub(crate) follow: bool,
+    /// The link to give to people.
+    #[serde(default)]
+    pub(crate) share_link: String,
 }
 
 /// State of a publication.

@@ -15,6 +15,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post},
 };
+use neblo_page::Page;
 use serde::{Deserialize, Serialize};
 use tokio::{net::UnixListener, sync::mpsc, task::JoinSet, time::sleep};
 use tokio_util::sync::CancellationToken;
@@ -22,8 +23,8 @@ use tokio_util::sync::CancellationToken;
 use super::{
     CommandGetRequest, CommandInvitation, CommandPublishRequest, CommandSearchEvent, CommandSearchRequest,
     ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedPublishRequest, FolderListing, FolderRequest,
-    GetEvent, ListedPublication, MAX_SOCKET_PATH, NodeUse, Paths, Peer, PublishEvent, SearchEvent, Status, Transfer,
-    UnexposeRequest, UnpublishRequest, Unpublished, socket_path,
+    GetEvent, ListedPublication, ListedTransfer, MAX_SOCKET_PATH, NodeUse, Paths, Peer, PublishEvent, SearchEvent,
+    Status, Transfer, UnexposeRequest, UnpublishRequest, Unpublished, page, socket_path,
 };
 use crate::{
     node::{DataDir, Service},
@@ -74,7 +75,7 @@ pub async fn serve(
     service: Service,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
-    axum::serve(listener, router(service)).with_graceful_shutdown(stop).await
+    axum::serve(listener, build_router(service)).with_graceful_shutdown(stop).await
 }
 
 /// Answers requests until `stop` is cancelled. If somebody deletes the socket, it opens another. Programs that clean up
@@ -83,12 +84,15 @@ pub(crate) async fn keep_serving(
     data: Arc<DataDir>,
     mut listener: UnixListener,
     service: Service,
+    page: Arc<Page>,
     stop: CancellationToken,
 ) {
+    let router = page::add_opening(build_router(service), page);
     let mut servers = JoinSet::new();
     loop {
         let replaced = stop.child_token();
-        servers.spawn(serve(listener, service.clone(), replaced.clone().cancelled_owned()));
+        let serving = axum::serve(listener, router.clone()).with_graceful_shutdown(replaced.clone().cancelled_owned());
+        servers.spawn(serving.into_future());
         listener = tokio::select! {
             () = stop.cancelled() => break,
             another = replace_lost(&data) => another,
@@ -117,7 +121,7 @@ fn listen_again(data: &DataDir) -> Option<UnixListener> {
     if data.is_held() { listen(&path).ok() } else { None }
 }
 
-fn router(service: Service) -> Router {
+pub(crate) fn build_router(service: Service) -> Router {
     Router::new()
         .route("/v1/status", get(status))
         .route("/v1/stop", post(stop_node))
@@ -141,6 +145,7 @@ fn router(service: Service) -> Router {
         .route("/v1/transfers/stop", post(stop))
         .route("/v1/transfers/cancel", post(cancel))
         .route("/v1/transfers/forget", post(forget))
+        .merge(page::build_router())
         .fallback(async || ErrorResponse(Problem::new(Code::NotFound, NO_SUCH_CALL)))
         .layer(DefaultBodyLimit::max(MAX_REQUEST))
         .with_state(service)
@@ -168,7 +173,7 @@ pub(crate) struct ForgetTransfers {
 }
 
 /// The response to a failed request.
-struct ErrorResponse(Problem);
+pub(super) struct ErrorResponse(Problem);
 
 impl From<Problem> for ErrorResponse {
     fn from(problem: Problem) -> Self {
@@ -284,9 +289,9 @@ async fn download(State(service): State<Service>, Json(request): Json<CommandGet
     stream_events(GetEvent::Error, |events| async move { service.get_for_command(request, events).await })
 }
 
-async fn transfers(State(service): State<Service>) -> Result<Json<Vec<Transfer>>, ErrorResponse> {
+async fn transfers(State(service): State<Service>) -> Result<Json<Vec<ListedTransfer>>, ErrorResponse> {
     // The database may wait for the disk.
-    let listed = tokio::task::spawn_blocking(move || service.transfers()).await;
+    let listed = tokio::task::spawn_blocking(move || service.list_transfers()).await;
     let listed = listed.map_err(|error| Problem::failed(format!("a task stopped: {error}")))?;
     Ok(Json(listed?))
 }
@@ -313,7 +318,7 @@ async fn forget(
 }
 
 /// Runs `work` and streams its events, one JSON object a line. The channel closes when the reader disconnects.
-fn stream_events<E, W>(error: fn(Problem) -> E, work: impl FnOnce(mpsc::Sender<E>) -> W) -> Response
+pub(super) fn stream_events<E, W>(error: fn(Problem) -> E, work: impl FnOnce(mpsc::Sender<E>) -> W) -> Response
 where
     E: Serialize + Send + 'static,
     W: Future<Output = Result<(), Problem>> + Send + 'static,

@@ -111,7 +111,7 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
     exposed.iter().for_each(|exposed| env.out.data(exposed, expose::describe));
     let changed = publications.iter().filter(|it| has_changed(&it.publication) && !it.follow).count();
     for publication in &publications {
-        env.out.data(publication, |ListedPublication { publication: it, follow }| {
+        env.out.data(publication, |ListedPublication { publication: it, follow, .. }| {
             let state = match it.state {
                 PublicationState::Offered => "offered",
                 PublicationState::Announcing => "announcing",

@@ -15,6 +15,7 @@ mod list;
 mod manual;
 mod networks;
 mod new;
+mod open;
 mod peers;
 mod publish;
 mod search;
@@ -70,6 +71,7 @@ const EXAMPLES: &str = "\
 Examples:
   neblo demo                           try NEBLO, in under a minute
   neblo up                             run a node
+  neblo open                           look around and share in a browser
   neblo service install                start it with the computer
   neblo invite                         print a code for a friend
   neblo join neblo-join:aeah4...       join a friend's network
@@ -88,6 +90,7 @@ enum Command {
     Demo(demo::Demo),
     New(new::New),
     Up(up::Up),
+    Open(open::Open),
     Stop(stop::Stop),
     Service(service::Service),
     Join(join::Join),
@@ -249,6 +252,7 @@ fn run(cli: Cli, out: Output) -> anyhow::Result<()> {
             Command::Up(command) => command.run(&env).await,
             Command::Join(command) => command.run(&env).await,
             Command::New(command) => interruptible(command.run(&env)).await,
+            Command::Open(command) => interruptible(command.run(&env)).await,
             Command::Stop(command) => interruptible(command.run(&env)).await,
             Command::Service(command) => interruptible(command.run(&env)).await,
             Command::Networks(command) => interruptible(command.run(&env)).await,

@@ -82,6 +82,9 @@ pub(super) struct Up {
     /// Settings file to use instead of <data dir>/neblo.toml
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Serve counts for Prometheus at this port of 127.0.0.1, under /metrics; every user of this computer can read them
+    #[arg(long, env = "NEBLO_METRICS", value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    metrics: Option<u16>,
 }
 
 /// The addresses in one argument. `neblo up` prints several, and users paste them together.
@@ -149,7 +152,7 @@ impl Up {
         if starts_in_background {
             return background::start(env, &data_dir, std::env::args_os().skip(1)).await;
         }
-        node::run(&data_dir, config, env.out).await
+        node::run_with_metrics(&data_dir, config, env.out, self.metrics).await
     }
 }
 

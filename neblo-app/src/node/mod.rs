@@ -40,6 +40,7 @@ pub use memory::Remembered;
 pub use net::Net;
 pub(crate) use ready::{describe_circle, explain_wait};
 pub use run::run;
+pub(crate) use run::run_with_metrics;
 pub use service::Service;
 
 /// Time limit for leaving the ring.

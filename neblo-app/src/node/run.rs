@@ -1,7 +1,10 @@
 //! `neblo up`.
 
 use std::path::Path;
+use std::sync::Arc;
 
+use futures::future::OptionFuture;
+use neblo_page::Page;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -16,12 +19,23 @@ use crate::{
 };
 
 /// Runs a node until it is asked to stop.
-pub async fn run(data_dir: &Path, mut config: Config, out: Output) -> Result<(), Problem> {
+pub async fn run(data_dir: &Path, config: Config, out: Output) -> Result<(), Problem> {
+    run_with_metrics(data_dir, config, out, None).await
+}
+
+/// The same, with metrics at a port of loopback.
+pub(crate) async fn run_with_metrics(
+    data_dir: &Path,
+    mut config: Config,
+    out: Output,
+    metrics_port: Option<u16>,
+) -> Result<(), Problem> {
     let out = out.for_node();
     let mut signals =
         Signals::listen().map_err(|error| Problem::failed(format!("cannot wait for signals: {error}")))?;
     limit_connections(&mut config, out);
     let data = DataDir::open(data_dir)?;
+    let metrics = OptionFuture::from(metrics_port.map(api::metrics::bind)).await.transpose()?;
     let network = config.network.clone();
     let mut node = tokio::select! {
         node = Node::start(data, config) => node?,
@@ -42,12 +56,15 @@ pub async fn run(data_dir: &Path, mut config: Config, out: Output) -> Result<(),
     };
     out.say("others can join with a code from `neblo invite`, or through:");
     out.data(&listening, |listening| listening.bootstrap.join("\n"));
+    let page = Arc::new(Page::new(api::build_router(node.service.clone())));
+    tell_page(&page, out).await;
 
     // A service manager may wait for this before it starts other programs. Without one, it does nothing.
     let _without_manager = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
 
     let stop = CancellationToken::new();
-    let api = tokio::spawn(api::keep_serving(node.data.clone(), socket, node.service.clone(), stop.clone()));
+    let api = tokio::spawn(api::keep_serving(node.data.clone(), socket, node.service.clone(), page, stop.clone()));
+    let metrics = metrics.map(|listener| tokio::spawn(api::metrics::serve(listener, node.service.clone())));
     let mut joining = node.join(out);
     let ready = tokio::spawn(ready::report_readiness(node.service.clone(), out));
     let ended = wait_for_end(&mut node, &mut joining, &mut signals, data_dir).await;
@@ -67,10 +84,22 @@ pub async fn run(data_dir: &Path, mut config: Config, out: Output) -> Result<(),
     }
     // Long answers are cut off. Without the socket, the next command reports that no node is running.
     api.abort();
+    metrics.inspect(JoinHandle::abort);
     if is_held {
         let _gone_already = std::fs::remove_file(api::socket_path(data_dir));
     }
     ended
+}
+
+/// Tells the user where the page is. Only a terminal gets the address, because others may read a log.
+async fn tell_page(page: &Page, out: Output) {
+    if out.interactive()
+        && let Ok(address) = page.open(None).await
+    {
+        out.say(format_args!("your page: {address}"));
+    } else {
+        out.say("`neblo open` shows your page");
+    }
 }
 
 /// Keeps fewer connections if the system allows too few open files.

@@ -6,6 +6,9 @@ use super::{Manager, Step, Unit};
 
 pub(super) const MANAGER: Manager = Manager { file, text, install, remove };
 
+/// The unit that packages install. The unit of a node differs only in its command.
+const PACKAGED: &str = include_str!("../../../packaging/neblo.service");
+
 fn file(home: &Path, unit: &Unit) -> PathBuf {
     // Names of networks have no characters that systemd treats specially.
     let name = if unit.is_default { "neblo.service".to_owned() } else { format!("neblo-{}.service", unit.network) };
@@ -16,31 +19,12 @@ fn text(unit: &Unit) -> String {
     let program = unit.program.display().to_string();
     let command: Vec<_> =
         [program.as_str()].into_iter().chain(unit.args.iter().map(String::as_str)).map(quote).collect();
-    format!(
-        "\
-[Unit]
-Description=NEBLO node of network {network}
-Documentation=man:neblo(1)
-
-[Service]
-Type=notify
-ExecStart={command}
-# Ends with an error if its disk fails, for example. After a request to stop, it stays off.
-Restart=on-failure
-RestartSec=10
-TimeoutStartSec=120
-TimeoutStopSec=30
-LimitNOFILE=8192
-NoNewPrivileges=yes
-LockPersonality=yes
-RestrictRealtime=yes
-
-[Install]
-WantedBy=default.target
-",
-        network = unit.network,
-        command = command.join(" ")
-    )
+    let write_line = |line: &str| match line.split_once('=') {
+        Some(("Description", _)) => format!("{line} of network {}\n", unit.network),
+        Some(("ExecStart", _)) => format!("ExecStart={}\n", command.join(" ")),
+        _ => format!("{line}\n"),
+    };
+    PACKAGED.lines().map(write_line).collect()
 }
 
 /// Quotes a word for `ExecStart`, where `%` and `$` have a meaning too.

@@ -21,7 +21,7 @@ use crate::{
     api::{Transfer, TransferState},
     link::{Inside, Kind, Link, Target},
     problem::{Code, Problem},
-    store::{DownloadState, NewDownload, Store},
+    store::{Download, DownloadState, NewDownload, Store},
 };
 
 /// A download ends after this time without data, unless its user chose another time.
@@ -124,27 +124,31 @@ impl Service {
     pub(super) async fn resume_downloads(&self) -> Result<(), Problem> {
         let all = self.store().run(|store| store.downloads()).await?;
         for saved in all.into_iter().filter(|it| it.state == DownloadState::Active) {
-            let Ok(Target::Link(link)) = saved.target.parse() else {
-                continue;
-            };
-            let read = move |store: &Store| Ok((store.download_umask(saved.id)?, store.download_inside(saved.id)?));
-            let (umask, inside) = self.store().run(read).await?;
-            let download = DownloadRequest {
-                link,
-                inside: inside.and_then(|inside| Inside::read(&inside)),
-                destination: saved.destination,
-                overwrite: saved.overwrite,
-                hidden: saved.hidden,
-                allow_weak: saved.allow_weak,
-                timeout: TIMEOUT,
-                known_hits: Vec::new(),
-                after_restart: true,
-                waits: true,
-                umask,
-            };
-            self.spawn_download(saved.id, saved.present, saved.size, saved.overhead, download);
+            if let Some(download) = self.read_request(&saved).await? {
+                self.spawn_download(saved.id, saved.present, saved.size, saved.overhead, download);
+            }
         }
         Ok(())
+    }
+
+    /// Reads the request of a saved download.
+    pub(super) async fn read_request(&self, saved: &Download) -> Result<Option<DownloadRequest>, Problem> {
+        let (Ok(Target::Link(link)), row) = (saved.target.parse(), saved.id) else { return Ok(None) };
+        let read = move |store: &Store| Ok((store.download_umask(row)?, store.download_inside(row)?));
+        let (umask, inside) = self.store().run(read).await?;
+        Ok(Some(DownloadRequest {
+            link,
+            inside: inside.and_then(|inside| Inside::read(&inside)),
+            destination: saved.destination.clone(),
+            overwrite: saved.overwrite,
+            hidden: saved.hidden,
+            allow_weak: saved.allow_weak,
+            timeout: TIMEOUT,
+            known_hits: Vec::new(),
+            after_restart: true,
+            waits: true,
+            umask,
+        }))
     }
 
     /// Waits until all cancelled downloads have stopped.

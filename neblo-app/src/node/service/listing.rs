@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::{Service, destination::is_empty_folder, new_versions::Upkeep};
 use crate::{
     api::{self, ListedPublication},
-    link::Kind,
+    link::{Kind, to_short},
     problem::Problem,
     store::{Publication, PublicationState, Store},
 };
@@ -63,7 +63,12 @@ impl Service {
         };
         let (all, followed) = self.store().run(read).await?;
         let described = self.describe_publications(all).await.into_iter();
-        Ok(described.zip(followed).map(|(publication, follow)| ListedPublication { publication, follow }).collect())
+        let list = |(publication, follow): (api::Publication, _)| ListedPublication {
+            share_link: to_short(&publication.link),
+            publication,
+            follow,
+        };
+        Ok(described.zip(followed).map(list).collect())
     }
 
     /// Describes publications. It looks at their sources, but does not wait for a drive that does not answer.

@@ -2,7 +2,7 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | publishes a file or folder | `publish`, `source`, `copies`; `listing` lists them |
+//! | publishes a file or folder | `publish`, `source`, `copies`; `listing` lists them; `drafts` takes those of the page |
 //! | announces publications, and checks their sources | `offers`, `announcements`, `source_check`, `lost_sources` |
 //! | publishes new versions of them | `new_versions` |
 //! | serves their bytes to others, until they end | `serve`, `endings` |
@@ -27,6 +27,7 @@ mod destination;
 mod directory;
 mod disk_limit;
 mod downloads;
+mod drafts;
 mod endings;
 mod exposures;
 mod failure;

@@ -237,7 +237,8 @@ impl Service {
             let published = service.store().publications()?;
             let paths = published.iter().flat_map(|it| it.copy.iter().chain([&it.path]));
             let needed: BTreeSet<&Path> = paths.map(PathBuf::as_path).collect();
-            let removed = offers.copies.retain(|path| needed.contains(path));
+            let removed =
+                offers.copies.retain(|copy| needed.range(copy..).next().is_some_and(|path| path.starts_with(copy)));
             removed.map_err(|error| Problem::failed(error.to_string()))
         });
         if let Err(problem) = removed.await {

@@ -92,6 +92,14 @@ impl Service {
         Ok(())
     }
 
+    /// Publishes a file or folder among the node's copies.
+    pub(super) async fn publish_copy(&self, path: PathBuf, events: mpsc::Sender<PublishEvent>) -> Result<(), Problem> {
+        let metadata = describe_unread(choose_name(&path)?, path.is_dir());
+        self.prepare_to_publish(false, &events).await?;
+        let publishing = self.0.offers.publishing.read().await;
+        self.publish_source(path, CommandPublishRequest::default(), metadata, events, publishing).await
+    }
+
     async fn prepare_to_publish(&self, allow_weak: bool, events: &mpsc::Sender<PublishEvent>) -> Result<(), Problem> {
         self.check_nodes("publish", allow_weak).await?;
         if let Some(message) = self.check_anonymity().await? {
@@ -294,7 +302,7 @@ impl Service {
     /// may be reading that one.
     fn find_copy(&self, path: &Path, root: &Root) -> Result<Option<Publication>, Problem> {
         let copies = &self.0.offers.copies;
-        if !copies.contains(path) {
+        if !copies.contains(path) || path.is_dir() {
             return Ok(None);
         }
         let same = self.store().publications_of(root)?;
@@ -368,12 +376,15 @@ fn create_metadata(request: ExtendedPublishRequest) -> Result<(Metadata, FileId)
         Some(name) => name,
         None => choose_name(path)?,
     };
-    let metadata = if found.is_dir() {
+    Ok((add_tags(describe_unread(name, found.is_dir()), request.tags)?, seen))
+}
+
+fn describe_unread(name: String, is_folder: bool) -> Metadata {
+    if is_folder {
         Metadata::collection(name, Root::default(), MAX_CONTENT_LEN, MAX_CONTENT_LEN)
     } else {
         Metadata::file(name, Root::default(), MAX_CONTENT_LEN)
-    };
-    Ok((add_tags(metadata, request.tags)?, seen))
+    }
 }
 
 /// Adds tags, and refuses metadata that cannot be announced.

@@ -1,15 +1,20 @@
-//! Lists, stops and forgets downloads.
+//! Lists, stops, resumes and forgets downloads.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-use super::{Service, destination::discard, downloads::to_id, place::is_elsewhere};
+use super::{
+    Service,
+    destination::discard,
+    downloads::{DownloadRequest, to_id},
+    place::is_elsewhere,
+};
 use crate::{
-    api::{Transfer, TransferState},
+    api::{ListedTransfer, Transfer, TransferState},
     content::{Root, list_parts},
-    link::Target,
+    link::{Kind, Target},
     problem::{Code, Problem},
     store::{Download, DownloadState, Store},
     units::human,
@@ -23,13 +28,31 @@ const POLL_EVERY: Duration = Duration::from_millis(10);
 impl Service {
     /// All downloads, including finished ones, oldest first.
     pub fn transfers(&self) -> Result<Vec<Transfer>, Problem> {
+        Ok(self.list_transfers()?.into_iter().map(|it| it.transfer).collect())
+    }
+
+    /// The same for the API.
+    pub(crate) fn list_transfers(&self) -> Result<Vec<ListedTransfer>, Problem> {
         let all = self.store().downloads()?;
         let running = self.0.downloads.running();
-        let transfers = all.iter().map(|download| match running.get(&to_id(download.id)) {
-            Some(running) => running.progress.borrow().transfer.clone(),
-            None => describe_download(download),
+        let transfers = all.iter().map(|download| ListedTransfer {
+            transfer: match running.get(&to_id(download.id)) {
+                Some(running) => running.progress.borrow().transfer.clone(),
+                None => describe_download(download),
+            },
+            collection: matches!(download.target.parse(), Ok(Target::Link(link)) if link.kind == Kind::Collection),
         });
         Ok(transfers.collect())
+    }
+
+    /// Goes on with a download that was stopped or has failed.
+    pub(crate) async fn resume_transfer(&self, id: u64) -> Result<(), Problem> {
+        let saved = self.find_transfer(id).await?;
+        if saved.state == DownloadState::Done {
+            return Ok(());
+        }
+        let download = self.read_request(&saved).await?.ok_or_else(|| explain_missing(id))?;
+        self.start_download(DownloadRequest { after_restart: false, ..download }).await.map(drop)
     }
 
     /// Stops a download and keeps its data, unless a command waits for it. The caller must have disconnected from it.
@@ -100,7 +123,7 @@ impl Service {
         Ok(describe_download(&cancelled))
     }
 
-    async fn find_transfer(&self, id: u64) -> Result<Download, Problem> {
+    pub(crate) async fn find_transfer(&self, id: u64) -> Result<Download, Problem> {
         let row = i64::try_from(id).map_err(|_| explain_missing(id))?;
         self.store().run(move |store| store.download(row)).await?.ok_or_else(|| explain_missing(id))
     }

@@ -1,0 +1,16 @@
+# Build it at the top of the repository: docker build -f neblo-app/packaging/Dockerfile -t neblo .
+FROM rust:1-slim-bookworm AS build
+WORKDIR /source
+COPY . .
+ENV CARGO_PROFILE_RELEASE_DEBUG=false CARGO_PROFILE_RELEASE_STRIP=true
+RUN cargo install --path neblo-app --locked --root /usr/local
+
+FROM debian:bookworm-slim
+RUN useradd --uid 1000 --user-group --home-dir /data neblo && install -d -m 700 -o neblo -g neblo /data
+COPY --from=build /usr/local/bin/neblo /usr/local/bin/neblo
+USER neblo
+ENV NEBLO_DATA_DIR=/data/node
+VOLUME /data
+WORKDIR /data
+ENTRYPOINT ["neblo"]
+CMD ["up"]

@@ -1,0 +1,74 @@
+// Runs nodes as a user does. Each has a home folder of its own, with a desktop that only notes what it should show.
+
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import path from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+
+/** Time for anything. A busy machine may need much of it. */
+export const DEADLINE = 90_000;
+
+export async function waitUntil(what, check) {
+  for (const end = Date.now() + DEADLINE; Date.now() < end; await sleep(100)) {
+    const found = await check();
+    if (found) return found;
+  }
+  throw new Error(`waited in vain until ${what}`);
+}
+
+export class Node {
+  log = '';
+
+  constructor(home, settings = '') {
+    this.home = home;
+    this.write('data/neblo.toml', `network = "our-photos"\njoin_cost = 3\nlisten = ["/ip4/127.0.0.1/tcp/0"]\n${settings}`);
+    fs.chmodSync(this.write('bin/xdg-open', '#!/bin/sh\nprintf "%s\\n" "$*" >>"$HOME/shown"\n'), 0o755);
+    this.write('shown', '');
+    this.env = { HOME: home, NEBLO_DATA_DIR: `${home}/data`, PATH: `${home}/bin:${process.env.PATH}` };
+  }
+
+  /** Starts the node. It joins through `first`, if there is one. */
+  async start(first) {
+    this.process = spawn(process.env.NEBLO, ['up', '--json', ...(first ? ['--bootstrap', first.address] : [])], { env: this.env });
+    process.on('exit', () => this.process.kill('SIGKILL'));
+    this.process.stderr.on('data', text => (this.log += text));
+    for await (const line of createInterface(this.process.stdout)) {
+      this.address = JSON.parse(line).bootstrap[0];
+      return this;
+    }
+    throw new Error(`the node did not start: ${this.log}`);
+  }
+
+  async stop() {
+    if (this.process.kill()) await once(this.process, 'exit');
+  }
+
+  /** Runs a command, and returns its output. */
+  async run(...args) {
+    return (await promisify(execFile)(process.env.NEBLO, args, { env: this.env, cwd: this.home, timeout: DEADLINE })).stdout.trim();
+  }
+
+  async waitReady() {
+    await waitUntil('a node is ready', async () => JSON.parse(await this.run('status', '--json')).ready);
+  }
+
+  /** Writes a file in the home folder, and returns its path. */
+  write(name, content) {
+    const file = path.join(this.home, name);
+    fs.mkdirSync(path.dirname(file), { recursive: true });
+    fs.writeFileSync(file, content);
+    return file;
+  }
+
+  read(name) {
+    return fs.readFileSync(path.join(this.home, name));
+  }
+
+  /** Waits until the desktop was asked to show something that ends like this. Returns all of its arguments. */
+  waitShown(end) {
+    return waitUntil(`${end} is shown`, () => String(this.read('shown')).split('\n').find(line => line.endsWith(end)));
+  }
+}

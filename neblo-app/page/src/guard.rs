@@ -1,0 +1,117 @@
+//! Lets only the node's user in. Every web site in a browser, and every user of the computer, can send requests to loopback.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::{
+    Json,
+    extract::{Request, State},
+    http::{HeaderMap, HeaderValue, StatusCode, header},
+    middleware::Next,
+    response::{IntoResponse, Response},
+};
+use headers::{Cookie, HeaderMapExt};
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::sessions::{Session, Sessions};
+
+/// The header with the key of a session.
+pub(crate) const KEY_HEADER: &str = "neblo-key";
+
+/// Headers of every answer. The page runs only its own modules, talks only to its node, and cannot turn text into HTML.
+const POLICY: [(&str, &str); 6] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
+         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
+    ),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("x-content-type-options", "nosniff"),
+    // With `no-referrer`, some browsers hide the origin from the page's own node too.
+    ("referrer-policy", "same-origin"),
+    ("cache-control", "no-store"),
+];
+
+#[derive(Debug)]
+pub(crate) struct Guard {
+    address: SocketAddr,
+    sessions: Mutex<Sessions>,
+}
+
+impl Guard {
+    pub(crate) fn new(address: SocketAddr) -> Self {
+        Self { address, sessions: Mutex::default() }
+    }
+
+    pub(crate) fn port(&self) -> u16 {
+        self.address.port()
+    }
+
+    /// Writes the page's address with a new token. Browsers send the part after `#` to no server.
+    pub(crate) fn write_address(&self) -> String {
+        format!("http://{}/#token={}", self.address, self.sessions.lock().draw_token().reveal())
+    }
+
+    /// The name has the port, because the pages of two nodes share their cookies.
+    fn name_cookie(&self) -> String {
+        format!("neblo-{}", self.port())
+    }
+
+    /// Whether the request is for this page, and from no other one. A web site can point its own name to loopback, but its requests then
+    /// name that host.
+    fn is_own_site(&self, headers: &HeaderMap) -> bool {
+        let (host, origin) = (self.address.to_string(), format!("http://{}", self.address));
+        headers.get(header::HOST).is_some_and(|named| *named == host)
+            && headers.get_all(header::ORIGIN).iter().all(|named| *named == origin)
+    }
+
+    fn has_session(&self, headers: &HeaderMap) -> bool {
+        let key = headers.get(KEY_HEADER).and_then(|key| key.to_str().ok());
+        let (Some(cookies), Some(key)) = (headers.typed_get::<Cookie>(), key) else { return false };
+        let (name, sessions) = (self.name_cookie(), self.sessions.lock());
+        // A server on another port may have set a cookie with the same name.
+        cookies.iter().any(|(named, cookie)| named == name && sessions.admits(cookie, key))
+    }
+}
+
+/// Refuses other web sites, and adds the policy to every answer.
+pub(crate) async fn check_site(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
+    let mut response = if guard.is_own_site(request.headers()) {
+        next.run(request).await
+    } else {
+        refuse(StatusCode::FORBIDDEN, "this page answers only at its own address")
+    };
+    for (name, value) in POLICY {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+pub(crate) async fn check_session(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
+    if !guard.has_session(request.headers()) {
+        return refuse(StatusCode::UNAUTHORIZED, "this browser has no session");
+    }
+    next.run(request).await
+}
+
+#[derive(Deserialize)]
+pub(crate) struct SessionRequest {
+    token: String,
+}
+
+pub(crate) async fn begin_session(State(guard): State<Arc<Guard>>, Json(request): Json<SessionRequest>) -> Response {
+    let Some(Session { cookie, key }) = guard.sessions.lock().begin(&request.token) else {
+        return refuse(StatusCode::UNAUTHORIZED, "this address was used before");
+    };
+    let cookie = format!("{}={}; Path=/v1; HttpOnly; SameSite=Strict", guard.name_cookie(), cookie.reveal());
+    ([(header::SET_COOKIE, cookie)], Json(json!({ "key": key.reveal() }))).into_response()
+}
+
+/// An error in the form that the node's API has.
+fn refuse(status: StatusCode, message: &str) -> Response {
+    let error = json!({ "code": "usage", "message": message, "hint": "run `neblo open`" });
+    (status, Json(json!({ "error": error }))).into_response()
+}

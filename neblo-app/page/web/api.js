@@ -1,0 +1,61 @@
+// Calls the node. The commands use the same calls.
+
+const KEY = 'neblo-key';
+
+/** A failure with a cause and a next step. `code` is the node's, or `locked` without a session. */
+export class Problem extends Error {
+  constructor({ code, message, hint }) {
+    super(message);
+    Object.assign(this, { code, hint });
+  }
+}
+
+/** Trades the token in the address for a session. */
+export async function enter() {
+  const token = new URLSearchParams(location.hash.slice(1)).get('token');
+  if (!token) return;
+  history.replaceState(null, '', '/');
+  // If the token is used up, this browser may have its session already.
+  const session = await post('/session', { token }).catch(() => null);
+  if (session) localStorage.setItem(KEY, session.key);
+}
+
+export const get = async path => (await send('GET', path)).json();
+export const post = async (path, request) => (await send('POST', path, JSON.stringify(request))).json();
+export const put = (path, file, signal) => send('PUT', path, file, signal);
+
+/** Yields the events of a long answer. Leaving the loop ends the request. */
+export async function* stream(path, request, signal) {
+  const response = await send('POST', path, JSON.stringify(request), signal);
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  try {
+    for (let rest = ''; ; ) {
+      const { value, done } = await reader.read().catch(explain);
+      if (done) return;
+      const lines = (rest + value).split('\n');
+      rest = lines.pop();
+      for (const event of lines.map(line => JSON.parse(line))) {
+        if (event.event === 'error') throw new Problem(event);
+        yield event;
+      }
+    }
+  } finally {
+    reader.cancel().catch(() => {});
+  }
+}
+
+async function send(method, path, body, signal) {
+  const headers = { [KEY]: localStorage.getItem(KEY) ?? '' };
+  if (typeof body === 'string') headers['content-type'] = 'application/json';
+  // This request may be the last one of a closing page.
+  const keepalive = path.endsWith('/discard');
+  const response = await fetch(path, { method, headers, body, signal, keepalive }).catch(explain);
+  if (response.ok) return response;
+  if (response.status === 401) throw new Problem({ code: 'locked' });
+  const answer = await response.json().catch(() => null);
+  throw new Problem(answer?.error ?? { code: 'failed', message: response.statusText });
+}
+
+function explain(error) {
+  throw new Problem({ code: error.name === 'AbortError' ? 'interrupted' : 'not_running' });
+}

@@ -1,0 +1,57 @@
+// Views describe elements, and `draw` changes only what differs. So focus, selection and typed text survive each update.
+// A string always becomes a text node, so no name of a stranger can become HTML.
+
+const SVG = 'http://www.w3.org/2000/svg';
+const descriptions = new WeakMap();
+
+/** Describes an element. `tag` may have classes, as in `p.note`. A `key` follows an element when its list changes. */
+export function h(tag, attributes, ...children) {
+  const [name, ...classes] = tag.split('.');
+  const { key, class: more, ...rest } = attributes ?? {};
+  rest.class = [...classes, more].filter(Boolean).join(' ') || undefined;
+  return { name, key, attributes: rest, children };
+}
+
+/** Makes the children of `parent` match their descriptions. */
+export function draw(parent, children) {
+  const unused = new Map([...parent.childNodes].map(node => [descriptions.get(node)?.identity, node]));
+  const counts = new Map();
+  const nodes = children.flat(Infinity).filter(Boolean).map(child => {
+    const kind = child.name ? `${child.name} ${child.key ?? child.attributes.class?.split(' ')[0]}` : 'text';
+    counts.set(kind, (counts.get(kind) ?? 0) + 1);
+    const identity = `${counts.get(kind)} ${kind}`;
+    const node = unused.get(identity) ?? create(parent, child);
+    unused.delete(identity);
+    update(node, child, identity);
+    return node;
+  });
+  unused.forEach(node => node.remove());
+  let next = parent.firstChild;
+  for (const node of nodes) {
+    if (node === next) next = node.nextSibling;
+    else parent.insertBefore(node, next);
+  }
+}
+
+function create(parent, { name }) {
+  if (!name) return document.createTextNode('');
+  return name === 'svg' || parent.namespaceURI === SVG ? document.createElementNS(SVG, name) : document.createElement(name);
+}
+
+function update(node, child, identity) {
+  const before = descriptions.get(node)?.attributes ?? {};
+  descriptions.set(node, { identity, attributes: child.attributes });
+  if (!child.name) {
+    if (node.data !== String(child)) node.data = child;
+    return;
+  }
+  for (const name of Object.keys({ ...before, ...child.attributes })) {
+    const value = child.attributes[name];
+    if (name.startsWith('on')) node[name] = value ?? null;
+    else if (name === 'value' && child.name === 'input') node.value === value || (node.value = value);
+    else if (value === before[name]) continue;
+    else if (value == null || value === false) node.removeAttribute(name);
+    else node.setAttribute(name, value === true ? '' : value);
+  }
+  draw(node, child.children);
+}

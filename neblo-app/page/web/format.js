@@ -1,0 +1,52 @@
+// Numbers and names, as people read them.
+
+import { texts } from './texts.js';
+
+const DAY = 86_400_000;
+const UNITS = ['byte', 'kilobyte', 'megabyte', 'gigabyte', 'terabyte'];
+
+/** Kinds of files by their endings. A publisher can claim any media type, but the ending decides what a click on the file does. */
+const ENDINGS = {
+  program: 'exe msi msix bat cmd com scr pif cpl hta lnk reg ps1 vbs vbe js jse wsf jar apk app dmg pkg command deb rpm appimage desktop run sh py',
+  photo: 'jpg jpeg png gif webp heic heif avif bmp tif tiff',
+  video: 'mp4 m4v mkv mov avi webm mpg mpeg wmv',
+  music: 'mp3 m4a flac ogg opus wav aac',
+  document: 'pdf txt md rtf doc docx odt xls xlsx ods csv ppt pptx odp epub',
+  archive: 'zip 7z rar tar gz xz zst bz2 iso',
+};
+const KINDS = new Map(Object.entries(ENDINGS).flatMap(([kind, endings]) => endings.split(' ').map(ending => [ending, kind])));
+
+/** Splits a name before its ending. */
+export function splitName(name) {
+  const [, stem, ending] = name.match(/^(.+)(\.[^.\s]{1,10})[.\s]*$/su) ?? [name, name, ''];
+  return { stem, ending };
+}
+
+export function findKind(name, isFolder) {
+  return isFolder ? 'folder' : (KINDS.get(splitName(name).ending.slice(1).toLowerCase()) ?? 'file');
+}
+
+export function formatSize(bytes) {
+  const power = Math.min(UNITS.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
+  const number = bytes / 1000 ** power;
+  const options = { style: 'unit', unit: UNITS[power], unitDisplay: power ? 'short' : 'long', maximumFractionDigits: number < 10 ? 1 : 0 };
+  return number.toLocaleString(texts.language, options);
+}
+
+export function formatDuration(seconds) {
+  const [unit, length] = [['day', 86_400], ['hour', 3600], ['minute', 60]].find(([, length]) => seconds >= length) ?? ['second', 1];
+  return Math.max(1, Math.round(seconds / length)).toLocaleString(texts.language, { style: 'unit', unit, unitDisplay: 'long' });
+}
+
+/** Describes a day, given in days since 1970. */
+export function formatDay(day) {
+  const days = Math.min(0, day - Math.floor(Date.now() / DAY));
+  if (days > -14) return new Intl.RelativeTimeFormat(texts.language, { numeric: 'auto' }).format(days, 'day');
+  return new Date(day * DAY).toLocaleDateString(texts.language, { dateStyle: 'medium', timeZone: 'UTC' });
+}
+
+/** Turns a message of the node into a sentence. */
+export const formatSentence = text => text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? '' : '.');
+
+/** Removes case and accents, for comparing. */
+export const fold = text => text.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase();

@@ -1,0 +1,59 @@
+// Starts the page, and draws the frame around the view that the address names.
+
+import { enter } from './api.js';
+import { draw, h } from './dom.js';
+import { watchDrops } from './dropping.js';
+import { keepPolling, listen, poll, redraw, state } from './state.js';
+import { texts } from './texts.js';
+import { empty, icon } from './widgets.js';
+import { countActive, downloadsView } from './views/downloads.js';
+import { friendsView } from './views/friends.js';
+import { headline } from './views/headline.js';
+import { lookView } from './views/look.js';
+import { shareView } from './views/share.js';
+import { addDrafts } from './views/drafts.js';
+
+const VIEWS = [
+  { name: 'look', symbol: 'search', view: lookView },
+  { name: 'downloads', symbol: 'down', view: downloadsView, count: countActive },
+  { name: 'share', symbol: 'up', view: shareView },
+  { name: 'friends', symbol: 'friends', view: friendsView },
+];
+
+let isDragging = false;
+
+function frame() {
+  if (state.cutOff) {
+    const { title, text } = texts.cutOff[state.cutOff];
+    return h('main.alone', {}, empty(state.cutOff === 'locked' ? 'lock' : 'moon', title, text, h('code', {}, 'neblo open')));
+  }
+  if (!state.status) return null;
+  const current = VIEWS.find(({ name }) => location.hash === `#${name}`) ?? VIEWS[0];
+  document.title = `${texts.views[current.name]} · ${state.status.network} · NEBLO`;
+  const tab = ({ name, symbol, count }) =>
+    h('a', { href: `#${name}`, 'aria-current': name === current.name && 'page' },
+      icon(symbol), h('span', {}, texts.views[name]), count?.() > 0 && h('span.count', {}, count()));
+  return [
+    h('aside.side', {},
+      h('div.brand', {}, h('img', { src: '/icon.svg', alt: '' }), h('div', {}, h('strong', {}, 'NEBLO'), h('span', {}, state.status.network))),
+      h('nav', {}, VIEWS.map(tab))),
+    h('main.content', {}, headline(), h('div.view', { key: current.name }, current.view())),
+    isDragging && h('div.curtain', {}, icon('up'), h('p', {}, texts.share.release)),
+  ];
+}
+
+listen('change', () => draw(document.getElementById('page'), [frame()]));
+
+addEventListener('hashchange', async () => {
+  // Somebody has pasted a new address into an open page.
+  if (location.hash.startsWith('#token=')) return enter().then(() => poll());
+  redraw();
+  scrollTo(0, 0);
+  queueMicrotask(() => document.querySelector('h1')?.focus({ preventScroll: true }));
+  poll();
+});
+document.addEventListener('visibilitychange', () => document.hidden || poll());
+watchDrops(is => ((isDragging = is), redraw()), addDrafts);
+
+await enter();
+keepPolling();

@@ -1,0 +1,84 @@
+// The page's copy of what the node knows. The node keeps everything that matters, so closing the page loses nothing.
+
+import { get } from './api.js';
+
+const POLL_EVERY = 1000;
+/** A list of publications makes the node look at the user's drives, so only every fifth poll asks for it. */
+const LIST_EVERY = 5;
+
+export const state = {
+  /** `locked` or `not_running` while the page cannot talk to its node. */
+  cutOff: null,
+  status: null,
+  use: { uploads: 0, connections: 0, downloads: 0 },
+  transfers: [],
+  publications: [],
+  exposed: [],
+};
+
+const listeners = { change: [], poll: [] };
+let isChangeDue = false;
+let latestPoll = 0;
+
+export const listen = (event, listener) => listeners[event].push(listener);
+
+/** Draws the page again soon. */
+export function redraw() {
+  if (isChangeDue) return;
+  isChangeDue = true;
+  queueMicrotask(() => {
+    isChangeDue = false;
+    listeners.change.forEach(listener => listener());
+  });
+}
+
+/** Asks the node for its state now. */
+export async function poll(withLists = true) {
+  const number = ++latestPoll;
+  const names = ['status', 'use', 'transfers', ...(withLists ? ['publications', 'exposed'] : [])];
+  const answers = await Promise.allSettled(names.map(name => get(`/v1/${name}`)));
+  const isLatest = number === latestPoll;
+  answers.forEach(({ value }, place) => {
+    // A later poll may have answered first, but it may not have asked for the lists.
+    if (value && (isLatest || place >= 3)) state[names[place]] = value;
+  });
+  const code = answers[0].reason?.code;
+  state.cutOff = code === 'locked' || code === 'not_running' ? code : null;
+  if (isLatest && !state.cutOff) listeners.poll.forEach(listener => listener());
+  redraw();
+}
+
+export async function keepPolling() {
+  for (let round = 0; ; round++) {
+    if (round === 0 || !document.hidden) await poll(round % LIST_EVERY === 0);
+    await new Promise(resume => setTimeout(resume, POLL_EVERY));
+  }
+}
+
+/** The other computers: how many are here, and the seconds since each absent one left. */
+export function countOthers() {
+  const { computers, subgroup } = state.status;
+  return { here: Math.max(0, (computers?.here ?? subgroup?.members ?? 1) - 1), away: computers?.away ?? [] };
+}
+
+const problems = new Map();
+const running = new Set();
+
+/** Does what the user asked for. A view shows a failure at its `place`, until the next try. */
+export async function act(place, work) {
+  if (running.has(place)) return;
+  running.add(place);
+  problems.delete(place);
+  redraw();
+  try {
+    await work();
+  } catch (problem) {
+    if (problem.code !== 'interrupted') problems.set(place, problem);
+  }
+  await poll();
+  running.delete(place);
+  redraw();
+}
+
+export const findProblem = place => problems.get(place);
+export const isRunning = place => running.has(place);

@@ -1,0 +1,67 @@
+// Friends: who is here, who could learn what, and whether others reach this node.
+
+import { h } from '../dom.js';
+import { formatDuration, formatSize } from '../format.js';
+import { countOthers, state } from '../state.js';
+import { texts } from '../texts.js';
+import { advice, button, heading } from '../widgets.js';
+import { circle } from './circle.js';
+import { HIDES_AMONG } from './headline.js';
+import { invite, inviteSection } from './invite.js';
+
+/** From this number of other computers on, a network hides its users well. */
+const ADVISED = 12;
+/** Seconds by which a clock may be wrong before the page says so. */
+const CLOCK_TOLERANCE = 300;
+
+const words = texts.friends;
+
+const card = (title, mood, verdict, ...more) =>
+  h('section.card', {}, h('h2', {}, title), h('p.verdict', { class: mood }, h('span.lamp', {}), h('strong', {}, verdict)), more);
+
+function hidingCard() {
+  const { here } = countOthers();
+  const [level, mood] = here < HIDES_AMONG ? ['none', 'warn'] : here < ADVISED ? ['some', 'warn'] : ['well', 'good'];
+  return card(words.hiding, mood, words.hidden[level].title(state.status.anonymity_set), h('p.note', {}, words.hidden[level].text));
+}
+
+function reachCard() {
+  const { state: how, is_tested: isTested, to_do: next } = state.status.reachability;
+  const isDirect = how === 'public' || how === 'forwarded';
+  const verdict = isDirect ? (isTested ? 'direct' : 'untested') : how;
+  const mood = { direct: 'good', relayed: 'good', checking: 'busy', unreachable: 'bad' }[verdict] ?? 'warn';
+  const { title, text } = words.reached[verdict];
+  return card(words.reach, mood, title, h('p.note', {}, text), next && h('p.note', {}, advice(next)));
+}
+
+function details() {
+  const { status } = state;
+  const lines = {
+    version: status.version,
+    passedOn: formatSize(status.relayed_bytes),
+    role: status.subgroup && words.roles[status.subgroup.role],
+    connections: words.connections(status.reachability.direct, status.reachability.relayed),
+    identity: status.peer_id,
+    addresses: status.listen_addrs.join('\n'),
+  };
+  const line = ([name, value]) => value && [h('dt', {}, words.details[name]), h('dd', {}, value)];
+  return h('details.details', {}, h('summary', {}, words.details.title), h('dl', {}, Object.entries(lines).map(line)));
+}
+
+export function friendsView() {
+  const skew = Math.abs(state.status.clock_ahead);
+  const { away } = countOthers();
+  return [
+    heading(texts.views.friends, words.lead(state.status.network), button(texts.invite.title, invite, { look: 'main', symbol: 'friends', place: 'invite' })),
+    inviteSection(),
+    skew > CLOCK_TOLERANCE && h('p.warning', {}, words.clock(formatDuration(skew))),
+    h('section.picture', { class: 'card' },
+      circle(),
+      h('div', {},
+        h('h2', {}, words.whoKnows),
+        h('dl.knowledge', {}, words.knowledge.map(([who, what]) => [h('dt', {}, who), h('dd', {}, what)])),
+        away.length > 0 && h('p.note', {}, words.away(away.length, formatDuration(away[0]))))),
+    h('div.cards', {}, hidingCard(), reachCard()),
+    details(),
+  ];
+}

@@ -1,0 +1,37 @@
+// One sentence about how things are, with the next step if there is one.
+
+import { post } from '../api.js';
+import { h } from '../dom.js';
+import { formatDuration, formatSentence } from '../format.js';
+import { act, countOthers, state } from '../state.js';
+import { texts } from '../texts.js';
+import { advice, button, problemAt } from '../widgets.js';
+import { invite } from './invite.js';
+
+/** With fewer other computers, they can tell what this one does. */
+export const HIDES_AMONG = 3;
+
+function judge() {
+  const { status } = state;
+  const { here, away } = countOthers();
+  const words = texts.headline;
+  const inviting = button(texts.invite.title, invite, { look: 'main' });
+  if (status.trouble) return { mood: 'bad', title: formatSentence(status.trouble), text: advice(status.next_step) };
+  if (!status.ring) return { mood: 'busy', title: words.joining };
+  if (here === 0 && away.length) return { mood: 'warn', title: words.allAway, text: words.lastLeft(formatDuration(away[0])) };
+  if (here === 0) return { mood: 'warn', title: words.alone, text: words.aloneNext, action: inviting };
+  if (!status.ready && here < HIDES_AMONG && !status.allows_weak) {
+    const allow = () => act('weak', () => post('/v1/allow-weak', true));
+    return { mood: 'warn', title: words.few(here), text: words.fewNext, action: button(words.trust, allow, { look: 'main', place: 'weak' }) };
+  }
+  if (!status.ready) return { mood: 'busy', title: words.preparing };
+  return { mood: 'good', title: words.connected, text: [words.here(here), ' ', here < HIDES_AMONG && words.visible] };
+}
+
+export function headline() {
+  const { mood, title, text, action } = judge();
+  return h('section.headline', { class: mood },
+    h('span.lamp', {}),
+    h('div', {}, h('p', {}, h('strong', { role: 'status' }, title), ' ', text), problemAt('weak')),
+    action);
+}

@@ -1,0 +1,140 @@
+// Pieces that several views use.
+
+import { post } from './api.js';
+import { h } from './dom.js';
+import { formatSentence, splitName } from './format.js';
+import { findProblem, isRunning, redraw } from './state.js';
+import { texts } from './texts.js';
+
+const SHEET = 'M6 3h8l5 5v13H6zM14 3v5h5';
+const ICONS = {
+  search: 'M4 11a7 7 0 1 0 14 0a7 7 0 1 0-14 0M16 16l5 5',
+  down: 'M12 4v11M7 11l5 5 5-5M5 20h14',
+  up: 'M12 16V5M7 9l5-5 5 5M5 20h14',
+  friends: 'M5.5 8.5a3.5 3.5 0 1 0 7 0a3.5 3.5 0 1 0-7 0M2.5 20c0-7 13-7 13 0M16 5.2c4 .6 4 6 0 6.6M18 15.2c2.2.7 3.5 2.3 3.5 4.8',
+  folder: 'M3 5h6l2 3h10v11H3z',
+  file: SHEET,
+  document: `${SHEET}M9.5 13h6M9.5 17h4`,
+  photo: 'M4 5h16v14H4zM4 16l5-5 4 4 2-2 5 4M15.5 9h.01',
+  video: 'M3 6h13v12H3zM16 11l5-3v8l-5-3',
+  music: 'M9 18V6l11-2v12M4 18a2.5 2.5 0 1 0 5 0a2.5 2.5 0 1 0-5 0M15 16a2.5 2.5 0 1 0 5 0a2.5 2.5 0 1 0-5 0',
+  archive: 'M3 5h18v4H3zM5 9v11h14V9M10 13h4',
+  program: 'M12 4l9.5 16h-19zM12 10v4M12 17h.01',
+  service: 'M4 5h16v6H4zM4 13h16v6H4zM8 8h.01M8 16h.01',
+  link: 'M10 14l4-4M11 7l1.5-1.5a4.2 4.2 0 0 1 6 6L17 13M13 17l-1.5 1.5a4.2 4.2 0 0 1-6-6L7 11',
+  qr: 'M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 14h2v2h-2zM20 14v3M14 20h6',
+  check: 'M5 12.5l4.5 4.5L19 7.5',
+  close: 'M6 6l12 12M18 6L6 18',
+  pause: 'M9 6v12M15 6v12',
+  play: 'M8 5l11 7-11 7z',
+  chevron: 'M9 6l6 6-6 6',
+  lock: 'M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3',
+  moon: 'M20 14.5A8.5 8.5 0 1 1 9.5 4a7 7 0 0 0 10.5 10.5z',
+};
+/** Time for which a button says that it has copied. */
+const COPIED_FOR = 2000;
+
+export const icon = name => h('svg.icon', { viewBox: '0 0 24 24', 'aria-hidden': 'true' }, h('path', { d: ICONS[name] }));
+
+/** A button. `look` is `main` or `quiet`. While the action at `place` runs, it looks busy but keeps the focus. */
+export function button(label, onclick, { look, symbol, place, about, ...more } = {}) {
+  const attributes = { type: 'button', class: look, onclick, 'aria-label': about && `${label}: ${about}`, 'aria-busy': isRunning(place) && 'true' };
+  return h('button.button', { ...attributes, ...more }, symbol && icon(symbol), h('span', {}, label));
+}
+
+export function iconButton(label, symbol, onclick, about, more) {
+  return h('button.round', { type: 'button', onclick, title: label, 'aria-label': `${label}: ${about}`, ...more }, icon(symbol));
+}
+
+/** A name that may be a stranger's. If it is too long, its ending stays in sight. */
+export function fileName(name) {
+  const { stem, ending } = splitName(name);
+  return h('span.name', { title: name }, h('bdi.stem', {}, stem), h('bdi.ending', {}, ending));
+}
+
+export const facts = (...all) => h('p.facts', {}, all.flat().filter(Boolean).map(fact => (fact.name ? fact : h('span', {}, fact))));
+
+/** A line of a list: a tile for its kind, words, buttons, and more below them. */
+export function row({ key, kind, title, details, actions, below }) {
+  return h('li.row', { key },
+    h('span.tile', { class: kind }, icon(kind)),
+    h('div.words', {}, title, details),
+    h('div.actions', {}, actions),
+    h('div.below', {}, below));
+}
+
+export function heading(title, lead, ...more) {
+  return h('header.heading', {}, h('div', {}, h('h1', { tabindex: -1 }, title), lead && h('p.lead', {}, lead)), more);
+}
+
+export const empty = (symbol, title, text, ...more) => h('div.empty', {}, icon(symbol), h('h2', {}, title), h('p', {}, text), more);
+
+/** The node's advice. Some of it is for a terminal, and says so. */
+export function advice(hint) {
+  return hint && h('span.advice', {}, /neblo \w| --?[a-z]/.test(hint) ? texts.inTerminal(hint.replaceAll('`', '')) : formatSentence(hint));
+}
+
+export function problemAt(place) {
+  const problem = findProblem(place);
+  if (!problem) return null;
+  return h('p.problem', { role: 'alert' }, formatSentence(problem.message || texts.noAnswer), ' ', advice(problem.hint));
+}
+
+let copied = null;
+
+export function copyButton(label, text, options) {
+  const copy = async () => {
+    await navigator.clipboard.writeText(text);
+    const mine = (copied = { text });
+    redraw();
+    setTimeout(() => copied === mine && ((copied = null), redraw()), COPIED_FOR);
+  };
+  const isCopied = copied?.text === text;
+  return button(isCopied ? texts.copied : label, copy, { symbol: isCopied ? 'check' : 'link', 'aria-live': 'polite', ...options });
+}
+
+const codes = new Map();
+
+/** A link or invitation as a QR code, and as text. */
+export function codePanel(text, ...beside) {
+  if (!codes.has(text)) {
+    codes.set(text, []);
+    post('/v1/qr', text).then(rows => (codes.set(text, rows), redraw()), () => {});
+  }
+  const rows = codes.get(text);
+  const squares = rows.flatMap((row, y) => row.map((isDark, x) => (isDark ? `M${x} ${y}h1v1h-1z` : ''))).join('');
+  // Scanners need a margin of four squares.
+  const viewBox = `-4 -4 ${rows.length + 8} ${rows.length + 8}`;
+  return h('div.code', {},
+    h('svg.qr', { viewBox, role: 'img', 'aria-label': texts.qrCode }, h('path', { d: squares })),
+    h('div.beside', {}, h('code', { tabindex: 0 }, text), beside));
+}
+
+const shownCodes = new Set();
+
+/** The buttons that pass a link on, and the panel that one of them opens. */
+export function linkTools(link, about) {
+  const isShown = shownCodes.has(link);
+  const toggle = () => (isShown ? shownCodes.delete(link) : shownCodes.add(link), redraw());
+  return {
+    buttons: [copyButton(texts.copyLink, link, { about }), iconButton(texts.qrCode, 'qr', toggle, about, { 'aria-expanded': String(isShown) })],
+    panel: isShown && codePanel(link, h('p.note', {}, texts.linkUse)),
+  };
+}
+
+let asking = null;
+
+/** A button for something that cannot be undone. It asks in place first. */
+export function askFirst(place, { label, about, question, work }) {
+  const ask = to => () => {
+    asking = to;
+    redraw();
+    if (to) queueMicrotask(() => document.querySelector('.question button')?.focus());
+  };
+  return {
+    button: iconButton(label, 'close', ask(asking === place ? null : place), about, { 'aria-expanded': String(asking === place) }),
+    panel: asking === place && h('div.question', { role: 'group', 'aria-label': label },
+      h('p', {}, question),
+      h('div.buttons', {}, button(label, () => (ask(null)(), work()), { look: 'danger' }), button(texts.keep, ask(null)))),
+  };
+}

@@ -1,0 +1,96 @@
+//! `neblo open`.
+
+use std::ffi::OsString;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use super::data_dir::{is_running, read_network};
+use super::{Env, background};
+use crate::{
+    api::{Client, PageAddress, PageRequest},
+    desktop,
+    node::IDENTITY_FILE,
+    output::Output,
+    problem::{Code, Problem},
+};
+
+/// The file that leads a browser to the page.
+const ENTRANCE_FILE: &str = ".open-neblo.html";
+
+/// Open the page of your node in a browser
+///
+/// There you look at what friends share, download it, share files and invite people. If your node is off, this starts it
+/// in the background. Only this computer reaches the page, and each address lets one browser in.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  neblo open
+  neblo open --print                    for a browser of your choice
+
+For a node on a server, run `neblo open --print --port 8040` there, and this on
+your own computer:
+  ssh -L 8040:127.0.0.1:8040 SERVER")]
+pub(super) struct Open {
+    /// Print the address, and start no browser
+    #[arg(long)]
+    print: bool,
+    /// Port for the page [default: a free one]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..))]
+    port: Option<u16>,
+}
+
+impl Open {
+    pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
+        let client = match env.client() {
+            Ok(client) if is_running(client.data_dir()) => client,
+            Err(problem) if problem.code != Code::NotRunning => return Err(problem),
+            _ => start_node(env).await?,
+        };
+        let page: PageAddress = client.post("/v1/page", &PageRequest { port: self.port }).await?;
+        if self.print || env.out.json() {
+            env.out.data(&page, |page| page.address.clone());
+            return Ok(());
+        }
+        let shown = desktop::show(&write_entrance(client.data_dir(), &page.address)?);
+        // Without a terminal, the desktop writes messages to its log.
+        if !env.out.interactive() {
+            return shown
+                .map_err(|problem| problem.hint(format!("print the address: {}", env.write_command("open --print"))));
+        }
+        let lead = if shown.is_ok() { "if no page opens, use this address" } else { "open this address in a browser" };
+        env.out.say(format_args!("{lead}: {}", page.address));
+        Ok(())
+    }
+}
+
+async fn start_node(env: &Env) -> Result<Client, Problem> {
+    let data_dir = &env.data_dirs.choose_for_node(env.network.as_deref())?;
+    if !data_dir.join(IDENTITY_FILE).exists() {
+        return Err(Problem::new(Code::NotRunning, "you are in no network yet")
+            .hint("join your friends with `neblo join CODE --background`, or start one with `neblo new NAME`"));
+    }
+    let args = ["up", "--background", "--network", &read_network(data_dir), "--data-dir"].map(OsString::from);
+    // The only output of this command is the address.
+    let quiet = Env { data_dirs: env.data_dirs.clone(), network: None, out: Output::discard() };
+    background::start(&quiet, data_dir, args.into_iter().chain([data_dir.into()])).await?;
+    env.out.say(format_args!("your node runs in the background now; `{}` ends it", env.write_command("stop")));
+    Ok(Client::new(data_dir))
+}
+
+/// Writes a file that leads to `address`, for its owner alone. Other users could read the address in a browser's command line.
+fn write_entrance(data_dir: &Path, address: &str) -> Result<PathBuf, Problem> {
+    // A browser from a snap package may not read the data directory.
+    let has_snaps = dirs::home_dir().is_some_and(|home| home.join("snap").is_dir());
+    let folder = if has_snaps { desktop::find_download_folder()? } else { data_dir.to_owned() };
+    desktop::create_folder(&folder)?;
+    let path = folder.join(ENTRANCE_FILE);
+    let write = || {
+        let mut file = tempfile::NamedTempFile::new_in(&folder)?;
+        write!(file, r#"<!doctype html><title>NEBLO</title><meta http-equiv="refresh" content="0; url={address}">"#)?;
+        file.persist(&path).map_err(|failed| failed.error)
+    };
+    write().map_err(|error| Problem::failed(format!("cannot write {}: {error}", path.display())))?;
+    Ok(path)
+}
