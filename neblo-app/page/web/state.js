@@ -6,6 +6,9 @@ const POLL_EVERY = 1000;
 /** A list of publications makes the node look at the user's drives, so only every fifth poll asks for it. */
 const LIST_EVERY = 5;
 
+/** With fewer other computers, they can tell what this one does. */
+export const HIDES_AMONG = 3;
+
 export const state = {
   /** `locked` or `not_running` while the page cannot talk to its node. */
   cutOff: null,

@@ -2,11 +2,10 @@
 
 import { h } from '../dom.js';
 import { formatDuration, formatSize } from '../format.js';
-import { countOthers, state } from '../state.js';
+import { HIDES_AMONG, countOthers, state } from '../state.js';
 import { texts } from '../texts.js';
 import { advice, button, heading } from '../widgets.js';
 import { circle } from './circle.js';
-import { HIDES_AMONG } from './headline.js';
 import { invite, inviteSection } from './invite.js';
 
 /** From this number of other computers on, a network hides its users well. */
@@ -50,7 +49,7 @@ function details() {
 
 export function friendsView() {
   const skew = Math.abs(state.status.clock_ahead);
-  const { away } = countOthers();
+  const { here, away } = countOthers();
   return [
     heading(texts.views.friends, words.lead(state.status.network), button(texts.invite.title, invite, { look: 'main', symbol: 'friends', place: 'invite' })),
     inviteSection(),
@@ -58,7 +57,7 @@ export function friendsView() {
     h('section.picture', { class: 'card' },
       circle(),
       h('div', {},
-        h('h2', {}, words.whoKnows),
+        h('h2', {}, here < HIDES_AMONG ? words.whoWillKnow : words.whoKnows),
         h('dl.knowledge', {}, words.knowledge.map(([who, what]) => [h('dt', {}, who), h('dd', {}, what)])),
         away.length > 0 && h('p.note', {}, words.away(away.length, formatDuration(away[0]))))),
     h('div.cards', {}, hidingCard(), reachCard()),

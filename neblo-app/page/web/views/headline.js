@@ -3,13 +3,10 @@
 import { post } from '../api.js';
 import { h } from '../dom.js';
 import { formatDuration, formatSentence } from '../format.js';
-import { act, countOthers, state } from '../state.js';
+import { HIDES_AMONG, act, countOthers, state } from '../state.js';
 import { texts } from '../texts.js';
 import { advice, button, problemAt } from '../widgets.js';
 import { invite } from './invite.js';
-
-/** With fewer other computers, they can tell what this one does. */
-export const HIDES_AMONG = 3;
 
 function judge() {
   const { status } = state;

@@ -20,6 +20,6 @@ export function inviteSection() {
   const close = () => ((invitation = null), redraw());
   return h('section.invitation', { class: 'card' },
     h('div.title', {}, h('h2', {}, words.heading), iconButton(words.close, 'close', close, words.heading)),
-    h(reach === 'internet' ? 'p.fine' : 'p.warning', { role: 'status' }, h('strong', {}, words.reach[reach]), ' ', advice(next), ' ', reach === 'lan' && words.otherWay),
+    h(reach === 'internet' ? 'p.fine' : 'p.warning', { role: 'status' }, h('strong', {}, words.reach[reach]), ' ', advice(next), ' ', words.otherWay[reach]),
     codePanel(code, h('p.note', {}, words.steps, ' ', h('kbd', {}, 'neblo join CODE'), '. ', words.care), copyButton(words.copy, code, { look: 'main' })));
 }

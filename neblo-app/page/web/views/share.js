@@ -28,13 +28,14 @@ function publicationRow(publication) {
   const work = () => act(place, () => post('/v1/unpublish', { target: link }));
   const stop = askFirst(place, { label: words.stop, about: name, question: words.stopQuestion, work });
   const renew = () => act(place, async () => { for await (const _ of stream('/v1/publish', { path, name, again: true })); });
-  const why = words.why[stage]?.(path) ?? (reason && formatSentence(reason));
+  const isPartly = stage === 'offered' && reason;
+  const why = isPartly ? words.partly : (words.why[stage]?.(path) ?? (reason && formatSentence(reason)));
   return row({
     key: link,
     kind,
     title: fileName(name),
     details: facts(texts.kinds[kind], formatSize(publication.size), h('span', { class: MOODS[stage] }, words.stages[stage]), publication.follow && words.follows),
-    actions: [stage === 'changed' ? button(words.renew, renew, { look: 'main', place, about: name }) : stage !== 'missing' && tools.buttons, stop.button],
+    actions: [(stage === 'changed' || isPartly) && !publication.follow ? button(words.renew, renew, { look: 'main', place, about: name }) : stage !== 'missing' && tools.buttons, stop.button],
     below: [why && h('p.note', {}, why), tools.panel, stop.panel, problemAt(place)],
   });
 }
