@@ -1,0 +1,187 @@
+//! Tests with files that real programs wrote. `files/make.py` writes them again.
+
+use std::io::{Cursor, Read, Write};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use neblo_traces::{MAX_BYTES, clean, inspect, survey};
+use tempfile::NamedTempFile;
+
+const WRITER: &str = "Test Writer";
+const READER: &str = "Test Reader";
+
+fn locate(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/files").join(name)
+}
+
+fn read(name: &str) -> Vec<u8> {
+    std::fs::read(locate(name)).unwrap()
+}
+
+fn store(bytes: &[u8]) -> NamedTempFile {
+    let mut file = NamedTempFile::new().unwrap();
+    file.write_all(bytes).unwrap();
+    file
+}
+
+fn holds(bytes: &[u8], text: &str) -> bool {
+    memchr::memmem::find(bytes, text.as_bytes()).is_some()
+}
+
+fn unpack(archive: &[u8]) -> Vec<(String, Vec<u8>)> {
+    let archive = rawzip::ZipArchive::from_slice(archive).unwrap();
+    let (mut entries, mut parts) = (archive.entries(), Vec::new());
+    while let Some(entry) = entries.next_entry().unwrap() {
+        let (part, mut bytes) = (archive.get_entry(entry.wayfinder()).unwrap(), Vec::new());
+        let reader: Box<dyn Read> = match entry.compression_method() {
+            rawzip::CompressionMethod::STORE => Box::new(part.data()),
+            _ => Box::new(flate2::read::DeflateDecoder::new(part.data())),
+        };
+        part.verifying_reader(reader).read_to_end(&mut bytes).unwrap();
+        parts.push((String::from_utf8(entry.file_path().as_ref().to_vec()).unwrap(), bytes));
+    }
+    parts
+}
+
+#[test]
+fn photos_tell_place_and_author_in_exif_and_xmp() {
+    for ending in ["jpg", "png", "webp", "heic", "tif"] {
+        for name in [format!("place.{ending}"), format!("xmp.{ending}")] {
+            let traces = inspect(&locate(&name)).unwrap();
+            assert!(traces.place, "{name}");
+            assert_eq!(traces.authors, [WRITER], "{name}");
+        }
+    }
+}
+
+#[test]
+fn documents_tell_authors_commenters_and_the_places_of_their_photos() {
+    for (name, place, authors) in [
+        ("letter.docx", true, &[READER, WRITER, "Test Éditor & Co"][..]),
+        ("table.xlsx", false, &[READER, WRITER]),
+        ("letter.odt", false, &[READER, WRITER]),
+        ("packed.pdf", true, &[READER, WRITER]),
+        ("revised.pdf", false, &[WRITER]),
+    ] {
+        let mut traces = inspect(&locate(name)).unwrap();
+        traces.authors.sort();
+        assert_eq!(traces.place, place, "{name}");
+        assert_eq!(traces.authors, authors, "{name}");
+    }
+}
+
+#[test]
+fn harmless_files_tell_nothing() {
+    for name in ["plain.jpg", "plain.png", "zeros.jpg", "plain.xlsx", "plain.pdf", "plain.zip", "make.py"] {
+        assert!(inspect(&locate(name)).unwrap().is_empty(), "{name}");
+    }
+    assert!(inspect(store(b"").path()).unwrap().is_empty());
+}
+
+#[test]
+fn a_cleaned_photo_keeps_its_orientation_and_nothing_else() {
+    for name in ["place.jpg", "progressive.jpg", "place.png", "place.webp", "place.heic"] {
+        let cleaned = clean(&locate(name)).unwrap();
+        let exif = exif::Reader::new().read_from_container(&mut Cursor::new(&cleaned)).unwrap();
+        let fields: Vec<_> = exif.fields().map(|it| (it.tag, it.value.get_uint(0))).collect();
+        assert_eq!(fields, [(exif::Tag::Orientation, Some(6))], "{name}");
+        assert!(!holds(&cleaned, WRITER), "{name}");
+    }
+    for name in ["xmp.jpg", "xmp.png", "xmp.webp", "xmp.heic"] {
+        let cleaned = clean(&locate(name)).unwrap();
+        assert!(!holds(&cleaned, WRITER) && !holds(&cleaned, "GPS"), "{name}");
+    }
+}
+
+#[test]
+fn cleaning_leaves_the_picture_as_it_was() {
+    assert_eq!(clean(&locate("xmp.jpg")).unwrap(), read("plain.jpg"));
+    assert_eq!(clean(&locate("xmp.png")).unwrap(), read("plain.png"));
+}
+
+#[test]
+fn cleaning_drops_what_a_phone_appends_to_a_jpeg() {
+    let both = store(&[read("xmp.jpg"), read("place.jpg")].concat());
+    assert_eq!(clean(both.path()).unwrap(), read("plain.jpg"));
+}
+
+#[test]
+fn a_cleaned_document_keeps_its_parts_and_text_but_no_name() {
+    for name in ["letter.docx", "table.xlsx", "letter.odt"] {
+        let (before, after) = (unpack(&read(name)), unpack(&clean(&locate(name)).unwrap()));
+        assert!(before.iter().map(|it| &it.0).eq(after.iter().map(|it| &it.0)), "{name}");
+        assert!(after.iter().any(|it| holds(&it.1, "See you on Sunday")), "{name}");
+        for (part, bytes) in after {
+            assert!(!holds(&bytes, "Test ") && !holds(&bytes, "\"TR\""), "{name}: {part}");
+        }
+    }
+}
+
+#[test]
+fn a_cleaned_pdf_keeps_its_page_but_no_name_of_any_version() {
+    for name in ["packed.pdf", "revised.pdf"] {
+        let cleaned = clean(&locate(name)).unwrap();
+        let mut document = lopdf::Document::load_mem(&cleaned).unwrap();
+        assert_eq!(document.get_pages().len(), 1, "{name}");
+        document.decompress();
+        let mut plain = Vec::new();
+        document.save_to(&mut plain).unwrap();
+        for bytes in [cleaned, plain] {
+            assert!(!holds(&bytes, "Test ") && !holds(&bytes, "T\0e\0s\0t"), "{name}");
+        }
+    }
+}
+
+#[test]
+fn files_that_cannot_be_cleaned_are_refused() {
+    for name in ["place.tif", "locked.pdf", "make.py"] {
+        assert!(clean(&locate(name)).is_err(), "{name}");
+    }
+}
+
+#[test]
+fn a_survey_tells_findings_from_unreadable_files_and_keeps_its_deadline() {
+    let paths = ["place.jpg", "plain.jpg", "locked.pdf", "missing"].map(locate);
+    let all = survey(paths.clone(), Instant::now() + Duration::from_secs(600));
+    assert_eq!(all.findings.iter().map(|it| &it.path).collect::<Vec<_>>(), [&paths[0]]);
+    assert_eq!((&all.unreadable[..], all.skipped), (&paths[2..], 0));
+    let late = survey(paths, Instant::now());
+    assert_eq!((late.findings.len(), late.skipped), (0, 4));
+}
+
+#[test]
+fn a_photo_that_is_cut_off_still_tells_its_place() {
+    let bytes = read("place.jpg");
+    assert!(inspect(store(&bytes[..bytes.len() - 300]).path()).unwrap().place);
+}
+
+#[test]
+fn a_damaged_file_is_cleaned_or_refused() {
+    let (mut cleaned, mut refused) = (0, 0);
+    for name in ["place.jpg", "place.png", "place.webp", "place.heic", "place.tif", "letter.odt", "packed.pdf"] {
+        let whole = read(name);
+        for at in (0..whole.len()).step_by(whole.len() / 40) {
+            let mut flipped = whole.clone();
+            flipped[at] ^= 0xff;
+            for damaged in [store(&whole[..at]), store(&flipped)] {
+                let _ = inspect(damaged.path());
+                let Ok(bytes) = clean(damaged.path()) else {
+                    refused += 1;
+                    continue;
+                };
+                assert!(inspect(store(&bytes).path()).unwrap().is_empty(), "{name} at {at}");
+                cleaned += 1;
+            }
+        }
+    }
+    assert!(cleaned > 50 && refused > 50, "{cleaned} cleaned, {refused} refused");
+}
+
+#[test]
+fn a_file_beyond_the_bound_counts_as_unreadable() {
+    for name in ["plain.jpg", "plain.pdf"] {
+        let file = store(&read(name));
+        file.as_file().set_len(MAX_BYTES + 1).unwrap();
+        assert_eq!(inspect(file.path()).unwrap_err().to_string(), "the file is too large", "{name}");
+    }
+}
