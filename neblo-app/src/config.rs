@@ -7,22 +7,19 @@ use libp2p::{Multiaddr, multiaddr::Protocol};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    address::{self, check_announce},
-    network_secret::write_full_name,
+    codes::address::{self, check_announce},
+    network::write_full_name,
     pasted::is_stray,
     problem::{Code, Problem},
     settings,
     units::Cap,
 };
 
-pub use crate::address::{bootstrap_peer, check_listen};
-pub use crate::network_secret::NetworkSecret;
+pub use crate::codes::address::{bootstrap_peer, check_listen};
+pub use crate::network::{NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network};
 
 /// Name of the config file in the data directory.
 pub const CONFIG_FILE: &str = "neblo.toml";
-
-/// Default number of members at which a subgroup is full.
-pub const USUAL_SUBGROUP_SIZE: usize = 75;
 
 /// Fewest connections that keep ring and paths.
 pub const MIN_CONNECTIONS: u32 = 16;
@@ -105,17 +102,6 @@ pub struct Paths {
 
 /// Longest [`Paths::return_within`]: a day.
 const MAX_RETURN_WITHIN: u64 = 86_400;
-
-/// The mechanism for building paths.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
-pub enum Policy {
-    /// Fixed first relays, encrypted payloads, and repair by the relay before the break.
-    #[default]
-    Hardened,
-    /// The paper's exact mechanism, which leaks.
-    Paper,
-}
 
 impl Paths {
     /// Converts these settings to the library's policy.
@@ -334,16 +320,6 @@ fn find_place(name: &str) -> Option<&'static str> {
         _ if all.get(name).is_some() => Some("move it to the top, above the first line in brackets"),
         _ => None,
     }
-}
-
-/// Refuses invalid network names.
-pub fn check_network(name: &str) -> Result<(), Problem> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if name.is_empty() || name.len() > 64 || !name.chars().all(plain) {
-        return Err(Problem::usage(format!("{name:?} is not a valid network name"))
-            .hint("use 1 to 64 letters, digits, `-`, `_` and `.`"));
-    }
-    Ok(())
 }
 
 #[cfg(test)]

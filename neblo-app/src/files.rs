@@ -17,7 +17,7 @@ use crate::{
         ExtendedGetRequest, GetEvent, GetRequest, PublishEvent, PublishRequest, SearchEvent, SearchHit, SearchRequest,
         UnpublishRequest,
     },
-    link::Target,
+    codes::link::Target,
     node::Node,
     problem::{Code, Problem},
     query,

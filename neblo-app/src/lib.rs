@@ -1,10 +1,10 @@
 #![doc = include_str!("../README.md")]
 #![deny(missing_docs)]
 
-pub mod address;
 pub mod api;
 mod cbor;
 pub mod cli;
+mod codes;
 pub mod config;
 pub mod content;
 pub mod demo;
@@ -13,11 +13,9 @@ mod desktop;
 mod disks;
 pub mod files;
 pub mod index;
-pub mod invitation;
-pub mod link;
 pub mod metadata;
 pub mod names;
-mod network_secret;
+mod network;
 pub mod node;
 pub mod output;
 pub mod pasted;
@@ -33,6 +31,7 @@ pub mod tunnel;
 mod umask;
 pub mod units;
 
+pub use codes::{address, invitation, link};
 pub use files::Files;
 pub use neblo_behaviour;
 pub use problem::Problem;

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     cbor::{self, CborError},
+    codes::link::{Kind, Link},
     content::{MAX_CONTENT_LEN, Root},
-    link::{Kind, Link},
     names::{NameError, check_name, is_deceptive},
 };
 

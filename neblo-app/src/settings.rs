@@ -9,7 +9,7 @@ use toml_edit::{Array, DocumentMut, Item, Table, Value};
 
 use crate::{
     config::{Config, Policy},
-    network_secret::NetworkSecret,
+    network::NetworkSecret,
     problem::{Code, Problem},
 };
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{address::Reach, config::Policy};
+use crate::{codes::address::Reach, config::Policy};
 
 /// `neblo invite`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     api::{Client, CommandGetRequest, ExtendedGetRequest, GetEvent, GetRequest, TransferState, cut_off},
-    link::{Target, Wanted},
+    codes::link::{Target, Wanted},
     problem::{Code, Problem},
     signals::Signals,
     umask::read_umask,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use percent_encoding::percent_decode_str;
 
 use crate::{
-    link::{self, LinkError, Target},
+    codes::link::{self, LinkError, Target},
     output::Output,
     problem::{Code, Problem},
 };

@@ -7,8 +7,8 @@ use qrcode::{EcLevel, QrCode, render::unicode::Dense1x2};
 
 use super::Env;
 use crate::{
-    address::Reach,
     api,
+    codes::address::Reach,
     output::{has_colours, has_unicode},
     problem::Problem,
 };

@@ -9,15 +9,18 @@ use clap::Args;
 use libp2p::PeerId;
 use tokio::time::{Instant, sleep};
 
-use super::ask::{Answered, ask};
-use super::data_dir::{DataDirs, claim, is_running, read_network};
-use super::input::read_input;
-use super::up::{ReachArgs, save_announced};
-use super::{Env, background};
+use super::{
+    Env,
+    ask::{Answered, ask},
+    background,
+    data_dir::{DataDirs, claim, is_running, read_network},
+    input::read_input,
+    up::{ReachArgs, save_announced},
+};
 use crate::{
     api::{self, Client},
+    codes::invitation::Invitation,
     config::{CONFIG_FILE, Config, Overrides, Policy, bootstrap_peer},
-    invitation::Invitation,
     node::{self, DataDir, Remembered, describe_circle, explain_wait},
     output::Output,
     problem::{Code, Problem, quote},
@@ -60,7 +63,7 @@ impl Join {
         } else {
             self.code.concat()
         };
-        let invitation: Invitation = code.parse().map_err(|error: crate::invitation::InvitationError| {
+        let invitation: Invitation = code.parse().map_err(|error: crate::codes::invitation::InvitationError| {
             Problem::usage(error.to_string()).hint(error.hint())
         })?;
         let network = &invitation.split_network().0.to_owned();

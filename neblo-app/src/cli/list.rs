@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     api::{Exposed, FolderListing, FolderRequest, ListedPublication, PublicationState},
-    link::{Inside, Kind, Link, Target, to_short},
+    codes::link::{Inside, Kind, Link, Target, to_short},
     problem::{Code, Problem, quote},
     units::human,
 };

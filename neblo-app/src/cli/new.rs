@@ -2,14 +2,16 @@
 
 use clap::Args;
 
-use super::data_dir::{claim, is_running};
-use super::invite::Invite;
-use super::join::write_node_args;
-use super::up::{ReachArgs, save_announced};
-use super::{Env, background};
+use super::{
+    Env, background,
+    data_dir::{claim, is_running},
+    invite::Invite,
+    join::write_node_args,
+    up::{ReachArgs, save_announced},
+};
 use crate::{
     config::{CONFIG_FILE, Config, Overrides, check_network},
-    network_secret::NetworkSecret,
+    network::NetworkSecret,
     node::DataDir,
     problem::Problem,
     settings::{self, Shared},

@@ -20,7 +20,7 @@ use crate::{
         Client, CommandPublishRequest, ExtendedPublishRequest, FileId, Lines, Publication, PublicationState,
         PublishEvent, PublishRequest, cut_off,
     },
-    link::to_short,
+    codes::link::to_short,
     metadata::check_tag,
     names::is_process_path,
     problem::Problem,

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::{Env, input::read_input};
 use crate::{
     api::{CommandSearchEvent, CommandSearchRequest, SearchEvent, SearchHit, SearchRequest, cut_off},
-    link::to_short,
+    codes::link::to_short,
     metadata::extension_of,
     problem::{Code, Problem},
     query,

@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 
 use super::Env;
 use crate::{
-    address::Reach,
     api::{self, Reached, Role},
+    codes::address::Reach,
     node::{describe_circle, explain_wait},
     problem::{Code, Problem},
     units::{describe_time, human},

@@ -7,8 +7,8 @@ use clap::Args;
 use super::Env;
 use crate::{
     api::{Transfer, TransferState},
+    codes::link::Target,
     content::list_parts,
-    link::Target,
     problem::{Problem, quote},
     units::human,
 };

@@ -8,7 +8,7 @@ use clap::{
     error::{ContextKind, ContextValue, ErrorKind},
 };
 
-use crate::problem::Problem;
+use crate::{codes::Scheme, problem::Problem};
 
 /// Marks arguments that look like options but are not. `neblo publish *` may expand to `-draft.txt`, and `neblo search
 /// holiday -draft` works as it does in quotes.
@@ -101,8 +101,8 @@ pub(super) fn suggest(error: &clap::Error) -> Option<Problem> {
     };
     let Some(ContextValue::String(typed)) = error.get(kind) else { return None };
     let word = typed.to_lowercase();
-    if let Some((_, hint)) = PASTED.iter().find(|(scheme, _)| word.contains(*scheme)) {
-        return Some(Problem::usage("this link or code belongs to another command").hint(*hint));
+    if let Some(scheme) = Scheme::find(typed) {
+        return Some(Problem::usage("this link or code belongs to another command").hint(scheme.hint()));
     }
     if error.kind() == ErrorKind::UnknownArgument {
         return None;
@@ -115,13 +115,6 @@ pub(super) fn suggest(error: &clap::Error) -> Option<Problem> {
     };
     Some(Problem::usage(format!("there is no command `{typed}`")).hint(hint))
 }
-
-/// Links and codes, with the command that uses them.
-const PASTED: &[(&str, &str)] = &[
-    ("neblo-join:", "`neblo join CODE` joins a friend's network"),
-    ("neblo-connect:", "`neblo connect LINK PORT` makes the service available on a local port"),
-    ("neblo:", "`neblo get LINK` downloads the file or folder"),
-];
 
 /// Names used by other programs, with the command that does the same here.
 const SYNONYMS: &[(&str, &str)] = &[

@@ -4,14 +4,21 @@ use std::path::Path;
 
 use clap::Args;
 
-use super::input::{parse_target, read_input};
-use super::{Env, absolute, batch::Batch, connect::read_link, expose};
+use super::{
+    Env, absolute,
+    batch::Batch,
+    connect::read_link,
+    expose,
+    input::{parse_target, read_input},
+};
 use crate::{
     api::{Publication, UnpublishRequest, Unpublished},
-    link::{Target, to_short},
+    codes::{
+        connect::ConnectLink,
+        link::{Target, to_short},
+    },
     problem::{Code, Problem},
     spelling::compose,
-    tunnel::ConnectLink,
 };
 
 /// Stop sharing files, folders or ports

@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use libp2p::Multiaddr;
 
-use super::Env;
-use super::background::{self, is_detached};
-use super::data_dir::{claim, find_default_network};
+use super::{
+    Env,
+    background::{self, is_detached},
+    data_dir::{claim, find_default_network},
+};
 use crate::{
-    address::{self, bootstrap_peer, check_announce, check_listen},
+    codes::address::{self, bootstrap_peer, check_announce, check_listen},
     config::{CONFIG_FILE, Config, Overrides, Policy},
     node,
     problem::Problem,

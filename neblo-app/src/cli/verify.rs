@@ -12,8 +12,8 @@ use super::{
 };
 use crate::{
     api::{ExtendedVerified, FileDifference, FileState, Verified},
+    codes::link::{Kind, Link, Target},
     content::{self, ContentError, HashedCollection, Manifest, ManifestEntry, Outboards, Root},
-    link::{Kind, Link, Target},
     names::is_hidden,
     problem::{Code, Problem, quote},
     progress_bar::create_bar,

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::{Env, input::explain_target};
 use crate::{
-    link::{self, Wanted},
+    codes::link::{self, Wanted},
     problem::{Code, Problem},
 };
 

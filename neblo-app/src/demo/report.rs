@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::{link::to_short, units::human};
+use crate::{codes::link::to_short, units::human};
 
 /// One step of the demo, one JSON object a line.
 #[derive(Clone, Debug, PartialEq, Serialize)]

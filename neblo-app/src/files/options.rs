@@ -7,7 +7,7 @@ use libp2p::Multiaddr;
 
 use super::Files;
 use crate::{
-    address,
+    codes::address,
     config::{Config, Overrides},
     node::{DataDir, Node},
     output::Output,

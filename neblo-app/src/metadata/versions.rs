@@ -4,7 +4,7 @@
 //! changed and is not shared again yet, its publisher announces the old root without a name, and refuses to serve it.
 
 use super::{MAX_TAGS, Metadata};
-use crate::{content::Root, link::parse_root, query::Query};
+use crate::{codes::link::parse_root, content::Root, query::Query};
 
 /// Most earlier versions with a tag. Tuned by hand: they take an eighth of the metadata.
 pub(crate) const MAX_EARLIER: usize = 12;

@@ -13,7 +13,7 @@ use tokio::{
 
 use super::{address::is_circuit, datadir::DataDir, name_lookup::look_up_names, net::Net, trouble::find_local_trouble};
 use crate::{
-    address::Reach,
+    codes::address::Reach,
     config::{Config, bootstrap_peer},
     output::Output,
     problem::{Code, Problem},

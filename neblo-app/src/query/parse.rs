@@ -15,7 +15,7 @@ use std::iter::Peekable;
 
 use super::{Comparison, MAX_TERMS, MAX_TEXT, Query, QueryError};
 use crate::{
-    link::{self, LinkError, parse_root},
+    codes::link::{self, LinkError, parse_root},
     pasted,
     spelling::{is_symbol, is_whole_word},
 };

@@ -8,8 +8,8 @@ use rusqlite::{OptionalExtension, Row, params};
 
 use super::{Store, StoreError, path_bytes, path_from, unix_now};
 use crate::{
+    codes::link::{Kind, Target},
     content::Root,
-    link::{Kind, Target},
 };
 
 /// Most downloads in the list. The oldest finished ones are removed first.

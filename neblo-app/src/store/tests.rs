@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
+    codes::link::{Kind, Link, Target},
     content::{Attributes, Fingerprint, Root},
-    link::{Kind, Link, Target},
     metadata::Metadata,
 };
 

@@ -8,8 +8,7 @@ use std::io;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use serde::{Deserialize, Serialize};
 
-use super::Password;
-use crate::transfer::wire;
+use crate::{codes::connect::Password, transfer::wire};
 
 /// Early data of a requester whose tunnels go on over another stream. Services of release 0.2 do not accept it.
 pub const EARLY: &[u8] = &[1];

@@ -10,7 +10,7 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | proves that it has the link, or checks this | `link`, `greeting` |
+//! | proves that it has the link, or checks this | `greeting` |
 //! | sends bytes again that did not arrive | `lasting_stream`, `segments` |
 //! | opens or accepts connections in a tunnel | `mux`, `read_ahead` |
 //! | forwards bytes between such a connection and a local one | `forward`, `endpoint` |
@@ -21,16 +21,15 @@ mod endpoint;
 mod forward;
 mod greeting;
 mod lasting_stream;
-mod link;
 mod mux;
 mod read_ahead;
 mod segments;
 #[cfg(test)]
 mod tests;
 
+pub use crate::codes::connect::{ConnectLink, ConnectLinkError, Password};
 pub use endpoint::{Endpoint, EndpointError, Listener, LocalStream};
 pub use forward::{Connection, Rates, forward};
 pub use greeting::{EARLY, TunnelId, check_greeting, read_tunnel, send_greeting, send_tunnel};
 pub use lasting_stream::{LastingStream, StreamState, StreamSupply, WAIT_FOR_STREAM};
-pub use link::{ConnectLink, ConnectLinkError, Password};
 pub use mux::{Tunnel, accept};

@@ -13,8 +13,9 @@ use tokio_util::io::InspectWriter;
 use super::{Service, tunnel_server::Counted};
 use crate::{
     api::{ConnectEvent, ConnectRequest},
+    codes::connect::ConnectLink,
     problem::{Code, Problem},
-    tunnel::{ConnectLink, Endpoint, Listener, LocalStream, Rates, StreamState, forward},
+    tunnel::{Endpoint, Listener, LocalStream, Rates, StreamState, forward},
 };
 
 /// Most connections of one `neblo connect`. Further ones wait. Tuned by hand.

@@ -11,11 +11,11 @@ use rustix::{fs::Access, io::Errno};
 use super::downloads::DownloadRequest;
 use crate::{
     api::{FileId, UserFolder},
+    codes::link::{Kind, Link, Target},
     content::{
         CollectionError, Extras, Manifest, ManifestEntry, PartError, PartFile, Reason, empty_root, part_file,
         part_folder, through_links, verify_file,
     },
-    link::{Kind, Link, Target},
     names::is_hidden,
     problem::Problem,
     store::Download,

@@ -63,8 +63,8 @@ impl Service {
 mod tests {
     use super::super::tests::node_with;
     use crate::{
+        codes::link::Target,
         config::{Config, Limits},
-        link::Target,
         store::{DownloadState, NewDownload},
         units::Cap,
     };

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     api::{Transfer, TransferState},
-    link::{Inside, Kind, Link, Target},
+    codes::link::{Inside, Kind, Link, Target},
     problem::{Code, Problem},
     store::{Download, DownloadState, NewDownload, Store},
 };

@@ -14,9 +14,10 @@ use tokio::time::sleep;
 use super::{Service, failure, tunnel_server::TunnelServer};
 use crate::{
     api::{self, ExposeRequest, UnexposeRequest},
+    codes::connect::{ConnectLink, Password},
     metadata::Metadata,
     problem::{Code, Problem},
-    tunnel::{ConnectLink, Endpoint, Password},
+    tunnel::Endpoint,
 };
 
 /// Name of the database setting that holds them.

@@ -17,9 +17,9 @@ use super::{
     publishers::Publishers,
 };
 use crate::{
+    codes::link::Kind,
     content::{PartError, PartFile, Sink},
     disks::Disk,
-    link::Kind,
     problem::{Code, Problem},
     transfer::{FetchError, FetchOptions, Fetcher},
     umask::apply_umask,

@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{
     api::{CommandGetRequest, ExtendedGetRequest, GetEvent},
+    codes::link::{Inside, Kind, Link, Target, Wanted},
     content::Root,
-    link::{Inside, Kind, Link, Target, Wanted},
     problem::{Code, Problem},
     store::Store,
 };

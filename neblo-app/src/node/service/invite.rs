@@ -6,10 +6,12 @@ use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 
 use super::Service;
 use crate::{
-    address::Reach,
     api::{self, Reached},
+    codes::{
+        address::Reach,
+        invitation::{Invitation, InvitedPeer, MAX_ADDRESSES, MAX_PEERS},
+    },
     config::Config,
-    invitation::{Invitation, InvitedPeer, MAX_ADDRESSES, MAX_PEERS},
     node::{
         Net,
         address::{ip, is_circuit, is_tcp},

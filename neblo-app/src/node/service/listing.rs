@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::{Service, destination::is_empty_folder, new_versions::Upkeep};
 use crate::{
     api::{self, ListedPublication},
-    link::{Kind, to_short},
+    codes::link::{Kind, to_short},
     problem::Problem,
     store::{Publication, PublicationState, Store},
 };

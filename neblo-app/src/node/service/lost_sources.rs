@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use super::{Service, new_versions::Upkeep, offers::read_place, place::Place};
 use crate::{
+    codes::link::Kind,
     content::{Fingerprint, Outboards, Root, hash_file},
-    link::Kind,
     problem::Problem,
     store::{Entry, Publication, PublicationRow, PublicationState},
     transfer::Status,

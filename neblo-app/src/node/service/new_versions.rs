@@ -10,8 +10,8 @@ use tokio::sync::mpsc;
 use super::{Service, offers::read_place, place::Place, source_check::has_other_files};
 use crate::{
     api::{CommandPublishRequest, ExtendedPublishRequest, PublishEvent, PublishRequest},
+    codes::link::Kind,
     content::{Extras, KnownFiles, Root},
-    link::Kind,
     metadata::versions::{MAX_EARLIER, is_version_tag},
     problem::{Code, Problem},
     store::{Publication, PublicationRow, Store, StoreError},

@@ -16,9 +16,9 @@ use super::{
     Service, destination::find_size, downloads::DownloadRequest, fetch::cancelled, progress::DownloadProgress,
 };
 use crate::{
+    codes::link::Kind,
     content::{Root, is_same_file, list_parts},
     disks::Disk,
-    link::Kind,
     problem::{Code, Problem},
 };
 
@@ -298,7 +298,7 @@ fn is_complete(download: &DownloadRequest, before: Option<&Place>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::link::Link;
+    use crate::codes::link::Link;
 
     fn download(destination: &Path, after_restart: bool) -> DownloadRequest {
         let link = Link { network: "n".into(), root: [7; 32], len: 9, name: "a".into(), kind: Kind::File };

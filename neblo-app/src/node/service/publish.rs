@@ -18,8 +18,8 @@ use super::{
 };
 use crate::{
     api::{self, CommandPublishRequest, ExtendedPublishRequest, FileId, PublishEvent, UnpublishRequest, Unpublished},
+    codes::link::{Inside, Target, Wanted},
     content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root, is_partial},
-    link::{Inside, Target, Wanted},
     metadata::Metadata,
     names::is_process_path,
     problem::{Code, Problem},
@@ -226,7 +226,7 @@ impl Service {
 
     /// Parses a link or root, and checks that a link belongs to this network.
     pub(super) fn parse_target(&self, text: &str) -> Result<Target, Problem> {
-        let wrong = |error: crate::link::LinkError| {
+        let wrong = |error: crate::codes::link::LinkError| {
             Problem::usage(error.to_string())
                 .hint("copy the whole link, as `neblo publish` or `neblo search` printed it")
         };

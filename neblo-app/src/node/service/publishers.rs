@@ -397,8 +397,8 @@ mod tests {
         *,
     };
     use crate::{
+        codes::link::{Kind, Link},
         content::SliceError,
-        link::{Kind, Link},
         transfer::Status,
     };
 

@@ -16,8 +16,8 @@ use tokio::sync::mpsc;
 use super::{Service, exposures, failure};
 use crate::{
     api::{CommandSearchEvent, CommandSearchRequest, SearchEvent, SearchHit, SearchRequest},
+    codes::link::{Kind, Link},
     content::Root,
-    link::{Kind, Link},
     metadata::{Metadata, versions::is_version_tag},
     problem::{Code, Problem},
     query,

@@ -20,8 +20,8 @@ use super::{
     served_streams::{ActiveStream, Activity, ServedStream},
 };
 use crate::{
+    codes::link::Kind,
     content::{Attributes, Content, ContentError, Extras, Fingerprint, Manifest, ManifestEntry, Root},
-    link::Kind,
     problem::Problem,
     store::{Entry, Publication, PublicationRow},
     transfer::{Catalogue, EarlyRequest, ServeOptions, Status, serve_from},

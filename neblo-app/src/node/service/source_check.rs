@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 
 use crate::{
+    codes::link::Kind,
     content::{self, ContentError, Fingerprint, Outboards, Root},
-    link::Kind,
     store::{Entry, Publication, PublicationRow, Store, StoreError},
 };
 

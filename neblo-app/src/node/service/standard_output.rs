@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{
     api::{GetEvent, Transfer, TransferState},
+    codes::link::Kind,
     content::OrderedTarget,
-    link::Kind,
     problem::Problem,
     transfer::Progress,
 };

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     api::{ListedTransfer, Transfer, TransferState},
     content::{Root, list_parts},
-    link::{Kind, Target},
+    codes::link::{Kind, Target},
     problem::{Code, Problem},
     store::{Download, DownloadState, Store},
     units::human,
@@ -196,9 +196,9 @@ mod tests {
         *,
     };
     use crate::{
+        codes::link::{Kind, Link},
         config::{Config, Limits},
         content::{Content, MemoryContent, PartFile, Sink},
-        link::{Kind, Link},
         store::NewDownload,
         units::Cap,
     };

@@ -15,10 +15,13 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::orderly_end::{END_WITHIN, OrderlyEnd};
-use super::served_streams::{ActiveStream, Activity, ServedStream, ServedStreams, ServedTunnel};
-use crate::tunnel::{
-    self, Connection, Endpoint, LastingStream, Password, Rates, StreamSupply, TunnelId, WAIT_FOR_STREAM, forward,
+use super::{
+    orderly_end::{END_WITHIN, OrderlyEnd},
+    served_streams::{ActiveStream, Activity, ServedStream, ServedStreams, ServedTunnel},
+};
+use crate::{
+    codes::connect::Password,
+    tunnel::{self, Connection, Endpoint, LastingStream, Rates, StreamSupply, TunnelId, WAIT_FOR_STREAM, forward},
 };
 
 /// Time for the address to read the last bytes after a tunnel has ended. Tuned by hand.

@@ -16,11 +16,10 @@ use tokio::time::{sleep, timeout};
 use super::{Service, failure, orderly_end::OrderlyEnd};
 use crate::{
     api::Services,
+    codes::connect::ConnectLink,
     problem::{Code, Problem},
     query::Query,
-    tunnel::{
-        self, ConnectLink, Connection, LastingStream, StreamSupply, Tunnel, TunnelId, WAIT_FOR_STREAM, send_greeting,
-    },
+    tunnel::{self, Connection, LastingStream, StreamSupply, Tunnel, TunnelId, WAIT_FOR_STREAM, send_greeting},
 };
 
 /// Most tunnels. Tuned by hand.

@@ -15,8 +15,8 @@ use super::super::{
 };
 use crate::{
     api::{FolderListing, FolderRequest, Transfer, TransferState},
+    codes::link::{Inside, Kind, Link, Target, Wanted},
     content::{Attributes, MAX_MANIFEST, Manifest, ManifestEntry, Outboards},
-    link::{Inside, Kind, Link, Target, Wanted},
     problem::{Code, Problem},
     spelling::compose,
     transfer::fetch_with_attributes,

@@ -1,28 +1,23 @@
 //! `neblo-join:` codes, which contain everything needed to join a network.
 //!
-//! ```text
-//! neblo-join:<base32 of the bytes below, in either case>
-//! version (1)  length (2, big-endian, of all)  ...  checksum (4, the first bytes of the BLAKE3 hash of all before)
-//! ```
-//!
-//! All versions start and end like this, so that a program can tell damage from a newer version. Version 1 has in
-//! between: flags, join cost, subgroup size and secret if flags say so, network name and number of peers. For each peer it has the id, the number of addresses, and the addresses as binary multiaddrs. Names, ids and addresses start with their
-//! length in one byte.
+//! Version 1 has these fields in its envelope: flags, join cost, subgroup size and secret if flags say so, network name and number of
+//! peers. For each peer it has the id, the number of addresses, and the addresses as binary multiaddrs. Names, ids and addresses start
+//! with their length in one byte.
 
 use std::{fmt, str::FromStr};
 
-use data_encoding::BASE32_NOPAD;
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::protocol::cost::MAX_JOIN_COST;
 
-use crate::{
-    config::{Policy, USUAL_SUBGROUP_SIZE, bootstrap_peer, check_network},
-    network_secret::{NetworkSecret, split_full_name, write_full_name},
-    pasted::clean,
+use super::{
+    address::bootstrap_peer,
+    envelope::{self, CodeError, Fields, push_count, push_field},
+    scheme::Scheme,
 };
+use crate::network::{NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network, split_full_name, write_full_name};
 
 /// The prefix of a code.
-pub const SCHEME: &str = "neblo-join:";
+pub const SCHEME: &str = Scheme::Invitation.prefix();
 /// Most peers in a code.
 pub const MAX_PEERS: usize = 3;
 /// Most addresses of a peer in a code.
@@ -30,12 +25,7 @@ pub const MAX_ADDRESSES: usize = 2;
 
 /// Longest code with a third peer. In capitals, it fits a QR code of version 8, which is 49 modules wide.
 const MAX_QR_LEN: usize = 279;
-/// Longest text accepted as a code.
-const MAX_TEXT: usize = 4096;
 const VERSION: u8 = 1;
-/// Bytes of version and length.
-const HEADER: usize = 3;
-pub(crate) const CHECKSUM: usize = 4;
 /// Set if the network uses the paper's path policy.
 const FLAG_PAPER: u8 = 1;
 /// Set if the code has a subgroup size, because it is not the default.
@@ -104,11 +94,26 @@ impl InvitationError {
     /// The next step for the user.
     pub fn hint(&self) -> &'static str {
         match self {
-            Self::Link => "fetch what it leads to: neblo get LINK",
-            Self::Service => "open the service: neblo connect LINK PORT",
+            Self::Link => Scheme::Content.hint(),
+            Self::Service => Scheme::Connect.hint(),
             Self::Newer => "install the newest neblo, then join again",
             Self::Senseless(_) => "ask for a new code, made by `neblo invite`",
             _ => "copy the whole code again, as `neblo invite` printed it",
+        }
+    }
+}
+
+impl From<CodeError> for InvitationError {
+    fn from(error: CodeError) -> Self {
+        match error {
+            CodeError::Foreign(None) => Self::Other,
+            CodeError::Foreign(Some(Scheme::Connect)) => Self::Service,
+            CodeError::Foreign(Some(_)) => Self::Link,
+            CodeError::Character(c, at) => Self::Character(c, at),
+            CodeError::CutOff(len) => Self::CutOff(len),
+            CodeError::Checksum => Self::Checksum,
+            CodeError::Newer => Self::Newer,
+            CodeError::Senseless(why) => Self::Senseless(why),
         }
     }
 }
@@ -150,8 +155,7 @@ impl Invitation {
         if secret.is_some() {
             flags |= FLAG_SECRET;
         }
-        // The length is filled in at the end.
-        let mut bytes = vec![VERSION, 0, 0, flags, self.join_cost];
+        let mut bytes = vec![flags, self.join_cost];
         if !has_usual_size {
             bytes.push(self.subgroup_size);
         }
@@ -159,27 +163,23 @@ impl Invitation {
             bytes.extend(secret);
         }
         push_field(&mut bytes, name.as_bytes());
-        bytes.push(to_byte(self.peers.len()));
+        push_count(&mut bytes, self.peers.len());
         for peer in &self.peers {
             let id = peer.id.to_bytes();
             let key = id.strip_prefix(&ED25519).filter(|key| key.len() == KEY_LEN);
             push_field(&mut bytes, key.unwrap_or(&id));
-            bytes.push(to_byte(peer.addresses.len()));
+            push_count(&mut bytes, peer.addresses.len());
             peer.addresses.iter().for_each(|address| push_field(&mut bytes, address.as_ref()));
         }
-        let len = u16::try_from(bytes.len().saturating_add(CHECKSUM)).unwrap_or(u16::MAX);
-        bytes.splice(1..HEADER, len.to_be_bytes());
-        let checksum = checksum(&bytes);
-        bytes.extend(checksum);
         bytes
     }
 
-    fn decode(bytes: &[u8]) -> Result<Self, InvitationError> {
-        let senseless = InvitationError::Senseless;
-        let mut rest = Reader(bytes.get(HEADER..).unwrap_or_default());
+    fn decode(fields: &[u8]) -> Result<Self, CodeError> {
+        let senseless = CodeError::Senseless;
+        let mut rest = Fields(fields);
         let flags = rest.read_byte()?;
         if flags & !(FLAG_PAPER | FLAG_SUBGROUP_SIZE | FLAG_SECRET) != 0 {
-            return Err(InvitationError::Newer);
+            return Err(CodeError::Newer);
         }
         let join_cost = rest.read_byte()?;
         let usual = u8::try_from(USUAL_SUBGROUP_SIZE).unwrap_or(u8::MAX);
@@ -189,7 +189,7 @@ impl Invitation {
         let network = std::str::from_utf8(network).ok().filter(|name| check_network(name).is_ok());
         let mut peers = Vec::new();
         for _ in 0..rest.read_byte()? {
-            peers.push(rest.read_peer()?);
+            peers.push(read_peer(&mut rest)?);
         }
         if !rest.0.is_empty() {
             return Err(senseless("it has more data than its version allows"));
@@ -206,68 +206,27 @@ impl Invitation {
     }
 }
 
-/// Encodes a length or a count.
-fn to_byte(len: usize) -> u8 {
-    u8::try_from(len).unwrap_or(u8::MAX)
-}
-
-/// Appends a length byte and the bytes.
-fn push_field(to: &mut Vec<u8>, bytes: &[u8]) {
-    to.push(to_byte(bytes.len()));
-    to.extend(bytes);
-}
-
-/// The first bytes of the BLAKE3 hash. They detect typing mistakes and missing characters.
-pub(crate) fn checksum(bytes: &[u8]) -> [u8; CHECKSUM] {
-    blake3::hash(bytes).as_bytes().first_chunk().copied().unwrap_or_default()
-}
-
-/// Reads the parts of a code in order.
-struct Reader<'a>(&'a [u8]);
-
-impl<'a> Reader<'a> {
-    fn take(&mut self, len: usize) -> Result<&'a [u8], InvitationError> {
-        let (taken, rest) = self.0.split_at_checked(len).ok_or(InvitationError::Senseless("a part is absent"))?;
-        self.0 = rest;
-        Ok(taken)
+fn read_peer(fields: &mut Fields<'_>) -> Result<InvitedPeer, CodeError> {
+    let id = fields.read_field()?;
+    let id = if id.len() == KEY_LEN { [&ED25519, id].concat() } else { id.to_vec() };
+    let id = PeerId::from_bytes(&id).map_err(|_| CodeError::Senseless("a peer id is malformed"))?;
+    let mut addresses = Vec::new();
+    for _ in 0..fields.read_byte()? {
+        let address = Multiaddr::try_from(fields.read_field()?.to_vec());
+        let address = address.map_err(|_| CodeError::Senseless("an address is malformed"))?;
+        bootstrap_peer(&address.clone().with(Protocol::P2p(id)))
+            .map_err(|_| CodeError::Senseless("an address leads nowhere"))?;
+        addresses.push(address);
     }
-
-    fn read_byte(&mut self) -> Result<u8, InvitationError> {
-        self.take(1).map(|taken| taken.first().copied().unwrap_or_default())
+    if addresses.is_empty() {
+        return Err(CodeError::Senseless("it does not say where a peer is"));
     }
-
-    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], InvitationError> {
-        self.take(N)?.try_into().map_err(|_| InvitationError::Senseless("a part is absent"))
-    }
-
-    /// Reads a length byte and as many bytes.
-    fn read_field(&mut self) -> Result<&'a [u8], InvitationError> {
-        let len = self.read_byte()?;
-        self.take(usize::from(len))
-    }
-
-    fn read_peer(&mut self) -> Result<InvitedPeer, InvitationError> {
-        let id = self.read_field()?;
-        let id = if id.len() == KEY_LEN { [&ED25519, id].concat() } else { id.to_vec() };
-        let id = PeerId::from_bytes(&id).map_err(|_| InvitationError::Senseless("a peer id is malformed"))?;
-        let mut addresses = Vec::new();
-        for _ in 0..self.read_byte()? {
-            let address = Multiaddr::try_from(self.read_field()?.to_vec());
-            let address = address.map_err(|_| InvitationError::Senseless("an address is malformed"))?;
-            bootstrap_peer(&address.clone().with(Protocol::P2p(id)))
-                .map_err(|_| InvitationError::Senseless("an address leads nowhere"))?;
-            addresses.push(address);
-        }
-        if addresses.is_empty() {
-            return Err(InvitationError::Senseless("it does not say where a peer is"));
-        }
-        Ok(InvitedPeer { id, addresses })
-    }
+    Ok(InvitedPeer { id, addresses })
 }
 
 impl fmt::Display for Invitation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{SCHEME}{}", BASE32_NOPAD.encode(&self.encode()).to_ascii_lowercase())
+        f.write_str(&envelope::write(Scheme::Invitation, VERSION, &self.encode()))
     }
 }
 
@@ -276,54 +235,10 @@ impl FromStr for Invitation {
 
     /// Parses a pasted code, in either case, with or without other words around it.
     fn from_str(text: &str) -> Result<Self, InvitationError> {
-        if text.len() > MAX_TEXT {
-            return Err(InvitationError::Other);
-        }
-        let text = clean(text).to_ascii_uppercase();
-        let scheme = SCHEME.to_ascii_uppercase();
-        let Some((_, text)) = text.rsplit_once(&scheme) else {
-            return Err(if text.contains("NEBLO:") {
-                InvitationError::Link
-            } else if text.contains("NEBLO-CONNECT:") {
-                InvitationError::Service
-            } else {
-                InvitationError::Other
-            });
-        };
-        let len = read_len(text)?;
-        let end = text.char_indices().nth(len).map_or(text.len(), |(at, _)| at);
-        let (text, _words_after) = text.split_at(end);
-        check_symbols(text)?;
-        if text.len() < len {
-            return Err(InvitationError::CutOff(text.len()));
-        }
-        let bytes = BASE32_NOPAD.decode(text.as_bytes()).map_err(|_| InvitationError::Checksum)?;
-        let (content, sum) = bytes.split_last_chunk::<CHECKSUM>().ok_or(InvitationError::Checksum)?;
-        if checksum(content) != *sum {
-            return Err(InvitationError::Checksum);
-        }
-        match content.first() {
-            Some(&VERSION) => Self::decode(content),
+        match envelope::read(Scheme::Invitation, text)? {
+            (VERSION, fields) => Ok(Self::decode(&fields)?),
             _ => Err(InvitationError::Newer),
         }
-    }
-}
-
-/// Reads the length of the code at the start of `text`, in characters.
-fn read_len(text: &str) -> Result<usize, InvitationError> {
-    // Eight characters encode five bytes, which include the length.
-    let begin: String = text.chars().take(8).collect();
-    check_symbols(&begin)?;
-    match BASE32_NOPAD.decode(begin.as_bytes()).as_deref() {
-        Ok([_, high, low, _, _]) => Ok(usize::from(u16::from_be_bytes([*high, *low])).saturating_mul(8).div_ceil(5)),
-        _ => Err(InvitationError::CutOff(begin.len())),
-    }
-}
-
-fn check_symbols(text: &str) -> Result<(), InvitationError> {
-    match text.chars().enumerate().find(|(_, c)| !matches!(c, 'A'..='Z' | '2'..='7')) {
-        Some((at, c)) => Err(InvitationError::Character(c, at.saturating_add(1))),
-        None => Ok(()),
     }
 }
 
@@ -350,13 +265,9 @@ mod tests {
         }
     }
 
-    /// A code with a valid frame around these bytes.
-    fn code(mut bytes: Vec<u8>) -> String {
-        let whole = u16::try_from(bytes.len() + CHECKSUM).unwrap();
-        bytes.splice(1..HEADER, whole.to_be_bytes());
-        let sum = checksum(&bytes);
-        bytes.extend(sum);
-        format!("{SCHEME}{}", BASE32_NOPAD.encode(&bytes))
+    /// A code with a valid envelope around these fields.
+    fn code(fields: &[u8]) -> String {
+        envelope::write(Scheme::Invitation, VERSION, fields)
     }
 
     #[test]
@@ -438,18 +349,17 @@ mod tests {
     #[test]
     fn later_versions_and_senseless_codes_are_told_apart() {
         let good = invitation().encode();
-        let body = good[..good.len() - CHECKSUM].to_vec();
         let with = |at: usize, byte: u8| {
-            let mut bytes = body.clone();
-            bytes[at] = byte;
-            code(bytes).parse::<Invitation>().unwrap_err()
+            let mut fields = good.clone();
+            fields[at] = byte;
+            code(&fields).parse::<Invitation>().unwrap_err()
         };
-        assert_eq!(with(0, 2), InvitationError::Newer);
-        assert_eq!(with(3, 8), InvitationError::Newer);
-        assert!(with(4, 31).to_string().contains("settings"));
-        assert!(with(6, b' ').to_string().contains("name"));
-        assert!(with(11, 1).to_string().contains("more data"));
-        assert!(with(11, 3).to_string().contains("absent"));
+        assert_eq!(envelope::write(Scheme::Invitation, 99, &good).parse::<Invitation>(), Err(InvitationError::Newer));
+        assert_eq!(with(0, 8), InvitationError::Newer);
+        assert!(with(1, 31).to_string().contains("settings"));
+        assert!(with(3, b' ').to_string().contains("name"));
+        assert!(with(8, 1).to_string().contains("more data"));
+        assert!(with(8, 3).to_string().contains("absent"));
     }
 
     proptest! {
@@ -457,21 +367,15 @@ mod tests {
         fn parsing_never_panics(text in "\\PC*", bytes: Vec<u8>) {
             let _ = text.parse::<Invitation>();
             let _ = format!("{SCHEME}{text}").parse::<Invitation>();
-            let _ = code([&[VERSION, 0, 0], &bytes[..]].concat()).parse::<Invitation>();
+            let _ = code(&bytes).parse::<Invitation>();
         }
     }
 
     fn fuzz(run: Run) {
         let small = Invitation { subgroup_size: 8, policy: Policy::Paper, ..invitation() };
-        let samples = [invitation(), small].map(|sample| {
-            let mut bytes = sample.encode();
-            bytes.truncate(bytes.len() - CHECKSUM);
-            bytes
-        });
+        let samples = [invitation().encode(), small.encode()];
         // Length and checksum are right here. Otherwise, no damaged code would get any further.
-        run.fuzz("invitation", &samples, |bytes| {
-            (HEADER..MAX_TEXT).contains(&bytes.len()) && reads_back(&code(bytes.to_vec()))
-        });
+        run.fuzz("invitation", &samples, |fields| reads_back(&code(fields)));
         run.fuzz_text("pasted invitation", &[format!("join us: {}", invitation())], reads_back);
     }
 

@@ -6,7 +6,7 @@
 use percent_encoding::percent_decode_str;
 
 use super::{Kind, Link, LinkError, MAX_LINK, SCHEME, Target, parse_root, short};
-use crate::{content::Root, invitation, pasted::is_stray, tunnel::ConnectLink};
+use crate::{codes::scheme::Scheme, content::Root, pasted::is_stray};
 
 /// Number of hex digits in a root.
 const DIGITS: usize = 64;
@@ -47,14 +47,10 @@ fn split_scheme(text: &str) -> Option<(&str, &str)> {
 
 /// Explains why a text without `neblo:` has no root. `error` says what is wrong with its start.
 fn explain(error: LinkError, text: &str) -> LinkError {
-    if text.to_ascii_lowercase().contains(invitation::SCHEME) {
-        return LinkError::Invitation;
-    }
-    if ConnectLink::is_meant(text) {
-        return LinkError::Service;
-    }
-    match error {
-        LinkError::Root { ref found, .. } if is_half_a_root(found) => error,
+    match (Scheme::find(text), &error) {
+        (Some(Scheme::Invitation), _) => LinkError::Invitation,
+        (Some(Scheme::Connect), _) => LinkError::Service,
+        (_, LinkError::Root { found, .. }) if is_half_a_root(found) => error,
         _ => LinkError::NotATarget(text.trim().chars().take(80).collect()),
     }
 }

@@ -1,14 +1,40 @@
-//! The secret of a closed network. Its name alone leads nobody there, so it may be in every word list.
+//! The settings that all nodes of a network share: its name, its secret and its path policy. Codes and `neblo.toml` both hold them.
 
 use std::fmt;
 
 use data_encoding::BASE32_NOPAD;
 use serde::{Deserialize, Serialize};
 
+use crate::problem::Problem;
+
+/// Default number of members at which a subgroup is full.
+pub const USUAL_SUBGROUP_SIZE: usize = 75;
+
 /// Bytes of a secret. Nobody can try 2^128 of them.
 const SECRET_LEN: usize = 16;
 
-/// The secret of a closed network. Invitations contain it.
+/// The mechanism for building paths.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum Policy {
+    /// Fixed first relays, encrypted payloads, and repair by the relay before the break.
+    #[default]
+    Hardened,
+    /// The paper's exact mechanism, which leaks.
+    Paper,
+}
+
+/// Refuses invalid network names.
+pub fn check_network(name: &str) -> Result<(), Problem> {
+    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    if name.is_empty() || name.len() > 64 || !name.chars().all(plain) {
+        return Err(Problem::usage(format!("{name:?} is not a valid network name"))
+            .hint("use 1 to 64 letters, digits, `-`, `_` and `.`"));
+    }
+    Ok(())
+}
+
+/// The secret of a closed network. Invitations contain it. The name alone leads nobody there, so it may be in every word list.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct NetworkSecret(pub(crate) [u8; SECRET_LEN]);

@@ -4,6 +4,7 @@ use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::protocol::prefix::Prefix;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::scheme::Scheme;
 use crate::{pasted::clean, problem::Problem};
 
 /// The place from which an address is reachable.
@@ -67,7 +68,7 @@ pub fn parse(text: &str) -> Result<Multiaddr, String> {
     // `neblo status` and people put words before the address.
     let begin = HOSTS.iter().filter_map(|kind| cleaned.find(kind)).min();
     let cleaned = cleaned.get(begin.unwrap_or_default()..).unwrap_or_default();
-    if cleaned.to_ascii_lowercase().contains("neblo-join:") {
+    if Scheme::find(cleaned) == Some(Scheme::Invitation) {
         return Err("this is an invitation to a network, not an address; use it with `neblo join`".into());
     }
     cleaned.parse().map_err(|error| match cleaned.matches("/p2p/").count() {

@@ -20,6 +20,7 @@ pub use pasted::read;
 pub use short::ShortLink;
 pub(crate) use wanted::{Inside, Wanted};
 
+use super::scheme::Scheme;
 use crate::{
     content::{MAX_CONTENT_LEN, Root},
     names::{NameError, check_name},
@@ -30,7 +31,7 @@ pub const MAX_LINK: usize = 2048;
 /// Longest network name in a link.
 pub const MAX_NETWORK: usize = 64;
 
-const SCHEME: &str = "neblo:";
+const SCHEME: &str = Scheme::Content.prefix();
 /// Characters to encode: all but those that RFC 3986 calls unreserved.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 

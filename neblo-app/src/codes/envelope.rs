@@ -1,0 +1,161 @@
+//! The envelope of binary codes:
+//!
+//! ```text
+//! <scheme><base32 of the bytes below, in either case>
+//! version (1)  length (2, big-endian, of all)  fields  checksum (4, the first bytes of the BLAKE3 hash of all before)
+//! ```
+//!
+//! All versions look like this, so a program can tell damage from a newer version. Only `neblo-connect:` links have no length.
+
+use data_encoding::BASE32_NOPAD;
+
+use super::scheme::Scheme;
+use crate::pasted::clean;
+
+/// Longest text that may hold a code. A code of 4 KiB fits, with line breaks and quote marks.
+const MAX_TEXT: usize = 16 * 1024;
+/// Most bytes of a code without a length. Version 1 needs 117.
+const MAX_WITHOUT_LENGTH: usize = 1280;
+/// Bytes of version and length.
+const HEADER: usize = 3;
+const CHECKSUM: usize = 4;
+
+/// The reason why a text is no valid code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CodeError {
+    /// It holds another kind of code, or none.
+    Foreign(Option<Scheme>),
+    /// No code has this character. The first position is 1.
+    Character(char, usize),
+    /// It ends after so many characters.
+    CutOff(usize),
+    Checksum,
+    Newer,
+    /// It is complete, but its fields are invalid.
+    Senseless(&'static str),
+}
+
+/// Writes a code with these fields.
+pub(super) fn write(scheme: Scheme, version: u8, fields: &[u8]) -> String {
+    let mut bytes = vec![version];
+    if has_length(scheme) {
+        bytes.extend(u16::try_from(fields.len() + HEADER + CHECKSUM).unwrap_or(u16::MAX).to_be_bytes());
+    }
+    bytes.extend(fields);
+    bytes.extend(compute_checksum(&bytes));
+    format!("{}{}", scheme.prefix(), BASE32_NOPAD.encode(&bytes).to_ascii_lowercase())
+}
+
+/// Reads a pasted code, in either case, with or without other words around it. Returns its version and its fields.
+pub(super) fn read(scheme: Scheme, text: &str) -> Result<(u8, Vec<u8>), CodeError> {
+    if text.len() > MAX_TEXT {
+        return Err(CodeError::Foreign(None));
+    }
+    let cleaned = clean(text).to_ascii_uppercase();
+    let found = cleaned.rsplit_once(&scheme.prefix().to_ascii_uppercase());
+    let (_, data) = found.ok_or_else(|| CodeError::Foreign(Scheme::find(text)))?;
+    let (bytes, header) = if has_length(scheme) {
+        (decode(data, read_length(data)?)?, HEADER)
+    } else {
+        // Words may follow, so the checksum shows where the code ends.
+        let mut ends = (1..=MAX_WITHOUT_LENGTH.min(data.len())).map(|len| decode(data, len));
+        (ends.find_map(Result::ok).ok_or(CodeError::Checksum)?, 1)
+    };
+    let (version, fields) = bytes.first().zip(bytes.get(header..)).ok_or(CodeError::Checksum)?;
+    Ok((*version, fields.to_vec()))
+}
+
+/// Release 0.2 must be able to read new `neblo-connect:` links, and it expects no length there.
+fn has_length(scheme: Scheme) -> bool {
+    scheme != Scheme::Connect
+}
+
+/// Reads how many bytes the code has.
+fn read_length(data: &str) -> Result<usize, CodeError> {
+    // Eight characters encode five bytes.
+    match decode_start(data, 8)?[..] {
+        [_, high, low, ..] => Ok(u16::from_be_bytes([high, low]).into()),
+        _ => Err(CodeError::Checksum),
+    }
+}
+
+/// Decodes a code of `len` bytes at the start of `data`. Returns the bytes before its checksum.
+fn decode(data: &str, len: usize) -> Result<Vec<u8>, CodeError> {
+    let bytes = decode_start(data, (len * 8).div_ceil(5))?;
+    let checked = bytes.split_last_chunk().filter(|(content, checksum)| compute_checksum(content) == **checksum);
+    checked.map(|(content, _)| content.to_vec()).ok_or(CodeError::Checksum)
+}
+
+/// Decodes the first `count` characters.
+fn decode_start(data: &str, count: usize) -> Result<Vec<u8>, CodeError> {
+    if let Some((at, c)) = data.chars().take(count).enumerate().find(|(_, c)| !matches!(c, 'A'..='Z' | '2'..='7')) {
+        return Err(CodeError::Character(c, at + 1));
+    }
+    let start = data.get(..count).ok_or(CodeError::CutOff(data.len()))?;
+    BASE32_NOPAD.decode(start.as_bytes()).map_err(|_| CodeError::Checksum)
+}
+
+fn compute_checksum(bytes: &[u8]) -> [u8; CHECKSUM] {
+    blake3::hash(bytes).as_bytes().first_chunk().copied().unwrap_or_default()
+}
+
+/// Appends a count in one byte.
+pub(super) fn push_count(to: &mut Vec<u8>, count: usize) {
+    to.push(u8::try_from(count).unwrap_or(u8::MAX));
+}
+
+/// Appends a length byte and the bytes.
+pub(super) fn push_field(to: &mut Vec<u8>, bytes: &[u8]) {
+    push_count(to, bytes.len());
+    to.extend(bytes);
+}
+
+/// Reads the fields of a code in order. It holds the rest.
+pub(super) struct Fields<'a>(pub(super) &'a [u8]);
+
+impl<'a> Fields<'a> {
+    const ABSENT: CodeError = CodeError::Senseless("a part is absent");
+
+    pub(super) fn read_array<const N: usize>(&mut self) -> Result<[u8; N], CodeError> {
+        let (array, rest) = self.0.split_first_chunk().ok_or(Self::ABSENT)?;
+        self.0 = rest;
+        Ok(*array)
+    }
+
+    pub(super) fn read_byte(&mut self) -> Result<u8, CodeError> {
+        self.read_array().map(|[byte]| byte)
+    }
+
+    /// Reads a length byte and as many bytes.
+    pub(super) fn read_field(&mut self) -> Result<&'a [u8], CodeError> {
+        let len = usize::from(self.read_byte()?);
+        self.0.split_off(..len).ok_or(Self::ABSENT)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_code_of_any_version_survives_a_mail() {
+        let fields: Vec<u8> = (0..=255).cycle().take(4096).collect();
+        let code = write(Scheme::Invitation, 2, &fields);
+        let lines: Vec<_> = code.as_bytes().chunks(60).map(|line| std::str::from_utf8(line).unwrap()).collect();
+        let mail = format!("Join us:\r\n> {}\r\nSee you", lines.join("\r\n> "));
+        assert_eq!(read(Scheme::Invitation, &mail), Ok((2, fields)));
+    }
+
+    #[test]
+    fn no_changed_or_missing_character_passes() {
+        for scheme in [Scheme::Invitation, Scheme::Connect] {
+            let code = write(scheme, 1, &[7; 51]);
+            assert_eq!(read(scheme, &format!("{code} and more")), Ok((1, vec![7; 51])));
+            for at in scheme.prefix().len()..code.len() {
+                let other = if &code[at..=at] == "a" { "b" } else { "a" };
+                assert!(read(scheme, &format!("{}{other}{}", &code[..at], &code[at + 1..])).is_err(), "{at}");
+                assert!(read(scheme, &code[..at]).is_err(), "{at}");
+            }
+        }
+    }
+}
