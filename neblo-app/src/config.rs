@@ -1,5 +1,8 @@
 //! Settings of a node. The command line overrides `neblo.toml`, which overrides the defaults.
 
+mod file;
+pub(crate) mod settings;
+
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
@@ -11,7 +14,6 @@ use crate::{
     network::write_full_name,
     pasted::is_stray,
     problem::{Code, Problem},
-    settings,
     units::Cap,
 };
 
@@ -206,7 +208,7 @@ impl Config {
             Some(path) => (path, true),
             None => (data_dir.join(CONFIG_FILE), false),
         };
-        let mut config = match settings::read(&path)? {
+        let mut config = match file::read(&path)? {
             Some(text) => Self::parse(&text, &path)?,
             None if named => {
                 return Err(Problem::new(Code::NotFound, format!("there is no config {}", path.display()))

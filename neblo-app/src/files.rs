@@ -266,7 +266,7 @@ where
     while let Some(event) = events.recv().await {
         take(event);
     }
-    task.await.unwrap_or_else(|error| Err(Problem::failed(format!("a task stopped: {error}"))))
+    task.await?
 }
 
 /// Logs a warning that the program `neblo` would print.

@@ -22,7 +22,6 @@ pub mod pasted;
 pub mod problem;
 mod progress_bar;
 pub mod query;
-mod settings;
 mod signals;
 mod spelling;
 pub mod store;

@@ -119,6 +119,12 @@ pub(crate) fn quote(path: &Path) -> String {
     if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
 
+impl From<tokio::task::JoinError> for Problem {
+    fn from(error: tokio::task::JoinError) -> Self {
+        Self::failed(format!("a task stopped: {error}"))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -291,8 +291,7 @@ async fn download(State(service): State<Service>, Json(request): Json<CommandGet
 
 async fn transfers(State(service): State<Service>) -> Result<Json<Vec<ListedTransfer>>, ErrorResponse> {
     // The database may wait for the disk.
-    let listed = tokio::task::spawn_blocking(move || service.list_transfers()).await;
-    let listed = listed.map_err(|error| Problem::failed(format!("a task stopped: {error}")))?;
+    let listed = tokio::task::spawn_blocking(move || service.list_transfers()).await.map_err(Problem::from)?;
     Ok(Json(listed?))
 }
 

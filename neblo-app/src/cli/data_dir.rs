@@ -10,10 +10,9 @@ use etcetera::BaseStrategy;
 
 use crate::{
     api::socket_path,
-    config::{CONFIG_FILE, Config},
+    config::{CONFIG_FILE, Config, settings},
     node::{DataDir, IDENTITY_FILE},
     problem::{Code, Problem},
-    settings,
 };
 
 /// The file that names the networks of a directory, one per line. Early versions could use a directory for several.

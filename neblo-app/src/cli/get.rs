@@ -286,8 +286,7 @@ impl Get {
         let path = into.to_owned();
         let looking = tokio::task::spawn_blocking(move || Destination::look(&path));
         let reason = format!("waiting: the drive at {} has not answered yet", into.display());
-        let looked = env.say_if_slow(&reason, looking).await;
-        looked.unwrap_or_else(|error| Err(Problem::failed(format!("a task stopped: {error}"))))
+        env.say_if_slow(&reason, looking).await?
     }
 }
 

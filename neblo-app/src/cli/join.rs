@@ -20,11 +20,13 @@ use super::{
 use crate::{
     api::{self, Client},
     codes::invitation::Invitation,
-    config::{CONFIG_FILE, Config, Overrides, Policy, bootstrap_peer},
+    config::{
+        CONFIG_FILE, Config, Overrides, Policy, bootstrap_peer,
+        settings::{self, Shared},
+    },
     node::{self, DataDir, Remembered, describe_circle, explain_wait},
     output::Output,
     problem::{Code, Problem, quote},
-    settings::{self, Shared},
 };
 
 /// Time after which the command says why the node is not in yet. Dials to addresses that nobody answers fail after 10 s.

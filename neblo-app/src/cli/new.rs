@@ -10,11 +10,13 @@ use super::{
     up::{ReachArgs, save_announced},
 };
 use crate::{
-    config::{CONFIG_FILE, Config, Overrides, check_network},
+    config::{
+        CONFIG_FILE, Config, Overrides, check_network,
+        settings::{self, Shared},
+    },
     network::NetworkSecret,
     node::DataDir,
     problem::Problem,
-    settings::{self, Shared},
 };
 
 /// Found a network for your friends, run its first node, and print an invitation

@@ -12,10 +12,9 @@ use super::{
 };
 use crate::{
     codes::address::{self, bootstrap_peer, check_announce, check_listen},
-    config::{CONFIG_FILE, Config, Overrides, Policy},
+    config::{CONFIG_FILE, Config, Overrides, Policy, settings},
     node,
     problem::Problem,
-    settings,
 };
 
 /// Run a node until you press Ctrl-C or run `neblo stop`

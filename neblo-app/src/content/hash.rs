@@ -12,8 +12,8 @@ use bao_tree::io::sync::{ReadAt, outboard_post_order};
 use tempfile::NamedTempFile;
 
 use super::{
-    Content, ContentError, Fingerprint, MAX_CONTENT_LEN, Manifest, MemoryContent, Root, SourceFile, archive, identify,
-    part::sync, secret, sparse::SparseReader, tree,
+    Content, ContentError, Fingerprint, MAX_CONTENT_LEN, Manifest, MemoryContent, Root, SourceFile, archive,
+    durable::sync, identify, secret, sparse::SparseReader, tree,
 };
 
 /// Name of the folder in the data directory.

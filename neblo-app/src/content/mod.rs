@@ -8,6 +8,7 @@
 mod archive;
 mod attributes;
 mod collection;
+mod durable;
 mod error;
 mod file_id;
 mod hash;
@@ -27,6 +28,7 @@ mod stream;
 pub use attributes::{Attributes, MAX_ATTRIBUTES};
 pub(crate) use collection::KnownFiles;
 pub use collection::{Collection, CollectionError, CollectionFile, Extras, HashedCollection, MAX_FILES, walk};
+pub(crate) use durable::{is_unsupported, sync, sync_folder_of};
 pub use error::ContentError;
 use file_id::identify;
 pub(crate) use file_id::is_same_file;
@@ -36,9 +38,7 @@ pub use left_out::{LeftOut, Reason};
 pub use manifest::{MAX_MANIFEST, Manifest, ManifestEntry, ManifestError};
 pub(crate) use packed::{ZeroGroups, remove_zeros, restore_zeros};
 pub use part::{PartError, PartFile, part_file, part_folder, through_links};
-pub(crate) use part::{
-    check_length, check_space, is_partial, is_unsupported, list_parts, rename_new, rename_over, sync, sync_folder_of,
-};
+pub(crate) use part::{check_length, check_space, is_partial, list_parts, rename_new, rename_over};
 pub(crate) use pieces::consume;
 pub use ranges::Ranges;
 pub use secret::{find_secret, find_secret_folder, find_secret_place};

@@ -19,13 +19,13 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attributes, MAX_CONTENT_LEN, Ranges, Root, Sink, empty_root, hash::hash_open, is_same_file, slice, small,
+    Attributes, MAX_CONTENT_LEN, Ranges, Root, Sink, durable, empty_root, hash::hash_open, is_same_file, slice, small,
     sparse::write_sparse, verify_file,
 };
 use crate::cbor;
 
 pub use error::PartError;
-pub(crate) use finish::{check_length, is_unsupported, rename_new, rename_over, sync, sync_folder_of};
+pub(crate) use finish::{check_length, rename_new, rename_over};
 pub(crate) use names::{is_partial, list_parts};
 pub use names::{part_file, part_folder, through_links};
 
@@ -185,7 +185,7 @@ impl PartFile {
             return Err(PartError::Damaged { part: self.part_path.clone() });
         }
         self.set_attributes(overwrite);
-        finish::sync(&self.file).map_err(|e| PartError::write(&self.part_path, self.len, e))?;
+        durable::sync(&self.file).map_err(|e| PartError::write(&self.part_path, self.len, e))?;
         // Checking and syncing take time.
         self.check_place(&self.part_path)?;
         if let Err(error) = finish::rename(&self.part_path, &self.destination, overwrite) {
@@ -285,7 +285,7 @@ impl PartFile {
             let state = self.state();
             (state.present.clone(), state.unsaved)
         };
-        finish::sync(&self.file).map_err(|e| PartError::write(&self.part_path, self.len, e))?;
+        durable::sync(&self.file).map_err(|e| PartError::write(&self.part_path, self.len, e))?;
         self.check_place(&self.part_path)?;
         finish::replace(&self.ranges_path, &encode_progress(self.root, self.len, present, &self.ranges_path)?)?;
         let mut state = self.state();

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::{
     PathShown, Step,
     fleet::{Fleet, Relayed},
-    run::{Pair, check_ended, print},
+    report::print,
 };
 use crate::{
     api::{GetEvent, GetRequest, SearchHit},
@@ -19,6 +19,13 @@ use crate::{
     problem::{Code, Problem},
     progress_bar::create_bar,
 };
+
+/// Numbers of the nodes that publish and download.
+#[derive(Clone, Copy)]
+pub(super) struct Pair {
+    pub(super) publisher: usize,
+    pub(super) requester: usize,
+}
 
 const FETCH_WITHIN: Duration = Duration::from_secs(300);
 /// Until the relay is killed, the download is slowed down to take this many seconds.
@@ -91,7 +98,7 @@ pub(super) async fn download(
     let mut download = Download { fleet, pair, service, out, bar, killed: None, restored: None, completed: None };
     download.follow(events).await?;
     download.bar.finish_and_clear();
-    check_ended(work.await)?;
+    work.await??;
     let is_same = has_same_bytes(original, &target).await?;
     let after = download.fleet.count_relayed().await?;
     let Some(Completed { bytes, root, .. }) = &download.completed else {

@@ -1,8 +1,13 @@
 //! The demo's output, one step a line.
 
+use indicatif::ProgressBar;
 use serde::Serialize;
 
-use crate::{codes::link::to_short, units::human};
+use crate::{codes::link::to_short, output::Output, units::human};
+
+pub(super) fn print(out: Output, bar: &ProgressBar, step: &Step) {
+    bar.suspend(|| out.data(step, Step::text));
+}
 
 /// One step of the demo, one JSON object a line.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -9,8 +9,9 @@ use tokio::time::sleep;
 
 use super::{
     Options, Step,
-    download::download,
+    download::{Pair, download},
     fleet::{Fleet, count_subgroups, is_leader},
+    report::print,
 };
 use crate::{
     api::{Publication, PublishEvent, PublishRequest, SearchEvent, SearchHit, SearchRequest, Status},
@@ -26,13 +27,6 @@ const FOUND_WITHIN: Duration = Duration::from_secs(15);
 
 /// Open files and sockets of a node. It uses 21 on average among 48 nodes, and more in larger networks.
 const DESCRIPTORS_PER_NODE: usize = 32;
-
-/// Numbers of the nodes that publish and download.
-#[derive(Clone, Copy)]
-pub(super) struct Pair {
-    pub(super) publisher: usize,
-    pub(super) requester: usize,
-}
 
 pub(super) async fn run(options: Options, out: Output) -> Result<(), Problem> {
     let began = Instant::now();
@@ -122,7 +116,7 @@ async fn publish(fleet: &Fleet, pair: Pair, file: &Path) -> Result<Publication, 
             published = Some(publication);
         }
     }
-    check_ended(work.await)?;
+    work.await??;
     published.ok_or_else(|| Problem::failed("publishing ended without a link"))
 }
 
@@ -184,7 +178,7 @@ async fn ask(fleet: &Fleet, pair: Pair, publication: &Publication, query: &str) 
             _ => {}
         }
     }
-    check_ended(work.await)?;
+    work.await??;
     Ok(answer)
 }
 
@@ -194,16 +188,8 @@ fn find_keyword(name: &str) -> String {
     words.next().unwrap_or(name).to_lowercase()
 }
 
-pub(super) fn check_ended(ended: Result<Result<(), Problem>, tokio::task::JoinError>) -> Result<(), Problem> {
-    ended.unwrap_or_else(|error| Err(Problem::failed(format!("a task stopped: {error}"))))
-}
-
 fn milliseconds(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX)
-}
-
-pub(super) fn print(out: Output, bar: &ProgressBar, step: &Step) {
-    bar.suspend(|| out.data(step, Step::text));
 }
 
 fn create_spinner(out: Output) -> ProgressBar {

@@ -1,4 +1,29 @@
 //! The libp2p behaviours and transports of a node.
+//!
+//! This folder changes some of libp2p's behaviours, so that they work behind home routers. `node/reach` drives them.
+//!
+//! | a node | in |
+//! |---|---|
+//! | asks its router to forward ports, and others to test them | `forwarding`, `dial_tests` |
+//! | dials others through relays | `relay_client`, `circuit_queue` |
+//! | relays for others, and tells them whether they are dialable | `relay_server`, `relay_limits`, `dial_back` |
+//! | replaces circuits by direct connections | `hole_punching` |
+//! | dials no private address that a stranger names | `public_only`, `host_names` |
+//! | calls libp2p's behaviours where it changes nothing | `delegate` |
+
+#[macro_use]
+mod delegate;
+
+mod circuit_queue;
+mod dial_back;
+mod dial_tests;
+mod forwarding;
+mod hole_punching;
+mod host_names;
+mod public_only;
+mod relay_client;
+mod relay_limits;
+mod relay_server;
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -23,12 +48,18 @@ use neblo_behaviour::{
     swarm::{QuicWindows, SwarmConfig},
 };
 
+use self::circuit_queue::CircuitQueue;
+use self::dial_back::DialBack;
+use self::dial_tests::DialTests;
+use self::forwarding::PortForwarding;
+use self::hole_punching::HolePunching;
+use self::host_names::HostNames;
+use self::public_only::PublicOnly;
+use self::relay_client::RelayClient;
+use self::relay_limits::relay_config;
+use self::relay_server::RelayServer;
 use super::address::is_loopback;
 use super::muxer::MuxerConfig;
-use super::reach::{
-    CircuitQueue, DialBack, DialTests, HolePunching, HostNames, PortForwarding, PublicOnly, RelayClient, RelayServer,
-    relay_config,
-};
 use crate::{config::Config, problem::Problem};
 
 /// Most Yamux streams on one connection. Each takes 256 KiB of the connection's 1 GiB, so the windows together can grow by 32 MiB.

@@ -381,7 +381,7 @@ impl<S: Sources> Fetcher<S> {
     }
 
     /// Pauses between streams that break immediately.
-    async fn pause(&self, pauses: &mut u32) {
+    async fn pause(&mut self, pauses: &mut u32) {
         if let Some(before) = pauses.checked_sub(1) {
             let first = self.options.pause;
             tokio::time::sleep(Backoff { first, longest: first.saturating_mul(30) }.after(before)).await;

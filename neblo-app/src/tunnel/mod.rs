@@ -15,7 +15,7 @@
 //! | opens or accepts connections in a tunnel | `mux`, `read_ahead` |
 //! | forwards bytes between such a connection and a local one | `forward`, `endpoint` |
 //!
-//! `node/service` opens tunnels in `tunnels`, and accepts them in `tunnel_server`.
+//! `node/service/tunnels` opens and accepts them.
 
 mod endpoint;
 mod forward;

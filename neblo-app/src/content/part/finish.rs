@@ -7,6 +7,7 @@ use std::{
 };
 
 use super::PartError;
+use crate::content::durable::{is_unsupported, sync, sync_folder_of};
 
 /// Reports a problem with the destination early, to save a useless download. [`rename`] makes the final decision.
 pub(super) fn check_destination(path: &Path, overwrite: bool) -> Result<(), PartError> {
@@ -108,31 +109,6 @@ fn claim_new(from: &Path, to: &Path) -> io::Result<()> {
     })
 }
 
-/// Whether the file system cannot do this at all. Then another way may work.
-pub(crate) fn is_unsupported(error: &io::Error) -> bool {
-    #[cfg(unix)]
-    {
-        use rustix::io::Errno;
-        // On macOS, `NOTSUP` has a number of its own, and the standard library has no kind for it.
-        let unsupported = [Errno::INVAL, Errno::NOSYS, Errno::NOTSUP, Errno::OPNOTSUPP];
-        if unsupported.into_iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error())) {
-            return true;
-        }
-    }
-    matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::InvalidInput)
-}
-
-/// Syncs the data to disk, if the file system supports that.
-pub(crate) fn sync(file: &File) -> io::Result<()> {
-    let synced = match file.sync_data() {
-        // On macOS, `sync_data` also empties the cache of the disk. Network drives refuse that, but write the data.
-        #[cfg(unix)]
-        Err(error) if is_unsupported(&error) => rustix::fs::fsync(file).map_err(io::Error::from),
-        synced => synced,
-    };
-    synced.or_else(|error| if is_unsupported(&error) { Ok(()) } else { Err(error) })
-}
-
 /// Checks that the file system takes a file of `len` bytes, without writing any. FAT takes 4 GiB at most.
 pub(crate) fn check_length(mut file: &File, len: u64) -> io::Result<()> {
     #[cfg(target_os = "macos")]
@@ -179,15 +155,6 @@ fn write(file: io::Result<File>, bytes: &[u8]) -> io::Result<()> {
     let mut file = file?;
     file.write_all(bytes)?;
     sync(&file)
-}
-
-/// Makes a rename to `path` durable. Some file systems cannot sync a folder, but the rename is complete.
-pub(crate) fn sync_folder_of(path: &Path) {
-    if let Some(dir) = path.parent()
-        && let Ok(dir) = File::open(if dir.as_os_str().is_empty() { Path::new(".") } else { dir })
-    {
-        let _ = dir.sync_all();
-    }
 }
 
 #[cfg(test)]

@@ -7,34 +7,20 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | finds the addresses at which others dial it | `external`, `forwarding`, `dial_tests`, `firewall` |
-//! | reserves places at relays if nobody can dial it | `reservations`, `relay_client` |
-//! | dials others through relays | `relay_client`, `circuit_queue` |
-//! | relays for others, and tells them whether they are dialable | `relay_server`, `relay_limits`, `guests`, `dial_back` |
-//! | replaces circuits by direct connections | `hole_punching`, `observed` |
-//! | dials no private address that a stranger names | `public_only`, `host_names` |
+//! | finds the addresses at which others dial it | `external`, `firewall` |
+//! | reserves places at relays if nobody can dial it | `reservations` |
+//! | relays only for members | `guests` |
+//! | learns where others see it, to punch holes | `observed` |
 //! | delays joining until others can reach it | `waiting` |
 //! | describes to its user how others reach it | `describe` |
-//! | calls libp2p's behaviours where it changes nothing | `delegate` |
+//!
+//! It drives the libp2p behaviours in `node/behaviour`.
 
-#[macro_use]
-mod delegate;
-
-mod circuit_queue;
 mod describe;
-mod dial_back;
-mod dial_tests;
 mod external;
 mod firewall;
-mod forwarding;
 mod guests;
-mod hole_punching;
-mod host_names;
 mod observed;
-mod public_only;
-mod relay_client;
-mod relay_limits;
-mod relay_server;
 mod reservations;
 mod waiting;
 
@@ -51,19 +37,9 @@ use neblo_behaviour::{protocol::prefix::Prefix, swarm::Event};
 use rand::seq::IndexedRandom;
 use tokio::sync::oneshot;
 
-pub(super) use self::circuit_queue::CircuitQueue;
-pub(super) use self::dial_back::DialBack;
-pub(super) use self::dial_tests::DialTests;
 use self::external::ExternalAddresses;
 use self::firewall::Firewall;
-pub(super) use self::forwarding::PortForwarding;
 use self::guests::Guests;
-pub(super) use self::hole_punching::HolePunching;
-pub(super) use self::host_names::HostNames;
-pub(super) use self::public_only::PublicOnly;
-pub(super) use self::relay_client::RelayClient;
-pub(super) use self::relay_limits::relay_config;
-pub(super) use self::relay_server::RelayServer;
 use self::reservations::{Need, Over, Reservations};
 use self::waiting::Callers;
 use super::address::{ip, is_circuit, is_public, is_tcp, is_v6, prefix};

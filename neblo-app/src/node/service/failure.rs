@@ -2,7 +2,10 @@
 
 use neblo_behaviour::protocol::interface::{Failure, Refusal};
 
-use crate::problem::{Code, Problem};
+use crate::{
+    problem::{Code, Problem},
+    transfer::FetchError,
+};
 
 /// Explains `failure` to a user who wanted `what` (as in "cannot search").
 pub(super) fn explain(what: &str, failure: &Failure) -> Problem {
@@ -45,4 +48,9 @@ pub(super) fn describe(failure: &Failure) -> String {
         }
         _ => failure.to_string(),
     }
+}
+
+/// Says that a download was stopped.
+pub(super) fn cancelled() -> Problem {
+    Problem::new(Code::Interrupted, FetchError::Cancelled.to_string())
 }

@@ -2,60 +2,29 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | publishes a file or folder | `publish`, `source`, `copies`; `listing` lists them; `drafts` takes those of the page |
-//! | announces publications, and checks their sources | `offers`, `announcements`, `source_check`, `lost_sources` |
-//! | publishes new versions of them | `new_versions` |
-//! | serves their bytes to others, until they end | `serve`, `endings` |
-//! | searches | `search` |
+//! | publishes files, and serves them | `publications` |
+//! | searches, and answers searches as a leader | `search`, `directory` |
+//! | downloads | `downloads` |
+//! | exposes local ports, and connects to those of others | `tunnels` |
+//! | hides when its publications, downloads and ports return after a start | `comeback` |
 //! | asks whether a small circle may share | `small_circle` |
-//! | downloads | `get` chooses what and where, `downloads` starts it, `fetch` and `folder` run it, `publishers` and `lookups` find the sources, `away` waits for them |
-//! | writes a download | `destination`, `place`, `disk_limit`; `standard_output` sends it to a command |
-//! | lists its downloads | `transfers`, `progress` |
-//! | exposes local ports | `exposures`, `tunnel_server` |
-//! | connects to those of others | `connect`, `tunnels` |
-//! | tells the other ends of tunnels when it stops | `orderly_end` |
+//! | recognises the folder of a download or publication | `place` |
 //! | ends idle streams when many are open | `served_streams` |
 //! | ends when a command asks for it | `shutdown` |
-//! | answers searches as a leader | `directory` |
 //! | reports its state, and what is wrong | `status`, `failure`, `invite` |
 
-mod announcements;
-mod away;
-mod connect;
-mod copies;
-mod destination;
+mod comeback;
 mod directory;
-mod disk_limit;
 mod downloads;
-mod drafts;
-mod endings;
-mod exposures;
 mod failure;
-mod fetch;
-mod folder;
-mod get;
 mod invite;
-mod listing;
-mod lookups;
-mod lost_sources;
-mod new_versions;
-mod offers;
-mod orderly_end;
 mod place;
-mod progress;
-mod publish;
-mod publishers;
+mod publications;
 mod search;
-mod serve;
 mod served_streams;
 mod shutdown;
 mod small_circle;
-mod source;
-mod source_check;
-mod standard_output;
 mod status;
-mod transfers;
-mod tunnel_server;
 mod tunnels;
 
 use std::path::Path;
@@ -68,8 +37,14 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use self::{
+    downloads::{publishers::MAX_AT_ONCE, running::Downloads},
+    publications::offers::Offers,
+    tunnels::{client::Tunnels, exposures::Exposures},
+};
 use super::{datadir::DataDir, net::Net, trouble};
 use crate::{
+    codes::link::{Inside, LinkError, Target, Wanted},
     config::Config,
     disks::Disks,
     index::{Index, Location},
@@ -89,13 +64,13 @@ struct Inner {
     data: Arc<DataDir>,
     config: Config,
     disks: Disks,
-    offers: offers::Offers,
-    downloads: downloads::Downloads,
-    exposures: exposures::Exposures,
+    offers: Offers,
+    downloads: Downloads,
+    exposures: Exposures,
     /// Whether the user agrees to share in a small circle.
     allows_weak: watch::Sender<Option<bool>>,
     served_streams: Arc<served_streams::ServedStreams>,
-    tunnels: tunnels::Tunnels,
+    tunnels: Tunnels,
     last_search: search::LastSearch,
     /// Each running download to disk holds a permit.
     download_turns: Arc<Semaphore>,
@@ -119,14 +94,14 @@ impl Service {
             Disks::start(data.path()).map_err(|error| Problem::failed(format!("cannot start threads: {error}")))?;
         let service = Self(Arc::new(Inner {
             disks,
-            offers: offers::Offers::open(data.path())?,
-            downloads: downloads::Downloads::default(),
-            exposures: exposures::Exposures::default(),
+            offers: Offers::open(data.path())?,
+            downloads: Downloads::default(),
+            exposures: Exposures::default(),
             allows_weak: watch::Sender::new(config.paths.allow_weak),
             served_streams: Arc::default(),
-            tunnels: tunnels::Tunnels::default(),
+            tunnels: Tunnels::default(),
             last_search: search::LastSearch::default(),
-            download_turns: Arc::new(Semaphore::new(publishers::MAX_AT_ONCE)),
+            download_turns: Arc::new(Semaphore::new(MAX_AT_ONCE)),
             upload: RateLimiter::new(config.limits.upload_rate.bytes()),
             download: RateLimiter::new(config.limits.download_rate.bytes()),
             stopping: CancellationToken::new(),
@@ -150,11 +125,6 @@ impl Service {
         service.resume_downloads().await?;
         service.resume_exposures().await?;
         Ok((service, tasks))
-    }
-
-    /// Ends all tunnels. Connections through them break at once.
-    pub async fn end_tunnels(&self) {
-        self.0.tunnels.orderly_end.run().await;
     }
 
     /// Stops all downloads. They resume after the next start.
@@ -190,6 +160,32 @@ impl Service {
         &self.0.config
     }
 
+    /// Parses a link or root, and checks that a link belongs to this network.
+    fn parse_target(&self, text: &str) -> Result<Target, Problem> {
+        let wrong = |error: LinkError| {
+            Problem::usage(error.to_string())
+                .hint("copy the whole link, as `neblo publish` or `neblo search` printed it")
+        };
+        let target: Target = text.parse().map_err(wrong)?;
+        if let Target::Link(link) = &target {
+            // This error names the next step itself.
+            link.check_network(&self.config().network).map_err(|error| Problem::usage(error.to_string()))?;
+        }
+        Ok(target)
+    }
+
+    /// Parses what a user asks for, and checks that a link belongs to this network.
+    fn parse_wanted(&self, text: &str) -> Result<Wanted, Problem> {
+        match Inside::read(text) {
+            Some(inside) => {
+                // A folder's link is whole, so only its network may be wrong.
+                self.parse_target(&inside.folder.to_string())?;
+                Ok(Wanted::Inside(inside))
+            }
+            None => self.parse_target(text).map(Wanted::Whole),
+        }
+    }
+
     /// Explains what cuts this node off, if it knows that.
     fn find_trouble(&self) -> Option<Problem> {
         trouble::find_trouble(&self.0.net, &self.0.data, &self.0.config)
@@ -221,10 +217,7 @@ impl From<StoreError> for Problem {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Problem> + Send + 'static,
 ) -> Result<T, Problem> {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(error) => Err(Problem::failed(format!("a task stopped: {error}"))),
-    }
+    tokio::task::spawn_blocking(work).await?
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use neblo_behaviour::{
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::{Service, exposures, failure};
+use super::{Service, failure, tunnels::exposures};
 use crate::{
     api::{CommandSearchEvent, CommandSearchRequest, SearchEvent, SearchHit, SearchRequest},
     codes::link::{Kind, Link},

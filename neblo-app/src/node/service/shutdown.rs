@@ -21,7 +21,7 @@ impl Service {
     /// Counts those who would notice the end of this node.
     pub(crate) fn describe_use(&self) -> NodeUse {
         let (uploads, connections) = self.0.served_streams.count_busy(Instant::now());
-        let downloads = self.0.downloads.running().values().filter(|download| download.is_active()).count();
+        let downloads = self.0.downloads.count_active();
         NodeUse { uploads, connections, downloads }
     }
 }

@@ -6,7 +6,11 @@ use neblo_behaviour::protocol::{client::AnonymitySet, interface::Status};
 use tokio::time::{Instant, sleep};
 
 use super::{Service, failure, run_blocking};
-use crate::{config::CONFIG_FILE, node::ready::explain_few, problem::Problem, settings};
+use crate::{
+    config::{CONFIG_FILE, settings},
+    node::ready::explain_few,
+    problem::Problem,
+};
 
 /// Subgroup size below which users are warned (design D18).
 const WARN_BELOW: usize = 13;

@@ -1,0 +1,244 @@
+//! Reads neblo.toml, and changes it without losing the user's comments and formatting.
+
+use std::io::Write;
+use std::path::Path;
+
+use libp2p::Multiaddr;
+use serde::Deserialize;
+use toml_edit::{Array, DocumentMut, Item, Table, Value};
+
+use crate::{
+    config::{Config, Policy, file::read},
+    network::NetworkSecret,
+    problem::Problem,
+};
+
+/// The network named in a settings file, if any.
+pub(crate) fn named_network(path: &Path) -> Result<Option<String>, Problem> {
+    #[derive(Deserialize)]
+    struct Named {
+        network: Option<String>,
+    }
+    let Some(text) = read(path)? else { return Ok(None) };
+    // Other errors are reported when the whole file is read.
+    Ok(toml::from_str::<Named>(&text).ok().and_then(|named| named.network))
+}
+
+/// The settings shared by all nodes of a network, and peers to join through.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Shared {
+    /// See [`Config::network`].
+    pub(crate) network: String,
+    /// See [`Config::secret`].
+    pub(crate) secret: Option<NetworkSecret>,
+    /// See [`Config::join_cost`].
+    pub(crate) join_cost: u8,
+    /// See [`Config::subgroup_size`].
+    pub(crate) subgroup_size: u8,
+    /// See [`crate::config::Paths::policy`].
+    pub(crate) policy: Policy,
+    /// Added to [`Config::bootstrap`].
+    pub(crate) bootstrap: Vec<Multiaddr>,
+}
+
+/// Saves these settings in the file at `path`.
+pub(crate) fn save(path: &Path, shared: &Shared) -> Result<(), Problem> {
+    change_file(path, |document| set_shared(document, shared))
+}
+
+/// Saves whether the user agrees to share among fewer than four computers.
+pub(crate) fn save_allow_weak(path: &Path, allow: bool) -> Result<(), Problem> {
+    change_file(path, |document| set_in_paths(document, "allow_weak", allow.into()))
+}
+
+/// Saves the addresses at which others reach this node.
+pub(crate) fn save_announce(path: &Path, announce: &[Multiaddr]) -> Result<(), Problem> {
+    let addresses: Array = announce.iter().map(ToString::to_string).collect();
+    change_file(path, |document| set_value(document, "announce", addresses.into()))
+}
+
+/// Changes the file at `path`. Other settings and comments stay.
+fn change_file(path: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<(), Problem> {
+    let before = read(path)?.unwrap_or_default();
+    // Refuses to change an invalid file.
+    Config::parse(&before, path)?;
+    let after = change_text(&before, change).map_err(|error| {
+        Problem::usage(format!("config {}: {error}", path.display())).hint("correct the file, then try again")
+    })?;
+    if after == before {
+        return Ok(());
+    }
+    replace_file(path, after.as_bytes()).map_err(|error| {
+        Problem::failed(format!("cannot save the settings in {}: {error}", path.display()))
+            .hint("check that you may write there and that the disk has room")
+    })
+}
+
+fn change_text(text: &str, change: impl FnOnce(&mut DocumentMut)) -> Result<String, toml_edit::TomlError> {
+    let crlf = text.contains("\r\n");
+    let mut document: DocumentMut = text.replace("\r\n", "\n").parse()?;
+    change(&mut document);
+    let text = document.to_string();
+    Ok(if crlf { text.replace('\n', "\r\n") } else { text })
+}
+
+fn set_shared(document: &mut DocumentMut, shared: &Shared) {
+    set_value(document, "network", shared.network.as_str().into());
+    match shared.secret {
+        Some(secret) => set_value(document, "secret", secret.to_string().into()),
+        None => drop(document.remove("secret")),
+    }
+    set_value(document, "subgroup_size", i64::from(shared.subgroup_size).into());
+    set_value(document, "join_cost", i64::from(shared.join_cost).into());
+    let policy = match shared.policy {
+        Policy::Hardened => "hardened",
+        Policy::Paper => "paper",
+    };
+    set_in_paths(document, "policy", policy.into());
+    let bootstrap = document.entry("bootstrap").or_insert(Item::Value(Array::new().into()));
+    if let Some(bootstrap) = bootstrap.as_array_mut() {
+        let there: Vec<String> = bootstrap.iter().filter_map(Value::as_str).map(crate::pasted::clean).collect();
+        let new = shared.bootstrap.iter().map(ToString::to_string).filter(|address| !there.contains(address));
+        // New addresses go first, because they are the most likely to work.
+        new.enumerate().for_each(|(at, address)| bootstrap.insert(at, address));
+    }
+}
+
+/// Sets a value in the table `paths`.
+fn set_in_paths(document: &mut DocumentMut, key: &str, new: Value) {
+    let paths = document.entry("paths").or_insert(Item::Table(Table::new()));
+    if let Some(paths) = paths.as_table_like_mut() {
+        match paths.get_mut(key).and_then(Item::as_value_mut) {
+            Some(value) => replace_value(value, new),
+            None => drop(paths.insert(key, Item::Value(new))),
+        }
+    }
+}
+
+fn set_value(document: &mut DocumentMut, key: &str, new: Value) {
+    match document.get_mut(key).and_then(Item::as_value_mut) {
+        Some(value) => replace_value(value, new),
+        None => drop(document.insert(key, Item::Value(new))),
+    }
+}
+
+/// Replaces a value but keeps the spaces and comment around it.
+fn replace_value(value: &mut Value, new: Value) {
+    let around = value.decor().clone();
+    *value = new;
+    *value.decor_mut() = around;
+}
+
+/// Replaces a file atomically: after a crash it holds the old bytes or the new ones. A symbolic link stays.
+fn replace_file(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+    let path = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let folder = path.parent().unwrap_or(Path::new("."));
+    let mut file = tempfile::NamedTempFile::new_in(folder)?;
+    if let Ok(old) = std::fs::metadata(&path) {
+        file.as_file().set_permissions(old.permissions())?;
+    }
+    file.write_all(bytes)?;
+    crate::content::sync(file.as_file())?;
+    file.persist(path)?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::file::decode;
+    use neblo_fuzz::{Run, fuzz_tests};
+
+    fn shared() -> Shared {
+        Shared {
+            network: "chess".into(),
+            secret: Some(NetworkSecret([7; 16])),
+            join_cost: 12,
+            subgroup_size: 75,
+            policy: Policy::Hardened,
+            bootstrap: vec![address(1)],
+        }
+    }
+
+    fn address(port: u16) -> Multiaddr {
+        let peer = "12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA";
+        format!("/ip4/192.0.2.7/tcp/{port}/p2p/{peer}").parse().unwrap()
+    }
+
+    #[test]
+    fn a_new_file_has_what_is_shared_and_reads_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("neblo.toml");
+        save(&path, &shared()).unwrap();
+        let text = read(&path).unwrap().unwrap();
+        let config = Config::parse(&text, &path).unwrap();
+        assert_eq!((config.network.as_str(), config.join_cost, config.subgroup_size), ("chess", 12, 75));
+        assert_eq!(config.secret, shared().secret);
+        assert_eq!((config.bootstrap, config.paths.policy), (vec![address(1)], Policy::Hardened));
+        assert_eq!(named_network(&path).unwrap().as_deref(), Some("chess"));
+    }
+
+    #[test]
+    fn other_settings_comments_and_line_ends_stay() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("neblo.toml");
+        let before = format!(
+            "# mine\r\njoin_cost = 3 # cheap\r\nbootstrap = [\r\n  \"{}\", # home\r\n]\r\n\r\n[limits]\r\nconnections = 64 # slow line\r\n",
+            address(2)
+        );
+        std::fs::write(&path, format!("\u{feff}{before}")).unwrap();
+        save(&path, &shared()).unwrap();
+        let text = read(&path).unwrap().unwrap();
+        for kept in ["# mine\r\n", "join_cost = 12 # cheap\r\n", "# home\r\n", "connections = 64 # slow line\r\n"] {
+            assert!(text.contains(kept), "{kept:?} in {text}");
+        }
+        assert_eq!(text.matches('\n').count(), text.matches("\r\n").count());
+        let config = Config::parse(&text, &path).unwrap();
+        assert_eq!(config.bootstrap, [address(1), address(2)]);
+        assert_eq!(config.limits.connections, 64);
+        save(&path, &shared()).unwrap();
+        assert_eq!(read(&path).unwrap().unwrap(), text, "a second time changes nothing");
+    }
+
+    #[test]
+    fn a_file_with_a_mistake_is_left_as_it_is() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("neblo.toml");
+        std::fs::write(&path, "conections = 3\n").unwrap();
+        assert!(save(&path, &shared()).unwrap_err().message.contains("conections"));
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "conections = 3\n");
+    }
+
+    #[test]
+    fn text_is_read_as_editors_save_it() {
+        let text = "network = \"é\"\r\n";
+        let utf16 = |bytes: fn(u16) -> [u8; 2]| "\u{feff}é".encode_utf16().flat_map(bytes).collect::<Vec<_>>();
+        assert_eq!(decode(text.as_bytes()).as_deref(), Some(text));
+        assert_eq!(decode(format!("\u{feff}{text}").as_bytes()).as_deref(), Some(text));
+        assert_eq!(decode(&utf16(u16::to_le_bytes)).as_deref(), Some("é"));
+        assert_eq!(decode(&utf16(u16::to_be_bytes)).as_deref(), Some("é"));
+        assert_eq!(decode(b"\xff\xfea"), None);
+        assert_eq!(decode(b"caf\xe9"), None);
+    }
+
+    /// Changes any valid file, and checks that its other settings stay.
+    fn fuzz(run: Run) {
+        let text = "# mine\r\njoin_cost = 3 # cheap\r\npaths = { p = 0.5 }\r\n\r\n[limits]\r\nconnections = 64\r\n";
+        let utf16 = "\u{feff}lan = true\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        run.fuzz("settings file", &[text.into(), utf16], |bytes| {
+            let path = Path::new("neblo.toml");
+            let before = decode(bytes).and_then(|text| Some((Config::parse(&text, path).ok()?, text)));
+            let Some((before, Ok(text))) =
+                before.map(|(before, text)| (before, change_text(&text, |document| set_shared(document, &shared()))))
+            else {
+                return false;
+            };
+            let after = Config::parse(&text, path).unwrap();
+            assert_eq!((after.network.as_str(), after.join_cost), ("chess", 12));
+            assert_eq!((after.lan, after.limits, after.listen), (before.lan, before.limits, before.listen));
+            true
+        });
+    }
+
+    fuzz_tests!(fuzz);
+}

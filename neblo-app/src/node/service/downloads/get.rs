@@ -1,0 +1,224 @@
+//! Runs `neblo get`: finds out which content is meant and where it goes, then starts its download or follows a running one.
+
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::time::Duration;
+
+use neblo_behaviour::protocol::interface::Hit;
+use tokio::{sync::mpsc, time::sleep};
+
+use super::{
+    destination::{CHECKING, View, choose_destination, compare_views, find_size},
+    lookups::{Found, WINDOW},
+    progress::watch_download,
+    request::{DownloadRequest, TIMEOUT},
+};
+use crate::{
+    api::{CommandGetRequest, ExtendedGetRequest, GetEvent},
+    codes::link::{Inside, Kind, Link, Target, Wanted},
+    content::Root,
+    node::service::Service,
+    problem::{Code, Problem},
+    store::Store,
+};
+
+/// Time after which a command learns that a drive has not answered yet. It prints that a second later. Tuned by hand.
+const SLOW: Duration = Duration::from_secs(1);
+
+impl Service {
+    /// Runs `neblo get`: downloads content, or follows a running download of it. [`GetEvent`] lists the events.
+    ///
+    /// The download continues when the reader disconnects, unless its data goes to `events`.
+    pub async fn get(
+        &self,
+        request: impl Into<ExtendedGetRequest>,
+        events: mpsc::Sender<GetEvent>,
+    ) -> Result<(), Problem> {
+        self.get_for_command(request.into().into(), events).await
+    }
+
+    /// The same for a command, which may see other folders than the node.
+    pub(crate) async fn get_for_command(
+        &self,
+        request: CommandGetRequest,
+        events: mpsc::Sender<GetEvent>,
+    ) -> Result<(), Problem> {
+        let CommandGetRequest { request, folder, umask, waits } = request;
+        let ExtendedGetRequest { request, hidden, timeout_ms, waiting, stream } = request;
+        let timeout = timeout_ms.map_or(TIMEOUT, Duration::from_millis);
+        let (link, inside, known_hits) = match self.parse_wanted(&request.target)? {
+            Wanted::Whole(Target::Link(link)) => (link, None, Vec::new()),
+            Wanted::Whole(Target::Root(root)) => match self.find_earlier(root).await? {
+                Some((link, inside)) => (link, Some(inside), Vec::new()),
+                None => {
+                    let (link, hits) = self.find_link(root, request.allow_weak).await?;
+                    (link, None, hits)
+                }
+            },
+            Wanted::Inside(inside) => {
+                let (link, inside) = self.find_inside(inside, request.allow_weak, timeout).await?;
+                (link, Some(inside), Vec::new())
+            }
+        };
+        let mut download = DownloadRequest {
+            inside,
+            destination: PathBuf::new(),
+            overwrite: request.overwrite,
+            hidden,
+            allow_weak: request.allow_weak,
+            timeout,
+            link,
+            known_hits,
+            after_restart: false,
+            waits,
+            umask,
+        };
+        if stream {
+            return self.stream_file(download, events, waiting).await;
+        }
+        let (name, output) = (download.link.name.clone(), PathBuf::from(&request.output));
+        let choosing = self.run_at(&output, move || {
+            let destination = choose_destination(&request.output, &name, hidden)?;
+            let existed = destination.exists();
+            let view = folder.map_or(View::Shared, |folder| compare_views(&destination, &folder));
+            Ok((destination, existed, view))
+        });
+        let (destination, existed, view) = tell_if_slow(choosing, &output, events.clone(), waiting).await?;
+        download.destination = destination;
+        if view == View::Other {
+            return self.send_to_command(download, events, waiting).await;
+        }
+        if existed && waiting {
+            let _reader_gone = events.send(GetEvent::Waiting { transfer: 0, reason: CHECKING.to_owned() }).await;
+        }
+        if existed && self.report_existing(&download, &events).await? {
+            return Ok(());
+        }
+        if view == View::ReadOnly && download.link.kind == Kind::File {
+            return self.send_to_command(download, events, waiting).await;
+        }
+        let output = download.destination.display().to_string();
+        let is_running = self.0.downloads.running().values().any(|it| it.writes_to(&output));
+        if !is_running {
+            // A running download may wait for more nodes.
+            self.check_nodes("fetch", download.allow_weak).await?;
+        }
+        self.send_warning(&events).await?;
+        for message in self.describe_other_versions(download.link.root, &download.destination).await? {
+            let _reader_gone = events.send(GetEvent::Warning { message }).await;
+        }
+        if events.is_closed() {
+            // The reader is gone, and no other command knows this download well enough to stop it.
+            return Ok(());
+        }
+        let started = self.start_download(download.clone()).await;
+        if started.is_err() && !existed && self.report_existing(&download, &events).await? {
+            // An identical request completed just before.
+            return Ok(());
+        }
+        let running = started?;
+        watch_download(running.progress.clone(), events, waiting).await
+    }
+
+    /// Sends the file to the command, which writes it to a folder that the node cannot see or change.
+    async fn send_to_command(
+        &self,
+        download: DownloadRequest,
+        events: mpsc::Sender<GetEvent>,
+        waiting: bool,
+    ) -> Result<(), Problem> {
+        if download.link.kind == Kind::Collection {
+            let folder = download.destination.parent().unwrap_or(&download.destination).display();
+            return Err(Problem::failed(format!(
+                "the node sees another folder at {folder}: it runs in a container, or has its own /tmp"
+            ))
+            .hint("choose a folder that both can see with -o"));
+        }
+        self.stream_file(download, events, waiting).await
+    }
+
+    /// Sends a warning if anonymity is weak.
+    pub(super) async fn send_warning(&self, events: &mpsc::Sender<GetEvent>) -> Result<(), Problem> {
+        if let Some(message) = self.check_anonymity().await? {
+            let _reader_gone = events.send(GetEvent::Warning { message }).await;
+        }
+        Ok(())
+    }
+
+    /// Whether the content is at its destination already. If so, it sends [`GetEvent::Done`].
+    async fn report_existing(
+        &self,
+        download: &DownloadRequest,
+        events: &mpsc::Sender<GetEvent>,
+    ) -> Result<bool, Problem> {
+        let (link, path) = (download.link.clone(), download.destination.clone());
+        let size = self.run_at(&download.destination, move || Ok(find_size(&link, &path))).await?;
+        if let Some(bytes) = size {
+            let done = GetEvent::Done {
+                path: download.destination.display().to_string(),
+                root: hex::encode(download.link.root),
+                bytes,
+                milliseconds: 0,
+                retries: 0,
+            };
+            let _reader_gone = events.send(done).await;
+        }
+        Ok(size.is_some())
+    }
+
+    /// Finds an earlier download of a part of a folder. Leaders do not know its root.
+    async fn find_earlier(&self, root: Root) -> Result<Option<(Link, Inside)>, Problem> {
+        let find = move |store: &Store| {
+            let earlier = store.downloads()?.into_iter().rfind(|it| it.root == root);
+            let inside = earlier.as_ref().map_or(Ok(None), |earlier| store.download_inside(earlier.id))?;
+            Ok(earlier.map(|earlier| earlier.target).zip(inside))
+        };
+        let found = self.store().run(find).await?;
+        Ok(found.and_then(|(link, inside)| Some((link.parse().ok()?, Inside::read(&inside)?))))
+    }
+
+    /// Asks leaders for the link of a root.
+    pub(super) async fn find_link(&self, root: Root, allow_weak: bool) -> Result<(Link, Vec<Hit>), Problem> {
+        self.check_nodes("fetch", allow_weak).await?;
+        let Found { publishers: found, has_changed, leaders } = self.find(root, allow_weak, WINDOW, drop).await?;
+        if found.is_empty() {
+            self.check_for_change(root, allow_weak, has_changed).await?;
+        }
+        let network = self.config().network.as_str();
+        match found.first() {
+            Some((_, metadata)) => {
+                let link = metadata.link(network);
+                // Hits with another length or kind are wrong or lies.
+                let same = found.iter().filter(|(_, it)| it.len == link.len && it.kind == link.kind);
+                let hits = same.map(|(hit, _)| hit.clone()).collect();
+                Ok((link, hits))
+            }
+            None if leaders.answered == 0 && leaders.asked > 0 => {
+                Err(Problem::new(Code::Unreachable, "the network does not answer")
+                    .hint("wait until the node is ready (`neblo status --wait-ready`), then try again"))
+            }
+            None => Err(Problem::new(Code::NotFound, "nobody shares this now")
+                .hint("check the root; its publisher may come back: try again later")),
+        }
+    }
+}
+
+/// Waits for `looking`. If it takes long, the command learns which drive it waits for.
+async fn tell_if_slow<T>(
+    looking: impl Future<Output = T>,
+    path: &Path,
+    events: mpsc::Sender<GetEvent>,
+    waiting: bool,
+) -> T {
+    let mut looking = pin!(looking);
+    tokio::select! {
+        biased;
+        looked = &mut looking => return looked,
+        () = sleep(SLOW) => {}
+    }
+    if waiting {
+        let reason = format!("the drive at {} has not answered yet", path.parent().unwrap_or(path).display());
+        let _reader_gone = events.send(GetEvent::Waiting { transfer: 0, reason }).await;
+    }
+    looking.await
+}

@@ -1,0 +1,25 @@
+//! Downloads: from `neblo get` to the finished file or folder.
+//!
+//! | a node | in |
+//! |---|---|
+//! | chooses what to fetch, and where to | `get`, `request`, `destination` |
+//! | starts, resumes and ends downloads | `running`, `disk_limit` |
+//! | runs one | `fetch`, `folder`; `standard_output` sends it to a command |
+//! | finds its publishers, or waits for them | `publishers`, `lookups`, `away` |
+//! | waits for its drive | `drives` |
+//! | lists and stops downloads | `transfers`, `progress` |
+
+mod away;
+mod destination;
+mod disk_limit;
+mod drives;
+mod fetch;
+mod folder;
+mod get;
+mod lookups;
+mod progress;
+pub(super) mod publishers;
+mod request;
+pub(super) mod running;
+mod standard_output;
+mod transfers;

@@ -1,0 +1,472 @@
+//! Finds the publishers of some content and opens streams to them, one after the other.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use neblo_behaviour::{
+    Handle,
+    protocol::interface::{Failure, Hit, PublicationId, Refusal},
+    swarm::{AnonymousStream, Race},
+};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::{
+    lookups::{WINDOW, WINDOW_AGAIN},
+    progress::DownloadProgress,
+    request::DownloadRequest,
+};
+use crate::{
+    content::Root,
+    node::service::{Service, failure, search::LeaderCount},
+    problem::{Code, Problem},
+    transfer::{EarlyRequest, NoMoreSources, Sources, StreamEnd},
+};
+
+/// First pause after a failure. It is short, because a broken path is often repaired at once. Tuned by hand.
+const PAUSE: Duration = Duration::from_millis(200);
+/// The longest pause.
+const LONG_PAUSE: Duration = Duration::from_secs(5);
+/// Lookups without a result before the content counts as unknown.
+const MAX_MISSES: u32 = 3;
+/// Lookups without a publisher before a newer version counts as the reason. After a restart, its publisher may first
+/// announce that one.
+const MISSES_FOR_NEWER: u32 = 3;
+/// Most downloads to disk at once. Further ones wait. Tuned by hand: relays carry 32 streams of this node, and its publications and
+/// services need the others.
+pub(in crate::node::service) const MAX_AT_ONCE: usize = 24;
+
+/// The publishers of one content.
+pub(super) struct Publishers {
+    service: Service,
+    root: Root,
+    /// Whether the user accepts a small subgroup. It may change during the download.
+    allow_weak: watch::Receiver<bool>,
+    progress: watch::Sender<DownloadProgress>,
+    after_restart: bool,
+    /// Publications to try next.
+    queue: VecDeque<Hit>,
+    /// Publications that sent wrong data or refused.
+    excluded: BTreeSet<PublicationId>,
+    /// The fault of the excluded publishers. Wrong data takes precedence over all other faults.
+    fault: Option<Problem>,
+    current: Option<PublicationId>,
+    /// The publication of the last stream.
+    last: Option<Hit>,
+    /// Gives it a turn.
+    turns: Arc<Semaphore>,
+    /// Allows it to open streams. It keeps this until it ends, or its publishers stay away.
+    turn: Option<OwnedSemaphorePermit>,
+    /// The pause after the next failure.
+    pause: Duration,
+    race: Race,
+    /// Whether the content ever had a publisher.
+    was_found: bool,
+    /// Lookups that all leaders answered without a hit.
+    missed: u32,
+    /// Lookups without a publisher since the last one with any.
+    absent: u32,
+    /// The reason why no publishers are left.
+    pub(super) problem: Option<Problem>,
+    /// Whether that is only because nobody offers the content now.
+    pub(super) is_unknown: bool,
+}
+
+impl Publishers {
+    pub(super) fn new(
+        service: Service,
+        download: &DownloadRequest,
+        allow_weak: watch::Receiver<bool>,
+        progress: watch::Sender<DownloadProgress>,
+        turns: Arc<Semaphore>,
+    ) -> Self {
+        Self {
+            service,
+            root: download.publication().root,
+            allow_weak,
+            progress,
+            after_restart: download.after_restart,
+            // Known content is looked up until a publisher returns.
+            was_found: download.after_restart || !download.known_hits.is_empty(),
+            missed: 0,
+            absent: 0,
+            queue: download.known_hits.clone().into(),
+            excluded: BTreeSet::new(),
+            fault: None,
+            current: None,
+            last: None,
+            turns,
+            turn: None,
+            pause: PAUSE,
+            race: Race::default(),
+            problem: None,
+            is_unknown: false,
+        }
+    }
+
+    /// Looks up publications of the content. Returns a stream to the first publisher, which opens meanwhile.
+    ///
+    /// An error means that another lookup would not help.
+    async fn look_up(&mut self, early: &[u8]) -> Result<Option<FirstStream>, Problem> {
+        self.progress.send_modify(|progress| progress.record_step("looking for somebody who offers it"));
+        let window = if self.was_found { WINDOW_AGAIN } else { WINDOW };
+        let allow_weak = self.allows_weak();
+        let mut first_stream = None;
+        let on_first = |hit: Hit| {
+            if !self.excluded.contains(&hit.id()) {
+                first_stream = Some(FirstStream::start(self.service.handle(), hit, allow_weak, early));
+            }
+        };
+        let found = self.service.find(self.root, allow_weak, window, on_first).await;
+        let mut has_changed = false;
+        let asked = found.map(|found| {
+            has_changed = found.has_changed;
+            let good = found.publishers.into_iter().map(|(hit, _)| hit);
+            self.queue = good.filter(|hit| !self.excluded.contains(&hit.id())).collect();
+            found.leaders
+        });
+        self.was_found |= !self.queue.is_empty();
+        self.absent = if self.queue.is_empty() && asked.is_ok() { self.absent.saturating_add(1) } else { 0 };
+        if has_changed && self.absent > 0 || self.absent >= MISSES_FOR_NEWER {
+            self.service.check_for_change(self.root, allow_weak, has_changed).await?;
+        }
+        if self.queue.is_empty() {
+            // The publisher's path may be under repair. Its leader holds our request until the path works again.
+            self.queue.extend(self.last.clone());
+        }
+        tracing::debug!(target: "neblo", found = self.queue.len(), ?asked, "looked for publishers");
+        self.progress.send_modify(|progress| progress.publishers = progress.publishers.max(self.queue.len()));
+        if self.queue.is_empty() {
+            let why = self.explain_none(asked.as_ref());
+            self.progress.send_modify(|progress| progress.record_wait(why));
+        }
+        self.check_lookup(asked).await?;
+        Ok(first_stream)
+    }
+
+    /// Fails if another lookup would not help.
+    async fn check_lookup(&mut self, asked: Result<LeaderCount, Problem>) -> Result<(), Problem> {
+        match asked {
+            Ok(_) if !self.queue.is_empty() => Ok(()),
+            Ok(asked) if !self.was_found && asked.all_answered() => {
+                self.missed += 1;
+                if self.missed < MAX_MISSES {
+                    // The publisher's path may be under repair.
+                    return Ok(());
+                }
+                self.service.check_nodes("fetch", self.allows_weak()).await?;
+                self.is_unknown = true;
+                Err(Problem::new(Code::NotFound, "nobody shares this now")
+                    .hint("check the link; its publisher may come back: try again later"))
+            }
+            // A publisher that refuses a changed file may share the new version a moment later.
+            Ok(_) if self.absent < MISSES_FOR_NEWER => Ok(()),
+            Ok(_) => self.fault.clone().map_or(Ok(()), Err),
+            Err(problem) if problem.code == Code::NotRunning => Err(problem),
+            Err(problem) => {
+                // Other errors may pass.
+                if self.ends_if_weak() && self.service.is_weak().await { Err(problem) } else { Ok(()) }
+            }
+        }
+    }
+
+    fn allows_weak(&self) -> bool {
+        *self.allow_weak.borrow()
+    }
+
+    /// Whether to give up if the subgroup has too few members. A download that has received data waits for more, up to its
+    /// time limit. One without data ends, so that its user learns the reason at once. After a restart, `Service::fetch`
+    /// does the waiting, because it has no time limit.
+    fn ends_if_weak(&self) -> bool {
+        !self.allows_weak() && (self.after_restart || self.progress.borrow().streams == 0)
+    }
+
+    /// Explains why no publisher was found.
+    fn explain_none(&self, asked: Result<&LeaderCount, &Problem>) -> String {
+        if let Some(trouble) = self.service.find_trouble() {
+            return trouble.message;
+        }
+        match asked {
+            Err(problem) => problem.message.clone(),
+            Ok(asked) if asked.answered == 0 && asked.asked > 0 => "the network does not answer".to_owned(),
+            Ok(_) if self.was_found => "its publisher is away, and nobody else offers it".to_owned(),
+            Ok(_) => "nobody offers it now".to_owned(),
+        }
+    }
+}
+
+/// A stream to the first hit of a lookup. It opens while other leaders still answer, so the random order of the hits costs no time.
+struct FirstStream {
+    hit: Hit,
+    opening: JoinSet<Result<(AnonymousStream, bool), Failure>>,
+}
+
+impl FirstStream {
+    fn start(handle: &Handle, hit: Hit, allow_weak: bool, early: &[u8]) -> Self {
+        let (handle, to, early) = (handle.clone(), hit.clone(), early.to_vec());
+        let mut opening = JoinSet::new();
+        opening.spawn(async move { handle.connect_early(&to, allow_weak, &early).await });
+        Self { hit, opening }
+    }
+
+    async fn finish(mut self) -> Result<(AnonymousStream, bool), Failure> {
+        match self.opening.join_next().await {
+            Some(Ok(opened)) => opened,
+            _ => Err(Failure::Closed),
+        }
+    }
+}
+
+impl Sources for Publishers {
+    type Stream = AnonymousStream;
+
+    async fn wait_for_turn(&mut self) {
+        if self.turn.is_some() {
+            return;
+        }
+        self.turn = self.turns.clone().try_acquire_owned().ok();
+        if self.turn.is_none() {
+            let why = format!("{MAX_AT_ONCE} other downloads come first");
+            self.progress.send_modify(|progress| progress.record_wait(why));
+            // This fails only if the semaphore is closed, which never happens.
+            self.turn = self.turns.clone().acquire_owned().await.ok();
+            self.progress.send_modify(|progress| progress.transfer.reason = None);
+        }
+    }
+
+    fn has_turn(&self) -> bool {
+        self.turn.is_some()
+    }
+
+    async fn open(&mut self) -> Result<AnonymousStream, NoMoreSources> {
+        self.open_stream(&[]).await.map(|(stream, _)| stream)
+    }
+
+    async fn open_early(&mut self, first: &EarlyRequest) -> Result<(AnonymousStream, bool), NoMoreSources> {
+        // Publishers know only the root of the publication.
+        let early = if *first.root() == self.root { first.encode() } else { Vec::new() };
+        self.open_stream(&early).await
+    }
+
+    fn report_end(&mut self, end: &StreamEnd) {
+        let at_fault = end.is_publishers_fault();
+        self.progress.send_modify(|progress| {
+            if at_fault { progress.record_wait(end.to_string()) } else { progress.record_break(end.to_string()) }
+        });
+        if at_fault && let Some(current) = self.current.take() {
+            self.excluded.insert(current);
+            if self.fault.as_ref().is_none_or(|fault| fault.code != Code::Integrity) {
+                self.fault = Some(explain_fault(end));
+            }
+            self.last = None;
+            self.queue.retain(|hit| hit.id() != current);
+        }
+    }
+}
+
+impl Publishers {
+    /// Opens a stream with early data. Also returns whether the publisher has accepted that.
+    ///
+    /// It fails without a `problem` if it gave up its turn.
+    async fn open_stream(&mut self, early: &[u8]) -> Result<(AnonymousStream, bool), NoMoreSources> {
+        loop {
+            let first_stream = if self.queue.is_empty() {
+                self.look_up(early).await.map_err(|problem| self.end(problem))?
+            } else {
+                None
+            };
+            if let Some(first) = self.queue.pop_front() {
+                let (hit, connected) = self.connect(first, first_stream, early).await;
+                match connected {
+                    Ok(opened) => {
+                        self.record_connected(hit);
+                        return Ok(opened);
+                    }
+                    Err(failure) => {
+                        let is_lasting = match failure {
+                            Failure::Closed => true,
+                            Failure::TooWeak { .. } => self.ends_if_weak(),
+                            _ => false,
+                        };
+                        if is_lasting {
+                            return Err(self.end(failure::explain("fetch", &failure)));
+                        }
+                        self.record_failure(hit, &failure);
+                    }
+                }
+            }
+            if self.pause == LONG_PAUSE {
+                // Its publishers stay away, so another download may start.
+                self.turn = None;
+                sleep(self.pause).await;
+                return Err(NoMoreSources { why: "its publishers are away".to_owned() });
+            }
+            sleep(self.pause).await;
+            self.pause = self.pause.saturating_mul(2).min(LONG_PAUSE);
+        }
+    }
+
+    /// Connects to the first publisher, or to the next ones if it is slow. Returns the hit that decided.
+    async fn connect(
+        &mut self,
+        first: Hit,
+        first_stream: Option<FirstStream>,
+        early: &[u8],
+    ) -> (Hit, Result<(AnonymousStream, bool), Failure>) {
+        self.progress.send_modify(|progress| progress.record_step("a path to its publisher is being built"));
+        let (handle, allow_weak) = (self.service.handle(), self.allows_weak());
+        // Hits are tried in random order, so another one may come first.
+        let mut first_stream = first_stream.filter(|stream| stream.hit == first);
+        let connect = |hit: Hit| {
+            let first_stream = first_stream.take();
+            async move {
+                match first_stream {
+                    Some(stream) => stream.finish().await,
+                    None => handle.connect_early(&hit, allow_weak, early).await,
+                }
+            }
+        };
+        let (hit, connected) = self.race.run(first, || self.queue.pop_front(), connect).await;
+        if let Err(failure) = &connected {
+            tracing::debug!(target: "neblo", %failure, "no stream to a publisher");
+        }
+        (hit, connected)
+    }
+
+    fn record_connected(&mut self, hit: Hit) {
+        self.current = Some(hit.id());
+        self.last = Some(hit.clone());
+        (self.pause, self.race) = (PAUSE, Race::default());
+        // If only the path breaks, this publisher is tried first again.
+        self.queue.push_front(hit);
+        self.progress.send_modify(|progress| progress.record_connected());
+    }
+
+    /// Records a failure that may pass. After the last publisher, leaders are asked again.
+    fn record_failure(&mut self, hit: Hit, failure: &Failure) {
+        let why = match failure {
+            Failure::NoPath | Failure::NoRoute => {
+                // Our own path is missing, which is not the publisher's fault.
+                self.queue.push_front(hit);
+                "the node is still finding a way to the others".to_owned()
+            }
+            Failure::TooWeak { .. } => failure::describe(failure),
+            Failure::StreamRefused(Refusal::Full) => {
+                "its publisher, or a relay on the way, has no room for another stream".to_owned()
+            }
+            // Publishers of release 0.2 refuse in the same way when they are busy.
+            Failure::StreamRefused(Refusal::Withdrawn) => {
+                "its publisher refuses: it has stopped sharing it, or is busy".to_owned()
+            }
+            _ => format!("its publisher does not answer ({})", failure::describe(failure)),
+        };
+        let why = self.service.find_trouble().map_or(why, |trouble| trouble.message);
+        self.progress.send_modify(|progress| progress.record_wait(why));
+    }
+
+    /// Records why another try would not help.
+    fn end(&mut self, problem: Problem) -> NoMoreSources {
+        let why = problem.message.clone();
+        self.problem = Some(problem);
+        NoMoreSources { why }
+    }
+}
+
+/// Describes a publisher's fault when no other publisher is left.
+fn explain_fault(end: &StreamEnd) -> Problem {
+    let problem = match end {
+        StreamEnd::BadData(_) => Problem::new(
+            Code::Integrity,
+            "a publisher sent data that does not match this content; none of that was kept, and there is no other publisher",
+        ),
+        end => Problem::new(Code::NotFound, format!("{end}, and there is no other publisher")),
+    };
+    problem.hint("try again later: another publisher may come")
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::timeout;
+
+    use super::{super::progress::progress_at, *};
+    use crate::{
+        codes::link::{Kind, Link},
+        content::SliceError,
+        node::service::tests::node,
+        transfer::Status,
+    };
+
+    #[tokio::test]
+    async fn only_a_download_with_data_waits_for_subgroup_members() {
+        let dir = tempfile::tempdir().unwrap();
+        // It has no subgroup.
+        let node = node(dir.path()).await;
+        let download = DownloadRequest {
+            timeout: Duration::from_secs(60),
+            ..DownloadRequest::new(
+                Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File },
+                "-".into(),
+            )
+        };
+        let (allow_weak, allowed) = watch::channel(false);
+        let (progress, _) = watch::channel(progress_at(2048, None));
+        let turns = Arc::new(Semaphore::new(1));
+        let mut publishers = Publishers::new(node.service().clone(), &download, allowed, progress.clone(), turns);
+        let too_few = || Err(failure::explain("search", &Failure::TooWeak { members: 3 }));
+        publishers.check_lookup(too_few()).await.unwrap_err();
+        progress.send_modify(|progress| progress.record_data(4096, 1));
+        publishers.check_lookup(too_few()).await.unwrap();
+        publishers.after_restart = true;
+        publishers.check_lookup(too_few()).await.unwrap_err();
+        allow_weak.send_replace(true);
+        publishers.check_lookup(too_few()).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn further_downloads_wait_for_their_turn() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = node(dir.path()).await;
+        let link = Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
+        let download = DownloadRequest { timeout: WINDOW, ..DownloadRequest::new(link, dir.path().join("a")) };
+        let (progress, mut seen) = watch::channel(progress_at(0, None));
+        let (service, turns) = (node.service().clone(), &node.service().0.download_turns);
+        let mut publishers = Publishers::new(service, &download, watch::channel(true).1, progress, turns.clone());
+        let others = turns.clone().acquire_many_owned(MAX_AT_ONCE as u32).await.unwrap();
+        let end_others = async {
+            let reason =
+                seen.wait_for(|progress| progress.transfer.reason.is_some()).await.unwrap().transfer.reason.clone();
+            assert!(reason.unwrap().contains("other downloads"));
+            drop(others);
+        };
+        timeout(Duration::from_secs(20), async { futures::join!(publishers.wait_for_turn(), end_others) })
+            .await
+            .unwrap();
+        assert_eq!(seen.borrow().transfer.reason, None);
+        // It keeps its turn when a stream breaks.
+        publishers.report_end(&StreamEnd::Idle(WINDOW));
+        publishers.wait_for_turn().await;
+        assert_eq!(turns.available_permits(), MAX_AT_ONCE - 1);
+        // It gives its turn to others while its publishers stay away.
+        publishers.pause = LONG_PAUSE;
+        let others = timeout(Duration::from_secs(20), turns.clone().acquire_many_owned(MAX_AT_ONCE as u32));
+        tokio::select! {
+            opened = publishers.open() => panic!("it has ended: {:?}", opened.err()),
+            others = others => drop(others.unwrap().unwrap()),
+        }
+        assert!(!publishers.has_turn());
+        publishers.wait_for_turn().await;
+        drop(publishers);
+        assert_eq!(turns.available_permits(), MAX_AT_ONCE);
+    }
+
+    #[test]
+    fn a_lost_source_is_not_reported_as_wrong_data() {
+        let wrong = explain_fault(&StreamEnd::BadData(SliceError::Mismatch { at: 0 }));
+        assert_eq!(wrong.code, Code::Integrity);
+        let lost = explain_fault(&StreamEnd::Refused(Status::SourceLost));
+        assert_eq!(lost.code, Code::NotFound);
+        assert!(lost.message.contains("has changed or is gone"), "{lost}");
+    }
+}

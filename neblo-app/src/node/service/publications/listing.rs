@@ -1,0 +1,138 @@
+//! Lists the publications, with changes of their sources that the next check will record.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use super::new_versions::Upkeep;
+use crate::{
+    api::{self, ListedPublication},
+    codes::link::{Kind, to_short},
+    node::service::{Service, place::is_empty_folder},
+    problem::Problem,
+    store::{Publication, PublicationState, Store},
+};
+
+/// The list does not wait longer than this for the next answer of a drive. Tuned by hand: the command says nothing for two
+/// seconds.
+const ANSWER_WITHIN: Duration = Duration::from_millis(1500);
+/// Drives that are looked at together. Tuned by hand.
+const AT_ONCE: usize = 16;
+
+/// A look at the source of a publication.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Look {
+    /// It seems to be unchanged.
+    Same,
+    Changed,
+    Missing,
+    /// The drive did not answer in time, for this reason.
+    Unknown(String),
+}
+
+impl Look {
+    /// Looks at a source, without reading it. Blocks on the disk.
+    fn at(publication: &Publication) -> Self {
+        let (path, metadata) = (&publication.path, &publication.metadata);
+        match path.metadata() {
+            Err(_) => Self::Missing,
+            // The drive of this folder was removed.
+            Ok(found) if found.is_dir() && metadata.size > 0 && is_empty_folder(path) => Self::Missing,
+            Ok(found) if found.is_file() && found.len() != metadata.len => Self::Changed,
+            _ => Self::Same,
+        }
+    }
+}
+
+impl Service {
+    /// Lists the publications.
+    pub async fn publications(&self) -> Result<Vec<api::Publication>, Problem> {
+        Ok(self.list_publications().await?.into_iter().map(|it| it.publication).collect())
+    }
+
+    /// The same for a command.
+    pub(crate) async fn list_publications(&self) -> Result<Vec<ListedPublication>, Problem> {
+        let read = |store: &Store| {
+            let all = store.publications()?;
+            let followed: Vec<_> = all.iter().map(|it| Upkeep::read(store, it.row).follow).collect();
+            Ok((all, followed))
+        };
+        let (all, followed) = self.store().run(read).await?;
+        let described = self.describe_publications(all).await.into_iter();
+        let list = |(publication, follow): (api::Publication, _)| ListedPublication {
+            share_link: to_short(&publication.link),
+            publication,
+            follow,
+        };
+        Ok(described.zip(followed).map(list).collect())
+    }
+
+    /// Describes publications. It looks at their sources, but does not wait for a drive that does not answer.
+    pub(super) async fn describe_publications(&self, all: Vec<Publication>) -> Vec<api::Publication> {
+        let mut drives = BTreeMap::<_, (_, Vec<_>)>::new();
+        for (place, publication) in all.iter().enumerate() {
+            let disk = self.0.disks.find(&publication.path);
+            drives.entry(disk.path().to_owned()).or_insert_with(|| (disk, Vec::new())).1.push(place);
+        }
+        // All looks fit, so no drive waits for another.
+        let (sender, mut looks) = mpsc::channel(all.len().max(1));
+        let all = Arc::new(all);
+        let looked_at = all.clone();
+        // Goes on after this method has returned, and finds out which drives do not answer.
+        tokio::spawn(stream::iter(drives.into_values()).for_each_concurrent(AT_ONCE, move |(disk, places)| {
+            let (all, sender) = (looked_at.clone(), sender.clone());
+            async move {
+                let look = move || {
+                    let publications = places.into_iter().filter_map(|place| Some((place, all.get(place)?)));
+                    // Fails if the list is complete without it.
+                    publications.map(|(place, it)| sender.try_send((place, Look::at(it)))).all(|sent| sent.is_ok())
+                };
+                let _silent = disk.run(look).await;
+            }
+        }));
+        let mut found = BTreeMap::new();
+        while let Ok(Some((place, look))) = timeout(ANSWER_WITHIN, looks.recv()).await {
+            found.insert(place, look);
+        }
+        let describe = |(place, publication): (usize, &Publication)| {
+            let look = found.remove(&place).unwrap_or_else(|| Look::Unknown(self.explain_silence(&publication.path)));
+            self.describe_publication(publication, &look)
+        };
+        all.iter().enumerate().map(describe).collect()
+    }
+
+    fn explain_silence(&self, path: &Path) -> String {
+        format!("the drive at {} does not answer", self.0.disks.find(path).path().display())
+    }
+
+    pub(super) fn describe_publication(&self, publication: &Publication, look: &Look) -> api::Publication {
+        let metadata = &publication.metadata;
+        // An old acknowledgement is not enough: the leader drops a publication when its path ends.
+        let offered = self.0.offers.announcements.list(publication.row).iter().any(|id| self.0.net.is_held(id));
+        let is_lost = publication.state == PublicationState::SourceLost;
+        let silence = if let Look::Unknown(reason) = look { Some(reason.clone()) } else { None };
+        api::Publication {
+            link: metadata.link(&self.config().network).to_string(),
+            root: hex::encode(metadata.root),
+            name: metadata.name.clone(),
+            size: metadata.size,
+            collection: metadata.kind == Kind::Collection,
+            path: publication.path.display().to_string(),
+            state: match look {
+                Look::Missing => api::PublicationState::Missing,
+                Look::Unknown(_) if is_lost => api::PublicationState::Missing,
+                Look::Changed => api::PublicationState::Changed,
+                _ if is_lost => api::PublicationState::Changed,
+                _ if offered => api::PublicationState::Offered,
+                _ => api::PublicationState::Announcing,
+            },
+            reason: silence.or_else(|| self.0.offers.explain(publication.row)),
+            expiry_day: publication.expiry_day,
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! Publications: from `neblo publish` to the bytes that others fetch.
+//!
+//! | a node | in |
+//! |---|---|
+//! | publishes a file or folder | `publish`, `source`, `copies`; `drafts` takes those of the page |
+//! | keeps publications announced | `offers`, `announcements` |
+//! | checks their sources | `source_check`, `lost_sources` |
+//! | publishes new versions of them | `new_versions` |
+//! | serves their bytes to others, until they end | `serve`, `endings` |
+//! | lists them | `listing` |
+
+mod announcements;
+mod copies;
+mod drafts;
+mod endings;
+mod listing;
+mod lost_sources;
+mod new_versions;
+pub(super) mod offers;
+mod publish;
+mod serve;
+mod source;
+mod source_check;
+#[cfg(test)]
+mod tests;

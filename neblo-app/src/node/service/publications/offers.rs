@@ -1,0 +1,514 @@
+//! Keeps publications available: announces and renews them, and withdraws those whose source has changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::{Duration, SystemTime};
+
+use futures::{StreamExt, stream};
+use neblo_behaviour::protocol::interface::{Announcement, Failure, PublicationId};
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::RwLock;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::{
+    announcements::Announcements,
+    copies::Copies,
+    endings::Endings,
+    source_check::{EditedFiles, SourceState, check_source},
+};
+use crate::{
+    content::Outboards,
+    disks::DiskError,
+    node::service::{
+        Service, failure,
+        place::{Place, explain_lost},
+        run_blocking,
+    },
+    problem::Problem,
+    store::{Publication, PublicationRow, PublicationState, Store},
+    transfer::Status,
+};
+
+/// Lifetime of a publication in days, unless it is renewed. Tuned by hand.
+pub(super) const LIFETIME_DAYS: u32 = 30;
+/// Days before expiry at which it is renewed. Tuned by hand.
+pub(super) const RENEWAL_DAYS: u32 = 7;
+/// Shortest pause between checks of the sources. Tuned by hand.
+const SHORTEST_PAUSE: Duration = Duration::from_secs(60);
+/// Longest pause between checks of the sources. Tuned by hand.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1_800);
+/// The pause takes this many times as long as the checks. Thousands of files on a network drive then cause little traffic.
+const PAUSE_FACTOR: u32 = 20;
+/// Interval between attempts to announce what is missing. Tuned by hand.
+const RETRY_EVERY: Duration = Duration::from_secs(2);
+/// Interval at which the node looks for drives that have come back. Tuned by hand: looking costs little.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// Time for a leader to acknowledge a publication.
+const ANNOUNCE_WITHIN: Duration = Duration::from_secs(60);
+/// Concurrent announcements.
+const MAX_ANNOUNCEMENTS: usize = 4;
+
+/// The current publications.
+#[derive(Debug)]
+pub(in crate::node::service) struct Offers {
+    pub(in crate::node::service) outboards: Outboards,
+    pub(super) copies: Copies,
+    pub(super) edited: EditedFiles,
+    /// Held by each task that publishes, because it writes hash trees before the row that uses them.
+    pub(in crate::node::service) publishing: RwLock<()>,
+    pub(super) announcements: Announcements,
+    pub(super) endings: Endings,
+    /// Reasons why a source cannot be served, or not fully.
+    source_problems: Mutex<BTreeMap<PublicationRow, String>>,
+    /// Missing files that may come back with their drive, one for each lost publication.
+    gone: Mutex<BTreeMap<PublicationRow, PathBuf>>,
+    /// Reasons why an announcement is missing.
+    announce_problems: Mutex<BTreeMap<PublicationRow, String>>,
+    /// Publications whose source has gone since the last warning.
+    newly_lost: AtomicUsize,
+    /// The same for those that have changed, so that their user can publish the new version.
+    newly_changed: AtomicUsize,
+    /// Microseconds that checks of the sources took since the last pause was chosen.
+    check_micros: AtomicU64,
+    /// Publications being checked because a part of them could not be served.
+    running_checks: Mutex<BTreeSet<PublicationRow>>,
+}
+
+impl Offers {
+    pub(in crate::node::service) fn open(data_dir: &Path) -> Result<Self, Problem> {
+        let outboards = Outboards::open(data_dir);
+        Ok(Self {
+            outboards: outboards.map_err(|error| Problem::failed(error.to_string()))?,
+            copies: Copies::open(data_dir)?,
+            edited: EditedFiles::default(),
+            publishing: RwLock::default(),
+            announcements: Announcements::default(),
+            endings: Endings::default(),
+            source_problems: Mutex::default(),
+            gone: Mutex::default(),
+            announce_problems: Mutex::default(),
+            newly_lost: AtomicUsize::new(0),
+            newly_changed: AtomicUsize::new(0),
+            check_micros: AtomicU64::new(0),
+            running_checks: Mutex::default(),
+        })
+    }
+
+    /// Records an announcement that a leader acknowledged.
+    pub(super) fn record_announced(&self, id: PublicationId, row: PublicationRow) {
+        self.announcements.add(id, row);
+        self.announce_problems().remove(&row);
+    }
+
+    /// Records the start of a check. Returns `false` if the publication is being checked already.
+    pub(super) fn begin_check(&self, row: PublicationRow) -> bool {
+        self.running_checks.lock().insert(row)
+    }
+
+    /// Records the end of a check.
+    pub(super) fn end_check(&self, row: PublicationRow) {
+        self.running_checks.lock().remove(&row);
+    }
+
+    pub(super) fn source_problems(&self) -> MutexGuard<'_, BTreeMap<PublicationRow, String>> {
+        self.source_problems.lock()
+    }
+
+    pub(super) fn gone(&self) -> MutexGuard<'_, BTreeMap<PublicationRow, PathBuf>> {
+        self.gone.lock()
+    }
+
+    fn announce_problems(&self) -> MutexGuard<'_, BTreeMap<PublicationRow, String>> {
+        self.announce_problems.lock()
+    }
+
+    /// Tells why a publication is not, or not fully, available.
+    pub(super) fn explain(&self, row: PublicationRow) -> Option<String> {
+        let reason = self.source_problems().get(&row).cloned();
+        reason.or_else(|| self.announce_problems().get(&row).cloned())
+    }
+}
+
+/// Returns the days since 1970. The network's clock is `ahead` seconds ahead of this one.
+fn find_day(now: SystemTime, ahead: i64) -> u32 {
+    let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    u32::try_from(since.as_secs().saturating_add_signed(ahead) / 86_400).unwrap_or(u32::MAX)
+}
+
+/// Chooses the pause after a check of all sources, which took this long.
+fn choose_pause(took: Duration) -> Duration {
+    took.saturating_mul(PAUSE_FACTOR).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
+}
+
+/// Reads the saved place of a source. Earlier versions saved none.
+pub(super) fn read_place(store: &Store, row: PublicationRow) -> Option<Place> {
+    let place = store.publication_place(row).ok().flatten()?;
+    serde_json::from_str(&place).ok()
+}
+
+impl Service {
+    /// Returns today in days since 1970, by the network's clock. This computer's may be wrong by months.
+    pub(in crate::node::service) fn today(&self) -> u32 {
+        find_day(SystemTime::now(), self.handle().clock_ahead())
+    }
+
+    /// Announces a publication and returns its id.
+    pub(super) async fn announce(&self, publication: &Publication) -> Result<PublicationId, Failure> {
+        let since = u32::try_from(publication.created / 86_400).ok().filter(|day| *day > 0);
+        let metadata = match publication.state {
+            PublicationState::Published => &publication.metadata,
+            PublicationState::SourceLost => &publication.metadata.as_changed(),
+        };
+        let payload = metadata.encode_since(since.unwrap_or_else(|| self.today()));
+        let announcement = Announcement {
+            secret: publication.secret_key,
+            payload: payload.map_err(|_| Failure::Invalid("metadata"))?,
+            expiry_day: publication.expiry_day,
+        };
+        let announced = timeout(ANNOUNCE_WITHIN, self.handle().announce(announcement, publication.allow_weak));
+        announced.await.unwrap_or(Err(Failure::TimedOut))
+    }
+
+    /// Withdraws announcements.
+    pub(in crate::node::service) async fn withdraw(&self, ids: Vec<PublicationId>) {
+        for id in ids {
+            self.0.offers.announcements.remove(&id);
+            self.0.net.forget_publication(&id);
+            if let Err(failure) = self.handle().withdraw(id).await {
+                tracing::debug!(target: "neblo", %failure, "cannot withdraw");
+            }
+        }
+    }
+
+    /// Deletes a publication from the database, ends its streams, and deletes the files that only this one needed.
+    pub(super) async fn forget(&self, row: PublicationRow) -> Result<(), Problem> {
+        self.0.offers.source_problems().remove(&row);
+        self.0.offers.announce_problems().remove(&row);
+        self.0.offers.gone().remove(&row);
+        let service = self.clone();
+        let had_copy = run_blocking(move || {
+            let (store, offers) = (service.store(), &service.0.offers);
+            let publication = store.publication(row)?;
+            let mut roots = store.roots_of(row)?;
+            store.remove_publication(row)?;
+            offers.endings.end(row, Status::NotOffered);
+            if !store.is_in_place() {
+                // The files may belong to the next node.
+                return Ok(false);
+            }
+            // Another task may be about to use an existing tree. `remove_unused` deletes the others later.
+            if let Ok(_nobody_publishes) = offers.publishing.try_write() {
+                store.retain_unused(&mut roots)?;
+                let fetched = store.downloaded_folders()?;
+                roots.retain(|root| !fetched.contains(root));
+                if let Err(error) = roots.iter().try_for_each(|root| offers.outboards.remove(root)) {
+                    tracing::warn!(target: "neblo", %error, "cannot remove unused files in the data directory");
+                }
+            }
+            let mut paths = publication.into_iter().flat_map(|it| [Some(it.path), it.copy]).flatten();
+            Ok(paths.any(|path| offers.copies.contains(&path)))
+        });
+        if had_copy.await? {
+            self.remove_unused().await;
+        }
+        Ok(())
+    }
+
+    /// Deletes unused hash trees and copies, such as those of an interrupted publication. While another task publishes,
+    /// it deletes nothing, because that task may need an existing tree. The next call deletes them.
+    pub(in crate::node::service) async fn remove_unused(&self) {
+        let Ok(_nobody_publishes) = self.0.offers.publishing.try_write() else {
+            return;
+        };
+        let service = self.clone();
+        let removed = run_blocking(move || {
+            let offers = &service.0.offers;
+            let mut used = service.store().roots_in_use()?;
+            // `neblo verify` names the files that differ from their lists.
+            used.extend(service.store().downloaded_folders()?);
+            if !service.store().is_in_place() {
+                // The user replaced the data directory. Its files may belong to the next node.
+                return Ok(());
+            }
+            let removed = offers.outboards.retain(|root| used.contains(root));
+            removed.map_err(|error| Problem::failed(error.to_string()))?;
+            let published = service.store().publications()?;
+            let paths = published.iter().flat_map(|it| it.copy.iter().chain([&it.path]));
+            let needed: BTreeSet<&Path> = paths.map(PathBuf::as_path).collect();
+            let removed =
+                offers.copies.retain(|copy| needed.range(copy..).next().is_some_and(|path| path.starts_with(copy)));
+            removed.map_err(|error| Problem::failed(error.to_string()))
+        });
+        if let Err(problem) = removed.await {
+            tracing::warn!(target: "neblo", %problem, "cannot remove unused files in the data directory");
+        }
+    }
+
+    /// Announces, checks and renews publications until the node stops.
+    pub(in crate::node::service) async fn keep_offering(self) {
+        if !self.read_publications().await.is_empty() {
+            self.wait_after_start().await;
+        }
+        loop {
+            let all = self.read_publications().await;
+            stream::iter(all).for_each_concurrent(MAX_ANNOUNCEMENTS, |publication| self.maintain(publication)).await;
+            // Thousands are lost at once when a disk is removed.
+            let changed = self.0.offers.newly_changed.swap(0, Ordering::Relaxed);
+            if changed > 0 {
+                let next = "to share them as they are now: neblo publish --changed";
+                tracing::warn!(target: "neblo", "files or folders that you share have changed: {changed}; {next}");
+            }
+            let lost = self.0.offers.newly_lost.swap(0, Ordering::Relaxed);
+            if lost > 0 {
+                tracing::warn!(target: "neblo", "files or folders that you share are gone: {lost}; see `neblo list`");
+            }
+            // Without the time for announcements, which says nothing about the drives.
+            let took = Duration::from_micros(self.0.offers.check_micros.swap(0, Ordering::Relaxed));
+            let next_check = Instant::now() + choose_pause(took);
+            let mut is_missing = true;
+            while is_missing && Instant::now() < next_check {
+                sleep(RETRY_EVERY).await;
+                is_missing = self.announce_missing().await;
+            }
+            while Instant::now() < next_check {
+                sleep_until(next_check.min(Instant::now() + LOOK_EVERY)).await;
+                self.offer_returned().await;
+            }
+        }
+    }
+
+    async fn read_publications(&self) -> Vec<Publication> {
+        self.store().run(|store| store.publications()).await.unwrap_or_else(|error| {
+            tracing::warn!(target: "neblo", %error, "cannot read what is published");
+            Vec::new()
+        })
+    }
+
+    /// Announces publications without an announcement, as after a start. Returns whether there were any. Their sources
+    /// are not checked, because they may have many files.
+    async fn announce_missing(&self) -> bool {
+        let mut missing = self.read_publications().await;
+        missing.retain(|it| {
+            it.state == PublicationState::Published && self.0.offers.announcements.list(it.row).is_empty()
+        });
+        let is_any = !missing.is_empty();
+        let announced = stream::iter(missing).for_each_concurrent(MAX_ANNOUNCEMENTS, |mut publication| async move {
+            self.announce_if_due(&mut publication).await;
+        });
+        announced.await;
+        is_any
+    }
+
+    /// Checks the source of a publication. Then withdraws, announces or renews it as needed.
+    pub(super) async fn maintain(&self, mut publication: Publication) {
+        let row = publication.row;
+        let (service, checked) = (self.clone(), publication.clone());
+        let disk = self.0.disks.find(&publication.path);
+        let check = disk.run(move || {
+            let offers = &service.0.offers;
+            let started = Instant::now();
+            let state = check_source(&checked, service.store(), &offers.outboards, &offers.edited);
+            let state = state.map(|state| match state {
+                SourceState::Lost { reason, gone } => {
+                    let away = explain_lost(&checked.path, read_place(service.store(), checked.row).as_ref());
+                    SourceState::Lost { reason: away.unwrap_or(reason), gone }
+                }
+                state => state,
+            });
+            let took = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
+            offers.check_micros.fetch_add(took, Ordering::Relaxed);
+            state.map_err(Problem::from)
+        });
+        let (checked, status) = match check.await {
+            Ok(checked) => (checked, Status::SourceLost),
+            // The drive may be on again later.
+            Err(error @ DiskError::Silent(_)) => {
+                let (reason, gone) = (error.to_string(), Some(publication.path.clone()));
+                (Ok(SourceState::Lost { reason, gone }), Status::Unavailable)
+            }
+            Err(error) => (Err(error.into()), Status::Unavailable),
+        };
+        if status == Status::SourceLost
+            && let Ok(state) = &checked
+            && let Some(took) = self.publish_new_version(&publication, *state != SourceState::Same).await
+        {
+            let took = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+            self.0.offers.check_micros.fetch_add(took, Ordering::Relaxed);
+            return;
+        }
+        let partly = match checked {
+            Ok(SourceState::Same) => None,
+            Ok(SourceState::PartlyLost(reason)) => Some(reason),
+            Ok(SourceState::Lost { reason, gone }) => {
+                let has_changed = gone.is_none() && status == Status::SourceLost;
+                if let Some(gone) = gone {
+                    self.0.offers.gone().insert(row, gone);
+                }
+                if publication.state == PublicationState::Published {
+                    if self.withdraw_lost(row, reason, status).await {
+                        let count = if has_changed { &self.0.offers.newly_changed } else { &self.0.offers.newly_lost };
+                        count.fetch_add(1, Ordering::Relaxed);
+                    }
+                } else {
+                    let has_copy = self.switch_to_copy(row).await.unwrap_or(false);
+                    if !has_copy {
+                        self.0.offers.source_problems().insert(row, reason);
+                    }
+                    if has_copy || !has_changed {
+                        // Others still hear that it has changed.
+                        self.withdraw(self.0.offers.announcements.list(row)).await;
+                    }
+                }
+                if has_changed {
+                    self.announce_change(row).await;
+                }
+                return;
+            }
+            Err(problem) => return tracing::warn!(target: "neblo", %problem, "cannot check a published source"),
+        };
+        self.0.offers.gone().remove(&row);
+        match partly {
+            Some(reason) => {
+                if self.0.offers.source_problems().insert(row, reason).is_none() {
+                    self.0.offers.newly_changed.fetch_add(1, Ordering::Relaxed);
+                }
+            }
+            None => drop(self.0.offers.source_problems().remove(&row)),
+        }
+        self.announce_if_due(&mut publication).await;
+    }
+
+    /// Announces a publication if it is missing or expires soon.
+    async fn announce_if_due(&self, publication: &mut Publication) {
+        let row = publication.row;
+        let before = self.0.offers.announcements.list(row);
+        let old = publication.expiry_day <= self.today().saturating_add(RENEWAL_DAYS);
+        // The last announcement of a lost source says that it has changed.
+        let returns = publication.state == PublicationState::SourceLost;
+        publication.state = PublicationState::Published;
+        if !old && !before.is_empty() && !returns {
+            return;
+        }
+        let stored_key = publication.secret_key;
+        if old {
+            publication.secret_key = rand::random();
+            publication.expiry_day = self.today().saturating_add(LIFETIME_DAYS);
+        }
+        let id = match self.announce(publication).await {
+            Ok(id) => id,
+            Err(failure) if before.is_empty() => {
+                self.0.offers.announce_problems().insert(row, failure::describe(&failure));
+                return;
+            }
+            // The old announcement stays, and the next check tries again.
+            Err(failure) => return tracing::debug!(target: "neblo", %failure, "cannot renew a publication yet"),
+        };
+        self.0.offers.record_announced(id, row);
+        // Saved only after a leader acknowledged it, so that a failure is retried even after a restart.
+        let (key, day) = (publication.secret_key, publication.expiry_day);
+        let saved = self.store().run(move |store| store.set_announced(row, &stored_key, &key, day));
+        match saved.await {
+            // The old announcement goes last, so that searches always find one.
+            Ok(true) => self.withdraw(before).await,
+            // The user unpublished or republished it meanwhile.
+            Ok(false) => self.withdraw(vec![id]).await,
+            // The disk may be full. The announcement stays until the node stops.
+            Err(error) if before.is_empty() => {
+                tracing::debug!(target: "neblo", %error, "cannot save an announcement");
+            }
+            Err(error) => {
+                tracing::warn!(target: "neblo", %error, "cannot renew a publication");
+                self.withdraw(vec![id]).await;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{content::hash_file, metadata::Metadata, node::service::tests::node};
+    use std::{fs, ops::ControlFlow};
+
+    /// Writes a file and saves its publication.
+    fn save(service: &Service, path: &Path, bytes: &[u8]) -> Publication {
+        fs::write(path, bytes).unwrap();
+        let hashed = hash_file(path, &service.0.offers.outboards, &mut |_| ControlFlow::Continue(())).unwrap();
+        let publication = Publication {
+            row: 0,
+            metadata: Metadata::file("a.txt".into(), hashed.root, hashed.len),
+            path: path.to_owned(),
+            copy: None,
+            fingerprint: hashed.fingerprint,
+            secret_key: [7; 32],
+            expiry_day: service.today() + 20,
+            created: 1,
+            state: PublicationState::Published,
+            allow_weak: false,
+        };
+        let row = service.store().put_publication(&publication, &[]).unwrap();
+        Publication { row, ..publication }
+    }
+
+    #[tokio::test]
+    async fn a_slow_command_does_not_forget_a_newer_version() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = node(dir.path()).await;
+        let path = dir.path().join("a.txt");
+        let [_first, second, third] = ["1", "22", "333"].map(|text| save(node.service(), &path, text.as_bytes()));
+        node.service().forget_earlier(&second).await;
+        assert_eq!(node.service().store().publications().unwrap(), [second, third]);
+    }
+
+    #[tokio::test]
+    async fn a_file_on_a_missing_drive_is_not_an_earlier_version() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = node(dir.path()).await;
+        let (service, path) = (node.service(), dir.path().join("a.txt"));
+        let [first, second] = ["1", "22"].map(|text| save(service, &path, text.as_bytes()));
+        let set_place = |place: serde_json::Value| {
+            service.store().set_publication_place(first.row, &place.to_string()).unwrap();
+        };
+        let mut place = serde_json::to_value(Place::of_source(&path).unwrap()).unwrap();
+        let mounts = place["mounts"].as_u64().unwrap();
+        place["mounts"] = (mounts + 1).into();
+        set_place(place.clone());
+        service.forget_earlier(&second).await;
+        assert_eq!(service.store().publications().unwrap().len(), 2);
+        place["mounts"] = mounts.into();
+        set_place(place);
+        service.forget_earlier(&second).await;
+        assert_eq!(service.store().publications().unwrap(), [second]);
+    }
+
+    #[tokio::test]
+    async fn a_node_whose_database_was_replaced_deletes_no_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = node(dir.path()).await;
+        let service = node.service();
+        // Long enough to need a hash tree.
+        let file = save(service, &dir.path().join("a.txt"), &[7; 2 << 20]);
+        let tree = service.0.offers.outboards.path(&file.metadata.root);
+        let copy = service.0.data.path().join("copies/notes");
+        fs::write(&copy, "notes").unwrap();
+        fs::remove_file(service.store().path()).unwrap();
+        service.forget(file.row).await.unwrap();
+        service.remove_unused().await;
+        assert!(tree.exists() && copy.exists());
+    }
+
+    #[test]
+    fn a_wrong_clock_does_not_change_the_day() {
+        let day = Duration::from_secs(86_400);
+        let (right, late) = (SystemTime::UNIX_EPOCH + 20_000 * day, SystemTime::UNIX_EPOCH + 3 * day);
+        assert_eq!((find_day(right, 0), find_day(late, 19_997 * 86_400)), (20_000, 20_000));
+        assert_eq!(find_day(right, i64::MIN), 0);
+    }
+
+    #[test]
+    fn slow_drives_are_checked_less_often() {
+        let pause = |seconds| choose_pause(Duration::from_secs(seconds)).as_secs();
+        assert_eq!([0, 3, 10, 3_600].map(pause), [60, 60, 200, 1_800]);
+    }
+}

@@ -1,0 +1,321 @@
+//! Local addresses that others reach by a link. The node announces them, and exposes them again after a restart.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use neblo_behaviour::protocol::interface::{Announcement, Failure};
+use parking_lot::{Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
+
+use super::server::TunnelServer;
+use crate::{
+    api::{self, ExposeRequest, UnexposeRequest},
+    codes::connect::{ConnectLink, Password},
+    metadata::Metadata,
+    node::service::{Service, failure},
+    problem::{Code, Problem},
+    tunnel::Endpoint,
+};
+
+/// Name of the database setting that holds them.
+const SETTING: &str = "exposed";
+/// Most exposed addresses. Tuned by hand.
+const MAX_EXPOSED: usize = 64;
+/// Pause before another try to announce.
+const PAUSE: Duration = Duration::from_secs(2);
+/// Time for a new node to find a larger subgroup. Until then, a small one is not a failure. Tuned by hand.
+const LARGER_SUBGROUP_WITHIN: Duration = Duration::from_secs(15);
+/// Services do not expire.
+const NO_EXPIRY: u32 = u32::MAX;
+/// Media type of services. Leaders index them like files.
+pub(in crate::node::service) const MEDIA_TYPE: &str = "application/vnd.neblo.service";
+
+/// An exposed address, as it is saved.
+#[derive(Clone, Serialize, Deserialize)]
+struct Exposure {
+    to: String,
+    /// The secret half of the service's key.
+    secret: [u8; 32],
+    password: Password,
+    allow_weak: bool,
+}
+
+impl Exposure {
+    fn new(to: &Endpoint, allow_weak: bool) -> Self {
+        Self { to: to.to_string(), secret: rand::random(), password: rand::random(), allow_weak }
+    }
+
+    fn link(&self, network: &str) -> ConnectLink {
+        let announcement = Announcement { secret: self.secret, payload: Vec::new(), expiry_day: NO_EXPIRY };
+        ConnectLink { network: network.to_owned(), key: announcement.key(), password: self.password }
+    }
+
+    /// Describes the service to leaders. It looks like an empty file, because all leaders index files.
+    fn announcement(&self, network: &str) -> Result<Announcement, Problem> {
+        let tag = self.link(network).tag();
+        let name: String = hex::encode(tag).chars().take(16).collect();
+        let metadata = Metadata { media_type: MEDIA_TYPE.to_owned(), ..Metadata::file(name, tag, 0) };
+        let payload = metadata.encode().map_err(|error| Problem::failed(error.to_string()))?;
+        Ok(Announcement { secret: self.secret, payload, expiry_day: NO_EXPIRY })
+    }
+}
+
+/// An exposed address that is served.
+#[derive(Debug)]
+struct Exposed {
+    exposure: Exposure,
+    announcement: Announcement,
+    /// Result of the last announcement, if there was one.
+    announced: watch::Receiver<Option<Result<(), Problem>>>,
+    /// Tells the node to announce it now, because a command needs it.
+    announce_now: Arc<Notify>,
+    server: Arc<TunnelServer>,
+}
+
+impl Exposed {
+    /// Returns the reason why others cannot use it.
+    fn reason(&self) -> Option<String> {
+        let announced = self.announced.borrow();
+        let missing = announced.as_ref().and_then(|announced| announced.as_ref().err());
+        missing.map(|problem| problem.message.clone()).or_else(|| self.server.refusal())
+    }
+}
+
+impl std::fmt::Debug for Exposure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Exposure").finish_non_exhaustive()
+    }
+}
+
+/// All exposed addresses.
+#[derive(Debug, Default)]
+pub(in crate::node::service) struct Exposures {
+    all: Mutex<BTreeMap<String, Exposed>>,
+    /// Locked while they are saved, so that the latest state is saved last.
+    saving: tokio::sync::Mutex<()>,
+}
+
+impl Exposures {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Exposed>> {
+        self.all.lock()
+    }
+}
+
+impl Service {
+    /// Exposes the saved addresses again after a restart.
+    pub(in crate::node::service) async fn resume_exposures(&self) -> Result<(), Problem> {
+        let saved = self.store().run(|store| store.setting(SETTING)).await?;
+        let saved: Vec<Exposure> = match saved.as_deref().map(serde_json::from_str) {
+            None => return Ok(()),
+            Some(Ok(saved)) => saved,
+            Some(Err(error)) => {
+                tracing::warn!(target: "neblo", %error, "cannot read what was exposed: expose it again");
+                return Ok(());
+            }
+        };
+        for exposure in saved {
+            if let Err(problem) = self.start_exposing(exposure, true) {
+                tracing::warn!(target: "neblo", %problem, "cannot expose an address again");
+            }
+        }
+        Ok(())
+    }
+
+    async fn save_exposures(&self) -> Result<(), Problem> {
+        let _saving = self.0.exposures.saving.lock().await;
+        let all: Vec<Exposure> = self.0.exposures.lock().values().map(|exposed| exposed.exposure.clone()).collect();
+        let text = serde_json::to_string(&all).map_err(|error| Problem::failed(error.to_string()))?;
+        self.store().run(move |store| store.set_setting(SETTING, &text)).await.map_err(Problem::from)
+    }
+
+    /// Exposes a local address, and returns once a leader knows the service. The same address keeps its link.
+    pub async fn expose(&self, request: ExposeRequest) -> Result<api::Exposed, Problem> {
+        let to: Endpoint = request.to.parse()?;
+        if to.port() == Some(0) {
+            return Err(Problem::usage("no service has port 0").hint("name the port on which yours listens"));
+        }
+        let key = to.to_string();
+        self.check_nodes("expose a service", request.allow_weak).await?;
+        let is_new = self.start_exposing(Exposure::new(&to, request.allow_weak), false)?;
+        // Stops exposing the address if this fails, or if the caller goes away.
+        let guard = ExposeGuard { service: self, key: &key, keep: !is_new };
+        let announced = self.0.exposures.lock().get(&key).map(|exposed| exposed.announced.clone());
+        let mut announced = announced.ok_or_else(not_exposed)?;
+        let has_failed = matches!(*announced.borrow_and_update(), Some(Err(_)));
+        if has_failed && !is_new {
+            // An earlier request saw that failure. This one waits for the next try.
+            announced.changed().await.map_err(|_| not_exposed())?;
+        }
+        // `announce` has its own deadline.
+        let result = announced.wait_for(Option::is_some).await.map_err(|_| not_exposed())?.clone();
+        result.unwrap_or(Ok(()))?;
+        self.save_exposures().await?;
+        guard.keep();
+        let exposed = self.exposed().into_iter().find(|exposed| exposed.to == key).ok_or_else(not_exposed)?;
+        Ok(api::Exposed { warning: self.check_anonymity().await?, ..exposed })
+    }
+
+    /// Starts to announce and serve an address. Returns false if it is exposed already. It may then accept weak anonymity from now on.
+    ///
+    /// With `after_restart`, it announces the address at a random time, or when a command needs it.
+    fn start_exposing(&self, exposure: Exposure, after_restart: bool) -> Result<bool, Problem> {
+        let to: Endpoint = exposure.to.parse()?;
+        let announcement = exposure.announcement(&self.config().network)?;
+        let mut all = self.0.exposures.lock();
+        if let Some(existing) = all.get_mut(&exposure.to) {
+            existing.exposure.allow_weak |= exposure.allow_weak;
+            existing.announce_now.notify_one();
+            return Ok(false);
+        }
+        if all.len() >= MAX_EXPOSED {
+            return Err(Problem::failed(format!("{MAX_EXPOSED} addresses are exposed already"))
+                .hint("stop one: neblo unpublish LINK"));
+        }
+        let cannot = |failure| failure::explain("expose a service", &failure);
+        let incoming = self.handle().incoming_to(&announcement).map_err(cannot)?;
+        let (results, announced) = watch::channel(None);
+        let server = Arc::new(TunnelServer::new(
+            to,
+            exposure.password,
+            self.rates(),
+            self.0.served_streams.clone(),
+            self.0.tunnels.orderly_end.clone(),
+        ));
+        let serving = server.clone().accept_tunnels(incoming);
+        let announcing = self.clone().keep_announcing(exposure.to.clone(), announcement.clone(), results);
+        let (service, announce_now) = (self.clone(), Arc::new(Notify::new()));
+        let needed = announce_now.clone();
+        let announcing = async move {
+            if after_restart {
+                tokio::select! {
+                    () = service.wait_after_start() => {}
+                    () = needed.notified() => {}
+                }
+            }
+            announcing.await;
+        };
+        tokio::spawn(serving);
+        tokio::spawn(server.stop().clone().run_until_cancelled_owned(announcing));
+        all.insert(exposure.to.clone(), Exposed { exposure, announcement, announced, announce_now, server });
+        Ok(true)
+    }
+
+    /// Announces a service until a leader accepts it. The protocol renews it from then on.
+    async fn keep_announcing(
+        self,
+        to: String,
+        announcement: Announcement,
+        results: watch::Sender<Option<Result<(), Problem>>>,
+    ) {
+        let began = Instant::now();
+        loop {
+            let allow_weak = self.0.exposures.lock().get(&to).is_some_and(|exposed| exposed.exposure.allow_weak);
+            let announced = self.handle().announce(announcement.clone(), allow_weak).await;
+            if matches!(announced, Err(Failure::TooWeak { .. })) && began.elapsed() < LARGER_SUBGROUP_WITHIN {
+                sleep(PAUSE).await;
+                continue;
+            }
+            let is_over = matches!(announced, Ok(_) | Err(Failure::Closed));
+            let what = "expose a service";
+            let result = announced.map(drop).map_err(|failure| self.find_cause(what, failure::explain(what, &failure)));
+            results.send_replace(Some(result));
+            if is_over {
+                return pending().await;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Lists the exposed addresses.
+    pub fn exposed(&self) -> Vec<api::Exposed> {
+        let all = self.0.exposures.lock();
+        let exposed = all.values().map(|exposed| api::Exposed {
+            link: exposed.exposure.link(&self.config().network).to_string(),
+            to: exposed.exposure.to.clone(),
+            offered: self.0.net.is_held(&exposed.announcement.id()),
+            reason: exposed.reason(),
+            connections: exposed.server.connections(),
+            warning: None,
+        });
+        exposed.collect()
+    }
+
+    /// Stops exposing the address of a link. Its connections break.
+    pub async fn unexpose(&self, request: UnexposeRequest) -> Result<api::Exposed, Problem> {
+        let link: ConnectLink = request.link.parse()?;
+        let link = link.to_string();
+        let exposed = self.exposed().into_iter().find(|exposed| exposed.link == link);
+        let exposed = exposed.ok_or_else(not_exposed)?;
+        self.stop_exposing(&exposed.to);
+        self.save_exposures().await?;
+        Ok(exposed)
+    }
+
+    fn stop_exposing(&self, key: &str) {
+        let Some(exposed) = self.0.exposures.lock().remove(key) else { return };
+        exposed.server.stop().cancel();
+        let (id, service) = (exposed.announcement.id(), self.clone());
+        tokio::spawn(async move {
+            // A later save may have included this address. It must not return at the next start.
+            if let Err(problem) = service.save_exposures().await {
+                tracing::warn!(target: "neblo", %problem, "cannot save what is exposed");
+            }
+            service.withdraw(vec![id]).await;
+        });
+    }
+}
+
+fn not_exposed() -> Problem {
+    Problem::new(Code::NotFound, "this node does not expose that").hint("`neblo list` shows what it exposes")
+}
+
+/// Stops exposing an address when dropped, except after `keep`.
+struct ExposeGuard<'a> {
+    service: &'a Service,
+    key: &'a str,
+    keep: bool,
+}
+
+impl ExposeGuard<'_> {
+    fn keep(mut self) {
+        self.keep = true;
+    }
+}
+
+impl Drop for ExposeGuard<'_> {
+    fn drop(&mut self) {
+        if !self.keep {
+            self.service.stop_exposing(self.key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        config::{Config, Paths},
+        node::service::tests::node_with,
+    };
+
+    #[tokio::test]
+    async fn after_a_start_a_service_waits_until_a_command_wants_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = Paths { return_within: 86_400, ..Paths::default() };
+        let node = node_with(dir.path(), Config { paths, ..Config::default() }).await;
+        let service = node.service();
+        let exposure = Exposure::new(&Endpoint::Localhost(8080), true);
+        let is_announced = async || service.protocol_status().await.unwrap().publications == 1;
+        assert!(service.start_exposing(exposure.clone(), true).unwrap());
+        for _ in 0..100 {
+            assert!(!is_announced().await);
+        }
+        assert!(!service.start_exposing(exposure, false).unwrap());
+        let announced = async { while !is_announced().await {} };
+        tokio::time::timeout(Duration::from_secs(20), announced).await.expect("in time");
+    }
+}
