@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use libp2p::{Multiaddr, PeerId, Swarm, multiaddr::Protocol};
-use neblo_behaviour::protocol::interface::{PublicationId, Purpose};
+use neblo_behaviour::protocol::interface::Purpose;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -80,8 +80,6 @@ struct SwarmState {
     connected_at: Option<Instant>,
     /// When peers last reported another node with this identity.
     twin_reported: Option<Instant>,
-    /// Publications that a leader currently has.
-    held: BTreeSet<PublicationId>,
 }
 
 #[derive(Debug)]
@@ -186,16 +184,6 @@ impl Net {
     /// Whether another node runs with this identity.
     pub(super) fn has_twin(&self) -> bool {
         self.state().twin_reported.is_some_and(|reported| reported.elapsed() < TWIN_LASTS)
-    }
-
-    /// Whether a leader currently has this publication.
-    pub(super) fn is_held(&self, publication: &PublicationId) -> bool {
-        self.state().held.contains(publication)
-    }
-
-    /// Forgets a withdrawn publication.
-    pub(super) fn forget_publication(&self, publication: &PublicationId) {
-        self.state().held.remove(publication);
     }
 
     /// The reason why the last dial of `peer` failed.

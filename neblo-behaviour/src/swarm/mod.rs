@@ -15,6 +15,7 @@
 //! |---|---|
 //! | `handle` | passes a program's calls to the behaviour, and results back |
 //! | `callbacks` | runs a program's handlers on threads |
+//! | `offers` | keeps publications announced |
 //! | `behaviour` | runs the node, and carries out its decisions |
 //! | `connection` | reads and writes frames on one connection, and starts its streams |
 //! | `stream` | encrypts, relays and decrypts the bytes of streams |
@@ -30,6 +31,7 @@ mod event;
 mod handle;
 pub mod keys;
 mod multicast;
+mod offers;
 mod proof_of_work;
 mod quic;
 mod rate_limit;
@@ -48,7 +50,8 @@ pub use callbacks::{Forwarder, MessageReceiver, MigrationHandler, RegenerationHa
 pub use event::Event;
 pub use handle::{
     Ask, Delivery, Directory, DirectoryEvent, ExactIndex, Handle, Incoming, IncomingStream, Lookup, LookupEvent,
-    Messages, Race, Requests, Responder, ResponseHandle, Service,
+    Messages, Offer, Race, Requests, Responder, ResponseHandle, Service,
 };
+pub use offers::OfferState;
 pub use quic::QuicWindows;
 pub use stream::{AnonymousStream, MAX_EARLY_DATA};

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use super::shared::time_since;
+use super::timeout::time_since;
 use crate::protocol::context::Time;
 use crate::protocol::rate::{Bucket, Limit};
 

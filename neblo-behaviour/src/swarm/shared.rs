@@ -8,15 +8,12 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
 use crate::protocol::context::Time;
-use crate::protocol::interface::{Failure, Passage, PublicationId, Refusal, Token};
+use crate::protocol::interface::{Failure, Passage, Refusal, Token};
 use crate::swarm::counters::Counters;
+use crate::swarm::offers::Offers;
 use crate::swarm::rate_limit::RateLimiter;
 use crate::swarm::stream::OpenStream;
-
-/// Returns the node's time, which was 0 at `start`.
-pub(crate) fn time_since(start: Instant) -> Time {
-    Time(u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX))
-}
+use crate::swarm::timeout::time_since;
 
 /// Notes for the behaviour from code that cannot wait, such as `drop`. A list holds at most one for each live stream, command, request or
 /// receiver.
@@ -38,8 +35,6 @@ pub(crate) struct Notes {
     pub(crate) work_done: Vec<u64>,
     /// The matching rows of each search.
     pub(crate) search_results: Vec<(u64, Vec<u64>)>,
-    /// Publications whose service was dropped.
-    pub(crate) withdrawn: Vec<PublicationId>,
     /// Registrations of dropped receivers.
     pub(crate) unregistered: Vec<u64>,
     /// A new listener needs all rows of the directory.
@@ -55,6 +50,7 @@ pub(crate) struct Shared {
     pub(crate) start: Instant,
     /// Seconds that the network is ahead of this computer's clock.
     pub(crate) clock_ahead: AtomicI64,
+    pub(super) offers: Mutex<Offers>,
     /// Wakes the behaviour.
     pub(crate) waker: AtomicWaker,
     /// `None` once the behaviour has ended.
@@ -71,6 +67,7 @@ impl Shared {
             limiter: relay_rate.map(RateLimiter::new),
             start: Instant::now(),
             clock_ahead: AtomicI64::new(0),
+            offers: Mutex::default(),
             waker: AtomicWaker::new(),
             notes: Mutex::new(Some(Notes::default())),
             last_number: AtomicU64::new(0),
@@ -108,6 +105,7 @@ impl Shared {
     pub(crate) fn close(&self) {
         let left = self.notes.lock().take();
         drop(left);
+        self.offers.lock().close();
     }
 }
 

@@ -1,13 +1,20 @@
-//! A time limit for futures that needs no runtime.
+//! The node's time, and a time limit for futures that needs no runtime.
 
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::{Either, select};
 use futures_timer::Delay;
 
+use crate::protocol::context::Time;
+
 /// Longest time limit. A longer one could overflow the system's clock.
 const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// Returns the node's time, which was 0 at `start`.
+pub(crate) fn time_since(start: Instant) -> Time {
+    Time(u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX))
+}
 
 /// Creates a timer. It accepts any duration, even `Duration::MAX`.
 pub(crate) fn create_delay(time: Duration) -> Delay {

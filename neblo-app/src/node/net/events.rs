@@ -7,7 +7,7 @@ use libp2p::{
     mdns,
     swarm::{DialError, SwarmEvent},
 };
-use neblo_behaviour::{protocol::interface::Purpose, swarm::Event};
+use neblo_behaviour::swarm::Event;
 
 use super::{Connected, Net, SwarmState};
 use crate::{
@@ -85,17 +85,8 @@ pub(super) fn record_event(net: &Net, data: &DataDir, event: SwarmEvent<Behaviou
 
 fn record_protocol_event(net: &Net, data: &DataDir, state: &mut SwarmState, event: Event) {
     match event {
-        Event::PathLost(purpose) => {
-            state.paths_lost = state.paths_lost.saturating_add(1);
-            if purpose == Purpose::Publishing {
-                // Publications are announced again over the next path.
-                state.held.clear();
-            }
-        }
+        Event::PathLost(_) => state.paths_lost = state.paths_lost.saturating_add(1),
         Event::Twin => state.twin_reported = Some(Instant::now()),
-        Event::Held(publication) => {
-            state.held.insert(publication);
-        }
         Event::FirstRelays(relays) => data.remember(|remembered| {
             let relays = relays.iter().map(|(group, peer)| (group.to_string(), peer.to_string()));
             remembered.relays.insert(net.network.clone(), relays.collect());

@@ -11,7 +11,7 @@ use libp2p_identity::PeerId;
 
 use crate::protocol::Timer;
 use crate::protocol::context::Time;
-use crate::swarm::shared::time_since;
+use crate::swarm::timeout::time_since;
 
 /// Longest single sleep. Durations far in the future overflow the system's clock.
 const LONGEST: Duration = Duration::from_secs(3600);

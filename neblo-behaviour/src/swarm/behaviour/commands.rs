@@ -1,17 +1,18 @@
 //! Passes commands from handles to the node, and its answers and events back.
 
+use std::task::Context;
+
 use futures::channel::mpsc;
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 use libp2p_swarm::ToSwarm;
 
 use super::Behaviour;
-use crate::protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Token};
+use crate::protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Purpose, Token};
 use crate::protocol::node::Input;
 use crate::swarm::counters::count;
 use crate::swarm::event::Event;
 use crate::swarm::handle::{DirectoryEvent, LookupEvent, Pending, Request};
-use crate::swarm::shared::Notes;
 
 /// Unanswered commands. Further ones fail with `Overloaded`.
 const MAX_PENDING: usize = 4096;
@@ -89,8 +90,9 @@ impl Behaviour {
         }
     }
 
-    /// Turns the notes that handles and streams have left into inputs of the node.
-    pub(super) fn on_notes(&mut self, notes: Notes) {
+    /// Turns the notes that handles, offers and streams have left into inputs of the node.
+    pub(super) fn read_notes(&mut self, cx: &mut Context<'_>) {
+        let notes = self.shared.take_notes();
         for (stream, bytes) in notes.ended {
             self.on_stream_ended(stream, bytes);
         }
@@ -119,10 +121,7 @@ impl Behaviour {
         for (ask, rows) in notes.search_results {
             self.push_command(Command::DirectoryAnswer { ask, rows });
         }
-        for publication in notes.withdrawn {
-            // Nobody waits for the answer.
-            self.push_command(Command::Withdraw { token: 0, publication });
-        }
+        self.inputs.extend(self.shared.offers.lock().take_commands(cx).into_iter().map(Input::Command));
         if notes.replay_rows {
             self.push_command(Command::ReplayRows);
         }
@@ -149,7 +148,13 @@ impl Behaviour {
             (Some(Pending::Lookup(events)), Answer::LookupEnded { answered, asked }) => {
                 send_last(&events, LookupEvent::Ended { answered, asked });
             }
-            _ => {}
+            (Some(_), _) => {}
+            (None, answer) => {
+                if self.shared.offers.lock().on_answer(token, answer) {
+                    // The next poll starts the timer of the retry.
+                    self.shared.waker.wake();
+                }
+            }
         }
     }
 
@@ -182,8 +187,16 @@ impl Behaviour {
                 Event::SubgroupChanged { subgroup, leader, is_leader, members }
             }
             NodeEvent::PathReady(purpose) => Event::PathReady(purpose),
-            NodeEvent::PathLost(purpose) => Event::PathLost(purpose),
-            NodeEvent::Held(publication) => Event::Held(publication),
+            NodeEvent::PathLost(purpose) => {
+                if purpose == Purpose::Publishing {
+                    self.shared.offers.lock().on_path_lost();
+                }
+                Event::PathLost(purpose)
+            }
+            NodeEvent::Held(publication) => {
+                self.shared.offers.lock().on_held(publication);
+                Event::Held(publication)
+            }
             NodeEvent::FirstRelays(relays) => Event::FirstRelays(relays),
             NodeEvent::Known(contact) => {
                 let addresses = contact.addresses().filter_map(|bytes| Multiaddr::try_from(bytes.to_vec()).ok());

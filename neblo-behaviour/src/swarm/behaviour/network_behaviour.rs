@@ -260,8 +260,7 @@ impl Behaviour {
     /// Reads the notes that handles and streams have left, then commands. True if there may be more.
     fn read_requests(&mut self, cx: &mut Context<'_>) -> bool {
         self.shared.waker.register(cx.waker());
-        let notes = self.shared.take_notes();
-        self.on_notes(notes);
+        self.read_notes(cx);
         for _ in 0..COMMANDS_PER_TURN {
             match self.commands.poll_next_unpin(cx) {
                 Poll::Ready(Some(request)) => self.on_request(request),

@@ -5,7 +5,7 @@
 //! | joins and leaves a network | `membership`, `ready`, `known_peers` |
 //! | serves a name or link, and opens others | `service`, `service_link`, `open`, `race` |
 //! | sends messages, and answers them | `questions`, `messages`, `response`, `receivers`, `handlers` |
-//! | announces, searches and connects | `publications`, `lookup`, `incoming` |
+//! | announces, searches and connects | `publications`, `offer`, `lookup`, `incoming` |
 //! | keeps an index, in case its node leads | `directory`, `exact_index` |
 //! | reads the node's state | `status` |
 //!
@@ -30,6 +30,8 @@ mod handlers;
 
 mod publications;
 
+mod offer;
+
 mod status;
 
 mod commands;
@@ -53,6 +55,7 @@ pub use self::directory::{Directory, DirectoryEvent};
 pub use self::exact_index::ExactIndex;
 pub use self::incoming::{Incoming, IncomingStream};
 pub use self::lookup::{Lookup, LookupEvent};
+pub use self::offer::Offer;
 pub use self::race::Race;
 pub use self::receivers::{Ask, Delivery, Messages, Requests, Responder};
 pub use self::response::ResponseHandle;
@@ -84,7 +87,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// 3. [`ask`](Self::ask) sends a question to an overlay address, and [`answer`](Self::answer) answers it.
 /// 4. [`send`](Self::send) and [`request`](Self::request) send messages to several nodes at once.
 /// 5. [Handlers](Self::set_message_receiver) receive messages, or change them on their way.
-/// 6. [`announce`](Self::announce) and [`lookup`](Self::lookup) are for programs with a search of their own.
+/// 6. [`offer`](Self::offer) and [`lookup`](Self::lookup) are for programs with a search of their own.
 ///
 /// Dropping a future or a stream from this page cancels its work. When the behaviour is gone, all calls return
 /// [`Failure::Closed`](crate::Failure::Closed).

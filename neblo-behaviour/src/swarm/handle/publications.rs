@@ -19,7 +19,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// # Your own search
 ///
 /// [`serve`](Self::serve) and [`open`](Self::open) find services by their exact names. A program with another kind of search uses the
-/// methods below. A publisher announces a payload, and accepts streams:
+/// methods below. A publisher offers a payload, and accepts streams:
 ///
 /// ```no_run
 /// # async fn example(neblo: neblo_behaviour::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -29,7 +29,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// let secret = rand::random(); // store it: hits stay valid after a restart
 /// let announcement = Announcement { secret, payload: b"holiday.jpg".to_vec(), expiry_day: u32::MAX };
 /// let mut incoming = neblo.incoming_to(&announcement)?;
-/// neblo.announce(announcement, false).await?;
+/// let _offer = neblo.offer(announcement); // dropping it withdraws the publication
 /// while let Some(request) = incoming.next().await {
 ///     if let Ok(mut stream) = request.accept().await {
 ///         stream.write_all(b"a picture").await?;
@@ -88,7 +88,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// ```
 impl Handle {
     /// Announces a publication, and returns its id once a leader has stored it. The node renews it until you
-    /// [`withdraw`](Self::withdraw) it.
+    /// [`withdraw`](Self::withdraw) it. Unlike [`offer`](Self::offer), it gives up after a failure.
     ///
     /// # Errors
     ///

@@ -3,16 +3,13 @@
 use std::fmt;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::{FutureExt, StreamExt};
-use futures_timer::Delay;
 
 use super::service_link::{check_name, write_link};
-use super::{Handle, Incoming, RETRY_AFTER};
-use crate::protocol::interface::{Announcement, Failure, PublicationId};
-use crate::swarm::shared::Shared;
+use super::{Handle, Incoming, Offer};
+use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::stream::AnonymousStream;
 use crate::swarm::timeout::timeout;
 
@@ -84,32 +81,20 @@ impl Handle {
         let announcement = Announcement { secret, payload, expiry_day: NO_EXPIRY };
         let link = write_link(&announcement.key(), name);
         let incoming = self.incoming_to(&announcement)?;
-        let guard = WithdrawGuard { publication: announcement.id(), shared: self.shared.clone() };
         let offering = async {
             self.ready().await?;
-            self.keep_announcing(announcement).await
+            let offer = self.offer(announcement);
+            offer.wait_until_held(self.deadline).await.map(|()| offer)
         };
         match timeout(self.deadline, offering).await {
-            Some(offered) => offered?,
-            None => return Err(self.explain_timeout(self.allow_weak).await),
-        }
-        Ok(Service { link, run: Box::pin(run(incoming, handler, guard)) })
-    }
-
-    /// Announces a service, and retries while this node's subgroup is too small. That happens for a moment when a leader becomes a guest
-    /// in another subgroup.
-    async fn keep_announcing(&self, announcement: Announcement) -> Result<(), Failure> {
-        loop {
-            match self.announce(announcement.clone(), self.allow_weak).await {
-                Err(Failure::TooWeak { .. }) => Delay::new(RETRY_AFTER).await,
-                announced => return announced.map(drop),
-            }
+            Some(offer) => Ok(Service { link, run: Box::pin(run(incoming, handler, offer?)) }),
+            None => Err(self.explain_timeout(self.allow_weak).await),
         }
     }
 }
 
 /// Passes streams to the handler until the node shuts down.
-async fn run<T>(incoming: Incoming, handler: impl AsyncFn(AnonymousStream) -> T, _guard: WithdrawGuard) {
+async fn run<T>(incoming: Incoming, handler: impl AsyncFn(AnonymousStream) -> T, _offer: Offer) {
     let handler = &handler;
     let handle = |stream: super::IncomingStream| async move {
         // If a client disconnects early or the handler panics, only this stream fails.
@@ -160,18 +145,5 @@ impl<R: Future<Output = ()>> Future for Service<R> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         self.run.as_mut().poll(cx)
-    }
-}
-
-/// Withdraws a publication when it is dropped.
-struct WithdrawGuard {
-    publication: PublicationId,
-    shared: Arc<Shared>,
-}
-
-impl Drop for WithdrawGuard {
-    fn drop(&mut self) {
-        let publication = self.publication;
-        self.shared.note(|notes| notes.withdrawn.push(publication));
     }
 }

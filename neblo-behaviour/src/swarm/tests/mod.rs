@@ -7,6 +7,7 @@ mod handlers;
 mod known_peers;
 mod multicast;
 mod network_time;
+mod offers;
 mod open;
 mod paused_streams;
 mod streams;

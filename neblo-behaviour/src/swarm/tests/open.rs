@@ -9,7 +9,7 @@ use crate::protocol::seal::Keys;
 use crate::swarm::keys::SwarmKeys;
 
 /// Waits for the next command of the first node's program.
-async fn next_command(nodes: &mut [Swarm<Behaviour>]) -> Command<PeerId> {
+pub(super) async fn next_command(nodes: &mut [Swarm<Behaviour>]) -> Command<PeerId> {
     let mut command = None;
     run(nodes, |nodes| {
         let inputs = inputs(&mut nodes[0]);
@@ -24,7 +24,7 @@ async fn next_command(nodes: &mut [Swarm<Behaviour>]) -> Command<PeerId> {
     }
 }
 
-fn answer(nodes: &mut [Swarm<Behaviour>], token: u64, answer: Answer) {
+pub(super) fn answer(nodes: &mut [Swarm<Behaviour>], token: u64, answer: Answer) {
     nodes[0].behaviour_mut().execute(Output::Done { token, answer });
 }
 

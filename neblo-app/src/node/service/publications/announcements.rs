@@ -1,13 +1,13 @@
-//! The announcements of this node's publications.
+//! The offers that keep this node's publications announced.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use neblo_behaviour::protocol::interface::PublicationId;
-use parking_lot::{Mutex, MutexGuard};
+use neblo_behaviour::swarm::{Offer, OfferState, PublicationId};
+use parking_lot::Mutex;
 
 use crate::store::PublicationRow;
 
-/// The announcements that a leader acknowledged. While a publication is renewed, it has two.
+/// The offers of each publication. While one is renewed, it has two. Removing an offer withdraws it.
 #[derive(Debug, Default)]
 pub(super) struct Announcements(Mutex<Maps>);
 
@@ -15,35 +15,48 @@ pub(super) struct Announcements(Mutex<Maps>);
 #[derive(Debug, Default)]
 struct Maps {
     rows: BTreeMap<PublicationId, PublicationRow>,
-    ids: BTreeMap<PublicationRow, BTreeSet<PublicationId>>,
+    offers: BTreeMap<PublicationRow, BTreeMap<PublicationId, Offer>>,
 }
 
 impl Announcements {
-    pub(super) fn add(&self, id: PublicationId, row: PublicationRow) {
-        let mut maps = self.lock();
-        maps.rows.insert(id, row);
-        maps.ids.entry(row).or_default().insert(id);
+    pub(super) fn add(&self, row: PublicationRow, offer: Offer) {
+        let mut maps = self.0.lock();
+        maps.rows.insert(offer.id(), row);
+        maps.offers.entry(row).or_default().insert(offer.id(), offer);
     }
 
-    pub(super) fn remove(&self, id: &PublicationId) {
-        let mut maps = self.lock();
-        let Some(row) = maps.rows.remove(id) else { return };
-        let is_last = maps.ids.get_mut(&row).is_some_and(|ids| ids.remove(id) && ids.is_empty());
-        if is_last {
-            maps.ids.remove(&row);
+    /// Withdraws the offers of a publication whose ids `is_meant` selects.
+    pub(super) fn withdraw_some(&self, row: PublicationRow, is_meant: impl Fn(&PublicationId) -> bool) {
+        let Maps { rows, offers } = &mut *self.0.lock();
+        let Some(of_row) = offers.get_mut(&row) else { return };
+        of_row.retain(|id, _| {
+            if is_meant(id) {
+                rows.remove(id);
+            }
+            !is_meant(id)
+        });
+        if of_row.is_empty() {
+            offers.remove(&row);
         }
+    }
+
+    pub(super) fn withdraw(&self, row: PublicationRow) {
+        self.withdraw_some(row, |_| true);
     }
 
     /// Finds the database row of an announced publication.
     pub(super) fn find_row(&self, id: &PublicationId) -> Option<PublicationRow> {
-        self.lock().rows.get(id).copied()
+        self.0.lock().rows.get(id).copied()
     }
 
     pub(super) fn list(&self, row: PublicationRow) -> Vec<PublicationId> {
-        self.lock().ids.get(&row).into_iter().flatten().copied().collect()
+        self.0.lock().offers.get(&row).into_iter().flat_map(BTreeMap::keys).copied().collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Maps> {
-        self.0.lock()
+    /// Returns the state of the best offer of a publication.
+    pub(super) fn state(&self, row: PublicationRow) -> OfferState {
+        let maps = self.0.lock();
+        let states = maps.offers.get(&row).into_iter().flat_map(BTreeMap::values).map(Offer::state);
+        states.max_by_key(|state| *state == OfferState::Held).unwrap_or(OfferState::Announcing)
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
+use neblo_behaviour::swarm::OfferState;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -112,8 +113,7 @@ impl Service {
 
     pub(super) fn describe_publication(&self, publication: &Publication, look: &Look) -> api::Publication {
         let metadata = &publication.metadata;
-        // An old acknowledgement is not enough: the leader drops a publication when its path ends.
-        let offered = self.0.offers.announcements.list(publication.row).iter().any(|id| self.0.net.is_held(id));
+        let offered = self.0.offers.announcements.state(publication.row) == OfferState::Held;
         let is_lost = publication.state == PublicationState::SourceLost;
         let silence = if let Look::Unknown(reason) = look { Some(reason.clone()) } else { None };
         api::Publication {

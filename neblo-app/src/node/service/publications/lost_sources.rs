@@ -27,7 +27,7 @@ impl Service {
             }
         }
         self.0.offers.source_problems().insert(row, reason);
-        self.withdraw(self.0.offers.announcements.list(row)).await;
+        self.0.offers.announcements.withdraw(row);
         self.0.offers.endings.end(row, status);
         let saved = self.store().run(move |store| store.set_source_lost(row));
         if let Err(error) = saved.await {
@@ -44,10 +44,13 @@ impl Service {
             return;
         }
         // The saved key belongs to the publication itself, which returns if the user reverts the change.
-        match self.announce(&Publication { secret_key: rand::random(), ..changed }).await {
-            Ok(id) => self.0.offers.announcements.add(id, row),
-            // The next check tries again.
-            Err(failure) => tracing::debug!(target: "neblo", %failure, "cannot tell others about a change"),
+        let Ok(offer) = self.offer(&Publication { secret_key: rand::random(), ..changed }) else { return };
+        let id = offer.id();
+        self.0.offers.announcements.add(row, offer);
+        // The user may have unpublished or republished it meanwhile.
+        let now = self.store().run(move |store| store.publication(row)).await;
+        if !matches!(now, Ok(Some(now)) if now.state == PublicationState::SourceLost) {
+            self.0.offers.announcements.withdraw_some(row, |other| *other == id);
         }
     }
 
@@ -76,7 +79,6 @@ impl Service {
             if self.switch_to_copy(publication.row).await.unwrap_or(false) {
                 continue;
             }
-            self.withdraw(self.0.offers.announcements.list(publication.row)).await;
             if let Err(problem) = self.forget(publication.row).await {
                 tracing::warn!(target: "neblo", %problem, "cannot forget an earlier version of a file");
             }

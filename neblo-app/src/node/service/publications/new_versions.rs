@@ -176,7 +176,6 @@ impl Service {
             Ok(if again || Upkeep::read(store, row).follow { earlier } else { Vec::new() })
         };
         for earlier in self.store().run(read).await.unwrap_or_default() {
-            self.withdraw(self.0.offers.announcements.list(earlier.row)).await;
             if let Err(problem) = self.forget(earlier.row).await {
                 tracing::warn!(target: "neblo", %problem, "cannot take back an earlier version");
             }

@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use futures::{StreamExt, stream};
-use neblo_behaviour::protocol::interface::{Announcement, Failure, PublicationId};
+use neblo_behaviour::protocol::interface::{Announcement, Failure};
+use neblo_behaviour::swarm::{Offer, OfferState};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::RwLock;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 use super::{
     announcements::Announcements,
@@ -40,14 +41,10 @@ const SHORTEST_PAUSE: Duration = Duration::from_secs(60);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1_800);
 /// The pause takes this many times as long as the checks. Thousands of files on a network drive then cause little traffic.
 const PAUSE_FACTOR: u32 = 20;
-/// Interval between attempts to announce what is missing. Tuned by hand.
-const RETRY_EVERY: Duration = Duration::from_secs(2);
 /// Interval at which the node looks for drives that have come back. Tuned by hand: looking costs little.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// Time for a leader to acknowledge a publication.
-const ANNOUNCE_WITHIN: Duration = Duration::from_secs(60);
-/// Concurrent announcements.
-const MAX_ANNOUNCEMENTS: usize = 4;
+/// Sources that are checked at once.
+const MAX_CHECKS: usize = 4;
 
 /// The current publications.
 #[derive(Debug)]
@@ -63,8 +60,6 @@ pub(in crate::node::service) struct Offers {
     source_problems: Mutex<BTreeMap<PublicationRow, String>>,
     /// Missing files that may come back with their drive, one for each lost publication.
     gone: Mutex<BTreeMap<PublicationRow, PathBuf>>,
-    /// Reasons why an announcement is missing.
-    announce_problems: Mutex<BTreeMap<PublicationRow, String>>,
     /// Publications whose source has gone since the last warning.
     newly_lost: AtomicUsize,
     /// The same for those that have changed, so that their user can publish the new version.
@@ -87,18 +82,11 @@ impl Offers {
             endings: Endings::default(),
             source_problems: Mutex::default(),
             gone: Mutex::default(),
-            announce_problems: Mutex::default(),
             newly_lost: AtomicUsize::new(0),
             newly_changed: AtomicUsize::new(0),
             check_micros: AtomicU64::new(0),
             running_checks: Mutex::default(),
         })
-    }
-
-    /// Records an announcement that a leader acknowledged.
-    pub(super) fn record_announced(&self, id: PublicationId, row: PublicationRow) {
-        self.announcements.add(id, row);
-        self.announce_problems().remove(&row);
     }
 
     /// Records the start of a check. Returns `false` if the publication is being checked already.
@@ -119,14 +107,13 @@ impl Offers {
         self.gone.lock()
     }
 
-    fn announce_problems(&self) -> MutexGuard<'_, BTreeMap<PublicationRow, String>> {
-        self.announce_problems.lock()
-    }
-
     /// Tells why a publication is not, or not fully, available.
     pub(super) fn explain(&self, row: PublicationRow) -> Option<String> {
         let reason = self.source_problems().get(&row).cloned();
-        reason.or_else(|| self.announce_problems().get(&row).cloned())
+        reason.or_else(|| match self.announcements.state(row) {
+            OfferState::Failed(failure) => Some(failure::describe(&failure)),
+            _ => None,
+        })
     }
 }
 
@@ -153,8 +140,8 @@ impl Service {
         find_day(SystemTime::now(), self.handle().clock_ahead())
     }
 
-    /// Announces a publication and returns its id.
-    pub(super) async fn announce(&self, publication: &Publication) -> Result<PublicationId, Failure> {
+    /// Keeps a publication announced until the offer is dropped.
+    pub(super) fn offer(&self, publication: &Publication) -> Result<Offer, Failure> {
         let since = u32::try_from(publication.created / 86_400).ok().filter(|day| *day > 0);
         let metadata = match publication.state {
             PublicationState::Published => &publication.metadata,
@@ -166,25 +153,13 @@ impl Service {
             payload: payload.map_err(|_| Failure::Invalid("metadata"))?,
             expiry_day: publication.expiry_day,
         };
-        let announced = timeout(ANNOUNCE_WITHIN, self.handle().announce(announcement, publication.allow_weak));
-        announced.await.unwrap_or(Err(Failure::TimedOut))
+        Ok(self.handle().clone().with_weak_anonymity(publication.allow_weak).offer(announcement))
     }
 
-    /// Withdraws announcements.
-    pub(in crate::node::service) async fn withdraw(&self, ids: Vec<PublicationId>) {
-        for id in ids {
-            self.0.offers.announcements.remove(&id);
-            self.0.net.forget_publication(&id);
-            if let Err(failure) = self.handle().withdraw(id).await {
-                tracing::debug!(target: "neblo", %failure, "cannot withdraw");
-            }
-        }
-    }
-
-    /// Deletes a publication from the database, ends its streams, and deletes the files that only this one needed.
+    /// Withdraws a publication, deletes it from the database, ends its streams, and deletes the files that only this one needed.
     pub(super) async fn forget(&self, row: PublicationRow) -> Result<(), Problem> {
+        self.0.offers.announcements.withdraw(row);
         self.0.offers.source_problems().remove(&row);
-        self.0.offers.announce_problems().remove(&row);
         self.0.offers.gone().remove(&row);
         let service = self.clone();
         let had_copy = run_blocking(move || {
@@ -192,6 +167,8 @@ impl Service {
             let publication = store.publication(row)?;
             let mut roots = store.roots_of(row)?;
             store.remove_publication(row)?;
+            // A check of the sources may have offered it again before its row was gone.
+            offers.announcements.withdraw(row);
             offers.endings.end(row, Status::NotOffered);
             if !store.is_in_place() {
                 // The files may belong to the next node.
@@ -252,7 +229,8 @@ impl Service {
         }
         loop {
             let all = self.read_publications().await;
-            stream::iter(all).for_each_concurrent(MAX_ANNOUNCEMENTS, |publication| self.maintain(publication)).await;
+            stream::iter(all).for_each_concurrent(MAX_CHECKS, |publication| self.maintain(publication)).await;
+            self.offer_missing().await;
             // Thousands are lost at once when a disk is removed.
             let changed = self.0.offers.newly_changed.swap(0, Ordering::Relaxed);
             if changed > 0 {
@@ -266,11 +244,6 @@ impl Service {
             // Without the time for announcements, which says nothing about the drives.
             let took = Duration::from_micros(self.0.offers.check_micros.swap(0, Ordering::Relaxed));
             let next_check = Instant::now() + choose_pause(took);
-            let mut is_missing = true;
-            while is_missing && Instant::now() < next_check {
-                sleep(RETRY_EVERY).await;
-                is_missing = self.announce_missing().await;
-            }
             while Instant::now() < next_check {
                 sleep_until(next_check.min(Instant::now() + LOOK_EVERY)).await;
                 self.offer_returned().await;
@@ -285,23 +258,19 @@ impl Service {
         })
     }
 
-    /// Announces publications without an announcement, as after a start. Returns whether there were any. Their sources
-    /// are not checked, because they may have many files.
-    async fn announce_missing(&self) -> bool {
-        let mut missing = self.read_publications().await;
-        missing.retain(|it| {
-            it.state == PublicationState::Published && self.0.offers.announcements.list(it.row).is_empty()
-        });
-        let is_any = !missing.is_empty();
-        let announced = stream::iter(missing).for_each_concurrent(MAX_ANNOUNCEMENTS, |mut publication| async move {
-            self.announce_if_due(&mut publication).await;
-        });
-        announced.await;
-        is_any
+    /// Offers the publications that their check has left without an offer, such as those that are now read from another copy.
+    async fn offer_missing(&self) {
+        for publication in self.read_publications().await {
+            if publication.state == PublicationState::Published
+                && self.0.offers.announcements.list(publication.row).is_empty()
+            {
+                self.offer_if_due(publication).await;
+            }
+        }
     }
 
     /// Checks the source of a publication. Then withdraws, announces or renews it as needed.
-    pub(super) async fn maintain(&self, mut publication: Publication) {
+    pub(super) async fn maintain(&self, publication: Publication) {
         let row = publication.row;
         let (service, checked) = (self.clone(), publication.clone());
         let disk = self.0.disks.find(&publication.path);
@@ -357,7 +326,7 @@ impl Service {
                     }
                     if has_copy || !has_changed {
                         // Others still hear that it has changed.
-                        self.withdraw(self.0.offers.announcements.list(row)).await;
+                        self.0.offers.announcements.withdraw(row);
                     }
                 }
                 if has_changed {
@@ -376,13 +345,13 @@ impl Service {
             }
             None => drop(self.0.offers.source_problems().remove(&row)),
         }
-        self.announce_if_due(&mut publication).await;
+        self.offer_if_due(publication).await;
     }
 
-    /// Announces a publication if it is missing or expires soon.
-    async fn announce_if_due(&self, publication: &mut Publication) {
-        let row = publication.row;
-        let before = self.0.offers.announcements.list(row);
+    /// Offers a publication if it has no offer, or expires soon.
+    async fn offer_if_due(&self, mut publication: Publication) {
+        let (row, announcements) = (publication.row, &self.0.offers.announcements);
+        let before = announcements.list(row);
         let old = publication.expiry_day <= self.today().saturating_add(RENEWAL_DAYS);
         // The last announcement of a lost source says that it has changed.
         let returns = publication.state == PublicationState::SourceLost;
@@ -390,36 +359,36 @@ impl Service {
         if !old && !before.is_empty() && !returns {
             return;
         }
-        let stored_key = publication.secret_key;
+        let (stored_key, stored_day) = (publication.secret_key, publication.expiry_day);
         if old {
             publication.secret_key = rand::random();
             publication.expiry_day = self.today().saturating_add(LIFETIME_DAYS);
         }
-        let id = match self.announce(publication).await {
-            Ok(id) => id,
-            Err(failure) if before.is_empty() => {
-                self.0.offers.announce_problems().insert(row, failure::describe(&failure));
+        let Ok(offer) = self.offer(&publication) else { return };
+        let (id, mut key, mut day) = (offer.id(), publication.secret_key, publication.expiry_day);
+        // A new key is saved only after a leader has it. Until then, the node may not know the network's date.
+        if old && let Err(failure) = offer.wait_until_held(Duration::ZERO).await {
+            tracing::debug!(target: "neblo", %failure, "cannot renew a publication yet");
+            if !before.is_empty() && !returns {
+                // The old offer stays, and the next check tries again.
                 return;
             }
-            // The old announcement stays, and the next check tries again.
-            Err(failure) => return tracing::debug!(target: "neblo", %failure, "cannot renew a publication yet"),
-        };
-        self.0.offers.record_announced(id, row);
-        // Saved only after a leader acknowledged it, so that a failure is retried even after a restart.
-        let (key, day) = (publication.secret_key, publication.expiry_day);
+            (key, day) = (stored_key, stored_day);
+        }
+        announcements.add(row, offer);
         let saved = self.store().run(move |store| store.set_announced(row, &stored_key, &key, day));
         match saved.await {
-            // The old announcement goes last, so that searches always find one.
-            Ok(true) => self.withdraw(before).await,
+            // The old offer goes last, so that searches always find one.
+            Ok(true) => announcements.withdraw_some(row, |other| *other != id && before.contains(other)),
             // The user unpublished or republished it meanwhile.
-            Ok(false) => self.withdraw(vec![id]).await,
-            // The disk may be full. The announcement stays until the node stops.
+            Ok(false) => announcements.withdraw_some(row, |other| *other == id),
+            // The disk may be full. The offer stays until the node stops.
             Err(error) if before.is_empty() => {
                 tracing::debug!(target: "neblo", %error, "cannot save an announcement");
             }
             Err(error) => {
                 tracing::warn!(target: "neblo", %error, "cannot renew a publication");
-                self.withdraw(vec![id]).await;
+                announcements.withdraw_some(row, |other| *other == id);
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use futures::Stream;
 use parking_lot::Mutex;
@@ -126,7 +127,7 @@ impl Service {
             }
             Err(_) => self.remove_unused().await,
         }
-        // The leader has just acknowledged it, but the swarm's event may not have arrived.
+        // A leader has just had it, even if its path has broken since.
         let state = api::PublicationState::Offered;
         let described = api::Publication { state, ..self.describe_publication(&published?, &Look::Same) };
         let _reader_gone = events.send(PublishEvent::Published(described)).await;
@@ -149,43 +150,34 @@ impl Service {
         }
         let _reader_gone = events.send(PublishEvent::Announcing).await;
         let nobody_waits = || Problem::new(Code::Interrupted, "nobody waits for the link any more");
-        let id = tokio::select! {
+        let cannot = |failure| self.find_cause("publish", failure::explain("publish", &failure));
+        // Each early return drops the offer, which withdraws it.
+        let offer = self.offer(&publication).map_err(cannot)?;
+        tokio::select! {
             biased;
-            announced = self.announce(&publication) => {
-                announced.map_err(|failure| self.find_cause("publish", failure::explain("publish", &failure)))?
-            }
-            // Dropping the announcement withdraws it.
             () = events.closed() => return Err(nobody_waits()),
-        };
+            held = offer.wait_until_held(Duration::ZERO) => held.map_err(cannot)?,
+        }
         let now = publication.clone();
-        let saved = if events.is_closed() {
-            Err(nobody_waits())
-        } else {
-            // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
-            let save = move |store: &Store| {
-                let is_same = |it: &Publication| it.metadata.name == now.metadata.name;
-                if again && !store.publications_at(&now.path)?.iter().any(is_same) {
-                    return Ok(None);
-                }
-                let saved = save_publication(store, now, &source.entries)?;
-                place.map_or(Ok(()), |place| store.set_publication_place(saved.0, &place))?;
-                store.set_attributes(saved.0, &source.attributes)?;
-                upkeep.save(store, saved.0)?;
-                Ok(Some(saved))
-            };
-            let unpublished = || Problem::new(Code::NotFound, "it was unpublished while the node read it");
-            self.store().run(save).await.map_err(Problem::from).and_then(|saved| saved.ok_or_else(unpublished))
-        };
-        let earlier = match saved {
-            Ok((row, earlier)) => {
-                publication.row = row;
-                earlier
+        // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
+        let save = move |store: &Store| {
+            let is_same = |it: &Publication| it.metadata.name == now.metadata.name;
+            if again && !store.publications_at(&now.path)?.iter().any(is_same) {
+                return Ok(None);
             }
-            Err(problem) => {
-                self.withdraw(vec![id]).await;
-                return Err(problem);
-            }
+            let saved = save_publication(store, now, &source.entries)?;
+            place.map_or(Ok(()), |place| store.set_publication_place(saved.0, &place))?;
+            store.set_attributes(saved.0, &source.attributes)?;
+            upkeep.save(store, saved.0)?;
+            Ok(Some(saved))
         };
+        let unpublished = || Problem::new(Code::NotFound, "it was unpublished while the node read it");
+        let (row, earlier) = self.store().run(save).await?.ok_or_else(unpublished)?;
+        publication.row = row;
+        let id = offer.id();
+        self.0.offers.announcements.add(row, offer);
+        self.0.offers.announcements.withdraw_some(row, |other| *other != id);
+        self.0.offers.source_problems().remove(&row);
         let is_file = |path: &Path| !self.0.offers.copies.contains(path);
         let is_moved = |earlier: &Publication| {
             earlier.path != publication.path && is_file(&earlier.path) && is_file(&publication.path)
@@ -196,10 +188,6 @@ impl Service {
                 format!("you published the same content from {before} before; the node now reads it from {now}");
             let _reader_gone = events.send(PublishEvent::Warning { message }).await;
         }
-        let before = self.0.offers.announcements.list(publication.row);
-        self.0.offers.record_announced(id, publication.row);
-        self.0.offers.source_problems().remove(&publication.row);
-        self.withdraw(before).await;
         Ok(publication)
     }
 
@@ -215,10 +203,7 @@ impl Service {
         }
         let unpublished = self.describe_publications(chosen.clone()).await;
         for Publication { row, .. } in chosen {
-            self.withdraw(self.0.offers.announcements.list(row)).await;
             self.forget(row).await?;
-            // A check of the sources may have announced it again before its row was gone.
-            self.withdraw(self.0.offers.announcements.list(row)).await;
         }
         Ok(Unpublished { unpublished })
     }

@@ -1,15 +1,14 @@
 //! Local addresses that others reach by a link. The node announces them, and exposes them again after a restart.
 
 use std::collections::BTreeMap;
-use std::future::pending;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use neblo_behaviour::protocol::interface::{Announcement, Failure};
+use neblo_behaviour::swarm::{Offer, OfferState};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Notify, watch};
-use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 use super::server::TunnelServer;
 use crate::{
@@ -25,8 +24,6 @@ use crate::{
 const SETTING: &str = "exposed";
 /// Most exposed addresses. Tuned by hand.
 const MAX_EXPOSED: usize = 64;
-/// Pause before another try to announce.
-const PAUSE: Duration = Duration::from_secs(2);
 /// Time for a new node to find a larger subgroup. Until then, a small one is not a failure. Tuned by hand.
 const LARGER_SUBGROUP_WITHIN: Duration = Duration::from_secs(15);
 /// Services do not expire.
@@ -69,20 +66,9 @@ impl Exposure {
 struct Exposed {
     exposure: Exposure,
     announcement: Announcement,
-    /// Result of the last announcement, if there was one.
-    announced: watch::Receiver<Option<Result<(), Problem>>>,
-    /// Tells the node to announce it now, because a command needs it.
-    announce_now: Arc<Notify>,
+    /// `None` after a restart, until its random time has come or a command needs it.
+    offer: Option<Offer>,
     server: Arc<TunnelServer>,
-}
-
-impl Exposed {
-    /// Returns the reason why others cannot use it.
-    fn reason(&self) -> Option<String> {
-        let announced = self.announced.borrow();
-        let missing = announced.as_ref().and_then(|announced| announced.as_ref().err());
-        missing.map(|problem| problem.message.clone()).or_else(|| self.server.refusal())
-    }
 }
 
 impl std::fmt::Debug for Exposure {
@@ -118,8 +104,10 @@ impl Service {
             }
         };
         for exposure in saved {
-            if let Err(problem) = self.start_exposing(exposure, true) {
-                tracing::warn!(target: "neblo", %problem, "cannot expose an address again");
+            let (service, key) = (self.clone(), exposure.to.clone());
+            match self.start_exposing(exposure) {
+                Ok(_) => drop(tokio::spawn(service.offer_after_start(key))),
+                Err(problem) => tracing::warn!(target: "neblo", %problem, "cannot expose an address again"),
             }
         }
         Ok(())
@@ -140,35 +128,26 @@ impl Service {
         }
         let key = to.to_string();
         self.check_nodes("expose a service", request.allow_weak).await?;
-        let is_new = self.start_exposing(Exposure::new(&to, request.allow_weak), false)?;
+        let is_new = self.start_exposing(Exposure::new(&to, request.allow_weak))?;
         // Stops exposing the address if this fails, or if the caller goes away.
         let guard = ExposeGuard { service: self, key: &key, keep: !is_new };
-        let announced = self.0.exposures.lock().get(&key).map(|exposed| exposed.announced.clone());
-        let mut announced = announced.ok_or_else(not_exposed)?;
-        let has_failed = matches!(*announced.borrow_and_update(), Some(Err(_)));
-        if has_failed && !is_new {
-            // An earlier request saw that failure. This one waits for the next try.
-            announced.changed().await.map_err(|_| not_exposed())?;
-        }
-        // `announce` has its own deadline.
-        let result = announced.wait_for(Option::is_some).await.map_err(|_| not_exposed())?.clone();
-        result.unwrap_or(Ok(()))?;
+        let (offer, stop) = self.offer_exposure(&key).ok_or_else(not_exposed)?;
+        let held = stop.run_until_cancelled(offer.wait_until_held(LARGER_SUBGROUP_WITHIN)).await;
+        held.ok_or_else(not_exposed)?.map_err(|failure| self.explain_unexposed(&failure))?;
+        drop(offer);
         self.save_exposures().await?;
         guard.keep();
         let exposed = self.exposed().into_iter().find(|exposed| exposed.to == key).ok_or_else(not_exposed)?;
         Ok(api::Exposed { warning: self.check_anonymity().await?, ..exposed })
     }
 
-    /// Starts to announce and serve an address. Returns false if it is exposed already. It may then accept weak anonymity from now on.
-    ///
-    /// With `after_restart`, it announces the address at a random time, or when a command needs it.
-    fn start_exposing(&self, exposure: Exposure, after_restart: bool) -> Result<bool, Problem> {
+    /// Starts to serve an address. Returns false if it is exposed already. It may then accept weak anonymity from now on.
+    fn start_exposing(&self, exposure: Exposure) -> Result<bool, Problem> {
         let to: Endpoint = exposure.to.parse()?;
         let announcement = exposure.announcement(&self.config().network)?;
         let mut all = self.0.exposures.lock();
         if let Some(existing) = all.get_mut(&exposure.to) {
             existing.exposure.allow_weak |= exposure.allow_weak;
-            existing.announce_now.notify_one();
             return Ok(false);
         }
         if all.len() >= MAX_EXPOSED {
@@ -177,7 +156,6 @@ impl Service {
         }
         let cannot = |failure| failure::explain("expose a service", &failure);
         let incoming = self.handle().incoming_to(&announcement).map_err(cannot)?;
-        let (results, announced) = watch::channel(None);
         let server = Arc::new(TunnelServer::new(
             to,
             exposure.password,
@@ -185,63 +163,47 @@ impl Service {
             self.0.served_streams.clone(),
             self.0.tunnels.orderly_end.clone(),
         ));
-        let serving = server.clone().accept_tunnels(incoming);
-        let announcing = self.clone().keep_announcing(exposure.to.clone(), announcement.clone(), results);
-        let (service, announce_now) = (self.clone(), Arc::new(Notify::new()));
-        let needed = announce_now.clone();
-        let announcing = async move {
-            if after_restart {
-                tokio::select! {
-                    () = service.wait_after_start() => {}
-                    () = needed.notified() => {}
-                }
-            }
-            announcing.await;
-        };
-        tokio::spawn(serving);
-        tokio::spawn(server.stop().clone().run_until_cancelled_owned(announcing));
-        all.insert(exposure.to.clone(), Exposed { exposure, announcement, announced, announce_now, server });
+        tokio::spawn(server.clone().accept_tunnels(incoming));
+        all.insert(exposure.to.clone(), Exposed { exposure, announcement, offer: None, server });
         Ok(true)
     }
 
-    /// Announces a service until a leader accepts it. The protocol renews it from then on.
-    async fn keep_announcing(
-        self,
-        to: String,
-        announcement: Announcement,
-        results: watch::Sender<Option<Result<(), Problem>>>,
-    ) {
-        let began = Instant::now();
-        loop {
-            let allow_weak = self.0.exposures.lock().get(&to).is_some_and(|exposed| exposed.exposure.allow_weak);
-            let announced = self.handle().announce(announcement.clone(), allow_weak).await;
-            if matches!(announced, Err(Failure::TooWeak { .. })) && began.elapsed() < LARGER_SUBGROUP_WITHIN {
-                sleep(PAUSE).await;
-                continue;
-            }
-            let is_over = matches!(announced, Ok(_) | Err(Failure::Closed));
-            let what = "expose a service";
-            let result = announced.map(drop).map_err(|failure| self.find_cause(what, failure::explain(what, &failure)));
-            results.send_replace(Some(result));
-            if is_over {
-                return pending().await;
-            }
-            sleep(PAUSE).await;
+    /// Keeps an exposed address announced from now on. Returns another offer to wait for, and the token that ends the exposure.
+    fn offer_exposure(&self, key: &str) -> Option<(Offer, CancellationToken)> {
+        let mut all = self.0.exposures.lock();
+        let exposed = all.get_mut(key)?;
+        let handle = self.handle().clone().with_weak_anonymity(exposed.exposure.allow_weak);
+        exposed.offer = Some(handle.offer(exposed.announcement.clone()));
+        Some((handle.offer(exposed.announcement.clone()), exposed.server.stop().clone()))
+    }
+
+    async fn offer_after_start(self, key: String) {
+        if self.0.stopping.run_until_cancelled(self.wait_after_start()).await.is_some() {
+            self.offer_exposure(&key);
         }
+    }
+
+    fn explain_unexposed(&self, failure: &Failure) -> Problem {
+        self.find_cause("expose a service", failure::explain("expose a service", failure))
     }
 
     /// Lists the exposed addresses.
     pub fn exposed(&self) -> Vec<api::Exposed> {
-        let all = self.0.exposures.lock();
-        let exposed = all.values().map(|exposed| api::Exposed {
-            link: exposed.exposure.link(&self.config().network).to_string(),
-            to: exposed.exposure.to.clone(),
-            offered: self.0.net.is_held(&exposed.announcement.id()),
-            reason: exposed.reason(),
-            connections: exposed.server.connections(),
-            warning: None,
-        });
-        exposed.collect()
+        let describe = |exposed: &Exposed| {
+            let state = exposed.offer.as_ref().map(Offer::state);
+            api::Exposed {
+                link: exposed.exposure.link(&self.config().network).to_string(),
+                to: exposed.exposure.to.clone(),
+                offered: state == Some(OfferState::Held),
+                reason: match state {
+                    Some(OfferState::Failed(failure)) => Some(self.explain_unexposed(&failure).message),
+                    _ => exposed.server.refusal(),
+                },
+                connections: exposed.server.connections(),
+                warning: None,
+            }
+        };
+        self.0.exposures.lock().values().map(describe).collect()
     }
 
     /// Stops exposing the address of a link. Its connections break.
@@ -258,13 +220,12 @@ impl Service {
     fn stop_exposing(&self, key: &str) {
         let Some(exposed) = self.0.exposures.lock().remove(key) else { return };
         exposed.server.stop().cancel();
-        let (id, service) = (exposed.announcement.id(), self.clone());
+        let service = self.clone();
         tokio::spawn(async move {
             // A later save may have included this address. It must not return at the next start.
             if let Err(problem) = service.save_exposures().await {
                 tracing::warn!(target: "neblo", %problem, "cannot save what is exposed");
             }
-            service.withdraw(vec![id]).await;
         });
     }
 }
@@ -310,11 +271,15 @@ mod tests {
         let service = node.service();
         let exposure = Exposure::new(&Endpoint::Localhost(8080), true);
         let is_announced = async || service.protocol_status().await.unwrap().publications == 1;
-        assert!(service.start_exposing(exposure.clone(), true).unwrap());
+        let saved = serde_json::to_string(&[exposure]).unwrap();
+        service.store().set_setting(SETTING, &saved).unwrap();
+        service.resume_exposures().await.unwrap();
+        assert_eq!(service.exposed().len(), 1);
         for _ in 0..100 {
             assert!(!is_announced().await);
         }
-        assert!(!service.start_exposing(exposure, false).unwrap());
+        let (command, request) = (service.clone(), ExposeRequest { to: "8080".into(), allow_weak: true });
+        tokio::spawn(async move { command.expose(request).await });
         let announced = async { while !is_announced().await {} };
         tokio::time::timeout(Duration::from_secs(20), announced).await.expect("in time");
     }

@@ -1,0 +1,91 @@
+//! Keeps publications announced.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use super::Handle;
+use crate::protocol::interface::{Announcement, Failure, PublicationId};
+use crate::swarm::offers::OfferState;
+use crate::swarm::timeout::timeout;
+
+impl Handle {
+    /// Keeps a publication announced until you drop the returned [`Offer`].
+    ///
+    /// You may call it before the node has joined a network. The node tries again after each failure. In a subgroup of fewer than four
+    /// members, it announces nothing unless this handle accepts [weak anonymity](Self::with_weak_anonymity).
+    ///
+    /// Several offers of one publication count as one, which ends with the last. Do not also [`withdraw`](Self::withdraw) it.
+    pub fn offer(&self, announcement: Announcement) -> Offer {
+        let id = announcement.id();
+        self.shared.offers.lock().add(id, announcement, self.allow_weak, self.shared.next_number());
+        self.shared.waker.wake();
+        Offer { id, handle: self.clone() }
+    }
+}
+
+/// A publication that stays announced. [`Handle::offer`] returns it. Dropping it withdraws the publication.
+#[must_use = "dropping an offer withdraws it"]
+pub struct Offer {
+    id: PublicationId,
+    handle: Handle,
+}
+
+impl Offer {
+    /// Returns the id of the publication. Streams to it carry this id.
+    pub fn id(&self) -> PublicationId {
+        self.id
+    }
+
+    /// Returns whether a leader has the publication, or why not. If none has stored it by the handle's deadline, the reason is
+    /// [`NoPath`](Failure::NoPath).
+    pub fn state(&self) -> OfferState {
+        match self.handle.shared.offers.lock().find(self.id) {
+            Some(wish) if wish.is_late(self.handle.deadline) => OfferState::Failed(Failure::NoPath),
+            Some(wish) => wish.state.clone(),
+            None => OfferState::Failed(Failure::Closed),
+        }
+    }
+
+    /// Waits until a leader has the publication. After a failure, the node still goes on trying.
+    ///
+    /// A subgroup is too small for a moment while it forms, or when a leader becomes a guest in another one. So this counts as a failure
+    /// only after `patience`.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Handle::announce`].
+    pub async fn wait_until_held(&self, patience: Duration) -> Result<(), Failure> {
+        let began = Instant::now();
+        let held = poll_fn(|cx| {
+            let mut offers = self.handle.shared.offers.lock();
+            let Some(wish) = offers.find(self.id) else { return Poll::Ready(Err(Failure::Closed)) };
+            match &wish.state {
+                OfferState::Held => return Poll::Ready(Ok(())),
+                OfferState::Failed(Failure::TooWeak { .. }) if began.elapsed() < patience => {}
+                OfferState::Failed(failure) => return Poll::Ready(Err(failure.clone())),
+                OfferState::Announcing => {}
+            }
+            wish.register(cx.waker());
+            Poll::Pending
+        });
+        match timeout(self.handle.deadline, held).await {
+            Some(held) => held,
+            None => Err(self.handle.explain_timeout(self.handle.allow_weak).await),
+        }
+    }
+}
+
+impl fmt::Debug for Offer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Offer").finish_non_exhaustive()
+    }
+}
+
+impl Drop for Offer {
+    fn drop(&mut self) {
+        self.handle.shared.offers.lock().remove(self.id);
+        self.handle.shared.waker.wake();
+    }
+}

@@ -1,0 +1,202 @@
+//! The publications that programs offer. The behaviour passes each to the node, and again after each failure.
+//!
+//! Once a leader has stored a publication, the node renews it by itself, also over other paths and leaders.
+
+use std::collections::{BTreeSet, HashMap};
+use std::task::{Context, Waker};
+use std::time::{Duration, Instant};
+
+use futures::FutureExt;
+use futures_timer::Delay;
+use libp2p_identity::PeerId;
+
+use crate::protocol::backoff::Backoff;
+use crate::protocol::interface::{Announcement, Answer, Command, Failure, PublicationId, Token};
+
+/// Pauses after a failure inside this node. A subgroup is often too small only for a moment, and another try sends nothing.
+const PAUSE: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(2) };
+/// Pauses after a leader has refused. It may have no room for thousands of publications, and each try loads three relays.
+const PAUSE_IF_REFUSED: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(120) };
+
+/// The state of an [`Offer`](super::Offer).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OfferState {
+    /// No leader has the publication at the moment. The node is announcing it.
+    Announcing,
+    /// A leader has it, so others can find it.
+    Held,
+    /// The last try has failed. The node tries again, unless it has [stopped](Failure::Closed).
+    Failed(Failure),
+}
+
+/// A publication that a program wants to be announced.
+#[derive(Debug)]
+pub(super) struct Wish {
+    pub(super) state: OfferState,
+    /// `None` once a leader has stored it.
+    announcement: Option<Announcement>,
+    allow_weak: bool,
+    /// Number of its offers.
+    offers: usize,
+    /// The number of its commands.
+    token: Token,
+    since: Instant,
+    failures: u32,
+    retry_at: Option<Instant>,
+    /// Tasks that wait for another state.
+    wakers: Vec<Waker>,
+}
+
+impl Wish {
+    /// Whether no leader has stored it within this time.
+    pub(super) fn is_late(&self, deadline: Duration) -> bool {
+        self.state == OfferState::Announcing && self.announcement.is_some() && self.since.elapsed() > deadline
+    }
+
+    /// Wakes a task after the next try.
+    pub(super) fn register(&mut self, waker: &Waker) {
+        if !self.wakers.iter().any(|other| other.will_wake(waker)) {
+            self.wakers.push(waker.clone());
+        }
+    }
+
+    fn set_state(&mut self, state: OfferState) {
+        self.state = state;
+        self.wakers.drain(..).for_each(Waker::wake);
+    }
+
+    fn to_command(&self) -> Option<Command<PeerId>> {
+        let announcement = self.announcement.clone()?;
+        Some(Command::Announce { token: self.token, announcement, allow_weak: self.allow_weak })
+    }
+}
+
+/// All offered publications. Each list grows only with the offers that the program holds.
+#[derive(Debug, Default)]
+pub(super) struct Offers {
+    wishes: HashMap<PublicationId, Wish>,
+    tokens: HashMap<Token, PublicationId>,
+    retries: BTreeSet<(Instant, PublicationId)>,
+    /// Runs until the first retry.
+    timer: Option<(Instant, Delay)>,
+    /// Commands that the behaviour has not taken yet.
+    commands: Vec<Command<PeerId>>,
+    is_closed: bool,
+}
+
+impl Offers {
+    /// Adds an offer. Several offers of one publication share a wish. It accepts weak anonymity if one of them has.
+    pub(super) fn add(&mut self, id: PublicationId, announcement: Announcement, allow_weak: bool, token: Token) {
+        if self.is_closed {
+            return;
+        }
+        let wish = self.wishes.entry(id).or_insert_with(|| Wish {
+            state: OfferState::Announcing,
+            announcement: Some(announcement),
+            allow_weak,
+            offers: 0,
+            token,
+            since: Instant::now(),
+            failures: 0,
+            retry_at: None,
+            wakers: Vec::new(),
+        });
+        self.tokens.insert(wish.token, id);
+        wish.offers += 1;
+        let has_paused = wish.retry_at.take().is_some_and(|at| self.retries.remove(&(at, id)));
+        if wish.offers == 1 || has_paused || allow_weak && !wish.allow_weak {
+            wish.allow_weak |= allow_weak;
+            self.commands.extend(wish.to_command());
+        }
+        if wish.announcement.is_some() {
+            // The new offer waits for a try of its own.
+            wish.state = OfferState::Announcing;
+        }
+    }
+
+    /// Removes an offer. After the last one, the node withdraws the publication.
+    pub(super) fn remove(&mut self, id: PublicationId) {
+        let Some(wish) = self.wishes.get_mut(&id) else { return };
+        wish.offers -= 1;
+        if wish.offers == 0 {
+            self.tokens.remove(&wish.token);
+            if let Some(at) = wish.retry_at {
+                self.retries.remove(&(at, id));
+            }
+            self.wishes.remove(&id);
+            // Nobody waits for the answer.
+            self.commands.push(Command::Withdraw { token: 0, publication: id });
+        }
+    }
+
+    /// Returns `None` once the behaviour has ended.
+    pub(super) fn find(&mut self, id: PublicationId) -> Option<&mut Wish> {
+        self.wishes.get_mut(&id)
+    }
+
+    /// Takes the commands for the node, also those of retries that are due.
+    pub(super) fn take_commands(&mut self, cx: &mut Context<'_>) -> Vec<Command<PeerId>> {
+        while let Some(&(at, id)) = self.retries.first() {
+            let pause = at.saturating_duration_since(Instant::now());
+            if !pause.is_zero() {
+                self.timer.take_if(|(until, _)| *until != at);
+                let (_, timer) = self.timer.get_or_insert_with(|| (at, Delay::new(pause)));
+                if timer.poll_unpin(cx).is_pending() {
+                    break;
+                }
+            }
+            self.retries.pop_first();
+            if let Some(wish) = self.wishes.get_mut(&id) {
+                wish.retry_at = None;
+                self.commands.extend(wish.to_command());
+            }
+        }
+        std::mem::take(&mut self.commands)
+    }
+
+    /// Records the node's answer to a command. Returns whether a retry now waits for [`take_commands`](Self::take_commands).
+    pub(super) fn on_answer(&mut self, token: Token, answer: Answer) -> bool {
+        let Some((id, wish)) = self.tokens.get(&token).and_then(|id| Some((*id, self.wishes.get_mut(id)?))) else {
+            return false;
+        };
+        if let Some(at) = wish.retry_at.take() {
+            self.retries.remove(&(at, id));
+        }
+        match answer {
+            Answer::Failed(failure) if wish.announcement.is_some() => {
+                let pause = if failure == Failure::Refused { PAUSE_IF_REFUSED } else { PAUSE };
+                let at = Instant::now() + pause.after(wish.failures);
+                (wish.retry_at, wish.failures) = (Some(at), wish.failures.saturating_add(1));
+                wish.set_state(OfferState::Failed(failure));
+                return self.retries.insert((at, id));
+            }
+            Answer::Announced(_) => {
+                wish.announcement = None;
+                wish.set_state(OfferState::Held);
+            }
+            _ => {}
+        }
+        false
+    }
+
+    /// Records that a leader has a publication again.
+    pub(super) fn on_held(&mut self, id: PublicationId) {
+        // Before the first answer, the event may be about an earlier offer that is being withdrawn.
+        if let Some(wish) = self.wishes.get_mut(&id).filter(|wish| wish.announcement.is_none()) {
+            wish.set_state(OfferState::Held);
+        }
+    }
+
+    /// Records the end of the publishing path. The leader drops all publications, and the node announces them over the next path.
+    pub(super) fn on_path_lost(&mut self) {
+        let held = self.wishes.values_mut().filter(|wish| wish.state == OfferState::Held);
+        held.for_each(|wish| wish.state = OfferState::Announcing);
+    }
+
+    /// Ends all offers, because the behaviour ends.
+    pub(super) fn close(&mut self) {
+        let open = std::mem::replace(self, Self { is_closed: true, ..Self::default() });
+        open.wishes.into_values().flat_map(|wish| wish.wakers).for_each(Waker::wake);
+    }
+}
