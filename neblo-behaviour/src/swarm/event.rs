@@ -1,10 +1,10 @@
-//! Events that the swarm reports for a NEBLO node.
+//! Events that the swarm reports for a NEBLO node, and those of a lookup.
 
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 
 use crate::address::{AddrRange, OverlayAddr};
-use crate::protocol::interface::{PublicationId, Purpose};
+use crate::protocol::interface::{Failure, Hit, PublicationId, Purpose};
 
 /// A change in the node's state, as the swarm reports it.
 ///
@@ -71,4 +71,28 @@ pub enum Event {
     /// Another node runs with the identity of this one, as after copying a machine. They cut each other off. Peers report it again and
     /// again until one of the two has ended.
     Twin,
+}
+
+/// An event of a [`Lookup`](super::Lookup).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum LookupEvent {
+    /// New hits.
+    Hits {
+        /// The hits. Key and payload of each belong together, but the payload may be a lie.
+        hits: Vec<Hit>,
+        /// Number of leaders that have answered so far.
+        answered: u32,
+        /// Number of leaders that got the query.
+        asked: u32,
+    },
+    /// The lookup ended. No more hits will come.
+    Ended {
+        /// Number of leaders that answered.
+        answered: u32,
+        /// Number of leaders that got the query.
+        asked: u32,
+    },
+    /// The lookup failed. No more hits will come.
+    Failed(Failure),
 }

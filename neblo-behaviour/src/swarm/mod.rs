@@ -47,9 +47,9 @@ pub use crate::protocol::interface::{
 };
 pub use behaviour::{Behaviour, SwarmConfig};
 pub use callbacks::{Forwarder, MessageReceiver, MigrationHandler, RegenerationHandler, RequestReceiver, Transit};
-pub use event::Event;
+pub use event::{Event, LookupEvent};
 pub use handle::{
-    Ask, Delivery, Directory, DirectoryEvent, ExactIndex, Handle, Incoming, IncomingStream, Lookup, LookupEvent,
+    Ask, Delivery, Directory, DirectoryEvent, ExactIndex, Finder, Found, Handle, Incoming, IncomingStream, Lookup,
     Messages, Offer, Race, Requests, Responder, ResponseHandle, Service,
 };
 pub use offers::OfferState;

@@ -5,11 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
-use neblo_behaviour::{
-    OverlayAddr,
-    protocol::interface::Hit,
-    swarm::{Lookup, LookupEvent},
-};
+use neblo_behaviour::{protocol::interface::Hit, swarm::LookupEvent};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -28,14 +24,14 @@ const MAX_HITS_OF_LEADER: usize = 256;
 
 /// The leaders of a search, counted.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct LeaderCount {
-    pub(super) answered: u32,
-    pub(super) asked: u32,
+struct LeaderCount {
+    answered: u32,
+    asked: u32,
 }
 
 impl LeaderCount {
     /// Whether all leaders have answered. Under the paper's policy none are counted, so this is always true.
-    pub(super) fn all_answered(self) -> bool {
+    fn all_answered(self) -> bool {
         self.answered == self.asked
     }
 }
@@ -77,52 +73,6 @@ struct Found {
     exceeds_limit: bool,
     /// Whether a leader may have more hits than it sent.
     is_cut: bool,
-}
-
-/// Answers from leaders, as they arrive.
-pub(super) struct Answers {
-    lookup: Lookup,
-    /// Hits by subgroup and registration. A publisher that has moved or restarted may be listed twice, and only one hit reaches it.
-    seen: BTreeSet<(OverlayAddr, u64)>,
-    pub(super) leaders: LeaderCount,
-    /// Number of hits by subgroup.
-    per_leader: BTreeMap<OverlayAddr, usize>,
-    /// Most hits that a leader sends.
-    limit: usize,
-    /// Whether a leader has sent that many, so it may have more.
-    is_cut: bool,
-}
-
-impl Answers {
-    /// The next valid hits of new publications; the list may be empty. `None` once all leaders have answered or the time is over.
-    pub(super) async fn next(&mut self) -> Result<Option<Vec<(Hit, Metadata)>>, Problem> {
-        match self.lookup.next().await {
-            Some(LookupEvent::Hits { hits, answered, asked }) => {
-                self.leaders = LeaderCount { answered, asked };
-                let mut found = Vec::new();
-                for hit in hits {
-                    // A leader that is asked twice sends its hits twice.
-                    if !self.seen.insert((hit.subgroup, hit.registration)) {
-                        continue;
-                    }
-                    let from_leader = self.per_leader.entry(hit.subgroup).or_default();
-                    *from_leader += 1;
-                    self.is_cut |= *from_leader >= self.limit;
-                    // Anyone can announce anything. Payloads that are not metadata are ignored.
-                    if let Ok(metadata) = Metadata::decode(&hit.payload) {
-                        found.push((hit, metadata));
-                    }
-                }
-                Ok(Some(found))
-            }
-            Some(LookupEvent::Ended { answered, asked }) => {
-                self.leaders = LeaderCount { answered, asked };
-                Ok(None)
-            }
-            Some(LookupEvent::Failed(failure)) => Err(failure::explain("search", &failure)),
-            _ => Ok(None),
-        }
-    }
 }
 
 impl Service {
@@ -210,8 +160,28 @@ impl Service {
     ) -> Result<LeaderCount, Problem> {
         let limit = request.limit.clamp(1, 1000);
         let window = Duration::from_millis(request.timeout_ms.clamp(100, 3_600_000));
-        let mut answers = self.ask_leaders(query, wanted, window, request.allow_weak)?;
-        while let Some(mut hits) = answers.next().await? {
+        let encoded = query.encode().map_err(|error| Problem::usage(format!("cannot send this query: {error}")))?;
+        let mut lookup =
+            self.handle().lookup(encoded, u16::try_from(wanted).unwrap_or(u16::MAX), window, request.allow_weak);
+        let mut leaders = LeaderCount::default();
+        // The registrations that each leader has sent. One that is asked twice sends its hits twice.
+        let mut seen = BTreeMap::<_, BTreeSet<u64>>::new();
+        while let Some(event) = lookup.next().await {
+            let mut hits = match event {
+                LookupEvent::Hits { hits, answered, asked } => {
+                    leaders = LeaderCount { answered, asked };
+                    let new =
+                        hits.into_iter().filter(|hit| seen.entry(hit.subgroup).or_default().insert(hit.registration));
+                    // Anyone can announce anything. Payloads that are not metadata are ignored.
+                    new.filter_map(|hit| Metadata::decode(&hit.payload).ok().map(|it| (hit, it))).collect::<Vec<_>>()
+                }
+                LookupEvent::Ended { answered, asked } => {
+                    leaders = LeaderCount { answered, asked };
+                    break;
+                }
+                LookupEvent::Failed(failure) => return Err(failure::explain("search", &failure)),
+                _ => break,
+            };
             // A folder that was published again may be there twice.
             let name_earlier = |it: &Metadata| it.earlier().map(|root| (it.name.clone(), root)).collect::<Vec<_>>();
             let outdated: BTreeSet<_> = hits.iter().flat_map(|(_, metadata)| name_earlier(metadata)).collect();
@@ -240,37 +210,17 @@ impl Service {
                 let is_outdated = is_outdated(&metadata);
                 let since_day = Metadata::decode_since(&hit.payload).filter(|day| *day <= self.today());
                 if events.send(CommandSearchEvent { event, since_day, is_outdated }).await.is_err() {
-                    return Ok(answers.leaders);
+                    return Ok(leaders);
                 }
             }
-            let LeaderCount { answered, asked } = answers.leaders;
+            let LeaderCount { answered, asked } = leaders;
             let sent = events.send(SearchEvent::Answered { answered, asked }.into()).await;
             if sent.is_err() || found.exceeds_limit {
                 break;
             }
         }
-        found.is_cut = answers.is_cut;
-        Ok(answers.leaders)
-    }
-
-    /// Sends a query to all leaders.
-    pub(super) fn ask_leaders(
-        &self,
-        query: &query::Query,
-        limit: usize,
-        window: Duration,
-        allow_weak: bool,
-    ) -> Result<Answers, Problem> {
-        let encoded = query.encode().map_err(|error| Problem::usage(format!("cannot send this query: {error}")))?;
-        let limit = u16::try_from(limit).unwrap_or(u16::MAX);
-        Ok(Answers {
-            lookup: self.handle().lookup(encoded, limit, window, allow_weak),
-            seen: BTreeSet::new(),
-            leaders: LeaderCount::default(),
-            per_leader: BTreeMap::new(),
-            limit: usize::from(limit).min(MAX_HITS_OF_LEADER),
-            is_cut: false,
-        })
+        found.is_cut = seen.values().any(|hits| hits.len() >= wanted.min(MAX_HITS_OF_LEADER));
+        Ok(leaders)
     }
 }
 

@@ -11,8 +11,8 @@ use super::Behaviour;
 use crate::protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Purpose, Token};
 use crate::protocol::node::Input;
 use crate::swarm::counters::count;
-use crate::swarm::event::Event;
-use crate::swarm::handle::{DirectoryEvent, LookupEvent, Pending, Request};
+use crate::swarm::event::{Event, LookupEvent};
+use crate::swarm::handle::{DirectoryEvent, Pending, Request};
 
 /// Unanswered commands. Further ones fail with `Overloaded`.
 const MAX_PENDING: usize = 4096;

@@ -7,9 +7,10 @@ use futures::SinkExt;
 use futures::channel::{mpsc, oneshot};
 use libp2p_identity::PeerId;
 
-use super::{Handle, LookupEvent};
+use super::Handle;
 use crate::protocol::interface::{Answer, Command, Failure, Token};
 use crate::swarm::callbacks::{RangeHandler, Registration};
+use crate::swarm::event::LookupEvent;
 use crate::swarm::shared::{Permit, Shared};
 use crate::swarm::stream::ConnectCall;
 use crate::swarm::timeout::timeout;

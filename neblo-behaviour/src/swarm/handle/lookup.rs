@@ -1,4 +1,4 @@
-//! The events of a running lookup.
+//! Sends a query to all leaders, and returns their hits.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -9,32 +9,31 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, StreamExt};
 use futures_timer::Delay;
 
-use super::commands::CancelGuard;
-use crate::protocol::interface::{Failure, Hit};
+use super::Handle;
+use super::commands::{CancelGuard, Pending, Request};
+use crate::protocol::interface::{Command, Failure};
+use crate::protocol::leader_rpc::LONGEST_WINDOW;
+use crate::swarm::event::LookupEvent;
 use crate::swarm::timeout::create_delay;
 
-/// An event of a [`Lookup`].
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub enum LookupEvent {
-    /// New hits.
-    Hits {
-        /// The hits. Key and payload of each belong together, but the payload may be a lie.
-        hits: Vec<Hit>,
-        /// Number of leaders that have answered so far.
-        answered: u32,
-        /// Number of leaders that got the query.
-        asked: u32,
-    },
-    /// The lookup ended. No more hits will come.
-    Ended {
-        /// Number of leaders that answered.
-        answered: u32,
-        /// Number of leaders that got the query.
-        asked: u32,
-    },
-    /// The lookup failed. No more hits will come.
-    Failed(Failure),
+/// Events of a lookup that wait for the application. Further hits are dropped.
+const MAX_EVENTS: usize = 64;
+
+impl Handle {
+    /// Sends a query to all leaders, anonymously. Returns a stream of their hits, which ends after `window`.
+    ///
+    /// Each leader returns at most `limit` hits. The last event of the stream reports a failure, if there is one.
+    pub fn lookup(&self, query: Vec<u8>, limit: u16, window: Duration, allow_weak: bool) -> Lookup {
+        let guard = self.create_guard();
+        let token = guard.token;
+        let (hits, events) = mpsc::channel(MAX_EVENTS);
+        let within = window.min(LONGEST_WINDOW) + self.polled_within;
+        let command = Command::Lookup { token, query, limit, window, allow_weak };
+        let this = self.clone();
+        let request = Request::Run { token, command, pending: Pending::Lookup(hits) };
+        let sent = Some(async move { this.submit(request).await }.boxed());
+        Lookup { sent, events, guard, within, time_limit: None, ended: false }
+    }
 }
 
 /// A stream of [`LookupEvent`]s. The last one is `Ended` or `Failed`.
@@ -56,17 +55,6 @@ pub struct Lookup {
 impl std::fmt::Debug for Lookup {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Lookup").field("ended", &self.ended).finish_non_exhaustive()
-    }
-}
-
-impl Lookup {
-    pub(super) fn new(
-        sent: BoxFuture<'static, Result<(), Failure>>,
-        events: mpsc::Receiver<LookupEvent>,
-        guard: CancelGuard,
-        within: Duration,
-    ) -> Self {
-        Self { sent: Some(sent), events, guard, within, time_limit: None, ended: false }
     }
 }
 

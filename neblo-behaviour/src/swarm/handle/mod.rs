@@ -3,7 +3,8 @@
 //! | a program | in |
 //! |---|---|
 //! | joins and leaves a network | `membership`, `ready`, `known_peers` |
-//! | serves a name or link, and opens others | `service`, `service_link`, `open`, `race` |
+//! | serves a name or link, and opens others | `service`, `service_link`, `open` |
+//! | finds a publisher that answers | `finder`, `race` |
 //! | sends messages, and answers them | `questions`, `messages`, `response`, `receivers`, `handlers` |
 //! | announces, searches and connects | `publications`, `offer`, `lookup`, `incoming` |
 //! | keeps an index, in case its node leads | `directory`, `exact_index` |
@@ -32,6 +33,10 @@ mod publications;
 
 mod offer;
 
+mod lookup;
+
+mod finder;
+
 mod status;
 
 mod commands;
@@ -39,7 +44,6 @@ mod directory;
 mod exact_index;
 mod incoming;
 mod known_peers;
-mod lookup;
 mod race;
 mod receivers;
 mod response;
@@ -53,8 +57,9 @@ use futures::channel::mpsc;
 
 pub use self::directory::{Directory, DirectoryEvent};
 pub use self::exact_index::ExactIndex;
+pub use self::finder::{Finder, Found};
 pub use self::incoming::{Incoming, IncomingStream};
-pub use self::lookup::{Lookup, LookupEvent};
+pub use self::lookup::Lookup;
 pub use self::offer::Offer;
 pub use self::race::Race;
 pub use self::receivers::{Ask, Delivery, Messages, Requests, Responder};
@@ -87,7 +92,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// 3. [`ask`](Self::ask) sends a question to an overlay address, and [`answer`](Self::answer) answers it.
 /// 4. [`send`](Self::send) and [`request`](Self::request) send messages to several nodes at once.
 /// 5. [Handlers](Self::set_message_receiver) receive messages, or change them on their way.
-/// 6. [`offer`](Self::offer) and [`lookup`](Self::lookup) are for programs with a search of their own.
+/// 6. [`offer`](Self::offer), [`lookup`](Self::lookup) and [`find`](Self::find) are for programs with a search of their own.
 ///
 /// Dropping a future or a stream from this page cancels its work. When the behaviour is gone, all calls return
 /// [`Failure::Closed`](crate::Failure::Closed).

@@ -3,16 +3,13 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use futures::channel::{mpsc, oneshot};
+use futures::channel::oneshot;
 
-use super::{Directory, Handle, Incoming, Lookup, Pending, Request};
+use super::{Directory, Handle, Incoming, Pending, Request};
 use crate::protocol::interface::{Announcement, Answer, Command, Failure, Hit, PublicationId, Refusal};
-use crate::protocol::leader_rpc::LONGEST_WINDOW;
 use crate::swarm::stream::{AnonymousStream, ConnectCall, MAX_EARLY_DATA};
 use crate::swarm::timeout::timeout;
 
-/// Events of a lookup that wait for the application. Further hits are dropped.
-const MAX_EVENTS: usize = 64;
 /// Time limit for a stream, from the command to the end of the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -114,21 +111,7 @@ impl Handle {
         self.run_briefly(|token| Command::Withdraw { token, publication }).await.map(drop)
     }
 
-    /// Sends a query to all leaders, anonymously. Returns a stream of their hits, which ends after `window`.
-    ///
-    /// Each leader returns at most `limit` hits. The last event of the stream reports a failure, if there is one.
-    pub fn lookup(&self, query: Vec<u8>, limit: u16, window: Duration, allow_weak: bool) -> Lookup {
-        let guard = self.create_guard();
-        let token = guard.token;
-        let (hits, events) = mpsc::channel(MAX_EVENTS);
-        let within = window.min(LONGEST_WINDOW) + self.polled_within;
-        let command = Command::Lookup { token, query, limit, window, allow_weak };
-        let this = self.clone();
-        let request = Request::Run { token, command, pending: Pending::Lookup(hits) };
-        Lookup::new(Box::pin(async move { this.submit(request).await }), events, guard, within)
-    }
-
-    /// Opens an encrypted stream to the publisher of a hit. Neither side learns who the other one is. A [`Race`](super::Race) tries
+    /// Opens an encrypted stream to the publisher of a hit. Neither side learns who the other one is. A [`Finder`](super::Finder) tries
     /// several hits.
     ///
     /// # Errors
@@ -173,19 +156,20 @@ impl Handle {
         allow_weak: bool,
         data: &[u8],
     ) -> Result<(AnonymousStream, bool), Failure> {
-        if data.len() > MAX_EARLY_DATA {
-            return Err(Failure::Invalid("the early data is longer than 39 bytes"));
-        }
         let opened = self.open_session(hit, allow_weak, data.to_vec());
         timeout(CONNECT_TIMEOUT, opened).await.unwrap_or(Err(Failure::TimedOut))
     }
 
-    async fn open_session(
+    /// Opens a stream, without a time limit.
+    pub(super) async fn open_session(
         &self,
         hit: &Hit,
         allow_weak: bool,
         early: Vec<u8>,
     ) -> Result<(AnonymousStream, bool), Failure> {
+        if early.len() > MAX_EARLY_DATA {
+            return Err(Failure::Invalid("the early data is longer than 39 bytes"));
+        }
         let mut guard = self.create_guard();
         let token = guard.token;
         let (reply, answer) = oneshot::channel();

@@ -14,7 +14,7 @@ const SCHEME: &str = "neblo-service:";
 const MAX_NAME: usize = 255;
 
 /// The service that a program opens.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Target {
     /// The query for the leaders.
     pub(super) query: Vec<u8>,

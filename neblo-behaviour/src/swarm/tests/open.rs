@@ -1,10 +1,10 @@
-//! `Handle::open` with a script that answers its commands.
+//! `Handle::open` and `Handle::find` with a script that answers their commands.
 
 use super::streams::wait_for_request;
 use super::*;
 use crate::address::OverlayAddr;
 use crate::protocol::codec::Blob;
-use crate::protocol::interface::{Answer, Command, Failure, Hit, Refusal, Status, StreamHeader};
+use crate::protocol::interface::{Answer, Command, Failure, Hit, Refusal, Status, StreamHeader, key_query};
 use crate::protocol::seal::Keys;
 use crate::swarm::keys::SwarmKeys;
 
@@ -93,4 +93,49 @@ async fn a_service_whose_only_stream_fails_is_looked_up_again() {
         let Command::Connect { token, .. } = next_command(&mut nodes).await else { panic!("no stream") };
         answer(&mut nodes, token, Answer::Failed(Failure::StreamRefused(Refusal::Full)));
     }
+}
+
+#[tokio::test]
+async fn a_link_is_searched_by_its_key_first_and_then_by_its_name() {
+    let mut nodes = [memory().await];
+    let handle = nodes[0].behaviour().handle();
+    let opening = tokio::spawn(async move { handle.open_key("clock", [7; 32]).await });
+    answer_ready(&mut nodes).await;
+    // A leader is silent in the first round, so only the other four count.
+    for answered in [1, 2, 2, 2, 2] {
+        for wanted in [key_query(&[7; 32]), b"clock".to_vec()] {
+            let Command::Lookup { token, query, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
+            assert_eq!(query, wanted);
+            answer(&mut nodes, token, Answer::Hits { hits: vec![hit([8; 32], 1, 1)], answered: 1, asked: 2 });
+            answer(&mut nodes, token, Answer::LookupEnded { answered, asked: 2 });
+        }
+    }
+    assert_eq!(while_running(&mut nodes, opening).await.unwrap().err(), Some(Failure::NotFound));
+}
+
+#[tokio::test]
+async fn a_finder_opens_ahead_and_keeps_a_hit_while_its_own_path_is_missing() {
+    let mut nodes = [memory().await];
+    let mut finder = nodes[0].behaviour().handle().find(b"clock".to_vec(), 20, |hit| hit.key == [7; 32]);
+    let finding = tokio::spawn(async move {
+        finder.look_up(PATIENCE).await.unwrap();
+        finder.connect_ahead(&[]);
+        finder.collect().await;
+        assert_eq!((finder.found().hits.len(), finder.found().others.len()), (1, 1));
+        let mut failures = Vec::new();
+        while let Some((_, opened)) = finder.connect(&[]).await {
+            failures.extend(opened.err());
+        }
+        failures
+    });
+    let Command::Lookup { token, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
+    let hits = vec![hit([8; 32], 1, 1), hit([7; 32], 1, 2), hit([7; 32], 1, 2)];
+    answer(&mut nodes, token, Answer::Hits { hits, answered: 1, asked: 2 });
+    let failures = [Failure::NoPath, Failure::Gone];
+    for failure in failures.clone() {
+        let Command::Connect { token, hit, .. } = next_command(&mut nodes).await else { panic!("no stream") };
+        assert_eq!(hit.key, [7; 32]);
+        answer(&mut nodes, token, Answer::Failed(failure));
+    }
+    assert_eq!(while_running(&mut nodes, finding).await.unwrap(), failures);
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::{lookups::WINDOW, request::DownloadRequest};
+use super::request::DownloadRequest;
 use crate::{
     node::service::Service,
     problem::{Code, Problem},
@@ -39,7 +39,7 @@ impl Service {
                 return Ok(());
             }
             let allow_weak = *allow_weak.borrow();
-            let look = async || self.find(root, allow_weak, WINDOW, drop).await;
+            let look = async || self.find(root, allow_weak).await;
             // Its own network may be down.
             let Ok(found) = look().await else { continue };
             if !found.publishers.is_empty() {

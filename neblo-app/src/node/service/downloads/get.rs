@@ -9,7 +9,7 @@ use tokio::{sync::mpsc, time::sleep};
 
 use super::{
     destination::{CHECKING, View, choose_destination, compare_views, find_size},
-    lookups::{Found, WINDOW},
+    lookups::Found,
     progress::watch_download,
     request::{DownloadRequest, TIMEOUT},
 };
@@ -180,7 +180,7 @@ impl Service {
     /// Asks leaders for the link of a root.
     pub(super) async fn find_link(&self, root: Root, allow_weak: bool) -> Result<(Link, Vec<Hit>), Problem> {
         self.check_nodes("fetch", allow_weak).await?;
-        let Found { publishers: found, has_changed, leaders } = self.find(root, allow_weak, WINDOW, drop).await?;
+        let Found { publishers: found, has_changed, is_unanswered } = self.find(root, allow_weak).await?;
         if found.is_empty() {
             self.check_for_change(root, allow_weak, has_changed).await?;
         }
@@ -193,10 +193,8 @@ impl Service {
                 let hits = same.map(|(hit, _)| hit.clone()).collect();
                 Ok((link, hits))
             }
-            None if leaders.answered == 0 && leaders.asked > 0 => {
-                Err(Problem::new(Code::Unreachable, "the network does not answer")
-                    .hint("wait until the node is ready (`neblo status --wait-ready`), then try again"))
-            }
+            None if is_unanswered => Err(Problem::new(Code::Unreachable, "the network does not answer")
+                .hint("wait until the node is ready (`neblo status --wait-ready`), then try again")),
             None => Err(Problem::new(Code::NotFound, "nobody shares this now")
                 .hint("check the root; its publisher may come back: try again later")),
         }

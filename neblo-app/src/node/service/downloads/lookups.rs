@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use neblo_behaviour::protocol::interface::{Hit, in_turn};
-use tokio::time::timeout;
+use futures::StreamExt;
+use neblo_behaviour::protocol::interface::{Failure, Hit, in_turn};
+use neblo_behaviour::swarm::{Finder, LookupEvent};
 
 use crate::{
     content::Root,
     metadata::{Metadata, versions::find_newer},
-    node::service::{Service, search::LeaderCount},
+    node::service::{Service, failure},
     problem::{Code, Problem},
     query::Query,
 };
@@ -17,17 +18,38 @@ use crate::{
 pub(super) const WINDOW: Duration = Duration::from_secs(5);
 /// The same once a publisher was found. Lookups then repeat, and a dead leader must not delay each of them. Tuned by hand.
 pub(super) const WINDOW_AGAIN: Duration = Duration::from_secs(2);
-/// Time to collect more publications after the first. Tuned by hand: leaders answer within some tens of milliseconds.
-const COLLECT: Duration = Duration::from_millis(300);
-/// Most publications to try.
-const MAX_TRIED: usize = 20;
+/// Hits that each leader sends.
+const LIMIT: u16 = 20;
 
 /// The answers to a lookup of some content.
 pub(super) struct Found {
     pub(super) publishers: Vec<(Hit, Metadata)>,
     /// Whether a publisher says that its source has changed.
     pub(super) has_changed: bool,
-    pub(super) leaders: LeaderCount,
+    /// Whether no leader has answered.
+    pub(super) is_unanswered: bool,
+}
+
+impl Found {
+    /// Reads the last lookup of a finder for `root`.
+    pub(super) fn read(finder: &Finder, root: &Root) -> Self {
+        let found = finder.found();
+        let hits = in_turn(&mut rand::rng(), found.hits.clone(), |hit| hit.subgroup);
+        Self {
+            publishers: hits.into_iter().filter_map(|hit| read_metadata(&hit, root).map(|it| (hit, it))).collect(),
+            has_changed: found.others.iter().any(|hit| read_metadata(hit, root).is_some()),
+            is_unanswered: found.answered == 0 && found.asked > 0,
+        }
+    }
+}
+
+/// Reads the metadata of a hit for `root`. A leader may send hits for other content.
+fn read_metadata(hit: &Hit, root: &Root) -> Option<Metadata> {
+    Metadata::decode(&hit.payload).ok().filter(|metadata| metadata.root == *root)
+}
+
+pub(super) fn explain_lookup(failure: Failure) -> Problem {
+    failure::explain("search", &failure)
 }
 
 impl Service {
@@ -54,51 +76,30 @@ impl Service {
     }
 
     async fn find_newer(&self, root: &Root, allow_weak: bool) -> Option<Metadata> {
-        let mut answers = self.ask_leaders(&find_newer(root), MAX_TRIED, WINDOW_AGAIN, allow_weak).ok()?;
-        while let Ok(Some(found)) = answers.next().await {
+        let mut lookup = self.handle().lookup(find_newer(root).encode().ok()?, LIMIT, WINDOW_AGAIN, allow_weak);
+        while let Some(LookupEvent::Hits { hits, .. }) = lookup.next().await {
+            let mut found = hits.iter().filter_map(|hit| Metadata::decode(&hit.payload).ok());
             // A leader may send hits for other content.
-            if let Some((_, newer)) = found.into_iter().find(|(_, it)| it.replaces(root)) {
+            if let Some(newer) = found.find(|it| it.replaces(root)) {
                 return Some(newer);
             }
         }
         None
     }
 
-    /// Asks leaders for publications of `root`. It stops when all have answered, or some time after the first hit. It
-    /// takes hits from each subgroup in turn, so a leader gains nothing by answering first or sending many
-    /// (docs/threat-model.md). `on_first` gets the first hit at once.
-    pub(super) async fn find(
-        &self,
-        root: Root,
-        allow_weak: bool,
-        window: Duration,
-        on_first: impl FnOnce(Hit),
-    ) -> Result<Found, Problem> {
-        let mut answers = self.ask_leaders(&Query::Root(root), MAX_TRIED, window, allow_weak)?;
-        let mut all = Vec::new();
-        while let Some(mut found) = answers.next().await? {
-            // A leader may send hits for other content.
-            found.retain(|(_, metadata)| metadata.root == root);
-            all.append(&mut found);
-            if all.iter().any(|(_, metadata)| !metadata.is_changed()) {
-                break;
-            }
-        }
-        if let Some((first, _)) = all.iter().find(|(_, metadata)| !metadata.is_changed()) {
-            on_first(first.clone());
-        }
-        let collect = async {
-            while let Ok(Some(found)) = answers.next().await {
-                all.extend(found.into_iter().filter(|(_, metadata)| metadata.root == root));
-            }
-        };
-        // Late answers are ignored; the others suffice.
-        let _in_time = timeout(COLLECT, collect).await;
-        let count = all.len();
-        all.retain(|(_, metadata)| !metadata.is_changed());
-        let has_changed = all.len() < count;
-        let mut publishers = in_turn(&mut rand::rng(), all, |(hit, _)| hit.subgroup);
-        publishers.truncate(MAX_TRIED);
-        Ok(Found { publishers, has_changed, leaders: answers.leaders })
+    /// Creates a finder for the publishers of `root`.
+    pub(super) fn create_finder(&self, root: Root) -> Finder {
+        // Only queries with words can be too long.
+        let query = Query::Root(root).encode().unwrap_or_default();
+        self.handle().find(query, LIMIT, move |hit| read_metadata(hit, &root).is_some_and(|it| !it.is_changed()))
+    }
+
+    /// Asks leaders once for publications of `root`.
+    pub(super) async fn find(&self, root: Root, allow_weak: bool) -> Result<Found, Problem> {
+        let mut finder = self.create_finder(root);
+        finder.set_weak_anonymity(allow_weak);
+        finder.look_up(WINDOW).await.map_err(explain_lookup)?;
+        finder.collect().await;
+        Ok(Found::read(&finder, &root))
     }
 }

@@ -1,36 +1,30 @@
-//! Finds the publishers of some content and opens streams to them, one after the other.
+//! Opens streams to the publishers of some content with the library's [`Finder`], and tells the user why a download waits.
 
-use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use neblo_behaviour::{
-    Handle,
-    protocol::interface::{Failure, Hit, PublicationId, Refusal},
-    swarm::{AnonymousStream, Race},
+    protocol::backoff::Backoff,
+    protocol::interface::{Failure, Refusal},
+    swarm::{AnonymousStream, Finder},
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::{
-    lookups::{WINDOW, WINDOW_AGAIN},
+    lookups::{Found, WINDOW, WINDOW_AGAIN, explain_lookup},
     progress::DownloadProgress,
     request::DownloadRequest,
 };
 use crate::{
     content::Root,
-    node::service::{Service, failure, search::LeaderCount},
+    node::service::{Service, failure},
     problem::{Code, Problem},
     transfer::{EarlyRequest, NoMoreSources, Sources, StreamEnd},
 };
 
-/// First pause after a failure. It is short, because a broken path is often repaired at once. Tuned by hand.
-const PAUSE: Duration = Duration::from_millis(200);
-/// The longest pause.
-const LONG_PAUSE: Duration = Duration::from_secs(5);
-/// Lookups without a result before the content counts as unknown.
-const MAX_MISSES: u32 = 3;
+/// Pauses after failures. The first is short, because a broken path is often repaired at once.
+const PAUSE: Backoff = Backoff { first: Duration::from_millis(200), longest: Duration::from_secs(5) };
 /// Lookups without a publisher before a newer version counts as the reason. After a restart, its publisher may first
 /// announce that one.
 const MISSES_FOR_NEWER: u32 = 3;
@@ -46,26 +40,17 @@ pub(super) struct Publishers {
     allow_weak: watch::Receiver<bool>,
     progress: watch::Sender<DownloadProgress>,
     after_restart: bool,
-    /// Publications to try next.
-    queue: VecDeque<Hit>,
-    /// Publications that sent wrong data or refused.
-    excluded: BTreeSet<PublicationId>,
+    finder: Finder,
     /// The fault of the excluded publishers. Wrong data takes precedence over all other faults.
     fault: Option<Problem>,
-    current: Option<PublicationId>,
-    /// The publication of the last stream.
-    last: Option<Hit>,
     /// Gives it a turn.
     turns: Arc<Semaphore>,
     /// Allows it to open streams. It keeps this until it ends, or its publishers stay away.
     turn: Option<OwnedSemaphorePermit>,
-    /// The pause after the next failure.
-    pause: Duration,
-    race: Race,
+    /// Failures since the last stream.
+    failures: u32,
     /// Whether the content ever had a publisher.
     was_found: bool,
-    /// Lookups that all leaders answered without a hit.
-    missed: u32,
     /// Lookups without a publisher since the last one with any.
     absent: u32,
     /// The reason why no publishers are left.
@@ -82,88 +67,66 @@ impl Publishers {
         progress: watch::Sender<DownloadProgress>,
         turns: Arc<Semaphore>,
     ) -> Self {
+        let root = download.publication().root;
         Self {
+            finder: service.create_finder(root).with_hits(download.known_hits.clone()),
             service,
-            root: download.publication().root,
+            root,
             allow_weak,
             progress,
             after_restart: download.after_restart,
             // Known content is looked up until a publisher returns.
             was_found: download.after_restart || !download.known_hits.is_empty(),
-            missed: 0,
             absent: 0,
-            queue: download.known_hits.clone().into(),
-            excluded: BTreeSet::new(),
             fault: None,
-            current: None,
-            last: None,
             turns,
             turn: None,
-            pause: PAUSE,
-            race: Race::default(),
+            failures: 0,
             problem: None,
             is_unknown: false,
         }
     }
 
-    /// Looks up publications of the content. Returns a stream to the first publisher, which opens meanwhile.
+    /// Looks up publications of the content. A stream to the first publisher opens meanwhile.
     ///
     /// An error means that another lookup would not help.
-    async fn look_up(&mut self, early: &[u8]) -> Result<Option<FirstStream>, Problem> {
+    async fn look_up(&mut self, early: &[u8]) -> Result<(), Problem> {
         self.progress.send_modify(|progress| progress.record_step("looking for somebody who offers it"));
         let window = if self.was_found { WINDOW_AGAIN } else { WINDOW };
-        let allow_weak = self.allows_weak();
-        let mut first_stream = None;
-        let on_first = |hit: Hit| {
-            if !self.excluded.contains(&hit.id()) {
-                first_stream = Some(FirstStream::start(self.service.handle(), hit, allow_weak, early));
-            }
-        };
-        let found = self.service.find(self.root, allow_weak, window, on_first).await;
-        let mut has_changed = false;
-        let asked = found.map(|found| {
-            has_changed = found.has_changed;
-            let good = found.publishers.into_iter().map(|(hit, _)| hit);
-            self.queue = good.filter(|hit| !self.excluded.contains(&hit.id())).collect();
-            found.leaders
-        });
-        self.was_found |= !self.queue.is_empty();
-        self.absent = if self.queue.is_empty() && asked.is_ok() { self.absent.saturating_add(1) } else { 0 };
-        if has_changed && self.absent > 0 || self.absent >= MISSES_FOR_NEWER {
-            self.service.check_for_change(self.root, allow_weak, has_changed).await?;
+        let asked = self.finder.look_up(window).await.map_err(explain_lookup);
+        self.finder.connect_ahead(early);
+        self.finder.collect().await;
+        let found = Found::read(&self.finder, &self.root);
+        let count = found.publishers.len();
+        self.was_found |= count > 0;
+        self.absent = if count == 0 && asked.is_ok() { self.absent.saturating_add(1) } else { 0 };
+        if found.has_changed && self.absent > 0 || self.absent >= MISSES_FOR_NEWER {
+            let allow_weak = self.allows_weak();
+            self.service.check_for_change(self.root, allow_weak, found.has_changed).await?;
         }
-        if self.queue.is_empty() {
-            // The publisher's path may be under repair. Its leader holds our request until the path works again.
-            self.queue.extend(self.last.clone());
-        }
-        tracing::debug!(target: "neblo", found = self.queue.len(), ?asked, "looked for publishers");
-        self.progress.send_modify(|progress| progress.publishers = progress.publishers.max(self.queue.len()));
-        if self.queue.is_empty() {
-            let why = self.explain_none(asked.as_ref());
+        tracing::debug!(target: "neblo", found = count, ?asked, "looked for publishers");
+        self.progress.send_modify(|progress| progress.publishers = progress.publishers.max(count));
+        if !self.finder.has_next() {
+            let why = self.explain_none(asked.as_ref().map(|()| &found));
             self.progress.send_modify(|progress| progress.record_wait(why));
         }
-        self.check_lookup(asked).await?;
-        Ok(first_stream)
+        self.check_lookup(asked).await
     }
 
     /// Fails if another lookup would not help.
-    async fn check_lookup(&mut self, asked: Result<LeaderCount, Problem>) -> Result<(), Problem> {
+    async fn check_lookup(&mut self, asked: Result<(), Problem>) -> Result<(), Problem> {
         match asked {
-            Ok(_) if !self.queue.is_empty() => Ok(()),
-            Ok(asked) if !self.was_found && asked.all_answered() => {
-                self.missed += 1;
-                if self.missed < MAX_MISSES {
-                    // The publisher's path may be under repair.
-                    return Ok(());
-                }
-                self.service.check_nodes("fetch", self.allows_weak()).await?;
+            Ok(()) if self.finder.has_next() => Ok(()),
+            Ok(()) if !self.was_found && self.finder.is_unknown() => {
+                let allow_weak = self.allows_weak();
+                self.service.check_nodes("fetch", allow_weak).await?;
                 self.is_unknown = true;
                 Err(Problem::new(Code::NotFound, "nobody shares this now")
                     .hint("check the link; its publisher may come back: try again later"))
             }
             // A publisher that refuses a changed file may share the new version a moment later.
-            Ok(_) if self.absent < MISSES_FOR_NEWER => Ok(()),
-            Ok(_) => self.fault.clone().map_or(Ok(()), Err),
+            Ok(()) if self.absent < MISSES_FOR_NEWER => Ok(()),
+            Ok(()) => self.fault.clone().map_or(Ok(()), Err),
             Err(problem) if problem.code == Code::NotRunning => Err(problem),
             Err(problem) => {
                 // Other errors may pass.
@@ -184,37 +147,15 @@ impl Publishers {
     }
 
     /// Explains why no publisher was found.
-    fn explain_none(&self, asked: Result<&LeaderCount, &Problem>) -> String {
+    fn explain_none(&self, asked: Result<&Found, &Problem>) -> String {
         if let Some(trouble) = self.service.find_trouble() {
             return trouble.message;
         }
         match asked {
             Err(problem) => problem.message.clone(),
-            Ok(asked) if asked.answered == 0 && asked.asked > 0 => "the network does not answer".to_owned(),
+            Ok(found) if found.is_unanswered => "the network does not answer".to_owned(),
             Ok(_) if self.was_found => "its publisher is away, and nobody else offers it".to_owned(),
             Ok(_) => "nobody offers it now".to_owned(),
-        }
-    }
-}
-
-/// A stream to the first hit of a lookup. It opens while other leaders still answer, so the random order of the hits costs no time.
-struct FirstStream {
-    hit: Hit,
-    opening: JoinSet<Result<(AnonymousStream, bool), Failure>>,
-}
-
-impl FirstStream {
-    fn start(handle: &Handle, hit: Hit, allow_weak: bool, early: &[u8]) -> Self {
-        let (handle, to, early) = (handle.clone(), hit.clone(), early.to_vec());
-        let mut opening = JoinSet::new();
-        opening.spawn(async move { handle.connect_early(&to, allow_weak, &early).await });
-        Self { hit, opening }
-    }
-
-    async fn finish(mut self) -> Result<(AnonymousStream, bool), Failure> {
-        match self.opening.join_next().await {
-            Some(Ok(opened)) => opened,
-            _ => Err(Failure::Closed),
         }
     }
 }
@@ -255,13 +196,11 @@ impl Sources for Publishers {
         self.progress.send_modify(|progress| {
             if at_fault { progress.record_wait(end.to_string()) } else { progress.record_break(end.to_string()) }
         });
-        if at_fault && let Some(current) = self.current.take() {
-            self.excluded.insert(current);
-            if self.fault.as_ref().is_none_or(|fault| fault.code != Code::Integrity) {
-                self.fault = Some(explain_fault(end));
-            }
-            self.last = None;
-            self.queue.retain(|hit| hit.id() != current);
+        if at_fault
+            && self.finder.exclude_last()
+            && self.fault.as_ref().is_none_or(|fault| fault.code != Code::Integrity)
+        {
+            self.fault = Some(explain_fault(end));
         }
     }
 }
@@ -272,86 +211,42 @@ impl Publishers {
     /// It fails without a `problem` if it gave up its turn.
     async fn open_stream(&mut self, early: &[u8]) -> Result<(AnonymousStream, bool), NoMoreSources> {
         loop {
-            let first_stream = if self.queue.is_empty() {
-                self.look_up(early).await.map_err(|problem| self.end(problem))?
-            } else {
-                None
-            };
-            if let Some(first) = self.queue.pop_front() {
-                let (hit, connected) = self.connect(first, first_stream, early).await;
-                match connected {
-                    Ok(opened) => {
-                        self.record_connected(hit);
-                        return Ok(opened);
-                    }
-                    Err(failure) => {
-                        let is_lasting = match failure {
-                            Failure::Closed => true,
-                            Failure::TooWeak { .. } => self.ends_if_weak(),
-                            _ => false,
-                        };
-                        if is_lasting {
-                            return Err(self.end(failure::explain("fetch", &failure)));
-                        }
-                        self.record_failure(hit, &failure);
-                    }
-                }
+            self.finder.set_weak_anonymity(self.allows_weak());
+            if !self.finder.has_next() {
+                self.look_up(early).await.map_err(|problem| self.end(problem))?;
             }
-            if self.pause == LONG_PAUSE {
+            if self.finder.has_next() {
+                self.progress.send_modify(|progress| progress.record_step("a path to its publisher is being built"));
+            }
+            match self.finder.connect(early).await {
+                Some((_, Ok(opened))) => {
+                    self.failures = 0;
+                    self.progress.send_modify(DownloadProgress::record_connected);
+                    return Ok(opened);
+                }
+                Some((_, Err(failure))) => self.check_failure(&failure)?,
+                None => {}
+            }
+            let pause = PAUSE.after(self.failures);
+            self.failures = self.failures.saturating_add(1);
+            if pause == PAUSE.longest {
                 // Its publishers stay away, so another download may start.
                 self.turn = None;
-                sleep(self.pause).await;
+                sleep(pause).await;
                 return Err(NoMoreSources { why: "its publishers are away".to_owned() });
             }
-            sleep(self.pause).await;
-            self.pause = self.pause.saturating_mul(2).min(LONG_PAUSE);
+            sleep(pause).await;
         }
     }
 
-    /// Connects to the first publisher, or to the next ones if it is slow. Returns the hit that decided.
-    async fn connect(
-        &mut self,
-        first: Hit,
-        first_stream: Option<FirstStream>,
-        early: &[u8],
-    ) -> (Hit, Result<(AnonymousStream, bool), Failure>) {
-        self.progress.send_modify(|progress| progress.record_step("a path to its publisher is being built"));
-        let (handle, allow_weak) = (self.service.handle(), self.allows_weak());
-        // Hits are tried in random order, so another one may come first.
-        let mut first_stream = first_stream.filter(|stream| stream.hit == first);
-        let connect = |hit: Hit| {
-            let first_stream = first_stream.take();
-            async move {
-                match first_stream {
-                    Some(stream) => stream.finish().await,
-                    None => handle.connect_early(&hit, allow_weak, early).await,
-                }
-            }
-        };
-        let (hit, connected) = self.race.run(first, || self.queue.pop_front(), connect).await;
-        if let Err(failure) = &connected {
-            tracing::debug!(target: "neblo", %failure, "no stream to a publisher");
+    /// Tells the user why no stream has opened. Fails if another try would not help.
+    fn check_failure(&mut self, failure: &Failure) -> Result<(), NoMoreSources> {
+        tracing::debug!(target: "neblo", %failure, "no stream to a publisher");
+        if *failure == Failure::Closed || matches!(failure, Failure::TooWeak { .. }) && self.ends_if_weak() {
+            return Err(self.end(failure::explain("fetch", failure)));
         }
-        (hit, connected)
-    }
-
-    fn record_connected(&mut self, hit: Hit) {
-        self.current = Some(hit.id());
-        self.last = Some(hit.clone());
-        (self.pause, self.race) = (PAUSE, Race::default());
-        // If only the path breaks, this publisher is tried first again.
-        self.queue.push_front(hit);
-        self.progress.send_modify(|progress| progress.record_connected());
-    }
-
-    /// Records a failure that may pass. After the last publisher, leaders are asked again.
-    fn record_failure(&mut self, hit: Hit, failure: &Failure) {
         let why = match failure {
-            Failure::NoPath | Failure::NoRoute => {
-                // Our own path is missing, which is not the publisher's fault.
-                self.queue.push_front(hit);
-                "the node is still finding a way to the others".to_owned()
-            }
+            Failure::NoPath | Failure::NoRoute => "the node is still finding a way to the others".to_owned(),
             Failure::TooWeak { .. } => failure::describe(failure),
             Failure::StreamRefused(Refusal::Full) => {
                 "its publisher, or a relay on the way, has no room for another stream".to_owned()
@@ -364,6 +259,7 @@ impl Publishers {
         };
         let why = self.service.find_trouble().map_or(why, |trouble| trouble.message);
         self.progress.send_modify(|progress| progress.record_wait(why));
+        Ok(())
     }
 
     /// Records why another try would not help.
@@ -449,7 +345,7 @@ mod tests {
         publishers.wait_for_turn().await;
         assert_eq!(turns.available_permits(), MAX_AT_ONCE - 1);
         // It gives its turn to others while its publishers stay away.
-        publishers.pause = LONG_PAUSE;
+        publishers.failures = u32::MAX;
         let others = timeout(Duration::from_secs(20), turns.clone().acquire_many_owned(MAX_AT_ONCE as u32));
         tokio::select! {
             opened = publishers.open() => panic!("it has ended: {:?}", opened.err()),
