@@ -14,7 +14,7 @@
 //! | folder | does |
 //! |---|---|
 //! | `handle` | passes a program's calls to the behaviour, and results back |
-//! | `callbacks` | runs a program's handlers on threads |
+//! | `callbacks` | passes messages and requests to a program's streams and closures |
 //! | `offers` | keeps publications announced |
 //! | `behaviour` | runs the node, and carries out its decisions |
 //! | `connection` | reads and writes frames on one connection, and starts its streams |
@@ -46,11 +46,14 @@ pub use crate::protocol::interface::{
     Regeneration, Role, Status,
 };
 pub use behaviour::{Behaviour, SwarmConfig};
-pub use callbacks::{Forwarder, MessageReceiver, MigrationHandler, RegenerationHandler, RequestReceiver, Transit};
+pub use callbacks::{
+    Ask, Delivery, Forwarder, MessageReceiver, MigrationHandler, RegenerationHandler, RequestReceiver, Responder,
+    Transit,
+};
 pub use event::{Event, LookupEvent};
 pub use handle::{
-    Ask, Delivery, Directory, DirectoryEvent, ExactIndex, Finder, Found, Handle, Incoming, IncomingStream, Lookup,
-    Messages, Offer, Race, Requests, Responder, ResponseHandle, Service,
+    Directory, DirectoryEvent, ExactIndex, Finder, Found, Handle, Incoming, IncomingStream, Lookup, Messages, Offer,
+    Race, Requests, ResponseHandle, Service,
 };
 pub use offers::OfferState;
 pub use quic::QuicWindows;

@@ -65,24 +65,12 @@ impl Behaviour {
             }
             Request::Notify(command) => self.push_command(command),
             // The caller no longer waits, so it does not expect the handler.
-            Request::Register { reply, .. } | Request::RegisterRanges { reply, .. } if reply.is_canceled() => {}
-            Request::Register { port, registration, reply } => {
-                let result = self.callbacks.register(port, registration).map(|command| self.push_command(command));
+            Request::Register { reply, .. } if reply.is_canceled() => {}
+            Request::Register { slot, reader, reply } => {
+                let result = self.callbacks.register(slot, reader).map(|command| self.push_command(command));
                 let _ = reply.send(result);
             }
-            Request::Clear { port } => {
-                for command in self.callbacks.clear(port) {
-                    self.push_command(command);
-                }
-            }
-            Request::RegisterRanges { handler, reply } => {
-                let result = self.callbacks.set_range_handler(handler).map(|command| self.push_command(command));
-                let _ = reply.send(result);
-            }
-            Request::ClearRanges => {
-                let command = self.callbacks.clear_ranges();
-                self.push_command(command);
-            }
+            Request::Clear(port) => self.inputs.extend(self.callbacks.clear(port).into_iter().map(Input::Command)),
             Request::Permitted(request, permit) => {
                 drop(permit);
                 self.on_request(*request);
@@ -126,9 +114,7 @@ impl Behaviour {
             self.push_command(Command::ReplayRows);
         }
         for id in notes.unregistered {
-            if let Some(command) = self.callbacks.unregister(id) {
-                self.push_command(command);
-            }
+            self.inputs.extend(self.callbacks.unregister(id).into_iter().map(Input::Command));
         }
     }
 

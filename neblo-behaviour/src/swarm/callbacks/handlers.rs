@@ -1,24 +1,8 @@
 //! An application's handlers: closures, or types that implement these traits (NEBLO paper §4.2, §4.3).
 
-use crate::address::OverlayAddr;
-use crate::protocol::interface::{HandlerKind, Migration, Passage, Passing, Regeneration};
-use crate::swarm::handle::{Ask, Delivery, Handle, Responder};
-
-/// A message, request or response that this node forwards.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Transit {
-    /// Whether it is a message, a request or a response.
-    pub kind: Passing,
-    /// Its port.
-    pub port: u16,
-    /// The address it was sent to, before translation for a copy. For a response, the address of its request.
-    pub to: OverlayAddr,
-    /// Number of the copy; 0 is the primary.
-    pub copy: u8,
-    /// Its payload.
-    pub payload: Vec<u8>,
-}
+use super::jobs::{Ask, Delivery, Responder, Transit};
+use crate::protocol::interface::{Migration, Passage, Regeneration};
+use crate::swarm::handle::Handle;
 
 /// Receives messages (UD) that arrive at a port: `FnMut(&Handle, Delivery)`.
 pub trait MessageReceiver: Send + 'static {
@@ -78,36 +62,4 @@ impl<F: FnMut(&Handle, Regeneration) + Send + 'static> RegenerationHandler for F
     fn regenerate(&mut self, handle: &Handle, regeneration: Regeneration) {
         self(handle, regeneration);
     }
-}
-
-/// A handler for one port.
-pub(crate) enum PortHandler {
-    Messages(Box<dyn MessageReceiver>),
-    Requests(Box<dyn RequestReceiver>),
-    Forwarder(Passing, Box<dyn Forwarder>),
-}
-
-impl PortHandler {
-    pub(super) fn kind(&self) -> HandlerKind {
-        match self {
-            Self::Messages(_) => HandlerKind::MessageReceiver,
-            Self::Requests(_) => HandlerKind::RequestReceiver,
-            Self::Forwarder(passing, _) => forwarder_kind(*passing),
-        }
-    }
-}
-
-/// The kind of handler that inspects this kind of traffic.
-pub(super) fn forwarder_kind(passing: Passing) -> HandlerKind {
-    match passing {
-        Passing::Message => HandlerKind::MessageForwarder,
-        Passing::Request => HandlerKind::RequestForwarder,
-        Passing::Response => HandlerKind::ResponseForwarder,
-    }
-}
-
-/// A handler for ranges.
-pub(crate) enum RangeHandler {
-    Migration(Box<dyn MigrationHandler>),
-    Regeneration(Box<dyn RegenerationHandler>),
 }

@@ -9,7 +9,7 @@ use libp2p_identity::PeerId;
 
 use super::Handle;
 use crate::protocol::interface::{Answer, Command, Failure, Token};
-use crate::swarm::callbacks::{RangeHandler, Registration};
+use crate::swarm::callbacks::{Reader, Slot};
 use crate::swarm::event::LookupEvent;
 use crate::swarm::shared::{Permit, Shared};
 use crate::swarm::stream::ConnectCall;
@@ -24,14 +24,10 @@ pub(crate) enum Request {
     Run { token: Token, command: Command<PeerId>, pending: Pending },
     /// Run a command that has no answer.
     Notify(Command<PeerId>),
-    /// Set a handler or a receiver of a port.
-    Register { port: u16, registration: Registration, reply: oneshot::Sender<Result<(), Failure>> },
-    /// Remove all handlers of a port.
-    Clear { port: u16 },
-    /// Set a handler for ranges.
-    RegisterRanges { handler: RangeHandler, reply: oneshot::Sender<Result<(), Failure>> },
-    /// Remove the handlers for ranges.
-    ClearRanges,
+    /// Set a handler or a receiver.
+    Register { slot: Slot, reader: Reader, reply: oneshot::Sender<Result<(), Failure>> },
+    /// Remove all handlers of a port, or those of ranges.
+    Clear(Option<u16>),
     /// A request from a call that never waits.
     Permitted(Box<Request>, Permit),
 }

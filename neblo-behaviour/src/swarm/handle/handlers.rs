@@ -3,11 +3,10 @@
 use futures::channel::oneshot;
 
 use super::{Handle, Request};
-use crate::protocol::interface::{Command, Failure, Passing};
+use crate::protocol::interface::{Command, Failure, HandlerKind, RangeWork};
 use crate::protocol::node::check_port;
 use crate::swarm::callbacks::{
-    Forwarder, MessageReceiver, MigrationHandler, PortHandler, RangeHandler, RegenerationHandler, Registration,
-    RequestReceiver,
+    Forwarder, Job, MessageReceiver, MigrationHandler, Reader, RegenerationHandler, RequestReceiver, Slot,
 };
 
 /// # Handlers
@@ -47,8 +46,13 @@ impl Handle {
     ///
     /// - [`Invalid`](Failure::Invalid): the port is below 1,024.
     /// - [`Overloaded`](Failure::Overloaded): there is no thread left.
-    pub async fn set_message_receiver(&self, port: u16, receiver: impl MessageReceiver) -> Result<(), Failure> {
-        self.register(port, Registration::Handler(PortHandler::Messages(Box::new(receiver)))).await
+    pub async fn set_message_receiver(&self, port: u16, mut receiver: impl MessageReceiver) -> Result<(), Failure> {
+        self.set_closure(Slot::Port(port, HandlerKind::MessageReceiver), move |handle, job| {
+            if let Job::Message(delivery) = job {
+                receiver.receive(handle, delivery);
+            }
+        })
+        .await
     }
 
     /// Sets the handler for requests that arrive at a port (`set_receiver_handler_REQ` in the paper). It may answer at once or later.
@@ -56,8 +60,13 @@ impl Handle {
     /// # Errors
     ///
     /// The same as for [`set_message_receiver`](Self::set_message_receiver).
-    pub async fn set_request_receiver(&self, port: u16, receiver: impl RequestReceiver) -> Result<(), Failure> {
-        self.register(port, Registration::Handler(PortHandler::Requests(Box::new(receiver)))).await
+    pub async fn set_request_receiver(&self, port: u16, mut receiver: impl RequestReceiver) -> Result<(), Failure> {
+        self.set_closure(Slot::Port(port, HandlerKind::RequestReceiver), move |handle, job| {
+            if let Job::Request(ask, responder) = job {
+                receiver.receive(handle, ask, responder);
+            }
+        })
+        .await
     }
 
     /// Sets the handler for messages that this node forwards (`set_forwarder_handler_UD` in the paper). It must decide within 10 s.
@@ -68,7 +77,7 @@ impl Handle {
     ///
     /// The same as for [`set_message_receiver`](Self::set_message_receiver).
     pub async fn set_message_forwarder(&self, port: u16, forwarder: impl Forwarder) -> Result<(), Failure> {
-        self.set_forwarder(port, Passing::Message, forwarder).await
+        self.set_forwarder(port, HandlerKind::MessageForwarder, forwarder).await
     }
 
     /// Sets the handler for requests that this node forwards (`set_forwarder_handler_REQ` in the paper). It may also answer them.
@@ -79,7 +88,7 @@ impl Handle {
     ///
     /// The same as for [`set_message_receiver`](Self::set_message_receiver).
     pub async fn set_request_forwarder(&self, port: u16, forwarder: impl Forwarder) -> Result<(), Failure> {
-        self.set_forwarder(port, Passing::Request, forwarder).await
+        self.set_forwarder(port, HandlerKind::RequestForwarder, forwarder).await
     }
 
     /// Sets the handler for responses that this node forwards (`set_forwarder_handler_RES` in the paper). It has as much time as for a
@@ -89,18 +98,27 @@ impl Handle {
     ///
     /// The same as for [`set_message_receiver`](Self::set_message_receiver).
     pub async fn set_response_forwarder(&self, port: u16, forwarder: impl Forwarder) -> Result<(), Failure> {
-        self.set_forwarder(port, Passing::Response, forwarder).await
+        self.set_forwarder(port, HandlerKind::ResponseForwarder, forwarder).await
     }
 
-    async fn set_forwarder(&self, port: u16, passing: Passing, forwarder: impl Forwarder) -> Result<(), Failure> {
-        self.register(port, Registration::Handler(PortHandler::Forwarder(passing, Box::new(forwarder)))).await
+    async fn set_forwarder(&self, port: u16, kind: HandlerKind, mut forwarder: impl Forwarder) -> Result<(), Failure> {
+        self.set_closure(Slot::Port(port, kind), move |handle, job| {
+            if let Job::Transit(mut pending) = job {
+                let passage = forwarder.forward(handle, pending.transit.clone());
+                pending.answer(Ok(passage));
+            }
+        })
+        .await
     }
 
-    /// Sets a handler or a receiver of a port.
-    pub(super) async fn register(&self, port: u16, registration: Registration) -> Result<(), Failure> {
-        check_port(port)?;
+    async fn set_closure(&self, slot: Slot, closure: impl FnMut(&Handle, Job) + Send + 'static) -> Result<(), Failure> {
+        self.register(slot, Reader::Closure(Box::new(closure))).await
+    }
+
+    pub(super) async fn register(&self, slot: Slot, reader: Reader) -> Result<(), Failure> {
+        slot.port().map_or(Ok(()), check_port)?;
         let (reply, answer) = oneshot::channel();
-        self.submit(Request::Register { port, registration, reply }).await?;
+        self.submit(Request::Register { slot, reader, reply }).await?;
         self.wait_briefly(answer).await
     }
 
@@ -111,7 +129,7 @@ impl Handle {
     ///
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
     pub async fn clear_handlers(&self, port: u16) -> Result<(), Failure> {
-        self.submit(Request::Clear { port }).await
+        self.submit(Request::Clear(Some(port))).await
     }
 
     /// Sets the handler for ranges that moved to another node (`set_migrat_handler` in the paper). It sends their data to the new owner.
@@ -122,8 +140,13 @@ impl Handle {
     /// # Errors
     ///
     /// [`Overloaded`](Failure::Overloaded) if there is no thread for it.
-    pub async fn set_migration_handler(&self, handler: impl MigrationHandler) -> Result<(), Failure> {
-        self.register_ranges(RangeHandler::Migration(Box::new(handler))).await
+    pub async fn set_migration_handler(&self, mut handler: impl MigrationHandler) -> Result<(), Failure> {
+        self.set_closure(Slot::Migration, move |handle, job| {
+            if let Job::Range(RangeWork::Migration(migration), _) = job {
+                handler.migrate(handle, migration);
+            }
+        })
+        .await
     }
 
     /// Sets the handler for ranges whose owner died (`set_regen_handler` in the paper). It runs on the new owner and on all secondary
@@ -132,14 +155,13 @@ impl Handle {
     /// # Errors
     ///
     /// The same as for [`set_migration_handler`](Self::set_migration_handler).
-    pub async fn set_regeneration_handler(&self, handler: impl RegenerationHandler) -> Result<(), Failure> {
-        self.register_ranges(RangeHandler::Regeneration(Box::new(handler))).await
-    }
-
-    async fn register_ranges(&self, handler: RangeHandler) -> Result<(), Failure> {
-        let (reply, answer) = oneshot::channel();
-        self.submit(Request::RegisterRanges { handler, reply }).await?;
-        self.wait_briefly(answer).await
+    pub async fn set_regeneration_handler(&self, mut handler: impl RegenerationHandler) -> Result<(), Failure> {
+        self.set_closure(Slot::Regeneration, move |handle, job| {
+            if let Job::Range(RangeWork::Regeneration(regeneration), _) = job {
+                handler.regenerate(handle, regeneration);
+            }
+        })
+        .await
     }
 
     /// Removes the handlers for ranges. Waiting ranges count as complete.
@@ -148,7 +170,7 @@ impl Handle {
     ///
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
     pub async fn clear_range_handlers(&self) -> Result<(), Failure> {
-        self.submit(Request::ClearRanges).await
+        self.submit(Request::Clear(None)).await
     }
 
     /// Reports that a range handler has returned. The report follows the messages that the handler sent.

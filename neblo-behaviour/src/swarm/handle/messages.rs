@@ -1,14 +1,14 @@
 //! Sends messages and requests to overlay addresses, and receives them as streams.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::channel::oneshot;
 
+use super::receivers::Jobs;
 use super::{Handle, Messages, Pending, Request, Requests, ResponseHandle};
 use crate::address::OverlayAddr;
-use crate::protocol::interface::{Command, Failure, Recipients};
-use crate::swarm::callbacks::{FairQueue, Registration};
+use crate::protocol::interface::{Command, Failure, HandlerKind, Recipients};
+use crate::swarm::callbacks::{JobQueue, Reader, Slot};
 
 /// # Messages to overlay addresses
 ///
@@ -133,12 +133,10 @@ impl Handle {
     ///
     /// [`Invalid`](Failure::Invalid): the port is below 1,024.
     pub async fn message_receiver(&self, port: u16) -> Result<Messages, Failure> {
-        let (queue, id) = (Arc::<FairQueue<_>>::default(), self.shared.next_number());
-        self.register(port, Registration::Messages(id, queue.clone())).await?;
-        Ok(Messages::new(queue, id, self.shared.clone()))
+        self.receive(Slot::Port(port, HandlerKind::MessageReceiver)).await.map(Messages)
     }
 
-    /// Returns a stream of the requests that arrive at a port, each with a [`Responder`](super::Responder). It replaces an earlier
+    /// Returns a stream of the requests that arrive at a port, each with a [`Responder`](crate::Responder). It replaces an earlier
     /// receiver of requests.
     ///
     /// Up to 64 requests wait for your program. After that, one of the neighbour with the most waiting requests fails as
@@ -148,8 +146,11 @@ impl Handle {
     ///
     /// [`Invalid`](Failure::Invalid): the port is below 1,024.
     pub async fn request_receiver(&self, port: u16) -> Result<Requests, Failure> {
-        let (queue, id) = (Arc::<FairQueue<_>>::default(), self.shared.next_number());
-        self.register(port, Registration::Requests(id, queue.clone())).await?;
-        Ok(Requests::new(queue, id, self.shared.clone()))
+        self.receive(Slot::Port(port, HandlerKind::RequestReceiver)).await.map(Requests)
+    }
+
+    async fn receive(&self, slot: Slot) -> Result<Jobs, Failure> {
+        let jobs = Jobs { id: self.shared.next_number(), queue: JobQueue::default(), shared: self.shared.clone() };
+        self.register(slot, Reader::Stream(jobs.id, jobs.queue.clone())).await.map(|()| jobs)
     }
 }

@@ -62,7 +62,7 @@ pub use self::incoming::{Incoming, IncomingStream};
 pub use self::lookup::Lookup;
 pub use self::offer::Offer;
 pub use self::race::Race;
-pub use self::receivers::{Ask, Delivery, Messages, Requests, Responder};
+pub use self::receivers::{Messages, Requests};
 pub use self::response::ResponseHandle;
 pub use self::service::Service;
 

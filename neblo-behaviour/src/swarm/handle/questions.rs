@@ -6,9 +6,10 @@ use std::time::Duration;
 use futures::{FutureExt, StreamExt};
 use futures_timer::Delay;
 
-use super::{Ask, Handle, RETRY_AFTER, Responder};
+use super::{Handle, RETRY_AFTER};
 use crate::address::OverlayAddr;
 use crate::protocol::interface::Failure;
+use crate::swarm::callbacks::{Ask, Responder};
 use crate::swarm::timeout::timeout;
 
 /// Time limit for one answer. Then the question is sent again.

@@ -1,4 +1,4 @@
-//! Messages and requests that arrive at this node, and the streams that deliver them.
+//! The streams of messages and requests that arrive at this node.
 
 use std::fmt;
 use std::pin::Pin;
@@ -7,117 +7,53 @@ use std::task::{Context, Poll};
 
 use futures::Stream;
 
-use crate::address::OverlayAddr;
-use crate::protocol::interface::Failure;
-use crate::swarm::callbacks::FairQueue;
+use crate::swarm::callbacks::{Ask, Delivery, Job, JobQueue, Responder};
 use crate::swarm::shared::Shared;
 
-/// A message (UD) that arrived at this node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Delivery {
-    /// Its port.
-    pub port: u16,
-    /// The address it was sent to. Copies keep the original address.
-    pub to: OverlayAddr,
-    /// Number of the copy; 0 is the primary.
-    pub copy: u8,
-    /// Its payload.
-    pub payload: Vec<u8>,
+/// The jobs of one slot. Dropping this frees the slot.
+pub(super) struct Jobs {
+    /// Number of its registration.
+    pub(super) id: u64,
+    pub(super) queue: JobQueue,
+    pub(super) shared: Arc<Shared>,
 }
 
-/// A request (REQ) that arrived at this node. Answer it with its [`Responder`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ask {
-    /// Its port.
-    pub port: u16,
-    /// The address it was sent to. Copies keep the original address.
-    pub to: OverlayAddr,
-    /// Number of the copy; 0 is the primary.
-    pub copy: u8,
-    /// Its payload.
-    pub payload: Vec<u8>,
-}
-
-/// Answers one request. You may keep it and answer later, from any task. Dropping it refuses the request.
-#[derive(Debug)]
-pub struct Responder {
-    ask: Option<u64>,
-    shared: Arc<Shared>,
-}
-
-impl Responder {
-    pub(crate) fn new(ask: u64, shared: Arc<Shared>) -> Self {
-        Self { ask: Some(ask), shared }
-    }
-
-    /// Sends the response, at most 64 KiB, or refuses the request with `None`. The node drops a response that comes too late.
-    pub fn respond(mut self, payload: Option<Vec<u8>>) {
-        self.answer(payload.ok_or(Failure::Refused));
-    }
-
-    /// Refuses the request because the application's queue is full.
-    pub(crate) fn refuse_overloaded(mut self) {
-        self.answer(Err(Failure::Overloaded));
-    }
-
-    fn answer(&mut self, payload: Result<Vec<u8>, Failure>) {
-        if let Some(ask) = self.ask.take() {
-            self.shared.note(|notes| notes.responses.push((ask, payload)));
-        }
+impl fmt::Debug for Jobs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
     }
 }
 
-impl Drop for Responder {
+impl Drop for Jobs {
     fn drop(&mut self) {
-        self.answer(Err(Failure::Refused));
+        self.shared.note(|notes| notes.unregistered.push(self.id));
     }
 }
 
-macro_rules! receiver {
-    ($(#[$meta:meta])* $name:ident of $item:ty) => {
-        $(#[$meta])*
-        pub struct $name {
-            queue: Arc<FairQueue<$item>>,
-            id: u64,
-            shared: Arc<Shared>,
-        }
+/// A stream of the messages (UD) that arrive at a port. It ends when another receiver replaces it, or when the node shuts down.
+#[derive(Debug)]
+pub struct Messages(pub(super) Jobs);
 
-        impl $name {
-            pub(super) fn new(queue: Arc<FairQueue<$item>>, id: u64, shared: Arc<Shared>) -> Self {
-                Self { queue, id, shared }
-            }
-        }
+impl Stream for Messages {
+    type Item = Delivery;
 
-        impl fmt::Debug for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.debug_struct(stringify!($name)).finish_non_exhaustive()
-            }
-        }
-
-        impl Stream for $name {
-            type Item = $item;
-
-            fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<$item>> {
-                self.queue.poll(cx)
-            }
-        }
-
-        impl Drop for $name {
-            fn drop(&mut self) {
-                let id = self.id;
-                self.shared.note(|notes| notes.unregistered.push(id));
-            }
-        }
-    };
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Delivery>> {
+        self.0.queue.poll(cx).map(|job| if let (_, Job::Message(delivery)) = job? { Some(delivery) } else { None })
+    }
 }
 
-receiver! {
-    /// A stream of the messages (UD) that arrive at a port. It ends when another receiver replaces it, or when the node shuts down.
-    Messages of Delivery
-}
+/// A stream of the requests (REQ) that arrive at a port, each with its [`Responder`]. It ends when another receiver replaces it, or
+/// when the node shuts down.
+#[derive(Debug)]
+pub struct Requests(pub(super) Jobs);
 
-receiver! {
-    /// A stream of the requests (REQ) that arrive at a port, each with its [`Responder`]. It ends when another receiver replaces it, or
-    /// when the node shuts down.
-    Requests of (Ask, Responder)
+impl Stream for Requests {
+    type Item = (Ask, Responder);
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0
+            .queue
+            .poll(cx)
+            .map(|job| if let (_, Job::Request(ask, responder)) = job? { Some((ask, responder)) } else { None })
+    }
 }
