@@ -1,7 +1,7 @@
 //! Checks addresses that users enter, to listen on or to dial.
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::protocol::prefix::Prefix;
+use neblo_behaviour::swarm::address::{is_loopback, is_undialable, prefix};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::scheme::Scheme;
@@ -23,14 +23,11 @@ impl Reach {
     /// Judges an address by its form. `None` if it reaches nothing by itself.
     pub fn of(address: &Multiaddr) -> Option<Self> {
         match address.iter().next()? {
-            Protocol::Ip4(ip) if ip.is_unspecified() || ip.is_link_local() => None,
-            Protocol::Ip6(ip) if ip.is_unspecified() || ip.is_unicast_link_local() => None,
-            Protocol::Ip4(ip) if ip.is_loopback() => Some(Self::Machine),
-            Protocol::Ip6(ip) if ip.is_loopback() => Some(Self::Machine),
-            Protocol::Ip4(_) | Protocol::Ip6(_) => match Prefix::of(address.as_ref()) {
-                Some(_) => Some(Self::Internet),
-                None => Some(Self::Lan),
-            },
+            _ if is_undialable(address) => None,
+            _ if is_loopback(address) => Some(Self::Machine),
+            Protocol::Ip4(_) | Protocol::Ip6(_) => {
+                Some(if prefix(address).is_some() { Self::Internet } else { Self::Lan })
+            }
             Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) | Protocol::Dnsaddr(name) => {
                 Some(match name.rsplit('.').next() {
                     Some("localhost") => Self::Machine,

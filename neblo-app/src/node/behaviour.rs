@@ -42,6 +42,7 @@ use libp2p::{
     swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
     tcp, yamux,
 };
+use neblo_behaviour::swarm::address::is_loopback;
 
 use neblo_behaviour::{
     protocol::subgroup::Resources,
@@ -58,7 +59,6 @@ use self::public_only::PublicOnly;
 use self::relay_client::RelayClient;
 use self::relay_limits::relay_config;
 use self::relay_server::RelayServer;
-use super::address::is_loopback;
 use super::muxer::MuxerConfig;
 use crate::{config::Config, problem::Problem};
 

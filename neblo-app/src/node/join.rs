@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
+use neblo_behaviour::swarm::address::is_circuit;
 use neblo_behaviour::{protocol::interface::Failure, swarm::Handle};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep},
 };
 
-use super::{address::is_circuit, datadir::DataDir, name_lookup::look_up_names, net::Net, trouble::find_local_trouble};
+use super::{datadir::DataDir, name_lookup::look_up_names, net::Net, trouble::find_local_trouble};
 use crate::{
     codes::address::Reach,
     config::{Config, bootstrap_peer},

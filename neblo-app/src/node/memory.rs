@@ -6,10 +6,10 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
+use neblo_behaviour::swarm::address::is_circuit;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
-use super::address::is_circuit;
 use crate::store::{Store, StoreError};
 
 /// Database setting that stores [`Remembered`].

@@ -3,13 +3,12 @@
 //! | a node | in |
 //! |---|---|
 //! | does what commands and programs ask for | `service` |
-//! | runs its libp2p swarm | `behaviour`, `muxer`, `net`, `sleep_detector`, `address` |
+//! | runs its libp2p swarm | `behaviour`, `muxer`, `net`, `sleep_detector` |
 //! | starts and ends with `neblo up` | `run` |
 //! | joins the network, and tells its user about it | `join`, `name_lookup`, `ready`, `trouble` |
 //! | stays reachable behind home routers | `reach` |
 //! | keeps its identity and the peers that it knows | `datadir`, `memory` |
 
-mod address;
 mod behaviour;
 mod circle;
 mod datadir;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use futures::StreamExt;
 use libp2p::{Multiaddr, PeerId, Swarm, multiaddr::Protocol};
 use neblo_behaviour::protocol::interface::Purpose;
+use neblo_behaviour::swarm::address::{ip, is_at, is_link_local, is_loopback};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -20,13 +21,7 @@ use self::{
     events::record_event,
     listen::{is_any_v6, listen},
 };
-use super::{
-    address::{ip, is_at, is_link_local, is_loopback},
-    behaviour::Behaviour,
-    datadir::DataDir,
-    reach::AddressManager,
-    sleep_detector::SleepDetector,
-};
+use super::{behaviour::Behaviour, datadir::DataDir, reach::AddressManager, sleep_detector::SleepDetector};
 use crate::{
     api::{Direction, Peer, Reachability},
     config::Config,

@@ -1,9 +1,9 @@
 //! Finds out what cuts a node off. Most often it is this computer or its network, and more nodes would not help then.
 
 use libp2p::Multiaddr;
+use neblo_behaviour::swarm::address::{ip, is_loopback};
 
 use super::{
-    address::{ip, is_loopback},
     datadir::{DataDir, IDENTITY_FILE},
     net::Net,
 };

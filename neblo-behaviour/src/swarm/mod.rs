@@ -19,10 +19,12 @@
 //! | `behaviour` | runs the node, and carries out its decisions |
 //! | `connection` | reads and writes frames on one connection, and starts its streams |
 //! | `stream` | encrypts, relays and decrypts the bytes of streams |
+//! | `address` | says what a transport address is |
 //! | `multicast` | connects leaders by gossipsub |
 //!
 //! Code that cannot wait, such as `drop`, leaves a note for the behaviour in `shared`.
 
+pub mod address;
 mod behaviour;
 mod callbacks;
 mod connection;

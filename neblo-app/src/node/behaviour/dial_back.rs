@@ -17,8 +17,7 @@ use libp2p::swarm::{
     ToSwarm, dummy,
 };
 use libp2p::{Multiaddr, PeerId};
-
-use crate::node::address::is_public;
+use neblo_behaviour::swarm::address::is_public;
 
 /// Time for a client's address to answer. Tuned by hand: libp2p's client waits for less than 10 s.
 ///

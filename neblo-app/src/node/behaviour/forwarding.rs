@@ -13,8 +13,9 @@ use libp2p::swarm::behaviour::{ExpiredListenAddr, NewListenAddr};
 use libp2p::swarm::{FromSwarm, NetworkBehaviour, THandlerInEvent, ToSwarm, dummy};
 use libp2p::{Multiaddr, upnp};
 use neblo_behaviour::protocol::backoff::Backoff;
+use neblo_behaviour::swarm::address::is_at;
 
-use crate::node::address::{find_source, is_at};
+use super::host_names::find_source;
 
 /// The address at which clients search for routers.
 const ROUTERS: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);

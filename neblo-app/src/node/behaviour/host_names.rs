@@ -6,15 +6,14 @@
 //! Names that the user types may lead anywhere. The node looks them up itself (see `name_lookup.rs`), and dials what it finds.
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::{Boxed, DialOpts, ListenerId, Transport, TransportError, TransportEvent};
 use libp2p::{Multiaddr, PeerId};
-
-use crate::node::address::{find_source, has_later_host, ip, is_link_local, prefix};
+use neblo_behaviour::swarm::address::{has_later_host, ip, is_link_local, is_public_ip};
 
 type Inner = Boxed<(PeerId, StreamMuxerBox)>;
 
@@ -34,11 +33,15 @@ impl HostNames {
 
 /// Whether a name may lead to a private address. `source` is the own address from which this node would connect.
 fn may_lead_to(private: IpAddr, source: IpAddr, is_local: bool) -> bool {
-    if source.is_loopback() { is_local } else { is_private(source) && !is_link_local(private) }
+    if source.is_loopback() { is_local } else { !is_public_ip(source) && !is_link_local(private) }
 }
 
-fn is_private(ip: IpAddr) -> bool {
-    prefix(&ip.into()).is_none()
+/// Returns the own address from which this machine would connect to `to`. This chooses a route, and sends nothing.
+pub(super) fn find_source(to: IpAddr) -> Option<IpAddr> {
+    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect((to, 1)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
 }
 
 impl Transport for HostNames {
@@ -57,7 +60,7 @@ impl Transport for HostNames {
 
     fn dial(&mut self, address: Multiaddr, opts: DialOpts) -> Result<Self::Dial, TransportError<io::Error>> {
         let to = ip(&address).filter(|_| !has_later_host(&address)).map(|to| to.to_canonical());
-        let may_dial = |to| !is_private(to) || find_source(to).is_some_and(|own| may_lead_to(to, own, self.is_local));
+        let may_dial = |to| is_public_ip(to) || find_source(to).is_some_and(|own| may_lead_to(to, own, self.is_local));
         if to.is_some_and(may_dial) {
             self.inner.dial(address, opts)
         } else {

@@ -13,8 +13,7 @@ use libp2p::swarm::{
     ConnectionDenied, ConnectionId, DialFailure, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, ToSwarm,
 };
 use libp2p::{Multiaddr, PeerId};
-
-use crate::node::address::has_public_host;
+use neblo_behaviour::swarm::address::has_public_host;
 
 /// Most addresses of a peer to dial. libp2p's hole punching names no more.
 const MAX_STATED: usize = 20;

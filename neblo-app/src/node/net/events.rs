@@ -8,11 +8,12 @@ use libp2p::{
     swarm::{DialError, SwarmEvent},
 };
 use neblo_behaviour::swarm::Event;
+use neblo_behaviour::swarm::address::is_circuit;
 
 use super::{Connected, Net, SwarmState};
 use crate::{
     api::Direction,
-    node::{address::is_circuit, behaviour::BehaviourEvent, datadir::DataDir},
+    node::{behaviour::BehaviourEvent, datadir::DataDir},
 };
 
 /// Most remembered nodes on the home network. Tuned by hand.

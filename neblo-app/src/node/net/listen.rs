@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use libp2p::{Multiaddr, Swarm, core::transport::ListenerId, multiaddr::Protocol, swarm::SwarmEvent};
+use neblo_behaviour::swarm::address::{ip, is_v6};
 use socket2::{Domain, Socket, Type};
 
 use super::{
@@ -12,12 +13,7 @@ use super::{
     events::{find_cause, record_event},
 };
 use crate::{
-    node::{
-        address::{ip, is_v6},
-        behaviour::Behaviour,
-        datadir::DataDir,
-        reach::AddressManager,
-    },
+    node::{behaviour::Behaviour, datadir::DataDir, reach::AddressManager},
     problem::{Code, Problem},
 };
 

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use libp2p::multiaddr::Protocol;
+use neblo_behaviour::swarm::address::{ip, is_public, is_tcp, is_v6, port};
 
 use super::{AddressManager, is_public_tcp_v4};
 use crate::api::{Reachability, Reached};
-use crate::node::address::{ip, is_public, is_tcp, is_v6, port};
 
 impl AddressManager {
     /// Describes the reachability for `neblo status`.

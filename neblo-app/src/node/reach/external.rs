@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 use libp2p::Multiaddr;
-
-use crate::node::address::{ip, is_tcp};
+use neblo_behaviour::swarm::address::{ip, is_tcp};
 
 /// Most addresses that tests and the router confirmed. Tuned by hand.
 const MAX_CONFIRMED: usize = 64;

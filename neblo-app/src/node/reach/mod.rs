@@ -33,6 +33,7 @@ use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm, autonat, identify, ping, relay, upnp};
+use neblo_behaviour::swarm::address::{ip, is_circuit, is_public, is_tcp, is_v6, prefix};
 use neblo_behaviour::{protocol::prefix::Prefix, swarm::Event};
 use rand::seq::IndexedRandom;
 use tokio::sync::oneshot;
@@ -42,7 +43,6 @@ use self::firewall::Firewall;
 use self::guests::Guests;
 use self::reservations::{Need, Over, Reservations};
 use self::waiting::Callers;
-use super::address::{ip, is_circuit, is_public, is_tcp, is_v6, prefix};
 use super::behaviour::{Behaviour, BehaviourEvent};
 
 /// Reservations of a node that others cannot dial, as in go-libp2p.

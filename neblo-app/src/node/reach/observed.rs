@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, Swarm};
+use neblo_behaviour::swarm::address::{ip, is_loopback, is_public, is_tcp, is_v6};
 use rand::seq::IndexedRandom;
 
 use super::{AddressManager, Connection};
-use crate::node::address::{ip, is_loopback, is_public, is_tcp, is_v6};
 use crate::node::behaviour::Behaviour;
 
 /// Time for a relay to say where it sees this node. Tuned by hand: it takes two round trips over QUIC, and five over TCP.
@@ -93,7 +93,7 @@ pub(super) mod tests {
     use libp2p::{PeerId, swarm::ConnectionId};
 
     use super::*;
-    use crate::node::address::prefix;
+    use neblo_behaviour::swarm::address::prefix;
 
     /// Adds a connection that this node has dialled. The peer sees it at `observed`.
     pub(in super::super) fn connect(reach: &mut AddressManager, id: usize, observed: &str) {

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use libp2p::core::transport::ListenerId;
 use libp2p::{Multiaddr, PeerId, Swarm, multiaddr::Protocol};
+use neblo_behaviour::swarm::address::{is_tcp, is_v6, prefix};
 use rand::seq::IndexedRandom;
 
-use crate::node::address::{is_tcp, is_v6, prefix};
 use crate::node::behaviour::Behaviour;
 
 /// Time for a relay to grant a reservation. Tuned by hand.

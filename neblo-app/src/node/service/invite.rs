@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
+use neblo_behaviour::swarm::address::{ip, is_circuit, is_tcp};
 
 use super::Service;
 use crate::{
@@ -12,10 +13,7 @@ use crate::{
         invitation::{Invitation, InvitedPeer, MAX_ADDRESSES, MAX_PEERS},
     },
     config::Config,
-    node::{
-        Net,
-        address::{ip, is_circuit, is_tcp},
-    },
+    node::Net,
     problem::{Code, Problem},
 };
 

@@ -8,7 +8,9 @@ use libp2p_identity::PeerId;
 use libp2p_swarm::FromSwarm;
 
 use crate::protocol::context::Contact;
-use crate::protocol::prefix::Prefix;
+use crate::swarm::address::{
+    has_later_host, ip, is_circuit, is_loopback, is_public, is_public_ip, is_undialable, is_v6,
+};
 
 /// Addresses that the node announces to other peers.
 const MAX_ADDRESSES: usize = 8;
@@ -43,45 +45,10 @@ fn transport(address: &Multiaddr) -> Multiaddr {
     address
 }
 
-fn ip(address: &Multiaddr) -> Option<IpAddr> {
-    match address.iter().next()? {
-        Protocol::Ip4(ip) => Some(ip.into()),
-        Protocol::Ip6(ip) => Some(ip.into()),
-        _ => None,
-    }
-}
-
-fn is_loopback(address: &Multiaddr) -> bool {
-    ip(address).is_some_and(|ip| ip.is_loopback())
-}
-
-/// True for addresses that other hosts cannot dial: unspecified and link-local ones.
-fn is_local(address: &Multiaddr) -> bool {
-    match ip(address).map(|ip| ip.to_canonical()) {
-        Some(IpAddr::V4(ip)) => ip.is_unspecified() || ip.is_link_local(),
-        Some(IpAddr::V6(ip)) => ip.is_unspecified() || ip.is_unicast_link_local(),
-        None => false,
-    }
-}
-
-/// True if the address leads through a relay (a libp2p circuit).
-pub(super) fn is_circuit(address: &Multiaddr) -> bool {
-    address.iter().any(|part| part == Protocol::P2pCircuit)
-}
-
-/// True if a host follows the first part. libp2p dials the last host, so a stranger could put a private one behind a public one.
-fn has_later_host(address: &Multiaddr) -> bool {
-    use Protocol::{Dns, Dns4, Dns6, Dnsaddr, Ip4, Ip6};
-    address.iter().skip(1).any(|part| matches!(part, Ip4(_) | Ip6(_) | Dns(_) | Dns4(_) | Dns6(_) | Dnsaddr(_)))
-}
-
-fn is_public(address: &Multiaddr) -> bool {
+/// True if an own address is public, or a host name.
+fn is_public_or_named(address: &Multiaddr) -> bool {
     let named = matches!(address.iter().next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)));
-    Prefix::of(&address.to_vec()).is_some() || named && !is_circuit(address)
-}
-
-fn is_public_ip(ip: IpAddr) -> bool {
-    Prefix::of(&Multiaddr::from(ip).to_vec()).is_some()
+    is_public(address) || named && !is_circuit(address)
 }
 
 /// True if two private addresses probably lie in one home network: they share a /24 (IPv4) or a /64 (IPv6).
@@ -102,7 +69,7 @@ impl OwnAddresses {
             }
             FromSwarm::ExternalAddrExpired(event) => {
                 self.confirmed.retain(|address| address != event.addr);
-                if is_public(event.addr) && self.listening.contains(event.addr) {
+                if is_public_or_named(event.addr) && self.listening.contains(event.addr) {
                     remember(&mut self.blocked, event.addr);
                 }
             }
@@ -124,7 +91,7 @@ impl OwnAddresses {
         if !std::mem::take(&mut self.dirty) {
             return None;
         }
-        let reached = |address: &&Multiaddr| is_circuit(address) || is_public(address);
+        let reached = |address: &&Multiaddr| is_circuit(address) || is_public_or_named(address);
         let mut all: Vec<_> = self.confirmed.iter().filter(reached).map(transport).collect();
         if all.is_empty() && self.blocked.is_empty() {
             all = self.dialable();
@@ -157,8 +124,7 @@ impl OwnAddresses {
     /// them.
     pub(super) fn direct(&self) -> Vec<Vec<u8>> {
         let mut all = self.dialable();
-        all.sort_by_key(|address| !is_public(address));
-        let is_v6 = |address: &Multiaddr| ip(address).is_some_and(|ip| ip.is_ipv6());
+        all.sort_by_key(|address| !is_public_or_named(address));
         let (v6, mut others): (Vec<_>, Vec<_>) = all.into_iter().partition(is_v6);
         others.truncate(MAX_ADDRESSES - v6.len().min(MAX_ADDRESSES / 2));
         others.iter().chain(&v6).take(MAX_ADDRESSES).map(Multiaddr::to_vec).collect()
@@ -168,7 +134,7 @@ impl OwnAddresses {
     fn dialable(&self) -> Vec<Multiaddr> {
         let mut all: Vec<Multiaddr> = Vec::new();
         for address in self.confirmed.iter().chain(&self.listening).map(transport) {
-            if !is_local(&address) && !is_circuit(&address) && !all.contains(&address) {
+            if !is_undialable(&address) && !is_circuit(&address) && !all.contains(&address) {
                 all.push(address);
             }
         }
@@ -201,7 +167,7 @@ impl OwnAddresses {
         if self.given.iter().any(|given| canonical(given) == Some(to)) {
             return true;
         }
-        if is_local(address) {
+        if is_undialable(address) {
             return false;
         }
         let own: Vec<_> = self.dialable().iter().filter_map(canonical).collect();
@@ -219,12 +185,12 @@ impl OwnAddresses {
     ///
     /// It must be public or lie in one of our own networks. Loopback counts only if this node listens on nothing else.
     pub(super) fn is_within_reach(&self, address: &Multiaddr) -> bool {
-        if is_circuit(address) || is_local(address) || has_later_host(address) {
+        if is_circuit(address) || is_undialable(address) || has_later_host(address) {
             return false;
         }
         let own = self.dialable();
         let near = |ip: IpAddr| own.iter().filter_map(self::ip).any(|own| are_near(own, ip));
-        Prefix::of(&address.to_vec()).is_some() || ip(address).is_some_and(near)
+        is_public(address) || ip(address).is_some_and(near)
     }
 }
 

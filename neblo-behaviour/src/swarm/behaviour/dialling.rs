@@ -8,11 +8,11 @@ use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p_swarm::{ConnectionId, DialError, ToSwarm};
 
 use super::Behaviour;
-use super::addresses::is_circuit;
 use super::peer::{Dial, PeerKind, PeerState};
 use crate::protocol::context::{Contact, Time};
 use crate::protocol::interface::Refusal;
 use crate::protocol::node::{Hello, Input};
+use crate::swarm::address::is_circuit;
 use crate::swarm::counters::count;
 
 /// Concurrent dials. Further peers count as unreachable.

@@ -15,13 +15,13 @@ use libp2p_swarm::{
 };
 
 use super::Behaviour;
-use super::addresses::is_circuit;
 use super::clock::Clock;
 use super::connections::CHECK_EVERY;
 use crate::protocol::Timer;
 use crate::protocol::context::Contact;
 use crate::protocol::node::{Frame, Hello, Input};
 use crate::protocol::prefix::Prefix;
+use crate::swarm::address::is_circuit;
 use crate::swarm::connection::{Handler, ToBehaviour};
 use crate::swarm::counters::count;
 use crate::swarm::event::Event;

@@ -1,11 +1,15 @@
-//! Reads the parts of transport addresses.
+//! Reads transport addresses: their host, and whether it is public.
+//!
+//! Strangers state many of the addresses that a node dials. The binding checks them with these functions, and so can your transports.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr};
 
-use libp2p::{Multiaddr, multiaddr::Protocol};
-use neblo_behaviour::protocol::prefix::Prefix;
+use libp2p_core::{Multiaddr, multiaddr::Protocol};
 
-pub(super) fn ip(address: &Multiaddr) -> Option<IpAddr> {
+use crate::protocol::prefix::Prefix;
+
+/// Returns the IP address in the first part.
+pub fn ip(address: &Multiaddr) -> Option<IpAddr> {
     match address.iter().next()? {
         Protocol::Ip4(ip) => Some(ip.into()),
         Protocol::Ip6(ip) => Some(ip.into()),
@@ -13,73 +17,80 @@ pub(super) fn ip(address: &Multiaddr) -> Option<IpAddr> {
     }
 }
 
-pub(super) fn is_v6(address: &Multiaddr) -> bool {
+/// Whether it begins with an IPv6 address.
+pub fn is_v6(address: &Multiaddr) -> bool {
     matches!(ip(address), Some(IpAddr::V6(_)))
 }
 
 /// Whether the address has this IP address. False if `host` is unknown.
-pub(super) fn is_at(address: &Multiaddr, host: Option<Ipv4Addr>) -> bool {
+pub fn is_at(address: &Multiaddr, host: Option<Ipv4Addr>) -> bool {
     host.is_some() && ip(address) == host.map(IpAddr::from)
 }
 
-pub(super) fn is_loopback(address: &Multiaddr) -> bool {
+/// Whether it leads to this machine.
+pub fn is_loopback(address: &Multiaddr) -> bool {
     ip(address).is_some_and(|ip| ip.is_loopback())
 }
 
 /// Whether the address is valid only on its own link.
-pub(super) fn is_link_local(ip: IpAddr) -> bool {
+pub fn is_link_local(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
         IpAddr::V6(ip) => ip.is_unicast_link_local(),
     }
 }
 
-pub(super) fn prefix(address: &Multiaddr) -> Option<Prefix> {
-    Prefix::of(&address.to_vec())
+/// Returns its public network. Names, private hosts and circuits have none.
+pub fn prefix(address: &Multiaddr) -> Option<Prefix> {
+    Prefix::of(address.as_ref())
 }
 
 /// Whether the address is public. Only its form is checked.
-pub(super) fn is_public(address: &Multiaddr) -> bool {
+pub fn is_public(address: &Multiaddr) -> bool {
     prefix(address).is_some() && !has_later_host(address)
+}
+
+/// Whether an IP address is public.
+pub fn is_public_ip(ip: IpAddr) -> bool {
+    prefix(&ip.into()).is_some()
+}
+
+/// Whether other hosts cannot dial it, because it is unspecified or link-local.
+pub fn is_undialable(address: &Multiaddr) -> bool {
+    ip(address).map(|ip| ip.to_canonical()).is_some_and(|ip| ip.is_unspecified() || is_link_local(ip))
 }
 
 /// Whether the host of an address is public. Names and relays without an address count as public, because the transport
 /// checks where names lead.
-pub(super) fn has_public_host(address: &Multiaddr) -> bool {
-    ip(address).is_none_or(|ip| prefix(&ip.into()).is_some()) && !has_later_host(address)
+pub fn has_public_host(address: &Multiaddr) -> bool {
+    ip(address).is_none_or(is_public_ip) && !has_later_host(address)
 }
 
 /// Whether a host follows the first part. libp2p dials the last host, so a stranger could put a private one behind a public
 /// one.
-pub(super) fn has_later_host(address: &Multiaddr) -> bool {
+pub fn has_later_host(address: &Multiaddr) -> bool {
     use Protocol::{Dns, Dns4, Dns6, Dnsaddr, Ip4, Ip6};
     address.iter().skip(1).any(|part| matches!(part, Ip4(_) | Ip6(_) | Dns(_) | Dns4(_) | Dns6(_) | Dnsaddr(_)))
 }
 
-/// Returns the own address from which this machine would connect to `to`. This chooses a route, and sends nothing.
-pub(super) fn find_source(to: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((to, 1)).ok()?;
-    Some(socket.local_addr().ok()?.ip())
-}
-
-/// Whether the address leads through a relay.
-pub(super) fn is_circuit(address: &Multiaddr) -> bool {
+/// Whether the address leads through a circuit relay of libp2p.
+pub fn is_circuit(address: &Multiaddr) -> bool {
     address.iter().any(|part| part == Protocol::P2pCircuit)
 }
 
-pub(super) fn is_tcp(address: &Multiaddr) -> bool {
+/// Whether it uses TCP.
+pub fn is_tcp(address: &Multiaddr) -> bool {
     address.iter().any(|part| matches!(part, Protocol::Tcp(_)))
 }
 
-pub(super) fn port(address: &Multiaddr) -> Option<Protocol<'_>> {
+/// Returns its first TCP or UDP port.
+pub fn port(address: &Multiaddr) -> Option<Protocol<'_>> {
     address.iter().find(|part| matches!(part, Protocol::Tcp(_) | Protocol::Udp(_)))
 }
 
 #[cfg(test)]
 mod tests {
-    use libp2p::PeerId;
+    use libp2p_identity::PeerId;
 
     use super::*;
 
