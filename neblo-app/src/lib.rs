@@ -22,6 +22,7 @@ pub mod pasted;
 pub mod problem;
 mod progress_bar;
 pub mod query;
+mod released;
 mod signals;
 mod spelling;
 pub mod store;

@@ -174,30 +174,20 @@ impl Store {
 
     /// Saves the number of bytes received.
     pub fn set_download_present(&self, id: DownloadId, present: u64) -> Result<(), StoreError> {
-        self.write(|tx| {
-            tx.execute(
-                "UPDATE downloads SET present = ?, updated = ? WHERE id = ?",
-                params![present.cast_signed(), unix_now(), id],
-            )
-        })
-        .map(drop)
+        let sql = "UPDATE downloads SET present = ?, updated = ? WHERE id = ?";
+        self.execute(sql, params![present.cast_signed(), unix_now(), id]).map(drop)
     }
 
     /// Allows a download to continue with fewer than four subgroup members.
     pub fn allow_weak_download(&self, id: DownloadId) -> Result<(), StoreError> {
-        self.write(|tx| tx.execute("UPDATE downloads SET allow_weak = 1 WHERE id = ?", [id])).map(drop)
+        self.execute("UPDATE downloads SET allow_weak = 1 WHERE id = ?", [id]).map(drop)
     }
 
     /// Saves the total size and the [overhead](Download::overhead). For a folder they are known only after its manifest has
     /// arrived.
     pub fn set_download_size(&self, id: DownloadId, size: u64, overhead: u64) -> Result<(), StoreError> {
-        self.write(|tx| {
-            tx.execute(
-                "UPDATE downloads SET size = ?, overhead = ?, updated = ? WHERE id = ?",
-                params![size.cast_signed(), overhead.cast_signed(), unix_now(), id],
-            )
-        })
-        .map(drop)
+        let sql = "UPDATE downloads SET size = ?, overhead = ?, updated = ? WHERE id = ?";
+        self.execute(sql, params![size.cast_signed(), overhead.cast_signed(), unix_now(), id]).map(drop)
     }
 
     /// Saves the state of a download, and the error if any.
@@ -207,46 +197,38 @@ impl Store {
         state: DownloadState,
         error: Option<&str>,
     ) -> Result<(), StoreError> {
-        self.write(|tx| {
-            tx.execute(
-                "UPDATE downloads SET state = ?, error = ?, updated = ? WHERE id = ?",
-                params![state.code(), error, unix_now(), id],
-            )
-        })
-        .map(drop)
+        let sql = "UPDATE downloads SET state = ?, error = ?, updated = ? WHERE id = ?";
+        self.execute(sql, params![state.code(), error, unix_now(), id]).map(drop)
     }
 
     /// Identifies the folder in which a download began, as the node has saved it.
     pub(crate) fn download_place(&self, id: DownloadId) -> Result<Option<String>, StoreError> {
-        let sql = "SELECT place FROM downloads WHERE id = ?";
-        self.read(|db| db.query_row(sql, [id], |row| row.get(0)).optional()).map(Option::flatten)
+        self.read_value("SELECT place FROM downloads WHERE id = ?", [id])
     }
 
     /// Saves that. `None` means that nothing of the download is left.
     pub(crate) fn set_download_place(&self, id: DownloadId, place: Option<&str>) -> Result<(), StoreError> {
-        self.write(|tx| tx.execute("UPDATE downloads SET place = ? WHERE id = ?", params![place, id])).map(drop)
+        self.execute("UPDATE downloads SET place = ? WHERE id = ?", params![place, id]).map(drop)
     }
 
     /// The rights that the files of a download do not give, if its user chose them.
     pub(crate) fn download_umask(&self, id: DownloadId) -> Result<Option<u32>, StoreError> {
-        let sql = "SELECT umask FROM downloads WHERE id = ?";
-        self.read(|db| db.query_row(sql, [id], |row| row.get(0)).optional()).map(Option::flatten)
+        self.read_value("SELECT umask FROM downloads WHERE id = ?", [id])
     }
 
     /// Saves them.
     pub(crate) fn set_download_umask(&self, id: DownloadId, umask: Option<u32>) -> Result<(), StoreError> {
-        self.write(|tx| tx.execute("UPDATE downloads SET umask = ? WHERE id = ?", params![umask, id])).map(drop)
+        self.execute("UPDATE downloads SET umask = ? WHERE id = ?", params![umask, id]).map(drop)
     }
 
     /// The place of a download in a published folder, if it is only a part of one.
     pub(crate) fn download_inside(&self, id: DownloadId) -> Result<Option<String>, StoreError> {
-        let sql = "SELECT inside FROM downloads WHERE id = ?";
-        self.read(|db| db.query_row(sql, [id], |row| row.get(0)).optional()).map(Option::flatten)
+        self.read_value("SELECT inside FROM downloads WHERE id = ?", [id])
     }
 
     /// Saves it.
     pub(crate) fn set_download_inside(&self, id: DownloadId, inside: Option<&str>) -> Result<(), StoreError> {
-        self.write(|tx| tx.execute("UPDATE downloads SET inside = ? WHERE id = ?", params![inside, id])).map(drop)
+        self.execute("UPDATE downloads SET inside = ? WHERE id = ?", params![inside, id]).map(drop)
     }
 
     /// All downloads, in the order of their start.

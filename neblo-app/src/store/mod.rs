@@ -16,7 +16,7 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard};
-use rusqlite::{Connection, ErrorCode, Transaction, TransactionBehavior};
+use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, Transaction, TransactionBehavior, types::FromSql};
 
 use crate::content::is_same_file;
 
@@ -168,6 +168,16 @@ impl Store {
     /// Removes deleted data from the write-ahead log, which would keep it for a long time.
     fn wipe(&self) -> Result<(), StoreError> {
         self.read(|db| db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())))
+    }
+
+    /// Runs one statement. Returns whether it has changed a row.
+    fn execute(&self, sql: &str, params: impl Params) -> Result<bool, StoreError> {
+        self.write(|tx| tx.execute(sql, params)).map(|rows| rows > 0)
+    }
+
+    /// Reads one value. `None` if the row is missing or the value is `NULL`.
+    fn read_value<T: FromSql>(&self, sql: &str, params: impl Params) -> Result<Option<T>, StoreError> {
+        self.read(|db| db.query_row(sql, params, |row| row.get(0)).optional()).map(Option::flatten)
     }
 
     fn convert_error(&self, error: rusqlite::Error) -> StoreError {

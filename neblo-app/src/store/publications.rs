@@ -193,16 +193,6 @@ impl Store {
         })
     }
 
-    /// The files of a collection with this content, sorted by name.
-    #[deprecated(note = "use `next_entry_of`; a folder may have thousands of files with the same content")]
-    pub fn entries_of(&self, row: PublicationRow, root: &Root) -> Result<Vec<Entry>, StoreError> {
-        let mut entries: Vec<Entry> = Vec::new();
-        while let Some(next) = self.next_entry_of(row, root, entries.last().map_or("", |last| &last.name))? {
-            entries.push(next);
-        }
-        Ok(entries)
-    }
-
     /// The first file of a collection with this content whose name comes after `after`.
     pub fn next_entry_of(&self, row: PublicationRow, root: &Root, after: &str) -> Result<Option<Entry>, StoreError> {
         self.read(|db| {
@@ -217,16 +207,14 @@ impl Store {
 
     /// The attributes of a collection's files, in the order of their names. Earlier versions did not save them.
     pub(crate) fn attributes(&self, row: PublicationRow) -> Result<Option<Vec<Attributes>>, StoreError> {
-        let sql = "SELECT attributes FROM publications WHERE id = ?";
-        let saved: Option<Option<Vec<u8>>> = self.read(|db| db.query_row(sql, [row], |row| row.get(0)).optional())?;
-        Ok(saved.flatten().and_then(|bytes| cbor::decode(&bytes, MAX_ATTRIBUTES).ok()))
+        let saved: Option<Vec<u8>> = self.read_value("SELECT attributes FROM publications WHERE id = ?", [row])?;
+        Ok(saved.and_then(|bytes| cbor::decode(&bytes, MAX_ATTRIBUTES).ok()))
     }
 
     /// Saves them.
     pub(crate) fn set_attributes(&self, row: PublicationRow, attributes: &[Attributes]) -> Result<(), StoreError> {
         let bytes = cbor::encode(&attributes, MAX_ATTRIBUTES).map_err(|_| self.row_error("list of dates"))?;
-        self.write(|tx| tx.execute("UPDATE publications SET attributes = ? WHERE id = ?", params![bytes, row]))
-            .map(drop)
+        self.execute("UPDATE publications SET attributes = ? WHERE id = ?", params![bytes, row]).map(drop)
     }
 
     /// Saves the new dates of a source whose bytes are unchanged: of the file, or of these `entries` of a folder.
@@ -244,30 +232,28 @@ impl Store {
 
     /// Identifies the folder of a source, as the node has saved it.
     pub(crate) fn publication_place(&self, row: PublicationRow) -> Result<Option<String>, StoreError> {
-        let sql = "SELECT place FROM publications WHERE id = ?";
-        self.read(|db| db.query_row(sql, [row], |row| row.get(0)).optional()).map(Option::flatten)
+        self.read_value("SELECT place FROM publications WHERE id = ?", [row])
     }
 
     /// Saves that.
     pub(crate) fn set_publication_place(&self, row: PublicationRow, place: &str) -> Result<(), StoreError> {
-        self.write(|tx| tx.execute("UPDATE publications SET place = ? WHERE id = ?", params![place, row])).map(drop)
+        self.execute("UPDATE publications SET place = ? WHERE id = ?", params![place, row]).map(drop)
     }
 
     /// The options with which the node publishes a source again, as it has saved them.
     pub(crate) fn publication_upkeep(&self, row: PublicationRow) -> Result<Option<String>, StoreError> {
-        let sql = "SELECT upkeep FROM publications WHERE id = ?";
-        self.read(|db| db.query_row(sql, [row], |row| row.get(0)).optional()).map(Option::flatten)
+        self.read_value("SELECT upkeep FROM publications WHERE id = ?", [row])
     }
 
     /// Saves that.
     pub(crate) fn set_publication_upkeep(&self, row: PublicationRow, upkeep: &str) -> Result<(), StoreError> {
-        self.write(|tx| tx.execute("UPDATE publications SET upkeep = ? WHERE id = ?", params![upkeep, row])).map(drop)
+        self.execute("UPDATE publications SET upkeep = ? WHERE id = ?", params![upkeep, row]).map(drop)
     }
 
     /// Records that the source changed or is gone.
     pub fn set_source_lost(&self, row: PublicationRow) -> Result<(), StoreError> {
         let lost = PublicationState::SourceLost.code();
-        self.write(|tx| tx.execute("UPDATE publications SET state = ? WHERE id = ?", params![lost, row])).map(drop)
+        self.execute("UPDATE publications SET state = ? WHERE id = ?", params![lost, row]).map(drop)
     }
 
     /// Records that a publication is announced with this key and expiry. Returns `false` if the row no longer has the
@@ -279,20 +265,15 @@ impl Store {
         secret_key: &[u8; 32],
         expiry_day: u32,
     ) -> Result<bool, StoreError> {
-        self.write(|tx| {
-            tx.execute(
-                "UPDATE publications SET secret_key = ?, expiry_day = ?, state = ? WHERE id = ? AND secret_key = ?",
-                params![&secret_key[..], expiry_day, PublicationState::Published.code(), row, &before[..]],
-            )
-        })
-        .map(|n| n > 0)
+        let sql = "UPDATE publications SET secret_key = ?, expiry_day = ?, state = ? WHERE id = ? AND secret_key = ?";
+        self.execute(sql, params![&secret_key[..], expiry_day, PublicationState::Published.code(), row, &before[..]])
     }
 
     /// Deletes a publication with its entries. Returns whether it existed.
     pub fn remove_publication(&self, row: PublicationRow) -> Result<bool, StoreError> {
-        let removed = self.write(|tx| tx.execute("DELETE FROM publications WHERE id = ?", [row]))?;
+        let removed = self.execute("DELETE FROM publications WHERE id = ?", [row])?;
         self.wipe()?;
-        Ok(removed > 0)
+        Ok(removed)
     }
 
     /// The roots of a publication and its files.

@@ -349,12 +349,6 @@ impl<S: Sources> Fetcher<S> {
         self.options.no_progress = limit;
     }
 
-    /// The former name of [`set_no_progress_limit`](Self::set_no_progress_limit).
-    #[deprecated(note = "use `set_no_progress_limit`")]
-    pub fn set_patience(&mut self, limit: Duration) {
-        self.set_no_progress_limit(limit);
-    }
-
     /// Tells the publisher that the download is complete. With [padding](Self::with_padding), this takes up to five minutes.
     pub async fn finish(mut self) -> S {
         if let Some(mut stream) = self.stream.take() {

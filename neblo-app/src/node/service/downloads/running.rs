@@ -21,7 +21,7 @@ use crate::{
     codes::link::{Inside, Kind, Target},
     node::service::Service,
     problem::{Code, Problem},
-    store::{Download, DownloadState, NewDownload, Store},
+    store::{Download, DownloadState, NewDownload, Store, StoreError},
 };
 
 /// Disk space that a file or folder may take besides its content, on most file systems.
@@ -236,23 +236,20 @@ impl Service {
         let done = progress.borrow().transfer.done;
         // A download that failed before its start keeps the earlier progress.
         if done > 0 {
-            let saved = self.store().run(move |store| store.set_download_present(row, done));
-            if let Err(error) = saved.await {
-                tracing::warn!(target: "neblo", %error, "cannot save the state of a download");
-            }
+            self.save_download(move |store| store.set_download_present(row, done)).await;
         }
         match &ended {
             Some(Ok(_)) => {
                 if progress.borrow().absences > 0 {
                     tracing::info!(target: "neblo", "a download that waited for its publisher is complete; see `neblo transfers`");
                 }
-                self.save_download_state(row, DownloadState::Done, None).await;
+                self.save_download(move |store| store.set_download_state(row, DownloadState::Done, None)).await;
             }
             // It resumes after the next start.
             Some(Err(_)) if self.0.stopping.is_cancelled() => {}
             Some(Err(problem)) => {
-                let why = if cancel.is_cancelled() { STOPPED } else { problem.message.as_str() };
-                self.save_download_state(row, DownloadState::Failed, Some(why.to_owned())).await;
+                let why = if cancel.is_cancelled() { STOPPED } else { problem.message.as_str() }.to_owned();
+                self.save_download(move |store| store.set_download_state(row, DownloadState::Failed, Some(&why))).await;
             }
             None => {}
         }
@@ -273,9 +270,9 @@ impl Service {
         running.remove(&to_id(row));
     }
 
-    async fn save_download_state(&self, row: i64, state: DownloadState, error: Option<String>) {
-        let saved = self.store().run(move |store| store.set_download_state(row, state, error.as_deref()));
-        if let Err(error) = saved.await {
+    /// Saves a change of a download, which goes on even if the disk is full.
+    async fn save_download(&self, change: impl FnOnce(&Store) -> Result<(), StoreError> + Send + 'static) {
+        if let Err(error) = self.store().run(change).await {
             tracing::warn!(target: "neblo", %error, "cannot save the state of a download");
         }
     }
@@ -296,10 +293,7 @@ impl Service {
         let overhead = BLOCK.saturating_mul(entries as u64);
         self.check_disk_limit(total.saturating_add(overhead).saturating_sub(before), part).await?;
         progress.send_modify(|progress| (progress.transfer.total, progress.overhead) = (total, overhead));
-        let saved = self.store().run(move |store| store.set_download_size(id.cast_signed(), total, overhead));
-        if let Err(error) = saved.await {
-            tracing::warn!(target: "neblo", %error, "cannot save the state of a download");
-        }
+        self.save_download(move |store| store.set_download_size(id.cast_signed(), total, overhead)).await;
         Ok(())
     }
 }
