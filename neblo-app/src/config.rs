@@ -136,7 +136,7 @@ impl Default for Paths {
     }
 }
 
-/// Limits of a node. All defaults are tuned by hand, so that a node at home goes unnoticed.
+/// Limits of a node. With the defaults, a node at home goes unnoticed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {

@@ -24,13 +24,13 @@ use crate::{content::PartError, problem::Problem};
 
 /// Most threads that use one drive. Tuned by hand: more make no drive faster, and all could be lost to it.
 const AT_ONCE: usize = 16;
-/// Time after which the node asks a drive whether it still answers. Tuned by hand.
+/// Time after which the node asks a drive whether it still answers.
 const ASK_AFTER: Duration = Duration::from_secs(2);
 /// Time for its answer. Disks that sleep need up to eight seconds to spin up.
 const ANSWER_WITHIN: Duration = Duration::from_secs(8);
 /// Time for which the list of mounted drives is good. Reading it for each of 10,000 published files would take long.
 const LIST_FOR: Duration = Duration::from_secs(1);
-/// Number of drives from which on those without work are forgotten. Tuned by hand.
+/// Number of drives from which on those without work are forgotten.
 const MANY: usize = 256;
 
 /// The reason why file work did not end.

@@ -27,7 +27,7 @@ pub use options::Options;
 
 /// Most events that wait for the program.
 const EVENTS: usize = 64;
-/// Most hits of a search. Tuned by hand.
+/// Most hits of a search.
 const HITS: usize = 100;
 /// Time to wait for leaders in a search. Tuned by hand: they answer within some tens of milliseconds.
 const SEARCH_WITHIN: Duration = Duration::from_secs(5);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Signals within this time count as one. Tuned by hand.
+/// Signals within this time count as one.
 const REPEATED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Receives these signals. They no longer kill the process.

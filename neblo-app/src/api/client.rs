@@ -31,7 +31,7 @@ const UPLOAD_BUFFER: usize = 256 * 1024;
 /// names fits.
 const MAX_ANSWER: usize = 128 << 20;
 
-/// Time without an answer before the client checks whether the node answers at all. Tuned by hand.
+/// Time without an answer before the client checks whether the node answers at all.
 const CHECK_AFTER: Duration = Duration::from_secs(5);
 
 type RequestBody = UnsyncBoxBody<Bytes, std::io::Error>;

@@ -49,7 +49,6 @@ impl From<GetRequest> for ExtendedGetRequest {
 /// An [`ExtendedGetRequest`] from a command, which sees the user's folders. All are fields of one JSON object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CommandGetRequest {
-    /// The request.
     #[serde(flatten)]
     pub(crate) request: ExtendedGetRequest,
     /// The folder of the destination. If the node sees another one, or may not write there, it sends a file's bytes as

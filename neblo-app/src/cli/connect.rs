@@ -23,10 +23,9 @@ use crate::{
 
 /// After the service has closed, the command sends standard input until it pauses for this long.
 const LINGER: Duration = Duration::from_secs(1);
-/// Bytes forwarded at a time. Tuned by hand.
+/// Bytes forwarded at a time.
 const BUFFER: usize = 64 * 1024;
-/// Time for the node to report how the connection ended. A service that stops reading could delay it forever. Tuned by
-/// hand.
+/// Time for the node to report how the connection ended. A service that stops reading could delay it forever.
 const REPORT_WITHIN: Duration = Duration::from_secs(10);
 
 /// Make somebody's service available on a local port

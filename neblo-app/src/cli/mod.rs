@@ -124,7 +124,7 @@ fn network_name(text: &str) -> Result<String, std::convert::Infallible> {
     Ok(text.trim_matches(is_stray).to_owned())
 }
 
-/// Time after which a command says what it is waiting for. Tuned by hand.
+/// Time after which a command says what it is waiting for.
 const QUIET: Duration = Duration::from_secs(2);
 
 /// Settings shared by all commands.

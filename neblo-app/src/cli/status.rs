@@ -15,7 +15,7 @@ use crate::{
     units::{describe_time, human},
 };
 
-/// Time that a node may take to start before the command says that none runs. Tuned by hand.
+/// Time that a node may take to start before the command says that none runs.
 const STARTS_WITHIN: Duration = Duration::from_secs(2);
 
 /// Show how your node is doing

@@ -7,43 +7,30 @@ use std::{
 
 /// The reason why a file cannot be published, verified or served.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "some fields explain themselves")]
 pub enum ContentError {
     /// No such file.
     #[error("{} does not exist; check the path", path.display())]
-    NotFound {
-        /// The path.
-        path: PathBuf,
-    },
+    NotFound { path: PathBuf },
     /// The user may not read it.
     #[error("{} cannot be read: permission denied; allow reading (chmod +r) or run as its owner", path.display())]
-    PermissionDenied {
-        /// The path.
-        path: PathBuf,
-    },
+    PermissionDenied { path: PathBuf },
     /// Neither a file nor a folder: a device, socket or pipe.
     #[error("{} is not a regular file; only files and folders can be published", path.display())]
-    NotAFile {
-        /// The path.
-        path: PathBuf,
-    },
+    NotAFile { path: PathBuf },
     /// Longer than the maximum content length.
     #[error("{} has {len} bytes, the most that can be published is {}", path.display(), super::MAX_CONTENT_LEN)]
     TooLarge {
-        /// The path.
         path: PathBuf,
         /// Its length.
         len: u64,
     },
     /// A published file is gone.
     #[error("{} was published and is gone; put it back, or unpublish it", path.display())]
-    SourceGone {
-        /// The path.
-        path: PathBuf,
-    },
+    SourceGone { path: PathBuf },
     /// A published file has changed.
     #[error("{} has changed since it was published ({what}); publish it again", path.display())]
     SourceChanged {
-        /// The path.
         path: PathBuf,
         /// The detected change.
         what: &'static str,
@@ -59,7 +46,6 @@ pub enum ContentError {
     /// A file does not match its root and length.
     #[error("{} is not the content of this link: {what}", path.display())]
     NotThisContent {
-        /// The path.
         path: PathBuf,
         /// The difference.
         what: String,
@@ -82,7 +68,6 @@ pub enum ContentError {
     Io {
         /// The failed operation.
         doing: &'static str,
-        /// The path.
         path: PathBuf,
         /// Error from the system.
         source: io::Error,

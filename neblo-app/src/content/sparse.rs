@@ -57,7 +57,6 @@ fn list_runs(start: u64, bytes: &[u8]) -> Vec<(u64, &[u8], bool)> {
     runs.into_iter().map(locate).collect()
 }
 
-/// Whether all bytes are zeros.
 pub(super) fn is_zero(bytes: &[u8]) -> bool {
     bytes.chunks(BLOCK).all(|block| Some(block) == ZEROS.get(..block.len()))
 }

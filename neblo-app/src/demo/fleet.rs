@@ -59,7 +59,6 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// The node with this number.
     pub(super) fn node(&self, number: usize) -> Result<&Node, Problem> {
         let node = self.nodes.get(number).and_then(Option::as_ref);
         node.ok_or_else(|| Problem::failed(format!("node #{number} is not there any more")))

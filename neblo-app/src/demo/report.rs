@@ -12,6 +12,7 @@ pub(super) fn print(out: Output, bar: &ProgressBar, step: &Step) {
 /// One step of the demo, one JSON object a line.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
+#[allow(missing_docs, reason = "some fields explain themselves")]
 pub enum Step {
     /// The nodes listen.
     Started {
@@ -33,7 +34,6 @@ pub enum Step {
     Published {
         /// Number of the node.
         node: usize,
-        /// The link.
         link: String,
         /// Size of the file.
         bytes: u64,
@@ -42,7 +42,6 @@ pub enum Step {
     Found {
         /// Number of the node that searched.
         node: usize,
-        /// The query.
         query: String,
         /// Leaders that answered.
         answered: u32,
@@ -68,7 +67,6 @@ pub enum Step {
         milliseconds: u64,
         /// Bytes received before the kill, all of them kept.
         kept: u64,
-        /// The new path.
         path: PathShown,
     },
     /// The file is complete and matches the original.
@@ -92,7 +90,6 @@ pub enum Step {
         relayed_by_leaders: u64,
         /// Bytes relayed by all nodes.
         relayed: u64,
-        /// The steps that failed.
         failed: Vec<String>,
     },
 }

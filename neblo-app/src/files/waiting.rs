@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::Files;
 use crate::problem::{Code, Problem};
 
-/// Pause before another try. Tuned by hand.
+/// Pause before another try.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 impl Files {

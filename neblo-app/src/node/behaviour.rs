@@ -65,7 +65,7 @@ use crate::{config::Config, problem::Problem};
 /// Most Yamux streams on one connection. Each takes 256 KiB of the connection's 1 GiB, so the windows together can grow by 32 MiB.
 const YAMUX_STREAMS: usize = 3968;
 /// Streams a peer may open on one QUIC connection. Two control, 32 data and 64 circuit streams fit, with those of
-/// identify and ping. Tuned by hand.
+/// identify and ping.
 const QUIC_STREAMS: u32 = 256;
 /// Idle time before a QUIC connection sends a packet, so that home routers do not forget it. Many forget UDP after 30 s.
 const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(25);
@@ -75,12 +75,11 @@ const QUIC_SILENT: Duration = Duration::from_secs(40);
 ///
 /// Tuned by hand: with libp2p's 5 minutes and 15 s, they take more than all frames of an idle node.
 const REPEATED_AFTER: Duration = Duration::from_secs(3600);
-/// An idle connection closes after this time. Tuned by hand.
+/// An idle connection closes after this time.
 const IDLE: Duration = Duration::from_secs(15);
 /// Connections to one peer. Both sides may dial at once, over TCP, over QUIC and through relays.
 const CONNECTIONS_PER_PEER: u32 = 8;
 
-/// The behaviours of a node.
 #[derive(NetworkBehaviour)]
 pub(super) struct Behaviour {
     /// Denies connections above the cap. It comes first, so the other behaviours never see them.
@@ -113,7 +112,6 @@ impl std::fmt::Debug for Behaviour {
     }
 }
 
-/// Builds the swarm.
 pub(super) fn build_swarm(key: Keypair, config: &Config) -> Result<Swarm<Behaviour>, Problem> {
     let failed = |error: &dyn std::fmt::Display| Problem::failed(format!("cannot set up the transports: {error}"));
     let relaying = SwarmConfig::default().with_relay_rate(config.limits.relayed_rate.bytes());

@@ -22,7 +22,7 @@ pub(crate) const IDENTITY_FILE: &str = "identity";
 const PLACED: &str = "placed";
 /// Database setting that names the network of an invitation, until a member has let this node in.
 const INVITED: &str = "invited";
-/// Interval at which a node checks that its data directory is there. Tuned by hand.
+/// Interval at which a node checks that its data directory is there.
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// An open data directory. It stays locked until this is dropped.

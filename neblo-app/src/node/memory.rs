@@ -15,7 +15,7 @@ use crate::store::{Store, StoreError};
 /// Database setting that stores [`Remembered`].
 const REMEMBERED: &str = "network";
 
-/// Most remembered peers, and addresses of each. Tuned by hand.
+/// Most remembered peers, and addresses of each.
 const MAX_KNOWN: usize = 32;
 const MAX_ADDRESSES: usize = 4;
 

@@ -14,12 +14,12 @@ use tokio::{
 
 use crate::config::bootstrap_peer;
 
-/// Time limit of a lookup. Tuned by hand.
+/// Time limit of a lookup.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Most addresses of one name. Tuned by hand.
+/// Most addresses of one name.
 const MAX_ADDRESSES: usize = 4;
 
-/// Time limit for all lookups of one address. Tuned by hand.
+/// Time limit for all lookups of one address.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Most lookups for one address, as in libp2p.
 const MAX_LOOKUPS: usize = 32;

@@ -122,6 +122,7 @@ pub struct Progress {
 
 /// The reason why a download failed. Received data is kept.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "some fields explain themselves")]
 pub enum FetchError {
     /// The caller asked to stop.
     #[error("the download was cancelled")]
@@ -131,7 +132,6 @@ pub enum FetchError {
     NoSources {
         /// The reason why there is none.
         why: String,
-        /// The end of the last stream.
         last: Option<StreamEnd>,
     },
     /// Publishers respond but send no data.
@@ -139,7 +139,6 @@ pub enum FetchError {
     Stalled {
         /// Time without progress.
         after: Duration,
-        /// The end of the last stream.
         last: Option<StreamEnd>,
     },
     /// The data cannot be written here.
@@ -168,7 +167,7 @@ impl fmt::Display for Last<'_> {
     }
 }
 
-/// A stream that lasts this long was on a working path. Tuned by hand.
+/// A stream that lasts this long was on a working path.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
 /// Time for the padding of a complete download. Tuned by hand: it is an eighth of the download at most.
 const PAD_WITHIN: Duration = Duration::from_secs(300);

@@ -19,7 +19,7 @@ pub(super) const RECORD: u64 = 16_364;
 const HEADER: u64 = 12;
 /// Most bytes that it takes to say which groups are left out.
 const PACKED_HEADER: u64 = 19;
-/// Most unanswered windows of padding. Tuned by hand.
+/// Most unanswered windows of padding.
 const MAX_UNANSWERED: usize = 32;
 
 /// The length of a download, and the padding that it needs.

@@ -195,7 +195,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> PublisherStream<S> {
     }
 }
 
-/// A requested window.
 struct RequestedWindow {
     content: Arc<QueuedContent>,
     range: Range<u64>,

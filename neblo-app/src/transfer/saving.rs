@@ -9,7 +9,7 @@ use crate::{
     disks::Disk,
 };
 
-/// Contents saved at once. Each keeps a file open. Tuned by hand.
+/// Contents saved at once. Each keeps a file open.
 const AT_ONCE: usize = 8;
 
 /// The contents that are being saved to a disk.

@@ -23,7 +23,7 @@ const LIMITED_PORTION: usize = 16_000;
 /// Bytes in one write with a rate limit below [`SLOW`]. They fit a record that is padded to 1 KiB.
 const SLOW_PORTION: usize = 1_000;
 /// Rate limit in bytes a second below which writes are short. Requesters abandon a stream after some seconds without
-/// data, so each must get its turn in time. Tuned by hand.
+/// data, so each must get its turn in time.
 const SLOW: u64 = 512 * 1024;
 
 /// Time to tell a requester that the publication has ended. Tuned by hand: a slow path still holds earlier data.

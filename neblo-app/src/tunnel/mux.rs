@@ -15,7 +15,7 @@ use super::lasting_stream::Status;
 use super::read_ahead::ReadAhead;
 use super::{Connection, LastingStream, StreamState};
 
-/// Most connections in a tunnel. Tuned by hand.
+/// Most connections in a tunnel.
 pub(super) const MAX_CONNECTIONS: usize = 256;
 /// Most connections that a service accepts in a tunnel. The other side opens fewer, but notices earlier that one has ended.
 const MAX_ACCEPTED: usize = MAX_CONNECTIONS + MAX_CONNECTIONS / 2;
@@ -25,7 +25,7 @@ const YAMUX_LIMIT: usize = 2 * MAX_CONNECTIONS;
 const MAX_WAITING: usize = (YAMUX_LIMIT + MAX_CONNECTIONS) * 256 * 1024;
 /// Requests for connections that may wait. Further callers wait for room.
 const MAX_REQUESTS: usize = 64;
-/// Interval of checks. A tunnel closes if it has no connection at two checks in a row. Tuned by hand.
+/// Interval of checks. A tunnel closes if it has no connection at two checks in a row.
 const CHECK_INTERVAL: Duration = Duration::from_secs(120);
 
 fn config() -> yamux::Config {

@@ -40,7 +40,6 @@ pub enum Event {
     SubgroupChanged {
         subgroup: OverlayAddr,
         leader: PeerId,
-        /// Whether this node is the leader.
         is_leader: bool,
         /// Number of members, including the leader.
         members: usize,

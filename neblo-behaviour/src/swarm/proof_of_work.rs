@@ -25,7 +25,6 @@ struct Proof {
 #[derive(Clone, Debug, Default)]
 pub(super) struct JoinProofs(Arc<Mutex<Vec<Proof>>>);
 
-/// Finds the entry for a week.
 fn find_entry<'a>(proofs: &'a mut [Proof], cost: &JoinCost, week: u64) -> Option<&'a mut Proof> {
     proofs.iter_mut().find(|proof| proof.cost == *cost && proof.week == week)
 }

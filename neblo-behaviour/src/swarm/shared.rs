@@ -75,7 +75,6 @@ impl Shared {
         }
     }
 
-    /// The node's time.
     pub(crate) fn now(&self) -> Time {
         time_since(self.start)
     }

@@ -75,7 +75,6 @@ impl<'a> Printer<'a> {
         self.bar.suspend(|| self.out.say(text));
     }
 
-    /// Prints an event from the node.
     pub(super) fn print(&mut self, event: GetEvent) {
         if self.out.json() {
             self.out.data(&event, |_| String::new());

@@ -35,7 +35,6 @@ impl Wanted {
         }
     }
 
-    /// The publication.
     pub(crate) fn publication(&self) -> Target {
         match self {
             Self::Whole(target) => target.clone(),

@@ -9,6 +9,7 @@ use crate::content::SliceError;
 
 /// The reason why a download cannot start, continue or finish. Verified data stays in the part file.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "some fields explain themselves")]
 pub enum PartError {
     /// The destination exists.
     #[error("{} exists already; choose another name with -o, or replace it with --overwrite", path.display())]
@@ -56,10 +57,7 @@ pub enum PartError {
     },
     /// The user cannot write there.
     #[error("permission denied for {}; choose another place with -o, or allow writing", path.display())]
-    PermissionDenied {
-        /// The path.
-        path: PathBuf,
-    },
+    PermissionDenied { path: PathBuf },
     /// Another download writes the same file.
     #[error("{} is being written by another download; wait for it, or cancel it with `neblo transfers --cancel`", part.display())]
     InUse {
@@ -119,7 +117,6 @@ pub enum PartError {
     Io {
         /// The failed operation.
         doing: &'static str,
-        /// The path.
         path: PathBuf,
         /// Error from the system.
         source: io::Error,

@@ -11,7 +11,7 @@ use libp2p::swarm::behaviour::NewExternalAddrCandidate;
 use libp2p::swarm::{ConnectionId, FromSwarm, NetworkBehaviour, THandlerInEvent, THandlerOutEvent, ToSwarm};
 use libp2p::{Multiaddr, PeerId};
 
-/// Interval at which the client starts tests of new addresses. Tuned by hand.
+/// Interval at which the client starts tests of new addresses.
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 
 /// Most tests in an hour. Tuned by hand: libp2p repeats a test that breaks. Over a slow uplink each one breaks, after sending up to 100 kB.

@@ -19,7 +19,7 @@ use super::host_names::find_source;
 
 /// The address at which clients search for routers.
 const ROUTERS: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);
-/// Interval between checks of this machine's address, and shortest pause between searches. Tuned by hand.
+/// Interval between checks of this machine's address, and shortest pause between searches.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Time for a router to forward the ports again. Tuned by hand: the search alone may take ten seconds.
 const FORWARDED_WITHIN: Duration = Duration::from_secs(20);

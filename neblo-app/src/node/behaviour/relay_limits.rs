@@ -11,23 +11,23 @@ use neblo_behaviour::protocol::rate::{Bucket, Limit};
 
 use crate::{config::Limits, units::Cap};
 
-/// Most home nodes that reserve a place here. They also get at most a quarter of the node's connections. Tuned by hand.
+/// Most home nodes that reserve a place here. They also get at most a quarter of the node's connections.
 const MAX_RESERVATIONS: usize = 64;
 /// Lifetime of a reservation. It ends sooner with the connection. Tuned by hand: libp2p compares the end with the home node's clock, which
 /// may be days off. And a relay without room refuses renewals.
 const RESERVATION_LASTS: Duration = Duration::from_secs(30 * 24 * 3_600);
-/// Most concurrent circuits. Tuned by hand.
+/// Most concurrent circuits.
 const MAX_CIRCUITS: usize = 512;
-/// Most concurrent circuits of one peer. Tuned by hand.
+/// Most concurrent circuits of one peer.
 const MAX_CIRCUITS_PER_PEER: usize = 64;
-/// Lifetime of a circuit. Tuned by hand.
+/// Lifetime of a circuit.
 const CIRCUIT_LASTS: Duration = Duration::from_secs(24 * 3_600);
 /// Bytes that a circuit carries if the user limits relayed traffic. libp2p cannot slow a circuit down, so this node ends it and admits
 /// the next one in time. Tuned by hand: a member sends about 10 MB of frames a day over all its links.
 const CIRCUIT_BYTES: u64 = 4 << 20;
 /// Circuits that one peer may open at once. Tuned by hand: a joining home node opens one to each neighbour.
 const BURST_PER_PEER: u32 = 64;
-/// After that, the peer may open one circuit in this time. Tuned by hand.
+/// After that, the peer may open one circuit in this time.
 const CIRCUIT_A_PEER_EVERY: Duration = Duration::from_secs(10);
 /// Circuits that may open at once when relayed bytes are limited. Tuned by hand: as many as one peer may open.
 const BURST: u64 = BURST_PER_PEER as u64;

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use libp2p::Multiaddr;
 use neblo_behaviour::swarm::address::{ip, is_tcp};
 
-/// Most addresses that tests and the router confirmed. Tuned by hand.
+/// Most addresses that tests and the router confirmed.
 const MAX_CONFIRMED: usize = 64;
 
 /// The reason to believe that others can dial an address.

@@ -47,9 +47,9 @@ use super::behaviour::{Behaviour, BehaviourEvent};
 
 /// Reservations of a node that others cannot dial, as in go-libp2p.
 const RELAYS: usize = 2;
-/// IPv6 addresses that a node advertises, each for TCP and QUIC. Tuned by hand.
+/// IPv6 addresses that a node advertises, each for TCP and QUIC.
 const MAX_V6: usize = 2;
-/// Time for both sides to move their frames from a circuit to a new direct connection. Tuned by hand.
+/// Time for both sides to move their frames from a circuit to a new direct connection.
 const CIRCUIT_KEPT: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]

@@ -10,17 +10,17 @@ use rand::seq::IndexedRandom;
 
 use crate::node::behaviour::Behaviour;
 
-/// Time for a relay to grant a reservation. Tuned by hand.
+/// Time for a relay to grant a reservation.
 const RESERVED_WITHIN: Duration = Duration::from_secs(5);
-/// First backoff for a relay that refused or disconnected. It doubles each time. Tuned by hand.
+/// First backoff for a relay that refused or disconnected. It doubles each time.
 const FIRST_BACKOFF: Duration = Duration::from_secs(10);
-/// Longest backoff for a relay. Tuned by hand.
+/// Longest backoff for a relay.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(600);
 /// First backoff for a relay that has just served this node. Tuned by hand: a second shows whether the two are still connected.
 const BACKOFF_AFTER_SERVICE: Duration = Duration::from_secs(1);
 /// Longest address of a relay. With the relay's peer id it must fit the 64 bytes that a member may state about itself.
 const LONGEST: usize = 21;
-/// Relays to remember after their connections have closed. Tuned by hand.
+/// Relays to remember after their connections have closed.
 const MAX_FORMER: usize = 16;
 
 /// The relays that a node needs.

@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use super::Service;
 use crate::{index::Index, metadata::Metadata, query::Query};
 
-/// Searches in progress at once. The index runs them one at a time. Tuned by hand.
+/// Searches in progress at once. The index runs them one at a time.
 const SEARCHES: usize = 32;
 
 impl Service {

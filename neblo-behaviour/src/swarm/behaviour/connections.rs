@@ -28,13 +28,13 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_WAITING: usize = 32;
 /// Time for a direct connection to a peer that is reached through a relay. Streams wait for it meanwhile.
 ///
-/// It covers a few round trips, so that the peer can dial back or both sides can punch a hole. Tuned by hand.
+/// It covers a few round trips, so that the peer can dial back or both sides can punch a hole.
 const DIRECT_WITHIN: Duration = Duration::from_secs(3);
 /// Peers without a direct connection to remember after they have disconnected. Tuned by hand: a node has fewer neighbours.
 const MAX_INDIRECT: usize = 1024;
-/// Frames move from a relayed connection to a direct one after this time without a frame, so that none overtakes another. Tuned by hand.
+/// Frames move from a relayed connection to a direct one after this time without a frame, so that none overtakes another.
 const MOVE_AFTER_PAUSE: Duration = Duration::from_millis(300);
-/// They move after this time in any case. Tuned by hand.
+/// They move after this time in any case.
 const MOVE_WITHIN: Duration = Duration::from_secs(5);
 /// Time for an answer to the probe on a connection that the peer has left. Tuned by hand: nothing waits for it, and a slow connection
 /// needs up to 3 s.

@@ -20,7 +20,7 @@ const MAX_DIALLING: usize = 1024;
 /// A dial that fails within this time is retried once: over relays if the peer has any, else from a new port.
 ///
 /// Two peers may dial each other at once from their listening ports. They then share one TCP connection, and both act as its dialler. A
-/// new port avoids that. Tuned by hand.
+/// new port avoids that.
 const RETRY_WITHIN: Duration = Duration::from_secs(5);
 
 impl Behaviour {

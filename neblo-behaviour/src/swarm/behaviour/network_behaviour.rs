@@ -252,7 +252,6 @@ impl Behaviour {
         }
     }
 
-    /// Closes one connection.
     pub(super) fn close(&mut self, peer_id: PeerId, connection: ConnectionId) {
         self.events.push_back(ToSwarm::CloseConnection { peer_id, connection: CloseConnection::One(connection) });
     }

@@ -12,7 +12,7 @@ use libp2p_identity::PeerId;
 use crate::protocol::context::Time;
 
 /// Seconds that the computer's clock may drift from its uptime. A larger jump means that somebody set the clock or the computer slept, so
-/// the node discards the peers' clocks. Tuned by hand.
+/// the node discards the peers' clocks.
 const MAX_DRIFT: u64 = 10;
 /// Smaller differences count as none, because a Hello may wait this many seconds before we read it. The protocol needs no better clock.
 const MAX_HELLO_WAIT: u64 = 10;
@@ -29,7 +29,6 @@ pub(super) struct NetworkTime {
 }
 
 impl NetworkTime {
-    /// Records a peer's clock.
     pub(super) fn record_clock(&mut self, peer: PeerId, own: u64, theirs: u64) {
         let signed = |clock| i64::try_from(clock).unwrap_or(i64::MAX);
         let ahead = signed(theirs).saturating_sub(signed(own));

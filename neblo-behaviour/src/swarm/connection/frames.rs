@@ -102,7 +102,6 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         Self { stream, poller: ReadPoller::new(), buffer: [0; READ_BUFFER], start: 0, end: 0, frame: None }
     }
 
-    /// Polls for the next frame.
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<Vec<u8>, ReadError>> {
         loop {
             if let Some(partial) = self.frame.take() {

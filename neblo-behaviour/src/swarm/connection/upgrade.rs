@@ -14,7 +14,6 @@ use crate::protocol::interface::Lane;
 pub(crate) enum SubstreamKind {
     /// The frames of one lane.
     Frames(Lane),
-    /// One stream.
     Stream,
 }
 
@@ -33,7 +32,6 @@ impl ProtocolNames {
         Self(Arc::new([name("urgent"), name("app"), name("data")]))
     }
 
-    /// Returns the name for this kind of substream.
     pub(crate) fn name(&self, kind: SubstreamKind) -> StreamProtocol {
         let [urgent, app, data] = &*self.0;
         match kind {

@@ -16,7 +16,7 @@ use crate::swarm::stream::{AnonymousStream, OwnStream};
 
 /// Streams that wait for one listener. Further ones are refused.
 const MAX_INCOMING: usize = 32;
-/// Most publications with listeners. Tuned by hand.
+/// Most publications with listeners.
 const MAX_LISTENERS: usize = 1_024;
 
 /// A stream that somebody opens to one of this node's publications. [`Incoming`] yields it.

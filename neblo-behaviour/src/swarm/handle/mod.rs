@@ -76,7 +76,7 @@ use super::shared::Shared;
 const DEADLINE: Duration = Duration::from_secs(60);
 /// Time limit for joining a network. Tuned by hand: a small ring admits one node at a time, and waits 40 s for one that is silent.
 const JOINED_WITHIN: Duration = Duration::from_secs(600);
-/// Pause before a retry. Tuned by hand.
+/// Pause before a retry.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// A program's access to its node.

@@ -14,7 +14,7 @@ use crate::swarm::timeout::timeout;
 
 /// Time limit for one answer. Then the question is sent again.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
-/// Questions that one handler answers at once. Up to 64 more wait. Tuned by hand.
+/// Questions that one handler answers at once. Up to 64 more wait.
 const MAX_HANDLED: usize = 64;
 
 /// # Questions and answers

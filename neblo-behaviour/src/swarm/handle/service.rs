@@ -13,7 +13,7 @@ use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::stream::AnonymousStream;
 use crate::swarm::timeout::timeout;
 
-/// Streams that one service handles at once. Up to 32 more wait, and further ones are refused. Tuned by hand.
+/// Streams that one service handles at once. Up to 32 more wait, and further ones are refused.
 const MAX_HANDLED: usize = 256;
 /// A service has no last day. It ends when the program drops it.
 const NO_EXPIRY: u32 = u32::MAX;

@@ -10,7 +10,7 @@ mod fuzz;
 use crate::protocol::interface::{Failure, Hit};
 
 const SCHEME: &str = "neblo-service:";
-/// Longest name of a service in bytes. Tuned by hand.
+/// Longest name of a service in bytes.
 const MAX_NAME: usize = 255;
 
 /// The service that a program opens.

@@ -22,11 +22,11 @@ use super::counters::count;
 use super::shared::Shared;
 use crate::protocol::interface::Verdict;
 
-/// Largest message: twice the size of an envelope around a sealed 16 KiB record. Tuned by hand.
+/// Largest message: twice the size of an envelope around a sealed 16 KiB record.
 const MAX_MESSAGE: usize = 32 * 1024;
 /// Messages that wait for the node's verdict. Beyond this, the oldest is ignored.
 const MAX_UNDECIDED: usize = 1024;
-/// Shorter than gossipsub's default of 1 s, because lookups wait for leaders that have just joined the mesh. Tuned by hand.
+/// Shorter than gossipsub's default of 1 s, because lookups wait for leaders that have just joined the mesh.
 const HEARTBEAT: Duration = Duration::from_millis(700);
 
 struct GateState {

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use libp2p_gossipsub::{IdentTopic, PeerScoreParams, PeerScoreThresholds, TopicScoreParams};
 
-/// Weight of the squared number of rejected messages. The third one within seconds silences a neighbour. Tuned by hand.
+/// Weight of the squared number of rejected messages. The third one within seconds silences a neighbour.
 const REJECTED: f64 = -10.0;
-/// Decay of that number per second. It halves within a minute. Tuned by hand.
+/// Decay of that number per second. It halves within a minute.
 const REJECTED_DECAY: f64 = 0.988;
-/// Early regrafts and broken promises that cost nothing. A gate that closes and reopens may cause some. Tuned by hand.
+/// Early regrafts and broken promises that cost nothing. A gate that closes and reopens may cause some.
 const UNRULY: f64 = 6.0;
-/// How long a score outlives its connection, so that a neighbour cannot reset it by dialling again. Tuned by hand.
+/// How long a score outlives its connection, so that a neighbour cannot reset it by dialling again.
 const RETAINED: Duration = Duration::from_secs(600);
 
 /// Weights of the scores.

@@ -16,9 +16,9 @@ use crate::{
 const LOOK_FOR_PUBLISHER: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(600)];
 /// Time after its start at which a download stops waiting for publishers. A publication lasts as long, unless it is renewed.
 const WAIT_FOR_PUBLISHER: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-/// Time for commands to take their answer and end. Tuned by hand.
+/// Time for commands to take their answer and end.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(1);
-/// After a restart, a publisher announces all that it shares within this time. Tuned by hand.
+/// After a restart, a publisher announces all that it shares within this time.
 const ANNOUNCES_WITHIN: Duration = Duration::from_secs(15);
 
 impl Service {

@@ -31,11 +31,11 @@ use crate::{
 const FIRST_IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest time without data before a stream is replaced. The time doubles with each replaced stream.
 const LONGEST_IDLE_TIMEOUT: Duration = Duration::from_secs(16);
-/// Interval at which a resumed download checks whether a command waits for it. Tuned by hand.
+/// Interval at which a resumed download checks whether a command waits for it.
 const POLL_EVERY: Duration = Duration::from_millis(200);
-/// Interval at which a resumed download checks for enough subgroup members. Tuned by hand.
+/// Interval at which a resumed download checks for enough subgroup members.
 const WAIT_FOR_PEERS: Duration = Duration::from_secs(10);
-/// Time in which the system notices that a drive was pulled out. Tuned by hand.
+/// Time in which the system notices that a drive was pulled out.
 const NOTICE_WITHIN: Duration = Duration::from_secs(2);
 /// Most tries of a download whose partial data was deleted or damaged, so that a broken disk does not keep it busy for
 /// ever.
@@ -273,7 +273,6 @@ fn open_folder(destination: &Path, disk: Disk) -> Result<OpenFolder, Problem> {
     })
 }
 
-/// A failed download.
 struct FailedDownload {
     problem: Problem,
     /// Whether too few subgroup members caused the failure. More may join.

@@ -32,7 +32,7 @@ use crate::{
     umask::{apply_umask, apply_umask_to_all},
 };
 
-/// Time to find another publisher for a refused file. Tuned by hand.
+/// Time to find another publisher for a refused file.
 const ELSEWHERE: Duration = Duration::from_secs(10);
 
 /// A file to fetch.

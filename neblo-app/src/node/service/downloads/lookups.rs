@@ -16,7 +16,7 @@ use crate::{
 
 /// Time to wait for leaders.
 pub(super) const WINDOW: Duration = Duration::from_secs(5);
-/// The same once a publisher was found. Lookups then repeat, and a dead leader must not delay each of them. Tuned by hand.
+/// The same once a publisher was found. Lookups then repeat, and a dead leader must not delay each of them.
 pub(super) const WINDOW_AGAIN: Duration = Duration::from_secs(2);
 /// Hits that each leader sends.
 const LIMIT: u16 = 20;

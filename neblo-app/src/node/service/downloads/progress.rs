@@ -11,7 +11,6 @@ use crate::{
     problem::Problem,
 };
 
-/// Progress of a download.
 #[derive(Clone, Debug)]
 pub(super) struct DownloadProgress {
     pub(super) transfer: Transfer,

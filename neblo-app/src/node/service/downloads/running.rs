@@ -30,7 +30,7 @@ const BLOCK: u64 = 4096;
 /// The reason why a download ended, if its user wanted that.
 const STOPPED: &str = "stopped by its user";
 
-/// Time for a download to save its data when the node stops. Tuned by hand.
+/// Time for a download to save its data when the node stops.
 const SAVE_WITHIN: Duration = Duration::from_secs(5);
 
 /// The running downloads.
@@ -99,7 +99,6 @@ impl Service {
         Ok(())
     }
 
-    /// Reads the request of a saved download.
     pub(super) async fn read_request(&self, saved: &Download) -> Result<Option<DownloadRequest>, Problem> {
         let (Ok(Target::Link(link)), row) = (saved.target.parse(), saved.id) else { return Ok(None) };
         let read = move |store: &Store| Ok((store.download_umask(row)?, store.download_inside(row)?));

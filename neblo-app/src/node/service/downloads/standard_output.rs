@@ -22,7 +22,7 @@ use crate::{
     transfer::Progress,
 };
 
-/// Bytes in one event. Tuned by hand.
+/// Bytes in one event.
 const AT_ONCE: usize = 64 * 1024;
 
 impl Service {

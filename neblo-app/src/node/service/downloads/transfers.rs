@@ -16,9 +16,9 @@ use crate::{
     units::human,
 };
 
-/// Time for the node to notice that a command has disconnected. Tuned by hand.
+/// Time for the node to notice that a command has disconnected.
 const DISCONNECT_WITHIN: Duration = Duration::from_secs(1);
-/// Interval at which it checks that. Tuned by hand.
+/// Interval at which it checks that.
 const POLL_EVERY: Duration = Duration::from_millis(10);
 
 impl Service {

@@ -15,7 +15,6 @@ use crate::{
     transfer::Status,
 };
 
-/// Waits until `done`.
 async fn wait_until(what: &str, mut done: impl AsyncFnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !done().await {

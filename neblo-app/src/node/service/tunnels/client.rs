@@ -23,11 +23,11 @@ use crate::{
     tunnel::{self, Connection, LastingStream, StreamSupply, Tunnel, TunnelId, WAIT_FOR_STREAM, send_greeting},
 };
 
-/// Most tunnels. Tuned by hand.
+/// Most tunnels.
 const MAX_LINKS: usize = 256;
 /// With this many tunnels, those without a connection close before another one opens. Tuned by hand: relays carry 32 streams of this node.
 const CLOSE_IDLE_AT: usize = 8;
-/// Time to open a tunnel. A program waits meanwhile. Tuned by hand.
+/// Time to open a tunnel. A program waits meanwhile.
 const OPEN_WITHIN: Duration = Duration::from_secs(20);
 /// Tries to open a connection. The tunnel may have broken a moment ago.
 const TRIES: u32 = 3;

@@ -19,7 +19,7 @@ use crate::{
     tunnel::{Endpoint, Listener, LocalStream, Rates, StreamState, forward},
 };
 
-/// Most connections of one `neblo connect`. Further ones wait. Tuned by hand.
+/// Most connections of one `neblo connect`. Further ones wait.
 const MAX_CONNECTIONS: usize = 1_024;
 /// Pause after a connection could not be accepted.
 const PAUSE: Duration = Duration::from_millis(200);

@@ -22,9 +22,9 @@ use crate::{
 
 /// Name of the database setting that holds them.
 const SETTING: &str = "exposed";
-/// Most exposed addresses. Tuned by hand.
+/// Most exposed addresses.
 const MAX_EXPOSED: usize = 64;
-/// Time for a new node to find a larger subgroup. Until then, a small one is not a failure. Tuned by hand.
+/// Time for a new node to find a larger subgroup. Until then, a small one is not a failure.
 const LARGER_SUBGROUP_WITHIN: Duration = Duration::from_secs(15);
 /// Services do not expire.
 const NO_EXPIRY: u32 = u32::MAX;

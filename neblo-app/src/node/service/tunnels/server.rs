@@ -22,7 +22,7 @@ use crate::{
     tunnel::{self, Connection, Endpoint, LastingStream, Rates, StreamSupply, TunnelId, WAIT_FOR_STREAM, forward},
 };
 
-/// Time for the address to read the last bytes after a tunnel has ended. Tuned by hand.
+/// Time for the address to read the last bytes after a tunnel has ended.
 const DELIVER_WITHIN: Duration = Duration::from_secs(120);
 /// Time for the greeting.
 const GREET_WITHIN: Duration = Duration::from_secs(10);

@@ -15,11 +15,11 @@ use crate::{
     spelling::compose,
 };
 
-/// Most files in one group of small files. Tuned by hand.
+/// Most files in one group of small files.
 const GROUP_FILES: usize = 256;
-/// Most bytes in such a group. Tuned by hand.
+/// Most bytes in such a group.
 const GROUP_BYTES: u64 = 4 << 20;
-/// Number of skipped files named in a message. Tuned by hand.
+/// Number of skipped files named in a message.
 const NAMED: usize = 5;
 
 /// The files and folders to fetch.
