@@ -68,6 +68,10 @@ async fn connect(tunnel: &Tunnel) -> (TcpStream, JoinHandle<io::Result<()>>) {
 fn a_link_reads_back_and_a_damaged_one_says_so() {
     let link = ConnectLink { network: "home".into(), key: [3; 32], password: PASSWORD };
     let text = link.to_string();
+    // Release 0.2 writes and reads this form.
+    let fields = [&[1][..], &[3; 32], &PASSWORD, b"home"].concat();
+    let bytes = [&fields, &blake3::hash(&fields).as_bytes()[..4]].concat();
+    assert_eq!(text, format!("neblo-connect:{}", BASE32_NOPAD.encode(&bytes).to_ascii_lowercase()));
     let (begin, end) = text.split_at(60);
     for pasted in [
         format!(" \"{}\"\n", text.to_uppercase()),
