@@ -48,7 +48,7 @@ export class Node {
 
   /** Runs a command, and returns its output. */
   async run(...args) {
-    return (await promisify(execFile)(process.env.NEBLO, args, { env: this.env, cwd: this.home, timeout: DEADLINE })).stdout.trim();
+    return (await promisify(execFile)(process.env.NEBLO, args, { env: this.env, cwd: this.home, timeout: 3 * DEADLINE })).stdout.trim();
   }
 
   async waitReady() {

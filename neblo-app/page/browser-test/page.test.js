@@ -18,6 +18,7 @@ const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, ar
 const founder = await new Node(`${folder}/founder`).start();
 const guest = new Node(`${folder}/guest`, '[limits]\ndownload_rate = "512 KiB/s"\n');
 const others = [3, 4].map(number => new Node(`${folder}/${number}`));
+const newcomer = new Node(`${folder}/newcomer`);
 /** Errors of scripts, and things that the policy has blocked. */
 const faults = [];
 const servers = [];
@@ -25,6 +26,7 @@ let sharing, getting;
 
 after(async () => {
   await browser.close();
+  await newcomer.run('stop').catch(() => {});
   servers.forEach(server => (server.close(), server.closeAllConnections()));
   await Promise.all([founder, guest, ...others].filter(node => node.process).map(node => node.stop()));
   fs.rmSync(folder, { recursive: true });
@@ -85,16 +87,13 @@ test('the page invites, says where the code works, and sees friends come', async
   await Promise.all([founder, guest, ...others].map(node => node.waitReady()));
 });
 
-test('a dropped file and a chosen folder are shared after a preview', async () => {
-  const dataTransfer = await sharing.evaluateHandle(() => {
-    const dropped = new DataTransfer();
-    dropped.items.add(new File(['See you on Sunday'], 'Grüße.txt'));
-    return dropped;
-  });
-  await sharing.dispatchEvent('body', 'drop', { dataTransfer });
-  await see(findRow(sharing, 'Grüße.txt'), '17 bytes');
+test('a dropped folder and a chosen file are shared after a preview', async () => {
   ['coast/1.jpg', 'coast/2.jpg', 'id_rsa'].forEach(name => founder.write(`Holiday/${name}`, name));
-  await sharing.locator('[webkitdirectory]').setInputFiles(`${founder.home}/Holiday`);
+  const data = { items: [], files: [`${founder.home}/Holiday`], dragOperationsMask: 1 };
+  const mouse = await sharing.context().newCDPSession(sharing);
+  for (const type of ['dragEnter', 'dragOver', 'drop']) await mouse.send('Input.dispatchDragEvent', { type, x: 300, y: 300, data });
+  await sharing.locator('[multiple]').setInputFiles({ name: 'Grüße.txt', mimeType: 'text/plain', buffer: Buffer.from('See you on Sunday') });
+  await see(findRow(sharing, 'Grüße.txt'), '17 bytes');
   await see(findRow(sharing, 'Holiday'), /keys or passwords \(id_rsa\)/);
   assert.equal(await founder.run('list', '--json'), '');
 
@@ -196,6 +195,30 @@ test('no view is wider than a phone', async () => {
     await getting.getByRole('heading', { name, level: 1 }).waitFor();
     assert.ok((await getting.evaluate(() => document.documentElement.scrollWidth)) <= 360, name);
   }
+});
+
+test('a newcomer joins on the page, and a link of a followed folder leads to its latest version', async () => {
+  others[1].write('album/1.txt', 'first');
+  const link = await others[1].run('publish', 'album', '--follow');
+  others[1].write('album/1.txt', 'the second');
+  await others[1].run('publish', 'album', '--follow');
+
+  const opening = newcomer.run('open');
+  const page = await visit(`file://${await newcomer.waitShown('.html')}`);
+  const code = await founder.run('invite');
+  await page.getByLabel('Invitation code').fill(code.slice(0, -9));
+  await click(page, 'Join');
+  await page.getByRole('alert').waitFor();
+  await page.getByLabel('Invitation code').fill(code);
+  await click(page, 'Join');
+  await see(page, 'Connected.');
+  await opening;
+  await page.getByRole('searchbox').fill(`our album: ${link}`);
+  await page.keyboard.press('Enter');
+  await see(findRow(page, 'album'), 'Folder');
+  await page.getByRole('button', { name: 'Show in folder: album' }).waitFor();
+  assert.equal(String(newcomer.read('Downloads/NEBLO/album/1.txt')), 'the second');
+  await page.close();
 });
 
 test('the copy goes when sharing stops, and the page says when its node is off', async () => {

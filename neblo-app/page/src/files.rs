@@ -31,6 +31,7 @@ pub(crate) const FILES: &[(&str, &str)] = embed![
     "views/look.js",
     "views/services.js",
     "views/share.js",
+    "views/welcome.js",
 ];
 
 pub(crate) fn build_router() -> Router {

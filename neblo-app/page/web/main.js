@@ -12,6 +12,7 @@ import { headline } from './views/headline.js';
 import { lookView } from './views/look.js';
 import { shareView } from './views/share.js';
 import { addDrafts } from './views/drafts.js';
+import { welcomeView } from './views/welcome.js';
 
 const VIEWS = [
   { name: 'look', symbol: 'search', view: lookView },
@@ -28,6 +29,7 @@ function frame() {
     return h('main.alone', {}, empty(state.cutOff === 'locked' ? 'lock' : 'moon', title, text, h('code', {}, 'neblo open')));
   }
   if (!state.status) return null;
+  if (state.status.is_new) return h('main.alone', {}, welcomeView());
   const current = VIEWS.find(({ name }) => location.hash === `#${name}`) ?? VIEWS[0];
   document.title = `${texts.views[current.name]} · ${state.status.network} · NEBLO`;
   const tab = ({ name, symbol, count }) =>

@@ -22,6 +22,14 @@ export const texts = {
     not_running: { title: 'NEBLO is not running', text: 'Nothing is lost. Sharing and downloads go on once it is back. Open NEBLO from your menu, or run:' },
   },
 
+  welcome: {
+    title: 'Welcome to NEBLO',
+    lead: 'Share files in a circle of friends, without a server.',
+    join: { title: 'Join your friends', text: 'Paste the code that a friend has sent you.', field: 'Invitation code', label: 'Join' },
+    new: { title: 'Start a new circle', text: 'Give it a name. Only people whom you invite can find it.', field: 'Name, such as our-photos', label: 'Start' },
+    starting: 'Starting…',
+  },
+
   headline: {
     joining: 'Looking for your friends…',
     preparing: 'Getting ready…',
@@ -150,8 +158,7 @@ export const texts = {
       lan: 'Or ask a friend to invite them, whose computer others can reach.',
       machine: 'Connect this computer to a network, then invite again.',
     },
-    steps: 'Your friend installs NEBLO and runs',
-    care: 'Anybody with the code can join, so send it privately.',
+    steps: 'Your friend installs NEBLO, opens it, and pastes this code. Anybody with the code can join, so send it privately.',
     copy: 'Copy code',
     close: 'Close',
   },

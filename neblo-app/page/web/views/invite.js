@@ -21,5 +21,5 @@ export function inviteSection() {
   return h('section.invitation', { class: 'card' },
     h('div.title', {}, h('h2', {}, words.heading), iconButton(words.close, 'close', close, words.heading)),
     h(reach === 'internet' ? 'p.fine' : 'p.warning', { role: 'status' }, h('strong', {}, words.reach[reach]), ' ', advice(next), ' ', words.otherWay[reach]),
-    codePanel(code, h('p.note', {}, words.steps, ' ', h('kbd', {}, 'neblo join CODE'), '. ', words.care), copyButton(words.copy, code, { look: 'main' })));
+    codePanel(code, h('p.note', {}, words.steps), copyButton(words.copy, code, { look: 'main' })));
 }

@@ -113,6 +113,7 @@ function hitRow(hit) {
   });
 }
 
+const isInvitation = link => /^neblo-join:/i.test(link);
 const findLink = () => typed.match(/neblo(-[a-z]+)?:[^\s"<>]+/i)?.[0];
 
 async function useLink(link) {
@@ -124,7 +125,7 @@ async function useLink(link) {
 }
 
 function linkRow(link) {
-  if (/^neblo-join:/i.test(link)) return empty('friends', words.invitation, words.invitationNext, h('code', {}, 'neblo join CODE'));
+  if (isInvitation(link)) return empty('friends', words.invitation, words.invitationNext, h('code', {}, 'neblo join CODE'));
   const [kind, title, label] = /^neblo-connect:/i.test(link) ? ['service', words.serviceLink, words.connect] : ['link', words.fileLink, texts.downloads.get];
   const actions = button(label, () => useLink(link), { look: 'main', place: link });
   return h('ul.list', {}, row({ kind, title: fileName(title), details: facts(words.linkNote), actions, below: problemAt(link) }));
@@ -133,7 +134,7 @@ function linkRow(link) {
 function submit(event) {
   event.preventDefault();
   const link = findLink();
-  if (link) useLink(link);
+  if (link) isInvitation(link) || useLink(link);
   else if (everything?.isCut && typed.trim()) act('search', async () => (asked = await search(typed)));
 }
 
