@@ -26,7 +26,7 @@ export const texts = {
     title: 'Welcome to NEBLO',
     lead: 'Share files in a circle of friends, without a server.',
     join: { title: 'Join your friends', text: 'Paste the code that a friend has sent you.', field: 'Invitation code', label: 'Join' },
-    new: { title: 'Start a new circle', text: 'Give it a name. Only people whom you invite can find it.', field: 'Name, such as our-photos', label: 'Start' },
+    new: { title: 'Start a new circle', text: 'Give it a name. Only people whom you invite can find it.', field: 'Such as our-photos', label: 'Start' },
     starting: 'Starting…',
   },
 
