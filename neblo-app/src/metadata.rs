@@ -1,5 +1,6 @@
 //! The metadata that publishers announce and leaders index.
 
+pub(crate) mod signed;
 pub(crate) mod versions;
 
 use std::collections::BTreeMap;

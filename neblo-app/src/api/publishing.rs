@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::problem::Problem;
+use crate::{codes::link::to_short, problem::Problem};
 
 /// `neblo publish`: the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,9 +138,15 @@ pub(crate) struct ListedPublication {
     /// Whether the node publishes each new version.
     #[serde(default)]
     pub(crate) follow: bool,
-    /// The link to give to people.
+    /// The link to give to people. If the node publishes each new version, it leads to the latest one. Empty from older nodes.
     #[serde(default)]
     pub(crate) share_link: String,
+}
+
+impl ListedPublication {
+    pub(crate) fn write_link(&self) -> String {
+        if self.share_link.is_empty() { to_short(&self.publication.link) } else { self.share_link.clone() }
+    }
 }
 
 /// State of a publication.

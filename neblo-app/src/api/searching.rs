@@ -111,6 +111,16 @@ pub struct SearchHit {
     pub tags: std::collections::BTreeMap<String, String>,
 }
 
+/// Asks for the plain link of the latest version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LatestRequest {
+    /// A `neblo-follow:` link.
+    pub(crate) link: String,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
+}
+
 /// `neblo list LINK`: the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FolderRequest {

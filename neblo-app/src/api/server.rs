@@ -23,8 +23,8 @@ use tokio_util::sync::CancellationToken;
 use super::{
     CommandGetRequest, CommandInvitation, CommandPublishRequest, CommandSearchEvent, CommandSearchRequest,
     ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedPublishRequest, FolderListing, FolderRequest,
-    GetEvent, ListedPublication, ListedTransfer, MAX_SOCKET_PATH, NodeUse, Paths, Peer, PublishEvent, SearchEvent,
-    Status, Transfer, UnexposeRequest, UnpublishRequest, Unpublished, page, socket_path,
+    GetEvent, LatestRequest, ListedPublication, ListedTransfer, MAX_SOCKET_PATH, NodeUse, Paths, Peer, PublishEvent,
+    SearchEvent, Status, Transfer, UnexposeRequest, UnpublishRequest, Unpublished, page, socket_path,
 };
 use crate::{
     node::{DataDir, Service},
@@ -139,6 +139,7 @@ pub(crate) fn build_router(service: Service) -> Router {
         .route("/v1/connect", post(connect))
         .route("/v1/search", post(search))
         .route("/v1/search/hit", post(hit))
+        .route("/v1/latest", post(latest))
         .route("/v1/folder", post(folder))
         .route("/v1/get", post(download))
         .route("/v1/transfers", get(transfers))
@@ -173,7 +174,7 @@ pub(crate) struct ForgetTransfers {
 }
 
 /// The response to a failed request.
-pub(super) struct ErrorResponse(Problem);
+pub(crate) struct ErrorResponse(Problem);
 
 impl From<Problem> for ErrorResponse {
     fn from(problem: Problem) -> Self {
@@ -276,6 +277,13 @@ async fn search(State(service): State<Service>, Json(request): Json<CommandSearc
 
 async fn hit(State(service): State<Service>, Json(request): Json<HitNumber>) -> Result<Json<String>, ErrorResponse> {
     Ok(Json(service.find_hit(request.number)?.to_string()))
+}
+
+async fn latest(
+    State(service): State<Service>,
+    Json(request): Json<LatestRequest>,
+) -> Result<Json<String>, ErrorResponse> {
+    Ok(Json(service.find_latest(request.link.parse()?, request.allow_weak).await?.to_string()))
 }
 
 async fn folder(

@@ -1,5 +1,6 @@
 //! `neblo get`.
 
+mod following;
 mod printer;
 mod user_folder;
 mod writer;
@@ -24,7 +25,10 @@ use super::{
 };
 use crate::{
     api::{Client, CommandGetRequest, ExtendedGetRequest, GetEvent, GetRequest, TransferState, cut_off},
-    codes::link::{Target, Wanted},
+    codes::{
+        Scheme,
+        link::{Target, Wanted},
+    },
     problem::{Code, Problem},
     signals::Signals,
     umask::read_umask,
@@ -49,6 +53,7 @@ Examples:
   neblo get neblo:5f1c.../neblo/1048576-zs7/holiday.mp4
   neblo get neblo:5f1c.../neblo/1048576-zs7/holiday.mp4 videos/ --overwrite
   neblo get neblo:5f1c.../neblo/1048576-zs7/holiday.mp4 -o - | mpv -
+  neblo get neblo-follow:aeac... --follow           each new version too
   neblo get - < links.txt                           one link per line
   neblo search holiday | neblo get - videos/        download all hits
 
@@ -68,6 +73,9 @@ pub(super) struct Get {
     /// Replace an existing file
     #[arg(long)]
     overwrite: bool,
+    /// Download each new version of a neblo-follow: link too, until Ctrl-C; it replaces files, and deletes none
+    #[arg(long)]
+    follow: bool,
     /// Download hidden files too; they can change what your shell or git does
     #[arg(long)]
     hidden: bool,
@@ -82,16 +90,26 @@ pub(super) struct Get {
 impl Get {
     pub(super) async fn run(mut self, env: &Env) -> Result<(), Problem> {
         let into = self.take_output()?;
-        let targets = if self.targets == ["-"] {
+        let mut texts = std::mem::take(&mut self.targets);
+        let mut targets = Vec::new();
+        if texts == ["-"] {
             let asking = "paste links, one per line, then press Ctrl-D";
-            find_links(&read_input(env.out, asking, usize::MAX).await?)?
-        } else {
-            let mut targets = Vec::with_capacity(self.targets.len());
-            for text in &self.targets {
-                targets.push(read_wanted(env, text).await?);
+            let lines = read_input(env.out, asking, usize::MAX).await?;
+            let (followed, plain): (_, Vec<_>) = lines.into_iter().partition(|line| is_follow_link(line));
+            texts = followed;
+            if texts.is_empty() || plain.iter().any(|line| has_link(line)) {
+                targets = find_links(&plain)?;
             }
-            targets
-        };
+        }
+        if self.follow {
+            return match (texts.as_slice(), targets.is_empty()) {
+                ([text], true) => self.fetch_versions(env, text, &into).await,
+                _ => Err(Problem::usage("--follow needs one neblo-follow: link").hint("run a command for each")),
+            };
+        }
+        for text in &texts {
+            targets.push(read_wanted(env, text, self.allow_weak).await?);
+        }
         if targets.len() > 1 && !into.is_dir() {
             return Err(Problem::usage(format!("{} is not a folder, but you gave several links", into.display()))
                 .hint("name a folder that exists"));
@@ -113,7 +131,10 @@ impl Get {
         };
         let last = match self.targets.split_last() {
             Some((last, [first, ..]))
-                if !last.contains("neblo:") && parse_target(last).is_err() && !is_number(first, last) =>
+                if !last.contains("neblo:")
+                    && !is_follow_link(last)
+                    && parse_target(last).is_err()
+                    && !is_number(first, last) =>
             {
                 self.targets.pop()
             }
@@ -290,16 +311,22 @@ impl Get {
     }
 }
 
-/// Finds the links in lines of text, such as notes or the output of `neblo search`.
+fn is_follow_link(text: &str) -> bool {
+    Scheme::find(text) == Some(Scheme::Follow)
+}
+
+/// Whether a line holds a plain link or a root, possibly a damaged one.
+fn has_link(line: &str) -> bool {
+    let digits = |word: &str| word.bytes().filter(u8::is_ascii_hexdigit).count();
+    line.to_lowercase().contains("neblo:") || line.split_whitespace().any(|word| digits(word) >= 32)
+}
+
+/// Finds the plain links in lines of text, such as notes or the output of `neblo search`.
 fn find_links(lines: &[String]) -> Result<Vec<Wanted>, Problem> {
-    let has_link = |line: &&String| {
-        let digits = |word: &str| word.bytes().filter(u8::is_ascii_hexdigit).count();
-        line.to_lowercase().contains("neblo:") || line.split_whitespace().any(|word| digits(word) >= 32)
-    };
     let read = |line: &str| Wanted::read(line).map_err(explain_target);
     let is_root = |wanted: &Wanted| matches!(wanted, Wanted::Whole(Target::Root(_)));
     let mut found: Vec<Wanted> = Vec::new();
-    for line in lines.iter().filter(has_link) {
+    for line in lines.iter().filter(|line| has_link(line)) {
         let new = read(line)?;
         // `neblo search` prints a root and then its link, which has the name too.
         let is_same = |old: &Wanted| match (old, &new) {

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     api::{Exposed, FolderListing, FolderRequest, ListedPublication, PublicationState},
-    codes::link::{Inside, Kind, Link, Target, to_short},
+    codes::link::{Inside, Kind, Link, Target},
     problem::{Code, Problem, quote},
     units::human,
 };
@@ -61,7 +61,7 @@ struct FileInFolder {
 
 /// Lists the files in a folder, before any of them is fetched.
 async fn list_folder(env: &Env, text: &str, allow_weak: bool) -> Result<(), Problem> {
-    let wanted = read_wanted(env, text).await?;
+    let wanted = read_wanted(env, text, allow_weak).await?;
     let client = match wanted.publication() {
         Target::Link(link) => env.client_for(&link.network)?,
         Target::Root(_) => env.client()?,
@@ -129,7 +129,7 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                 it.name,
                 if *follow { "  (new versions too)" } else { "" },
                 it.path,
-                to_short(&it.link),
+                publication.write_link(),
                 reason.unwrap_or_default()
             )
         });

@@ -17,8 +17,8 @@ use super::{
 };
 use crate::{
     api::{
-        Client, CommandPublishRequest, ExtendedPublishRequest, FileId, Lines, Publication, PublicationState,
-        PublishEvent, PublishRequest, cut_off,
+        Client, CommandPublishRequest, ExtendedPublishRequest, FileId, Lines, ListedPublication, Publication,
+        PublicationState, PublishEvent, PublishRequest, cut_off,
     },
     codes::link::to_short,
     metadata::check_tag,
@@ -54,7 +54,7 @@ pub(super) struct Publish {
     /// Tag that others can search for
     #[arg(long = "tag", value_name = "K=V", value_parser = parse_tag)]
     tags: Vec<(String, String)>,
-    /// Share each new version too, within minutes, and take the last one back
+    /// Share each new version too, within minutes, and print one link that always leads to the latest
     #[arg(long)]
     follow: bool,
     /// Share the new versions of everything that you share and that has changed
@@ -125,7 +125,9 @@ impl Publish {
                 ..PublishRequest::default()
             };
             let request = CommandPublishRequest { request: request.into(), follow: false, again: true };
-            let published = async { show(env, client.lines("/v1/publish", &request).await?, warned).await };
+            let published = async {
+                show(env, client.lines("/v1/publish", &request).await?, warned).await.map(|it| print(env, &it))
+            };
             batch.record(path, published.await)?;
         }
         batch.finish("published", "see the messages above")
@@ -167,8 +169,19 @@ impl Publish {
                 client.publish_bytes(&request, input).await?
             }
         };
-        show(env, events, warned).await
+        let publication = show(env, events, warned).await?;
+        let listed: Vec<ListedPublication> =
+            if self.follow { client.get("/v1/publications").await? } else { Vec::new() };
+        match listed.into_iter().find(|it| it.publication.link == publication.link) {
+            Some(listed) => env.out.data(&ListedPublication { publication, ..listed }, ListedPublication::write_link),
+            None => print(env, &publication),
+        }
+        Ok(())
     }
+}
+
+fn print(env: &Env, publication: &Publication) {
+    env.out.data(publication, |publication| to_short(&publication.link));
 }
 
 /// Whether a source has changed, but can be published as it is now.
@@ -221,8 +234,12 @@ async fn open(path: &Path) -> Result<Source, Problem> {
     })
 }
 
-/// Shows the progress and the link. Each warning appears once, even if it concerns several paths.
-async fn show(env: &Env, mut events: Lines<PublishEvent>, warned: &mut BTreeSet<String>) -> Result<(), Problem> {
+/// Shows the progress. Each warning appears once, even if it concerns several paths.
+async fn show(
+    env: &Env,
+    mut events: Lines<PublishEvent>,
+    warned: &mut BTreeSet<String>,
+) -> Result<Publication, Problem> {
     let bar = create_bar(env.out, "reading");
     let shown = loop {
         match events.next().await {
@@ -246,8 +263,7 @@ async fn show(env: &Env, mut events: Lines<PublishEvent>, warned: &mut BTreeSet<
         }
     };
     bar.finish_and_clear();
-    env.out.data(&shown?, |publication| to_short(&publication.link));
-    Ok(())
+    shown
 }
 
 #[cfg(test)]

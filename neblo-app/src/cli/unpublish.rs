@@ -12,9 +12,10 @@ use super::{
     input::{parse_target, read_input},
 };
 use crate::{
-    api::{Publication, UnpublishRequest, Unpublished},
+    api::{ListedPublication, Publication, UnpublishRequest, Unpublished},
     codes::{
         connect::ConnectLink,
+        follow::FollowLink,
         link::{Target, to_short},
     },
     problem::{Code, Problem},
@@ -60,7 +61,11 @@ async fn withdraw(env: &Env, text: &str, published: &mut Option<Vec<Publication>
         let link = link?;
         return expose::stop(env, &env.client_for(&link.network)?, link.to_string()).await;
     }
-    let target = parse_target(text);
+    let own = match FollowLink::find(text)? {
+        Some(link) => Some(find_followed(env, &link).await?),
+        None => None,
+    };
+    let target = parse_target(own.as_deref().unwrap_or(text));
     let client = match &target {
         Ok(Target::Link(link)) => env.client_for(&link.network)?,
         _ => env.client()?,
@@ -94,6 +99,15 @@ async fn withdraw(env: &Env, text: &str, published: &mut Option<Vec<Publication>
         names.collect::<Vec<_>>().join("\n")
     });
     Ok(())
+}
+
+/// Finds the plain link of the version that this node shares under a `neblo-follow:` link.
+async fn find_followed(env: &Env, link: &FollowLink) -> Result<String, Problem> {
+    let all: Vec<ListedPublication> = env.client_for(&link.network)?.get("/v1/publications").await?;
+    let found = all.into_iter().find(|it| it.share_link == link.to_string());
+    found.map(|it| it.publication.link).ok_or_else(|| {
+        Problem::new(Code::NotFound, "this node does not publish that").hint("`neblo list` shows what it publishes")
+    })
 }
 
 /// Finds the links of a publication by its path, or else by its name. A folder has several links if it was published,

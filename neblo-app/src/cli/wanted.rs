@@ -4,7 +4,11 @@ use std::path::Path;
 
 use super::{Env, input::explain_target};
 use crate::{
-    codes::link::{self, Wanted},
+    api::LatestRequest,
+    codes::{
+        follow::FollowLink,
+        link::{self, Wanted},
+    },
     problem::{Code, Problem},
 };
 
@@ -12,7 +16,10 @@ use crate::{
 const DIGITS: usize = 4;
 
 /// Reads an argument. The node knows the numbers of its last search.
-pub(super) async fn read_wanted(env: &Env, text: &str) -> Result<Wanted, Problem> {
+pub(super) async fn read_wanted(env: &Env, text: &str, allow_weak: bool) -> Result<Wanted, Problem> {
+    if let Some(link) = FollowLink::find(text)? {
+        return find_latest(env, &link, allow_weak).await;
+    }
     let Some((number, path)) = split_number(text) else {
         return Wanted::read(text).map_err(explain_target);
     };
@@ -30,6 +37,14 @@ pub(super) async fn read_wanted(env: &Env, text: &str) -> Result<Wanted, Problem
                 .hint(format!("to download it: {}", env.write_command(&format!("get {number}"))))
         }),
     }
+}
+
+/// Asks the node for the latest version behind a link.
+pub(super) async fn find_latest(env: &Env, link: &FollowLink, allow_weak: bool) -> Result<Wanted, Problem> {
+    let client = env.client_for(&link.network)?;
+    env.ask_about_small_circle(&client, allow_weak).await?;
+    let latest: String = client.post("/v1/latest", &LatestRequest { link: link.to_string(), allow_weak }).await?;
+    Wanted::read(&latest).map_err(explain_target)
 }
 
 /// Splits a number from the path after it. `None` if the text is something else.

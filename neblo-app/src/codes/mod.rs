@@ -3,6 +3,7 @@
 //! | text | leads to | in |
 //! |---|---|---|
 //! | `neblo:` | a file or folder | `link` |
+//! | `neblo-follow:` | the latest version of one | `follow` |
 //! | `neblo-join:` | a network | `invitation` |
 //! | `neblo-connect:` | an exposed port | `connect` |
 //! | `/ip4/...` | a node | `address` |
@@ -13,6 +14,7 @@
 pub mod address;
 pub(crate) mod connect;
 mod envelope;
+pub(crate) mod follow;
 pub mod invitation;
 pub mod link;
 mod scheme;

@@ -7,17 +7,19 @@ use crate::pasted::clean;
 pub(crate) enum Scheme {
     Invitation,
     Connect,
+    Follow,
     Content,
 }
 
 impl Scheme {
     /// Secret kinds come first, so that a text with several counts as secret.
-    const ALL: [Self; 3] = [Self::Invitation, Self::Connect, Self::Content];
+    const ALL: [Self; 4] = [Self::Invitation, Self::Connect, Self::Follow, Self::Content];
 
     pub(crate) const fn prefix(self) -> &'static str {
         match self {
             Self::Invitation => "neblo-join:",
             Self::Connect => "neblo-connect:",
+            Self::Follow => "neblo-follow:",
             Self::Content => "neblo:",
         }
     }
@@ -27,7 +29,7 @@ impl Scheme {
         match self {
             Self::Invitation => "`neblo join CODE` joins a friend's network",
             Self::Connect => "`neblo connect LINK PORT` makes the service available on a local port",
-            Self::Content => "`neblo get LINK` downloads the file or folder",
+            Self::Follow | Self::Content => "`neblo get LINK` downloads the file or folder",
         }
     }
 

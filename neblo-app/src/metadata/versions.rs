@@ -10,23 +10,29 @@ use crate::{codes::link::parse_root, content::Root, query::Query};
 pub(crate) const MAX_EARLIER: usize = 12;
 /// Begins the key of such a tag. Half of the earlier root follows. The other half is the value.
 const REPLACES: &str = "replaces ";
+/// Begin the keys of the two tags of a signed version.
+pub(super) const KEY: &str = "follows ";
+pub(super) const SIGNED: &str = "signed ";
 /// Media type of a publication whose source has changed.
 const CHANGED: &str = "application/vnd.neblo.changed";
 
-fn tag_of(earlier: &Root) -> (String, String) {
-    let (first, second) = earlier.split_at(earlier.len() / 2);
-    (format!("{REPLACES}{}", hex::encode(first)), hex::encode(second))
+pub(super) fn tag_of(prefix: &str, bytes: &[u8; 32]) -> (String, String) {
+    let (first, second) = bytes.split_at(bytes.len() / 2);
+    (format!("{prefix}{}", hex::encode(first)), hex::encode(second))
 }
 
-/// Whether a tag with this key stands for an earlier version. Users did not choose it.
+/// Whether a tag with this key is about versions. Users did not choose it.
 pub(crate) fn is_version_tag(key: &str) -> bool {
     // Half a root has as many hex digits as the whole has bytes.
-    key.strip_prefix(REPLACES).is_some_and(|half| half.len() == size_of::<Root>() && !half.contains(' '))
+    [REPLACES, KEY, SIGNED]
+        .into_iter()
+        .find_map(|prefix| key.strip_prefix(prefix))
+        .is_some_and(|half| half.len() == size_of::<Root>() && !half.contains(' '))
 }
 
 /// Asks for the versions that replace `earlier`.
 pub(crate) fn find_newer(earlier: &Root) -> Query {
-    let (key, value) = tag_of(earlier);
+    let (key, value) = tag_of(REPLACES, earlier);
     Query::Tag { key, value }
 }
 
@@ -35,7 +41,7 @@ impl Metadata {
     pub(crate) fn replace(&mut self, earlier: &[Root]) {
         let mut replaced = self.clone();
         let room = MAX_TAGS.saturating_sub(replaced.tags.len()).min(MAX_EARLIER);
-        replaced.tags.extend(earlier.iter().take(room).map(tag_of));
+        replaced.tags.extend(earlier.iter().take(room).map(|root| tag_of(REPLACES, root)));
         if replaced.encode().is_ok() {
             *self = replaced;
         }

@@ -53,7 +53,8 @@ impl Welcome {
     /// Waits until the browser has the address of a node's page.
     pub(super) async fn wait_for_node(&self) -> Result<(), Problem> {
         let waited = timeout(CHOOSES_WITHIN, self.has_node.cancelled()).await;
-        waited.map_err(|_| Problem::new(Code::NotRunning, "you are in no network yet").hint("run this command again"))?;
+        waited
+            .map_err(|_| Problem::new(Code::NotRunning, "you are in no network yet").hint("run this command again"))?;
         sleep(LAST_ANSWER).await;
         Ok(())
     }
@@ -88,11 +89,17 @@ impl Welcome {
     }
 }
 
-async fn join(State(welcome): State<Arc<Welcome>>, Json(code): Json<String>) -> Result<Json<PageAddress>, ErrorResponse> {
+async fn join(
+    State(welcome): State<Arc<Welcome>>,
+    Json(code): Json<String>,
+) -> Result<Json<PageAddress>, ErrorResponse> {
     // Other users could read the code in a command line.
     welcome.start_node(&["join", "-", "--background"], &code).await
 }
 
-async fn found(State(welcome): State<Arc<Welcome>>, Json(name): Json<String>) -> Result<Json<PageAddress>, ErrorResponse> {
+async fn found(
+    State(welcome): State<Arc<Welcome>>,
+    Json(name): Json<String>,
+) -> Result<Json<PageAddress>, ErrorResponse> {
     welcome.start_node(&["new", "--", &name], "").await
 }

@@ -15,7 +15,10 @@ use super::{
 };
 use crate::{
     api::{CommandGetRequest, ExtendedGetRequest, GetEvent},
-    codes::link::{Inside, Kind, Link, Target, Wanted},
+    codes::{
+        follow::FollowLink,
+        link::{Inside, Kind, Link, Target, Wanted},
+    },
     content::Root,
     node::service::Service,
     problem::{Code, Problem},
@@ -46,7 +49,11 @@ impl Service {
         let CommandGetRequest { request, folder, umask, waits } = request;
         let ExtendedGetRequest { request, hidden, timeout_ms, waiting, stream } = request;
         let timeout = timeout_ms.map_or(TIMEOUT, Duration::from_millis);
-        let (link, inside, known_hits) = match self.parse_wanted(&request.target)? {
+        let wanted = match FollowLink::find(&request.target)? {
+            Some(link) => Wanted::Whole(Target::Link(self.find_latest(link, request.allow_weak).await?)),
+            None => self.parse_wanted(&request.target)?,
+        };
+        let (link, inside, known_hits) = match wanted {
             Wanted::Whole(Target::Link(link)) => (link, None, Vec::new()),
             Wanted::Whole(Target::Root(root)) => match self.find_earlier(root).await? {
                 Some((link, inside)) => (link, Some(inside), Vec::new()),

@@ -2,7 +2,7 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | chooses what to fetch, and where to | `get`, `request`, `destination` |
+//! | chooses what to fetch, and where to | `get`, `latest`, `request`, `destination` |
 //! | starts, resumes and ends downloads | `running`, `disk_limit` |
 //! | runs one | `fetch`, `folder`; `standard_output` sends it to a command |
 //! | finds its publishers, or waits for them | `publishers`, `lookups`, `away` |
@@ -16,6 +16,7 @@ mod drives;
 mod fetch;
 mod folder;
 mod get;
+mod latest;
 mod lookups;
 mod progress;
 pub(super) mod publishers;

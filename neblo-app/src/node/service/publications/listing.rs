@@ -13,7 +13,10 @@ use tokio::time::timeout;
 use super::new_versions::Upkeep;
 use crate::{
     api::{self, ListedPublication},
-    codes::link::{Kind, to_short},
+    codes::{
+        follow::FollowLink,
+        link::{Kind, to_short},
+    },
     node::service::{Service, place::is_empty_folder},
     problem::Problem,
     store::{Publication, PublicationState, Store},
@@ -60,17 +63,20 @@ impl Service {
     pub(crate) async fn list_publications(&self) -> Result<Vec<ListedPublication>, Problem> {
         let read = |store: &Store| {
             let all = store.publications()?;
-            let followed: Vec<_> = all.iter().map(|it| Upkeep::read(store, it.row).follow).collect();
-            Ok((all, followed))
+            let upkeep: Vec<_> = all.iter().map(|it| Upkeep::read(store, it.row)).collect();
+            Ok((all, upkeep))
         };
-        let (all, followed) = self.store().run(read).await?;
+        let (all, upkeep) = self.store().run(read).await?;
         let described = self.describe_publications(all).await.into_iter();
-        let list = |(publication, follow): (api::Publication, _)| ListedPublication {
-            share_link: to_short(&publication.link),
+        let list = |(publication, upkeep): (api::Publication, Upkeep)| ListedPublication {
+            share_link: match upkeep.signer {
+                Some(signer) => FollowLink { network: self.config().network.clone(), key: signer.key() }.to_string(),
+                None => to_short(&publication.link),
+            },
             publication,
-            follow,
+            follow: upkeep.follow,
         };
-        Ok(described.zip(followed).map(list).collect())
+        Ok(described.zip(upkeep).map(list).collect())
     }
 
     /// Describes publications. It looks at their sources, but does not wait for a drive that does not answer.

@@ -12,7 +12,11 @@ use crate::{
     api::{CommandPublishRequest, ExtendedPublishRequest, PublishEvent, PublishRequest},
     codes::link::Kind,
     content::{Extras, KnownFiles, Root},
-    metadata::versions::{MAX_EARLIER, is_version_tag},
+    metadata::{
+        Metadata,
+        signed::Signer,
+        versions::{MAX_EARLIER, is_version_tag},
+    },
     node::service::{Service, place::Place},
     problem::{Code, Problem},
     store::{Publication, PublicationRow, Store, StoreError},
@@ -34,6 +38,9 @@ pub(super) struct Upkeep {
     /// Roots of earlier versions. The latest comes first.
     #[serde(default)]
     earlier: Vec<Root>,
+    /// Signs the versions of a source that is followed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) signer: Option<Signer>,
 }
 
 impl Upkeep {
@@ -51,10 +58,11 @@ impl Upkeep {
         name: &str,
         root: &Root,
     ) -> Result<Self, StoreError> {
-        let (mut follow, mut earlier) = (request.follow, Vec::new());
+        let (mut follow, mut earlier, mut signers) = (request.follow, Vec::new(), Vec::new());
         for before in store.publications_at(path)?.into_iter().rev() {
             let upkeep = Self::read(store, before.row);
             follow |= upkeep.follow && before.metadata.name == name;
+            signers.extend(upkeep.signer.filter(|_| before.metadata.name == name));
             for root_before in std::iter::once(before.metadata.root).chain(upkeep.earlier) {
                 if root_before != *root && !earlier.contains(&root_before) {
                     earlier.push(root_before);
@@ -63,11 +71,19 @@ impl Upkeep {
         }
         earlier.truncate(MAX_EARLIER);
         let ExtendedPublishRequest { hidden, secrets, .. } = request.request;
-        Ok(Self { follow, hidden, secrets, earlier })
+        let signer = signers.into_iter().max_by_key(|it| it.number).or_else(|| follow.then(Signer::draw));
+        Ok(Self { follow, hidden, secrets, earlier, signer })
     }
 
-    pub(super) fn earlier(&self) -> &[Root] {
-        &self.earlier
+    /// Adds the tags that lead to this version.
+    pub(super) fn add_tags(&mut self, metadata: &mut Metadata, today: u32) -> Result<(), Problem> {
+        if let Some(signer) = &mut self.signer {
+            let no_room =
+                |_| Problem::usage("its tags leave no room for a signature").hint("use fewer or shorter tags");
+            signer.sign(metadata, today).map_err(no_room)?;
+        }
+        metadata.replace(&self.earlier);
+        Ok(())
     }
 
     pub(super) fn save(&self, store: &Store, row: PublicationRow) -> Result<(), StoreError> {

@@ -239,8 +239,8 @@ impl Service {
         };
         let place = Place::of_source(&path).ok().and_then(|place| serde_json::to_string(&place).ok());
         let mut metadata = Metadata { root: source.root, len: source.len, size: source.size, ..metadata };
-        let upkeep = Upkeep::begin(asked, self.store(), &path, &metadata.name, &metadata.root)?;
-        metadata.replace(upkeep.earlier());
+        let mut upkeep = Upkeep::begin(asked, self.store(), &path, &metadata.name, &metadata.root)?;
+        upkeep.add_tags(&mut metadata, self.today())?;
         let publication = Publication {
             row: 0,
             metadata,

@@ -1,0 +1,70 @@
+//! `neblo-follow:` links. Each leads to the latest version of a file or folder that changes.
+//!
+//! Version 1 has these fields in its envelope: key and name of the network.
+
+use std::{fmt, str::FromStr};
+
+use super::{
+    envelope::{self, CodeError, Fields},
+    scheme::Scheme,
+};
+use crate::{network::check_network, problem::Problem};
+
+const VERSION: u8 = 1;
+
+/// The Ed25519 key with which a publisher signs the versions of one file or folder.
+pub(crate) type FollowKey = [u8; 32];
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FollowLink {
+    pub(crate) network: String,
+    pub(crate) key: FollowKey,
+}
+
+impl FollowLink {
+    /// Parses the link in a pasted text. `None` if the text holds no such link, not even a damaged one.
+    pub(crate) fn find(text: &str) -> Result<Option<Self>, Problem> {
+        (Scheme::find(text) == Some(Scheme::Follow)).then(|| text.parse()).transpose()
+    }
+
+    fn decode(fields: &[u8]) -> Result<Self, CodeError> {
+        let mut fields = Fields(fields);
+        let key = fields.read_array()?;
+        let network = std::str::from_utf8(fields.0).ok().filter(|name| check_network(name).is_ok());
+        Ok(Self { network: network.ok_or(CodeError::Senseless("no network has this name"))?.to_owned(), key })
+    }
+}
+
+impl fmt::Display for FollowLink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&envelope::write(Scheme::Follow, VERSION, &[&self.key[..], self.network.as_bytes()].concat()))
+    }
+}
+
+impl FromStr for FollowLink {
+    type Err = Problem;
+
+    fn from_str(text: &str) -> Result<Self, Problem> {
+        let damaged = |_| Problem::usage("the link is damaged or its end is missing").hint("copy the whole link");
+        match envelope::read(Scheme::Follow, text).map_err(damaged)? {
+            (VERSION, fields) => Self::decode(&fields).map_err(damaged),
+            _ => Err(Problem::usage("the link comes from a newer version of neblo").hint("install the newest version")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_is_found_in_a_message_unless_it_is_damaged() {
+        let link = FollowLink { network: "our-photos".into(), key: [7; 32] };
+        let text = link.to_string();
+        assert_eq!(FollowLink::find(&format!("our album: <{text}> enjoy")), Ok(Some(link)));
+        assert_eq!(FollowLink::find("neblo:5f1c"), Ok(None));
+        for end in Scheme::Follow.prefix().len()..text.len() {
+            FollowLink::find(&text[..end]).unwrap_err();
+        }
+    }
+}

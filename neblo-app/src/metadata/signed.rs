@@ -1,0 +1,140 @@
+//! Signed versions, for `neblo-follow:` links. Anybody can announce anything, so only a signature shows that a version belongs to a link.
+//!
+//! A signed version has two tags, because leaders of all releases find tags. One names the key. The other has the version's number and
+//! the signature.
+
+use libp2p::identity::ed25519::{Keypair, PublicKey, SecretKey};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Metadata, MetadataError,
+    versions::{KEY, SIGNED, tag_of},
+};
+use crate::{
+    codes::{follow::FollowKey, link::Kind},
+    query::Query,
+};
+
+/// Keeps a signature from counting for anything else.
+const DOMAIN: &[u8] = b"neblo 1 signed version";
+/// The numbers of a day begin at the day times this.
+const NUMBERS_PER_DAY: u64 = 1 << 20;
+
+/// Signs the versions of one file or folder. It is saved with the latest one.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Signer {
+    secret: [u8; 32],
+    /// Number of the latest version.
+    pub(crate) number: u64,
+}
+
+impl std::fmt::Debug for Signer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Signer").finish_non_exhaustive()
+    }
+}
+
+impl Signer {
+    pub(crate) fn draw() -> Self {
+        Self { secret: rand::random(), number: 0 }
+    }
+
+    pub(crate) fn key(&self) -> FollowKey {
+        self.keypair().public().to_bytes()
+    }
+
+    fn keypair(&self) -> Keypair {
+        SecretKey::try_from_bytes(self.secret).expect("any 32 bytes are a key").into()
+    }
+
+    /// Signs the next version. Numbers grow with the day too, so a node that was restored from a backup catches up.
+    pub(crate) fn sign(&mut self, metadata: &mut Metadata, today: u32) -> Result<(), MetadataError> {
+        self.number = self.number.saturating_add(1).max(u64::from(today) * NUMBERS_PER_DAY);
+        let signature = hex::encode(self.keypair().sign(&write_statement(metadata, self.number)));
+        let key = self.key();
+        metadata.tags.extend([tag_of(KEY, &key), (tag_of(SIGNED, &key).0, format!("{} {signature}", self.number))]);
+        metadata.encode().map(drop)
+    }
+}
+
+/// Asks for the versions that name `key`.
+pub(crate) fn find_signed(key: &FollowKey) -> Query {
+    let (key, value) = tag_of(KEY, key);
+    Query::Tag { key, value }
+}
+
+/// A version whose signature is valid.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SignedVersion {
+    pub(crate) number: u64,
+    pub(crate) name: String,
+}
+
+impl SignedVersion {
+    /// Checks that `key` has signed this metadata.
+    pub(crate) fn verify(metadata: &Metadata, key: &FollowKey) -> Option<Self> {
+        let (number, signature) = metadata.tags.get(&tag_of(SIGNED, key).0)?.split_once(' ')?;
+        let (number, signature) = (number.parse().ok()?, hex::decode(signature).ok()?);
+        let is_valid = PublicKey::try_from_bytes(key).ok()?.verify(&write_statement(metadata, number), &signature);
+        is_valid.then(|| Self { number, name: metadata.name.clone() })
+    }
+
+    /// Whether it may take the place of a version that the user has seen. Under another name, it could overwrite other files.
+    pub(crate) fn may_follow(&self, seen: &Self) -> bool {
+        self.number >= seen.number && self.name == seen.name
+    }
+}
+
+/// The bytes that a publisher signs: all that a plain link says about the content.
+fn write_statement(metadata: &Metadata, number: u64) -> Vec<u8> {
+    let (len, kind) = (metadata.len.to_be_bytes(), [u8::from(metadata.kind == Kind::Collection)]);
+    [DOMAIN, &number.to_be_bytes(), &metadata.root, &len, &kind, metadata.name.as_bytes()].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::versions::is_version_tag, *};
+
+    fn sign(signer: &mut Signer, name: &str, today: u32) -> (Metadata, SignedVersion) {
+        let mut metadata = Metadata::collection(name.into(), [1; 32], 50, 900);
+        signer.sign(&mut metadata, today).unwrap();
+        let version = SignedVersion::verify(&metadata, &signer.key()).unwrap();
+        (metadata, version)
+    }
+
+    #[test]
+    fn only_the_key_of_the_link_signs_a_version() {
+        let mut signer = Signer::draw();
+        let (signed, version) = sign(&mut signer, "album", 20_000);
+        assert!(signed.tags.keys().all(|key| is_version_tag(key)));
+        let tag = tag_of(SIGNED, &signer.key()).0;
+        let with_proof = |proof: String| Metadata { tags: [(tag.clone(), proof)].into(), ..signed.clone() };
+        let mut stranger = Signer::draw();
+        let foreign = sign(&mut stranger, "album", 20_000).0.tags.remove(&tag_of(SIGNED, &stranger.key()).0).unwrap();
+        for forged in [
+            Metadata { root: [2; 32], ..signed.clone() },
+            Metadata { len: 51, ..signed.clone() },
+            Metadata { kind: Kind::File, ..signed.clone() },
+            Metadata { name: "other".into(), ..signed.clone() },
+            with_proof(signed.tags[&tag].replacen(&version.number.to_string(), &u64::MAX.to_string(), 1)),
+            with_proof("1 ".into()),
+            with_proof(foreign),
+            signed.as_changed(),
+        ] {
+            assert_eq!(SignedVersion::verify(&forged, &signer.key()), None, "{forged:?}");
+        }
+    }
+
+    #[test]
+    fn an_older_version_never_follows_a_newer_one() {
+        let mut signer = Signer::draw();
+        let (_, first) = sign(&mut signer, "album", 20_000);
+        let mut backup = signer.clone();
+        sign(&mut signer, "album", 20_000);
+        // The clock went back.
+        let (_, later) = sign(&mut signer, "album", 5);
+        assert!(later.may_follow(&first) && later.may_follow(&later) && !first.may_follow(&later));
+        assert!(sign(&mut backup, "album", 20_001).1.may_follow(&later));
+        assert!(!sign(&mut signer, "other", 20_002).1.may_follow(&later));
+    }
+}
