@@ -3,7 +3,7 @@
 import { enter } from './api.js';
 import { draw, h } from './dom.js';
 import { watchDrops } from './dropping.js';
-import { keepPolling, listen, poll, redraw, state } from './state.js';
+import { keepPolling, listen, nameNetwork, poll, redraw, state } from './state.js';
 import { texts } from './texts.js';
 import { empty, icon } from './widgets.js';
 import { countActive, downloadsView } from './views/downloads.js';
@@ -31,13 +31,13 @@ function frame() {
   if (!state.status) return null;
   if (state.status.is_new) return h('main.alone', {}, welcomeView());
   const current = VIEWS.find(({ name }) => location.hash === `#${name}`) ?? VIEWS[0];
-  document.title = `${texts.views[current.name]} · ${state.status.network} · NEBLO`;
+  document.title = `${texts.views[current.name]} · ${nameNetwork()} · NEBLO`;
   const tab = ({ name, symbol, count }) =>
     h('a', { href: `#${name}`, 'aria-current': name === current.name && 'page' },
       icon(symbol), h('span', {}, texts.views[name]), count?.() > 0 && h('span.count', {}, count()));
   return [
     h('aside.side', {},
-      h('div.brand', {}, h('img', { src: '/icon.svg', alt: '' }), h('div', {}, h('strong', {}, 'NEBLO'), h('span', {}, state.status.network))),
+      h('div.brand', {}, h('img', { src: '/icon.svg', alt: '' }), h('div', {}, h('strong', {}, 'NEBLO'), h('span', {}, nameNetwork()))),
       h('nav', {}, VIEWS.map(tab))),
     h('main.content', {}, headline(), h('div.view', { key: current.name }, current.view())),
     isDragging && h('div.curtain', {}, icon('up'), h('p', {}, texts.share.release)),

@@ -6,7 +6,7 @@ const POLL_EVERY = 1000;
 /** A list of publications makes the node look at the user's drives, so only every fifth poll asks for it. */
 const LIST_EVERY = 5;
 
-/** With fewer other computers, they can tell what this one does. */
+/** With fewer other people, they can tell what the user does. */
 export const HIDES_AMONG = 3;
 
 export const state = {
@@ -17,6 +17,7 @@ export const state = {
   transfers: [],
   publications: [],
   exposed: [],
+  codes: [],
 };
 
 const listeners = { change: [], poll: [] };
@@ -38,7 +39,7 @@ export function redraw() {
 /** Asks the node for its state now. */
 export async function poll(withLists = true) {
   const number = ++latestPoll;
-  const names = ['status', 'use', 'transfers', ...(withLists ? ['publications', 'exposed'] : [])];
+  const names = ['status', 'use', 'transfers', ...(withLists ? ['publications', 'exposed', ...(state.status?.circle ? ['codes'] : [])] : [])];
   const answers = await Promise.allSettled(names.map(name => get(`/v1/${name}`)));
   const isLatest = number === latestPoll;
   answers.forEach(({ value }, place) => {
@@ -58,11 +59,14 @@ export async function keepPolling() {
   }
 }
 
-/** The other computers: how many are here, and the seconds since each absent one left. */
+/** The other computers: how many are here, how many other people they belong to, and the seconds since each absent one left. */
 export function countOthers() {
-  const { computers, subgroup } = state.status;
-  return { here: Math.max(0, (computers?.here ?? subgroup?.members ?? 1) - 1), away: computers?.away ?? [] };
+  const { computers, subgroup, circle } = state.status;
+  const here = Math.max(0, (computers?.here ?? subgroup?.members ?? 1) - 1);
+  return { here, people: circle ? Math.max(0, circle.people_here - 1) : here, away: computers?.away ?? [] };
 }
+
+export const nameNetwork = () => state.status.circle?.title ?? state.status.network;
 
 const problems = new Map();
 const running = new Set();

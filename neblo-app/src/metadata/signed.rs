@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     codes::{follow::FollowKey, link::Kind},
+    content::Root,
     query::Query,
 };
 
@@ -67,7 +68,8 @@ pub(crate) fn find_signed(key: &FollowKey) -> Query {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SignedVersion {
     pub(crate) number: u64,
-    pub(crate) name: String,
+    name: String,
+    root: Root,
 }
 
 impl SignedVersion {
@@ -76,12 +78,12 @@ impl SignedVersion {
         let (number, signature) = metadata.tags.get(&tag_of(SIGNED, key).0)?.split_once(' ')?;
         let (number, signature) = (number.parse().ok()?, hex::decode(signature).ok()?);
         let is_valid = PublicKey::try_from_bytes(key).ok()?.verify(&write_statement(metadata, number), &signature);
-        is_valid.then(|| Self { number, name: metadata.name.clone() })
+        is_valid.then(|| Self { number, name: metadata.name.clone(), root: metadata.root })
     }
 
     /// Whether it may take the place of a version that the user has seen. Under another name, it could overwrite other files.
     pub(crate) fn may_follow(&self, seen: &Self) -> bool {
-        self.number >= seen.number && self.name == seen.name
+        self == seen || (self.number > seen.number && self.name == seen.name)
     }
 }
 
@@ -134,6 +136,7 @@ mod tests {
         // The clock went back.
         let (_, later) = sign(&mut signer, "album", 5);
         assert!(later.may_follow(&first) && later.may_follow(&later) && !first.may_follow(&later));
+        assert!(!SignedVersion { root: [2; 32], ..later.clone() }.may_follow(&later), "the number is used twice");
         assert!(sign(&mut backup, "album", 20_001).1.may_follow(&later));
         assert!(!sign(&mut signer, "other", 20_002).1.may_follow(&later));
     }

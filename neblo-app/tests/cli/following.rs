@@ -71,6 +71,9 @@ fn one_link_leads_to_the_latest_version_and_never_back() {
     assert_eq!((&hits[0]["size"], &hits[0]["tags"]), (&13.into(), &serde_json::json!({})));
     assert!(net.nodes[0].run(&["list", &link]).expect(0).stdout.contains("13 B"));
 
+    net.nodes[1].run(&["unpublish", &link]).expect(0);
+    assert_eq!(net.nodes[1].run(&["list", "--json"]).expect(0).stdout, "");
+
     // A publisher with an old database signs a number that was used before. Leaders could repeat an old version in the same way.
     restart(&mut net, &|data| copy_database(&backup, data));
     assert_eq!(publish(&net, "older"), link);
@@ -79,6 +82,4 @@ fn one_link_leads_to_the_latest_version_and_never_back() {
         got.stderr.contains("cannot follow your last one").then(|| got.expect(4))
     });
     arrives("and the third");
-    net.nodes[1].run(&["unpublish", &link]).expect(0);
-    assert_eq!(net.nodes[1].run(&["list", "--json"]).expect(0).stdout, "");
 }

@@ -4,7 +4,7 @@
 import { post, stream, put } from '../api.js';
 import { h } from '../dom.js';
 import { findKind, formatSentence, formatSize } from '../format.js';
-import { act, findProblem, redraw, state } from '../state.js';
+import { act, findProblem, nameNetwork, redraw } from '../state.js';
 import { texts } from '../texts.js';
 import { button, facts, fileName, problemAt, row } from '../widgets.js';
 
@@ -88,7 +88,7 @@ export function draftsSection() {
   const publishAll = () => act('drafts', async () => { for (const draft of ready) if (drafts.includes(draft)) await publish(draft); });
   return drafts.length > 0 && h('section.drafts', {},
     h('div.title', {},
-      h('div', {}, h('h2', {}, words.title), h('p.note', {}, words.lead(state.status.network))),
+      h('div', {}, h('h2', {}, words.title), h('p.note', {}, words.lead(nameNetwork()))),
       ready.length > 1 && button(words.shareAll(ready.length), publishAll, { look: 'main', place: 'drafts' })),
     h('ul.list', {}, drafts.map(draftRow)));
 }

@@ -2,13 +2,13 @@
 
 import { h } from '../dom.js';
 import { formatDuration, formatSize } from '../format.js';
-import { HIDES_AMONG, countOthers, state } from '../state.js';
+import { HIDES_AMONG, countOthers, nameNetwork, state } from '../state.js';
 import { texts } from '../texts.js';
 import { advice, button, heading } from '../widgets.js';
 import { circle } from './circle.js';
-import { invite, inviteSection } from './invite.js';
+import { codesSection, invite, inviteSection } from './invite.js';
 
-/** From this number of other computers on, a network hides its users well. */
+/** From this number of other people on, a network hides its users well. */
 const ADVISED = 12;
 /** Seconds by which a clock may be wrong before the page says so. */
 const CLOCK_TOLERANCE = 300;
@@ -19,9 +19,9 @@ const card = (title, mood, verdict, ...more) =>
   h('section.card', {}, h('h2', {}, title), h('p.verdict', { class: mood }, h('span.lamp', {}), h('strong', {}, verdict)), more);
 
 function hidingCard() {
-  const { here } = countOthers();
-  const [level, mood] = here < HIDES_AMONG ? ['none', 'warn'] : here < ADVISED ? ['some', 'warn'] : ['well', 'good'];
-  return card(words.hiding, mood, words.hidden[level].title(state.status.anonymity_set), h('p.note', {}, words.hidden[level].text));
+  const { people } = countOthers();
+  const [level, mood] = people < HIDES_AMONG ? ['none', 'warn'] : people < ADVISED ? ['some', 'warn'] : ['well', 'good'];
+  return card(words.hiding, mood, words.hidden[level].title(Math.min(people, state.status.anonymity_set)), h('p.note', {}, words.hidden[level].text));
 }
 
 function reachCard() {
@@ -49,18 +49,19 @@ function details() {
 
 export function friendsView() {
   const skew = Math.abs(state.status.clock_ahead);
-  const { here, away } = countOthers();
+  const { people, away } = countOthers();
   return [
-    heading(texts.views.friends, words.lead(state.status.network), button(texts.invite.title, invite, { look: 'main', symbol: 'friends', place: 'invite' })),
+    heading(texts.views.friends, words.lead(nameNetwork()), button(texts.invite.title, invite, { look: 'main', symbol: 'friends', place: 'invite' })),
     inviteSection(),
     skew > CLOCK_TOLERANCE && h('p.warning', {}, words.clock(formatDuration(skew))),
     h('section.picture', { class: 'card' },
       circle(),
       h('div', {},
-        h('h2', {}, here < HIDES_AMONG ? words.whoWillKnow : words.whoKnows),
+        h('h2', {}, people < HIDES_AMONG ? words.whoWillKnow : words.whoKnows),
         h('dl.knowledge', {}, words.knowledge.map(([who, what]) => [h('dt', {}, who), h('dd', {}, what)])),
         away.length > 0 && h('p.note', {}, words.away(away.length, formatDuration(away[0]))))),
     h('div.cards', {}, hidingCard(), reachCard()),
+    codesSection(),
     details(),
   ];
 }

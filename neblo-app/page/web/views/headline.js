@@ -10,19 +10,19 @@ import { invite } from './invite.js';
 
 function judge() {
   const { status } = state;
-  const { here, away } = countOthers();
+  const { here, people, away } = countOthers();
   const words = texts.headline;
   const inviting = button(texts.invite.title, invite, { look: 'main' });
   if (status.trouble) return { mood: 'bad', title: formatSentence(status.trouble), text: advice(status.next_step) };
   if (!status.ring) return { mood: 'busy', title: words.joining };
   if (here === 0 && away.length) return { mood: 'warn', title: words.allAway, text: words.lastLeft(formatDuration(away[0])) };
   if (here === 0) return { mood: 'warn', title: words.alone, text: words.aloneNext, action: inviting };
-  if (!status.ready && here < HIDES_AMONG && !status.allows_weak) {
+  if (!status.ready && people < HIDES_AMONG && !status.allows_weak) {
     const allow = () => act('weak', () => post('/v1/allow-weak', true));
-    return { mood: 'warn', title: words.few(here), text: words.fewNext, action: button(words.trust, allow, { look: 'main', place: 'weak' }) };
+    return { mood: 'warn', title: people < here ? words.fewPeople(people + 1) : words.few(here), text: words.fewNext, action: button(words.trust, allow, { look: 'main', place: 'weak' }) };
   }
   if (!status.ready) return { mood: 'busy', title: words.preparing };
-  return { mood: 'good', title: words.connected, text: [words.here(here), ' ', here < HIDES_AMONG && words.visible] };
+  return { mood: 'good', title: words.connected, text: [words.here(here), ' ', people < HIDES_AMONG && words.visible] };
 }
 
 export function headline() {

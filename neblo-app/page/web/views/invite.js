@@ -1,25 +1,72 @@
-// Invitations. The page says where a code works before a friend tries it.
+// Invitations. The page says where a code works before a friend tries it. In a circle, each friend gets a code of their own, which the user
+// can take back.
 
-import { get } from '../api.js';
+import { get, post } from '../api.js';
 import { h } from '../dom.js';
-import { act, redraw } from '../state.js';
+import { formatDuration } from '../format.js';
+import { act, redraw, state } from '../state.js';
 import { texts } from '../texts.js';
-import { advice, codePanel, copyButton, iconButton, problemAt } from '../widgets.js';
+import { advice, askFirst, button, codePanel, copyButton, facts, iconButton, problemAt, row } from '../widgets.js';
 
 const words = texts.invite;
+/** The friend's name while the user types it, or else `null`. */
+let name = null;
 let invitation = null;
 
 export function invite() {
   location.hash = '#friends';
-  act('invite', async () => (invitation = await get('/v1/invitation')));
+  if (!state.status.circle) return act('invite', async () => (invitation = await get('/v1/invitation')));
+  [name, invitation] = ['', null];
+  redraw();
+  requestAnimationFrame(() => document.querySelector('.invitation input')?.focus());
+}
+
+function makeCode(event) {
+  event.preventDefault();
+  act('invite', async () => ([invitation, name] = [await post('/v1/invitation', { name: name.trim() || null }), null]));
+}
+
+function nameForm() {
+  const oninput = event => ((name = event.target.value), redraw());
+  return [
+    h('p.note', {}, words.nameNote),
+    h('form.inline', { onsubmit: makeCode },
+      h('input', { value: name, oninput, placeholder: words.name, 'aria-label': words.name, autocomplete: 'off' }),
+      button(words.make, null, { type: 'submit', look: 'main', place: 'invite' })),
+  ];
+}
+
+function code({ code, reach, next_step: next }) {
+  return [
+    h(reach === 'internet' ? 'p.fine' : 'p.warning', { role: 'status' }, h('strong', {}, words.reach[reach]), ' ', advice(next), ' ', words.otherWay[reach]),
+    codePanel(code, h('p.note', {}, words.steps, ' ', state.status.circle && words.oneEach), copyButton(words.copy, code, { look: 'main' })),
+  ];
 }
 
 export function inviteSection() {
-  if (!invitation) return problemAt('invite');
-  const { code, reach, next_step: next } = invitation;
-  const close = () => ((invitation = null), redraw());
+  if (!invitation && name === null) return problemAt('invite');
+  const close = () => ((invitation = name = null), redraw());
   return h('section.invitation', { class: 'card' },
     h('div.title', {}, h('h2', {}, words.heading), iconButton(words.close, 'close', close, words.heading)),
-    h(reach === 'internet' ? 'p.fine' : 'p.warning', { role: 'status' }, h('strong', {}, words.reach[reach]), ' ', advice(next), ' ', words.otherWay[reach]),
-    codePanel(code, h('p.note', {}, words.steps), copyButton(words.copy, code, { look: 'main' })));
+    invitation ? code(invitation) : nameForm(),
+    problemAt('invite'));
+}
+
+function codeRow({ number, name, age, computers, here }) {
+  const [title, place] = [name ?? words.unnamed(number), `code ${number}`];
+  const work = () => act(place, () => post('/v1/codes/remove', { code: String(number) }));
+  const remove = askFirst(place, { label: words.remove, about: title, question: words.removeQuestion, work });
+  return row({
+    key: number,
+    kind: 'friends',
+    title: h('span.name', {}, h('bdi.stem', {}, title)),
+    details: facts(here > 0 ? h('span.good', {}, words.here) : computers > 0 ? words.away : words.unused, words.made(formatDuration(age))),
+    actions: remove.button,
+    below: [remove.panel, problemAt(place)],
+  });
+}
+
+export function codesSection() {
+  const codes = state.codes.filter(code => !code.is_removed);
+  return codes.length > 0 && h('section.codes', {}, h('h2', {}, words.list), h('ul.list', {}, codes.map(codeRow)));
 }
