@@ -15,6 +15,7 @@ use super::{
     background,
     data_dir::{DataDirs, claim, is_running, read_network},
     input::read_input,
+    stop::stop_node,
     up::{ReachArgs, save_announced},
 };
 use crate::{
@@ -81,14 +82,7 @@ impl Join {
         }
         let data_dir = env.data_dirs.choose_for_node(Some(network))?;
         if is_running(&data_dir) {
-            let running = read_network(&data_dir);
-            return Err(Problem::usage(format!("a node of network {running} is already running")).hint(
-                if running == *network {
-                    "to use this code, stop that node and join again"
-                } else {
-                    "to be in both networks, choose a new folder with --data-dir"
-                },
-            ));
+            stop_newcomer(env, &data_dir, network).await?;
         }
         // Reports errors in the settings before anything is written.
         let before = Config::load(&data_dir, Overrides::default())?;
@@ -108,6 +102,21 @@ impl Join {
         let config = Config::load(&data_dir, over)?;
         node::run(&data_dir, config, env.out).await
     }
+}
+
+/// Stops a node that still tries an earlier code for this network. It refuses to stop any other node.
+async fn stop_newcomer(env: &Env, data_dir: &Path, network: &str) -> Result<(), Problem> {
+    let running = read_network(data_dir);
+    let refusal = Problem::usage(format!("a node of network {running} is already running"));
+    if running != network {
+        return Err(refusal.hint("to be in both networks, choose a new folder with --data-dir"));
+    }
+    let client = Client::new(data_dir);
+    if !client.get::<api::Status>("/v1/status").await.is_ok_and(|status| status.ring.is_none()) {
+        return Err(refusal.hint(format!("to use this code, run `{}`, and join again", env.write_command("stop"))));
+    }
+    env.out.say("your node has not got in with its last code, so it starts again with this one");
+    stop_node(&client).await.map(drop)
 }
 
 /// Says whether the node has found the others, because its own messages go to a file.

@@ -219,7 +219,7 @@ fn check_hits(hits: usize, answered: u32, asked: u32) -> Result<(), Problem> {
         (0, 0) if asked > 0 => Err(Problem::new(Code::Unreachable, "nobody answered in time")
             .hint("try a longer --timeout; `neblo status` shows how the node is connected")),
         (0, _) => Err(Problem::new(Code::NotFound, "nothing matches")
-            .hint("use fewer or shorter words, or list everything: neblo search")),
+            .hint("use fewer or shorter words. Files inside folders are not searched: `neblo search` lists everything, and `neblo list NUMBER` looks into a folder")),
         _ => Ok(()),
     }
 }

@@ -183,6 +183,7 @@ mod tests {
     fn paths_reach_the_node_as_they_are() {
         let text = (systemd::MANAGER.text)(&unit("family", true));
         assert!(text.contains(r#"ExecStart="/usr/bin/neblo" "up" "--data-dir" "/home/ann/100%% mine""#), "{text}");
+        assert!(!text.contains("man:"), "{text}");
         let mut odd = unit("family", true);
         odd.args[2] = "/home/a&b".into();
         assert!((launchd::MANAGER.text)(&odd).contains("<string>/home/a&amp;b</string>"));

@@ -12,13 +12,13 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{datadir::DataDir, name_lookup::look_up_names, net::Net, trouble::find_local_trouble};
-use crate::{
-    codes::address::Reach,
-    config::{Config, bootstrap_peer},
-    output::Output,
-    problem::{Code, Problem},
+use super::{
+    datadir::DataDir,
+    name_lookup::look_up_names,
+    net::Net,
+    trouble::{find_local_trouble, find_trouble},
 };
+use crate::{config::Config, output::Output, problem::Problem};
 
 /// Interval between checks for new errors.
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -34,11 +34,6 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 const NEIGHBOURS_WITHIN: Duration = Duration::from_secs(3);
 /// Most different errors to show. Tuned by hand.
 const MAX_ERRORS: usize = 16;
-
-/// Explains that all addresses in a code are private ones.
-const ONLY_AT_HOME: &str = "your code works only in the home network of the friend who made it";
-/// The ways out.
-const ASK_ANOTHER: &str = "ask a friend whose computer others can reach for a code, or your friend to open a port: `neblo invite` there says how";
 
 /// Joins the ring on behalf of a node.
 #[derive(Debug)]
@@ -175,19 +170,17 @@ impl Joiner {
 
     /// Shows new errors immediately, and repeats from time to time why the node waits.
     fn report_trouble(&self, messages: &mut Messages) {
-        let errors = self.explain_dial_errors();
-        if !errors.is_empty() && messages.errors.is_empty() && is_for_one_home(&self.config.bootstrap) {
-            self.out.say(format_args!("warning: {ONLY_AT_HOME}\n  next: {ASK_ANOTHER}"));
-        }
-        for trouble in errors {
-            if messages.errors.len() < MAX_ERRORS && messages.errors.insert(trouble.clone()) {
-                self.out.say(format_args!("cannot join through {trouble}; trying again"));
-            }
-        }
-        if Instant::now() >= messages.next_reminder {
+        let trouble = self.explain_wait();
+        let is_new = |it: &Problem| messages.errors.len() < MAX_ERRORS && messages.errors.insert(it.message.clone());
+        let is_new = trouble.as_ref().is_some_and(is_new);
+        let is_due = Instant::now() >= messages.next_reminder;
+        if is_due {
             messages.pause = (messages.pause * 4).min(LONGEST_REMINDER_AFTER);
+        }
+        if is_new || is_due {
             messages.next_reminder = Instant::now() + messages.pause;
-            self.out.say(self.explain_wait());
+            let trouble = trouble.unwrap_or_else(|| self.guess_trouble());
+            self.out.say(format_args!("warning: cannot join yet, trying again: {trouble}"));
         }
     }
 
@@ -210,50 +203,27 @@ impl Joiner {
             || remembered.known.get(&self.config.network).is_some_and(|known| !known.is_empty())
     }
 
-    /// Lists the bootstrap addresses that failed, with the reasons.
-    fn explain_dial_errors(&self) -> Vec<String> {
-        let failed = self.config.bootstrap.iter().filter_map(|address| {
-            let peer = bootstrap_peer(address).ok()?;
-            let why = self.net.dial_error(&peer)?;
-            let plain = address.to_string();
-            let at = plain.split("/p2p/").next().unwrap_or(&plain);
-            let why = why.replace(&plain, at);
-            Some(match why.strip_prefix(&format!("{at}: ")) {
-                Some(cause) => format!("{at}: {cause}"),
-                None => format!("{at}: {why}"),
-            })
-        });
-        failed.collect()
-    }
-
-    fn explain_wait(&self) -> String {
-        let network = &self.config.network;
-        if self.net.connected() == 0 && is_for_one_home(&self.config.bootstrap) {
-            return format!("warning: {ONLY_AT_HOME}\n  next: {ASK_ANOTHER}");
+    /// Explains why the node waits. A former member's friends get some time to answer first.
+    fn explain_wait(&self) -> Option<Problem> {
+        if self.was_member() {
+            find_local_trouble(&self.net, &self.data, &self.config)
+        } else {
+            find_trouble(&self.net, &self.data, &self.config)
         }
-        let ask_again = format!(
-            "check that the other node runs `neblo up --network {network}`, and ask for a new code from `neblo invite`, because \
-             addresses change; if it is on your home network, add --lan"
-        );
-        let errors = self.explain_dial_errors();
-        let trouble = match find_local_trouble(&self.net, &self.data, &self.config) {
-            Some(trouble) => trouble.to_string(),
-            None if !errors.is_empty() => {
-                format!("none of the addresses can be reached: {}\n  next: {ask_again}", errors.join("; "))
-            }
-            None if self.net.was_connected(LONGEST_PAUSE) => format!(
-                "a known peer answers, but does not let this node in: it is in another network, or has not joined yet\n  next: compare \
-                 the network in `neblo status` there with this one, {network}, or ask for a new code from `neblo invite`"
-            ),
-            None => format!("no known peer answers\n  next: {ask_again}"),
-        };
-        format!("warning: still not connected, trying again: {trouble}")
     }
-}
 
-/// Whether a node can join through these addresses only in the home network to which they belong.
-fn is_for_one_home(addresses: &[Multiaddr]) -> bool {
-    addresses.iter().map(Reach::of).max() == Some(Some(Reach::Lan))
+    /// Names the likely cause of a long wait.
+    fn guess_trouble(&self) -> Problem {
+        if self.net.was_connected(LONGEST_PAUSE) {
+            Problem::failed("your friend's node answers, but has not joined the others itself")
+                .hint("ask your friend what `neblo status` says there")
+        } else {
+            find_trouble(&self.net, &self.data, &self.config).unwrap_or_else(|| {
+                Problem::failed("no known peer answers")
+                    .hint("check that a friend's node is running; if it is on your home network, add --lan")
+            })
+        }
+    }
 }
 
 /// Messages about the attempts to join.
@@ -271,17 +241,4 @@ impl Messages {
     fn new(now: Instant) -> Self {
         Self { errors: BTreeSet::new(), next_reminder: now + FIRST_REMINDER_AFTER, pause: FIRST_REMINDER_AFTER }
     }
-}
-
-/// Explains why a bootstrap address failed, for `neblo status`.
-pub(super) fn explain_dial_error(config: &Config, net: &Net) -> Option<Problem> {
-    let problem = |text: String| Problem::new(Code::Unreachable, text);
-    config.bootstrap.iter().find_map(|address| {
-        let why = net.dial_error(&bootstrap_peer(address).ok()?)?;
-        Some(if is_for_one_home(&config.bootstrap) {
-            problem(ONLY_AT_HOME.to_owned()).hint(ASK_ANOTHER)
-        } else {
-            problem(format!("cannot reach the other node: {why}"))
-        })
-    })
 }

@@ -24,7 +24,7 @@ use self::{
 use super::{behaviour::Behaviour, datadir::DataDir, reach::AddressManager, sleep_detector::SleepDetector};
 use crate::{
     api::{Direction, Peer, Reachability},
-    config::Config,
+    config::{Config, bootstrap_peer},
     problem::Problem,
 };
 
@@ -37,6 +37,9 @@ const TWIN_LASTS: Duration = Duration::from_secs(180);
 
 /// Time for closing all connections. Tuned by hand: only a message to each peer has to leave.
 const DISCONNECT_WITHIN: Duration = Duration::from_millis(500);
+
+/// The reason for a dial that has timed out.
+pub(super) const NO_ANSWER: &str = "no answer";
 
 /// A request to the task that owns the swarm. It drops the sender when it is done.
 #[derive(Debug)]
@@ -67,6 +70,8 @@ struct SwarmState {
     home: Option<Ipv4Addr>,
     peers: BTreeMap<PeerId, Connected>,
     dial_errors: BTreeMap<PeerId, String>,
+    /// The network's hash of each peer that this node joins through, once it has told it. Strangers have no entry.
+    networks: BTreeMap<PeerId, Option<String>>,
     reachability: Reachability,
     /// Nodes found on the home network.
     neighbours: BTreeSet<Multiaddr>,
@@ -85,6 +90,8 @@ struct Connected {
     relayed: bool,
     connections: u32,
     since: Instant,
+    /// The hash of its network, once it has told it.
+    network: Option<String>,
 }
 
 impl Net {
@@ -186,6 +193,14 @@ impl Net {
         self.state().dial_errors.get(peer).cloned()
     }
 
+    /// The hash of another network, if a peer that this node joins through has one, and no other peer has the `own` hash.
+    pub(super) fn find_other_network(&self, own: &str) -> Option<String> {
+        let state = self.state();
+        let connected = state.peers.values().map(|peer| &peer.network);
+        let is_right = connected.chain(state.networks.values()).flatten().any(|hash| hash == own);
+        state.networks.values().flatten().next().filter(|_| !is_right).cloned()
+    }
+
     fn state(&self) -> MutexGuard<'_, SwarmState> {
         self.state.lock()
     }
@@ -205,7 +220,10 @@ pub(super) async fn start(
 ) -> Result<(Arc<Net>, JoinHandle<()>), Problem> {
     let (requests, received) = mpsc::channel(4);
     let (peer_id, network) = (*swarm.local_peer_id(), config.network.clone());
-    let net = Arc::new(Net { peer_id, network, state: Mutex::default(), requests });
+    let known = data.remembered().known.get(&network).cloned().unwrap_or_default();
+    let friends = config.bootstrap.iter().chain(&known).filter_map(|address| bootstrap_peer(address).ok());
+    let state = SwarmState { networks: friends.map(|peer| (peer, None)).collect(), ..SwarmState::default() };
+    let net = Arc::new(Net { peer_id, network, state: state.into(), requests });
     let mut reach = AddressManager::new(config.limits.relay);
     let mut is_open = false;
     for address in &config.listen {

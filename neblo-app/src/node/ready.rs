@@ -112,8 +112,8 @@ pub(crate) fn explain_wait(status: &Status) -> Problem {
     let needed = needed_nodes(status);
     let (message, next) = match count_nodes(status) {
         None => (
-            format!("the node is not connected to the others{}", describe_trouble(status)),
-            "check that a friend's node is running, and ask for a new code from `neblo invite`, because addresses change",
+            format!("the node is not connected to the others yet{}", describe_trouble(status)),
+            "wait a little longer; if it stays like this, check that a friend's node is running",
         ),
         Some(nodes) if nodes < needed && knows_more(nodes, status) => (
             format!("{} other computers are here, but not in one network with this one yet", status.connections),

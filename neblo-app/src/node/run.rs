@@ -1,5 +1,6 @@
 //! `neblo up`.
 
+use std::io::IsTerminal;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ pub(crate) async fn run_with_metrics(
     limit_connections(&mut config, out);
     let data = DataDir::open(data_dir)?;
     let metrics = OptionFuture::from(metrics_port.map(api::metrics::bind)).await.transpose()?;
-    let network = config.network.clone();
+    let (network, is_closed) = (config.network.clone(), config.secret.is_some());
     let mut node = tokio::select! {
         node = Node::start(data, config) => node?,
         () = signals.wait_for_signal() => return Err(Problem::new(Code::Interrupted, "interrupted")),
@@ -54,8 +55,13 @@ pub(crate) async fn run_with_metrics(
         network,
         bootstrap: node.net.addresses().iter().map(ToString::to_string).collect(),
     };
-    out.say("others can join with a code from `neblo invite`, or through:");
-    out.data(&listening, |listening| listening.bootstrap.join("\n"));
+    // An address lets nobody into a closed network. Scripts read it all the same.
+    if is_closed && !out.json() && std::io::stdout().is_terminal() {
+        out.say("your node runs; `neblo invite` prints a code for a friend");
+    } else {
+        out.say("others can join with a code from `neblo invite`, or through:");
+        out.data(&listening, |listening| listening.bootstrap.join("\n"));
+    }
     let page = Arc::new(Page::new(api::build_router(node.service.clone())));
     tell_page(&page, out).await;
 

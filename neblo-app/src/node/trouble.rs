@@ -1,29 +1,97 @@
 //! Finds out what cuts a node off. Most often it is this computer or its network, and more nodes would not help then.
 
-use libp2p::Multiaddr;
+use libp2p::{Multiaddr, multiaddr::Protocol};
+use neblo_behaviour::protocol::cost::MAX_JOIN_COST;
 use neblo_behaviour::swarm::address::{ip, is_loopback};
 
 use super::{
     datadir::{DataDir, IDENTITY_FILE},
-    net::Net,
+    net::{NO_ANSWER, Net},
 };
 use crate::{
-    config::Config,
+    codes::address::Reach,
+    config::{CONFIG_FILE, Config, Paths, Policy, bootstrap_peer},
     problem::{Code, Problem, quote},
 };
 
 /// Explains what cuts this node off, if it knows that.
 pub(super) fn find_trouble(net: &Net, data: &DataDir, config: &Config) -> Option<Problem> {
-    find_local_trouble(net, data, config).or_else(|| {
-        let remembered = data.remembered();
-        let is_known = remembered.known.get(&config.network).is_some_and(|known| !known.is_empty());
-        (is_known && net.connected() == 0).then(|| {
-            unreachable("none of your friends can be reached").hint(
-                "check this computer's network connection. If it works, the friend whose computer connects you is away: your node joins the others by \
-                 itself once one of them can be reached",
-            )
-        })
+    find_local_trouble(net, data, config).or_else(|| find_other_settings(net, data, config)).or_else(|| {
+        if net.connected() > 0 {
+            return None;
+        }
+        if data.remembered().known.get(&config.network).is_none_or(Vec::is_empty) {
+            return find_closed_door(net, config);
+        }
+        Some(unreachable("none of your friends can be reached").hint(
+            "check this computer's network connection. If it works, the friend whose computer connects you is away: your node joins the others by \
+             itself once one of them can be reached",
+        ))
     })
+}
+
+/// Explains why a newcomer cannot reach the node through which it joins. It names the address that works in most places.
+fn find_closed_door(net: &Net, config: &Config) -> Option<Problem> {
+    let failed =
+        config.bootstrap.iter().filter_map(|address| Some((address, net.dial_error(&bootstrap_peer(address).ok()?)?)));
+    let (address, why) = failed.rev().max_by_key(|(address, _)| Reach::of(address))?;
+    let reach = config.bootstrap.iter().filter_map(Reach::of).max();
+    Some(explain_closed_door(address, reach, &why))
+}
+
+fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &str) -> Problem {
+    if reach == Some(Reach::Lan) && why == NO_ANSWER {
+        return unreachable("your code works only in the home network of the friend who made it").hint(
+            "ask a friend whose computer others can reach for a code, or your friend to open a port: `neblo invite` there says how",
+        );
+    }
+    let mut parts = address.iter();
+    let host = match parts.next() {
+        Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) | Protocol::Dnsaddr(name)) => {
+            name.into_owned()
+        }
+        _ => ip(address).map(|ip| ip.to_string()).unwrap_or_default(),
+    };
+    let port = match parts.next() {
+        Some(Protocol::Tcp(port)) => format!("TCP {port}"),
+        Some(Protocol::Udp(port)) => format!("UDP {port}"),
+        _ => "its port".to_owned(),
+    };
+    unreachable(&format!("your friend's computer at {host} cannot be reached ({why})")).hint(format!(
+        "ask your friend whether NEBLO runs there, and whether router and firewall let {port} in: `neblo status` there tells both"
+    ))
+}
+
+/// Explains that the nodes which this one joins through have other settings.
+fn find_other_settings(net: &Net, data: &DataDir, config: &Config) -> Option<Problem> {
+    let own = hash_network(config, config.join_cost, config.paths.policy);
+    let theirs = net.find_other_network(&own)?;
+    let file = quote(&data.path().join(CONFIG_FILE));
+    let all = (0..=MAX_JOIN_COST).flat_map(|cost| [(cost, Policy::Hardened), (cost, Policy::Paper)]);
+    let Some((cost, policy)) = all.into_iter().find(|(cost, policy)| hash_network(config, *cost, *policy) == theirs)
+    else {
+        return Some(
+            unreachable(&format!("your friend's node answers, but is not in this network, {}", config.network))
+                .hint("join with a code from `neblo invite` there: it has the network's name and settings"),
+        );
+    };
+    let (theirs, own) = if cost != config.join_cost {
+        (format!("join_cost = {cost}"), config.join_cost.to_string())
+    } else if policy == Policy::Paper {
+        ("policy = \"paper\", which hides less".to_owned(), "\"hardened\"".to_owned())
+    } else {
+        ("policy = \"hardened\"".to_owned(), "\"paper\"".to_owned())
+    };
+    Some(
+        unreachable(&format!("your friend's node has {theirs}, but this one has {own}, and all nodes need the same"))
+            .hint(format!("change it on one side, here in {file}, and restart that node")),
+    )
+}
+
+/// The hash in the protocol names of a node with these settings.
+fn hash_network(config: &Config, join_cost: u8, policy: Policy) -> String {
+    let protocol = neblo_behaviour::Config::default().with_network(config.full_network()).with_join_cost(join_cost);
+    protocol.with_path_policy(Paths { policy, ..config.paths.clone() }.policy()).network_hash()
 }
 
 /// The same for causes on this computer alone.
@@ -60,6 +128,25 @@ fn unreachable(message: &str) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_closed_port_is_named_without_long_addresses() {
+        let peer = libp2p::PeerId::random();
+        let explain = |at: &str, why| {
+            let address = format!("{at}/p2p/{peer}").parse().unwrap();
+            explain_closed_door(&address, Reach::of(&address), why).to_string()
+        };
+        let closed = explain("/ip4/8.8.4.4/tcp/4001", NO_ANSWER);
+        assert!(
+            closed.contains("at 8.8.4.4 cannot be reached (no answer)") && closed.contains("let TCP 4001 in"),
+            "{closed}"
+        );
+        assert!(!closed.contains('/') && !closed.contains("code"), "{closed}");
+        assert!(explain("/dns4/example.org/udp/7/quic-v1", "refused").contains("at example.org cannot"));
+        assert!(explain("/ip4/192.168.1.7/tcp/1", NO_ANSWER).contains("only in the home network"));
+        // A computer that refuses is in this home network.
+        assert!(explain("/ip4/192.168.1.7/tcp/1", "refused").contains("whether NEBLO runs there"));
+    }
 
     #[test]
     fn only_a_node_that_wants_a_network_can_be_offline() {

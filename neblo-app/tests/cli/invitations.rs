@@ -217,3 +217,39 @@ fn a_new_code_replaces_one_that_is_too_old() {
     let node = friend.start("neblo", &["join", &new]);
     wait_for_company(&node);
 }
+
+#[test]
+fn a_node_that_still_tries_an_old_code_takes_a_new_one() {
+    let dir = tempdir().unwrap();
+    let settings = "network = \"chess\"\njoin_cost = 3\n";
+    let [gone, there] = ["gone", "there"].map(|name| start_first(&dir.path().join(name), settings));
+    let (old, new) = (code(&gone), code(&there));
+    stop(gone);
+    let friend = User::new();
+    let mut waiting = friend.start("neblo", &["join", &old]);
+    wait_for_words(&waiting, "your friend's computer at 127.0.0.1 cannot be reached");
+    let said = waiting.stderr() + &waiting.run(&["status"]).stdout;
+    assert!(!said.contains("/p2p/") && !said.contains("new code"), "{said}");
+    let node = friend.start("neblo", &["join", &new]);
+    assert_eq!(waiting.wait(SOON), Some(0));
+    wait_for_company(&node);
+}
+
+#[test]
+fn a_node_with_other_settings_names_the_one_that_differs() {
+    let dir = tempdir().unwrap();
+    let first = start_first(&dir.path().join("first"), "network = \"chess\"\njoin_cost = 3\n");
+    for (name, settings, cause) in [
+        ("cost", "network = \"chess\"\njoin_cost = 2\n", "has join_cost = 3, but this one has 2"),
+        ("policy", "network = \"chess\"\njoin_cost = 3\n[paths]\npolicy = \"paper\"\n", "has policy = \"hardened\""),
+        ("name", "network = \"go\"\njoin_cost = 3\n", "is not in this network, go"),
+    ] {
+        let data_dir = dir.path().join(name);
+        fs::create_dir(&data_dir).unwrap();
+        fs::write(data_dir.join("neblo.toml"), settings).unwrap();
+        let node = Node::start(&data_dir, &[&LISTEN[..], &["--bootstrap", &first.bootstrap[0]]].concat());
+        wait_for_words(&node, cause);
+        assert!(node.status()["trouble"].as_str().unwrap().contains(cause));
+    }
+    assert!(first.status()["trouble"].is_null());
+}

@@ -21,6 +21,8 @@ fn text(unit: &Unit) -> String {
         [program.as_str()].into_iter().chain(unit.args.iter().map(String::as_str)).map(quote).collect();
     let write_line = |line: &str| match line.split_once('=') {
         Some(("Description", _)) => format!("{line} of network {}\n", unit.network),
+        // Only packages install the manual.
+        Some(("Documentation", _)) => String::new(),
         Some(("ExecStart", _)) => format!("ExecStart={}\n", command.join(" ")),
         _ => format!("{line}\n"),
     };

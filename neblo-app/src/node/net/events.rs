@@ -3,16 +3,18 @@
 use std::time::Instant;
 
 use libp2p::{
+    TransportError,
     core::ConnectedPoint,
-    mdns,
+    identify, mdns,
     swarm::{DialError, SwarmEvent},
 };
 use neblo_behaviour::swarm::Event;
 use neblo_behaviour::swarm::address::is_circuit;
 
-use super::{Connected, Net, SwarmState};
+use super::{Connected, NO_ANSWER, Net, SwarmState};
 use crate::{
     api::Direction,
+    codes::address::Reach,
     node::{behaviour::BehaviourEvent, datadir::DataDir},
 };
 
@@ -54,6 +56,7 @@ pub(super) fn record_event(net: &Net, data: &DataDir, event: SwarmEvent<Behaviou
                 relayed,
                 connections: 0,
                 since: Instant::now(),
+                network: None,
             });
             connected.connections = num_established.get();
             if connected.relayed && !relayed {
@@ -77,11 +80,23 @@ pub(super) fn record_event(net: &Net, data: &DataDir, event: SwarmEvent<Behaviou
                 state.dial_errors.insert(peer, explain_dial_error(&error));
             }
         }
+        SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. })) => {
+            let hash = info.protocols.iter().find_map(|name| read_network_hash(name.as_ref())).map(str::to_owned);
+            if let Some(connected) = state.peers.get_mut(&peer_id) {
+                connected.network.clone_from(&hash);
+            }
+            state.networks.entry(peer_id).and_modify(|known| *known = hash);
+        }
         SwarmEvent::Behaviour(BehaviourEvent::Neblo(event)) => {
             record_protocol_event(net, data, &mut state, event);
         }
         _ => {}
     }
+}
+
+/// Reads the hash of a network from the name of a protocol.
+fn read_network_hash(protocol: &str) -> Option<&str> {
+    protocol.strip_prefix("/neblo/1/")?.strip_suffix("/data").filter(|hash| hash.len() == 16)
 }
 
 fn record_protocol_event(net: &Net, data: &DataDir, state: &mut SwarmState, event: Event) {
@@ -112,23 +127,22 @@ pub(super) fn find_cause(error: &dyn std::error::Error) -> String {
     text.rsplit("\n - ").next().unwrap_or_default().to_owned()
 }
 
+/// Says in a few words why a dial failed. Of several addresses, it takes the one that works in most places.
 fn explain_dial_error(error: &DialError) -> String {
     match error {
         DialError::Transport(errors) => {
-            let each = errors.iter().map(|(address, error)| {
-                let cause = match error {
-                    libp2p::TransportError::Other(error) => find_cause(error),
-                    libp2p::TransportError::MultiaddrNotSupported(_) => {
-                        "no transport for this kind of address".to_owned()
-                    }
-                };
-                format!("{address}: {cause}")
-            });
-            each.collect::<Vec<_>>().join("; ")
+            let explain = |error: &TransportError<_>| match error {
+                TransportError::Other(error) => {
+                    let cause = find_cause(error);
+                    // Each transport has words of its own for that.
+                    if cause.contains("timed out") || cause.contains("Timeout") { NO_ANSWER.to_owned() } else { cause }
+                }
+                TransportError::MultiaddrNotSupported(_) => "no transport for this kind of address".to_owned(),
+            };
+            let causes = errors.iter().map(|(address, error)| (Reach::of(address), explain(error)));
+            causes.max_by_key(|(reach, cause)| (*reach, cause != NO_ANSWER)).map(|(_, cause)| cause).unwrap_or_default()
         }
-        DialError::WrongPeerId { obtained, address } => {
-            format!("{address}: another peer answers there, {obtained}")
-        }
+        DialError::WrongPeerId { .. } => "another node answers there".to_owned(),
         error => error.to_string(),
     }
 }

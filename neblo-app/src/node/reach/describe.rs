@@ -105,8 +105,8 @@ impl AddressManager {
         let mut tcp = self.listening.iter().filter(|own| ip(own) == Some(host.into()) && is_tcp(own));
         let Some(Protocol::Tcp(port)) = tcp.find_map(port) else { return None };
         Some(format!(
-            "to invite people from elsewhere, turn on UPnP in your router, or forward TCP {port} to {host} there and restart the node \
-             with --announce /ip4/PUBLIC-IP/tcp/{port}"
+            "to invite people from elsewhere, turn on UPnP in your router, or forward TCP {port} to {host} there, look up \
+             PUBLIC-IP on its status page, and restart the node (`neblo stop`, `neblo up`) with --announce /ip4/PUBLIC-IP/tcp/{port}"
         ))
     }
 

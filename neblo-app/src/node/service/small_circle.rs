@@ -84,7 +84,7 @@ impl Service {
         let status = self.protocol_status().await?;
         let advised = WARN_BELOW - AnonymitySet::NON_CARRIERS;
         // A leader counts the peers of the subgroup in which it will take a place.
-        if status.carriers >= advised || self.allows_weak() == Some(true) {
+        if status.address.is_none() || status.carriers >= advised || self.allows_weak() == Some(true) {
             return Ok(None);
         }
         let mut is_new = false;

@@ -6,7 +6,7 @@ use super::{Service, failure, small_circle::count_nodes};
 use crate::{
     api::{self, PathState, Paths, Peer, Range, Ring, Role, Status, Subgroup},
     config::Policy,
-    node::{join, net, trouble},
+    node::net,
     problem::Problem,
 };
 
@@ -38,12 +38,7 @@ impl Service {
         });
         let paths = path_state(&status);
         let net = &self.0.net;
-        let dial_error = if ring.is_none() { join::explain_dial_error(self.config(), net) } else { None };
-        let local = trouble::find_local_trouble(net, &self.0.data, self.config());
-        let trouble = match dial_error {
-            Some(error) if local.is_none() => Some(error),
-            _ => self.find_trouble(),
-        };
+        let trouble = self.find_trouble();
         Ok(Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             peer_id: net.peer_id().to_string(),
