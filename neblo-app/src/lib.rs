@@ -26,6 +26,7 @@ mod released;
 mod signals;
 mod spelling;
 pub mod store;
+mod traces;
 pub mod transfer;
 pub mod tunnel;
 mod umask;

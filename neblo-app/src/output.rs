@@ -50,6 +50,11 @@ impl Output {
         !self.discards && std::io::stderr().is_terminal()
     }
 
+    /// Whether a person reads all that a command prints. Only then may it ask what a script never had to answer.
+    pub(crate) fn is_watched(self) -> bool {
+        !self.json && self.interactive() && std::io::stdin().is_terminal() && std::io::stdout().is_terminal()
+    }
+
     /// Writes data as a JSON line, or as the text that `text` returns.
     pub fn data<T: Serialize>(self, value: &T, text: impl FnOnce(&T) -> String) {
         if self.discards {

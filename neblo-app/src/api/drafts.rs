@@ -24,4 +24,6 @@ pub(crate) struct Preview {
     pub(crate) files: usize,
     pub(crate) size: u64,
     pub(crate) warnings: Vec<String>,
+    /// Whether some file tells a place or a name.
+    pub(crate) traces: bool,
 }

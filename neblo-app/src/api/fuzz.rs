@@ -30,7 +30,7 @@ fn fuzz(run: Run) {
     fuzz_json(run, "status", &[Status { clock_ahead: -7, trouble: Some(name()), ..Status::default() }]);
     let request = PublishRequest { path: name(), tags: vec![("year".into(), "2026".into())], ..Default::default() };
     let request = ExtendedPublishRequest { request, file: Some(FileId { device: 1, inode: 2 }), ..Default::default() };
-    fuzz_json(run, "request to publish", &[CommandPublishRequest { request, follow: true, again: false }]);
+    fuzz_json(run, "request to publish", &[CommandPublishRequest { request, follow: true, ..Default::default() }]);
     let get = GetRequest { target: name(), output: "/a".into(), overwrite: true, allow_weak: false };
     let request = ExtendedGetRequest { timeout_ms: Some(9), ..get.into() };
     let folder = Some(UserFolder { id: FileId { device: 1, inode: 2 }, is_writable: true });

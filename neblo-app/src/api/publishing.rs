@@ -57,6 +57,12 @@ pub(crate) struct CommandPublishRequest {
     /// Publish it again with the tags and options of the last time.
     #[serde(default)]
     pub(crate) again: bool,
+    /// Publish a copy without places, names and dates.
+    #[serde(default)]
+    pub(crate) clean: bool,
+    /// Do not tell on which days the files were last changed.
+    #[serde(default)]
+    pub(crate) no_dates: bool,
 }
 
 impl From<ExtendedPublishRequest> for CommandPublishRequest {
@@ -141,12 +147,26 @@ pub(crate) struct ListedPublication {
     /// The link to give to people. If the node publishes each new version, it leads to the latest one. Empty from older nodes.
     #[serde(default)]
     pub(crate) share_link: String,
+    /// Whether its drive has not answered, so that nobody knows if it has changed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) drive_silent: bool,
+    /// Whether its user has yet to say if the node publishes each new version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) undecided: bool,
 }
 
 impl ListedPublication {
     pub(crate) fn write_link(&self) -> String {
         if self.share_link.is_empty() { to_short(&self.publication.link) } else { self.share_link.clone() }
     }
+}
+
+/// The user's answer whether the node publishes each new version of these publications.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FollowRequest {
+    /// Their paths.
+    pub(crate) paths: Vec<String>,
+    pub(crate) follow: bool,
 }
 
 /// State of a publication.

@@ -131,6 +131,9 @@ pub(crate) fn build_router(service: Service) -> Router {
         .route("/v1/invitation", get(invitation))
         .route("/v1/publications", get(publications))
         .route("/v1/publish", post(publish))
+        // An older node would ignore `clean` and `no_dates`. It refuses this route.
+        .route("/v1/publish/discreetly", post(publish))
+        .route("/v1/publications/follow", post(choose_to_follow))
         .route("/v1/publish/bytes", post(publish_bytes).layer(DefaultBodyLimit::disable()))
         .route("/v1/unpublish", post(unpublish))
         .route("/v1/exposed", get(exposed))
@@ -224,6 +227,13 @@ async fn publications(State(service): State<Service>) -> Result<Json<Vec<ListedP
 
 async fn publish(State(service): State<Service>, Json(request): Json<CommandPublishRequest>) -> Response {
     stream_events(PublishEvent::Error, |events| async move { service.publish_for_command(request, events).await })
+}
+
+async fn choose_to_follow(
+    State(service): State<Service>,
+    Json(request): Json<super::FollowRequest>,
+) -> Result<Json<()>, ErrorResponse> {
+    service.choose_to_follow(request).await.map(Json).map_err(ErrorResponse)
 }
 
 /// The body is the content, so the request travels in a header.

@@ -98,6 +98,7 @@ async fn list_folder(env: &Env, text: &str, allow_weak: bool) -> Result<(), Prob
 /// Lists what this node shares.
 async fn list_own(env: &Env) -> Result<(), Problem> {
     let client = env.client()?;
+    env.ask_about_new_versions(&client).await?;
     let listed = client.get("/v1/publications");
     let publications: Vec<ListedPublication> = env.say_if_slow("checking the published files", listed).await?;
     let exposed: Vec<Exposed> = match client.get("/v1/exposed").await {
@@ -109,7 +110,7 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
         env.out.say(format_args!("nothing is published; next: {}", env.write_command("publish PATH")));
     }
     exposed.iter().for_each(|exposed| env.out.data(exposed, expose::describe));
-    let changed = publications.iter().filter(|it| has_changed(&it.publication) && !it.follow).count();
+    let changed = publications.iter().filter(|it| has_changed(it) && !it.follow).count();
     for publication in &publications {
         env.out.data(publication, |ListedPublication { publication: it, follow, .. }| {
             let state = match it.state {

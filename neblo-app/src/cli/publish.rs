@@ -1,5 +1,8 @@
 //! `neblo publish`.
 
+mod traces;
+mod versions;
+
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::IsTerminal;
@@ -10,6 +13,7 @@ use std::time::Duration;
 use clap::Args;
 use tokio::io::AsyncRead;
 
+use self::traces::ask_about_traces;
 use super::{
     Env, absolute,
     batch::Batch,
@@ -21,6 +25,7 @@ use crate::{
         PublicationState, PublishEvent, PublishRequest, cut_off,
     },
     codes::link::to_short,
+    content::Extras,
     metadata::check_tag,
     names::is_process_path,
     problem::Problem,
@@ -38,12 +43,16 @@ Examples:
   neblo publish holiday.mp4 --name 'Holiday 2026.mp4' --tag year=2026
   neblo publish photos/ notes.txt --json
   neblo publish photos/ --follow       share new photos and changes too
+  neblo publish photos/ --clean        without places and names of authors
   neblo publish --changed              share everything as it is now
   tar c notes | neblo publish - --name notes.tar
 
 The node leaves out keys, passwords, and folders where programs keep them. To
 publish them too, add --secrets. To publish hidden files in folders, add
---hidden.")]
+--hidden.
+
+It warns of places in photos and names of authors in documents. It does not
+look into films and archives, and --follow does not check later versions.")]
 pub(super) struct Publish {
     /// Files and folders, or - for standard input
     #[arg(required_unless_present = "changed", value_name = "PATH")]
@@ -58,8 +67,14 @@ pub(super) struct Publish {
     #[arg(long)]
     follow: bool,
     /// Share the new versions of everything that you share and that has changed
-    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets"])]
+    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates"])]
     changed: bool,
+    /// Publish a copy without places in photos, names of authors, and dates of files; your files stay as they are
+    #[arg(long, conflicts_with = "follow")]
+    clean: bool,
+    /// Do not tell on which days the files were last changed; dates inside a file stay
+    #[arg(long)]
+    no_dates: bool,
     /// Publish hidden files in folders too
     #[arg(long)]
     hidden: bool,
@@ -111,20 +126,20 @@ impl Publish {
 
     /// Publishes all that has changed, as it is now.
     async fn publish_changed(&self, env: &Env, client: &Client, warned: &mut BTreeSet<String>) -> Result<(), Problem> {
-        let mut changed: Vec<Publication> = client.get("/v1/publications").await?;
+        let mut changed: Vec<ListedPublication> = client.get("/v1/publications").await?;
         changed.retain(has_changed);
         if changed.is_empty() {
             env.out.say("nothing that you share has changed");
         }
         let mut batch = Batch::new(env.out, changed.len());
-        for Publication { path, name, .. } in changed {
+        for Publication { path, name, .. } in changed.into_iter().map(|it| it.publication) {
             let request = PublishRequest {
                 path: path.clone(),
                 name: Some(name),
                 allow_weak: self.allow_weak,
                 ..PublishRequest::default()
             };
-            let request = CommandPublishRequest { request: request.into(), follow: false, again: true };
+            let request = CommandPublishRequest { request: request.into(), again: true, ..Default::default() };
             let published = async {
                 show(env, client.lines("/v1/publish", &request).await?, warned).await.map(|it| print(env, &it))
             };
@@ -155,8 +170,24 @@ impl Publish {
             Source::InPlace(at, file) => {
                 request.request.path = at;
                 request.file = Some(file);
-                let request = CommandPublishRequest { request, follow: self.follow, again: false };
-                client.lines("/v1/publish", &request).await?
+                let (at, extras) =
+                    (Path::new(&request.request.path), Extras { hidden: self.hidden, secrets: self.secrets });
+                let clean =
+                    self.clean || ask_about_traces(env, at, self.name.clone(), extras, !self.follow, warned).await?;
+                let route = if clean || self.no_dates { "/v1/publish/discreetly" } else { "/v1/publish" };
+                let request = CommandPublishRequest {
+                    request,
+                    follow: self.follow,
+                    again: false,
+                    clean,
+                    no_dates: self.no_dates,
+                };
+                client.lines(route, &request).await?
+            }
+            Source::Stream(_) if self.clean => {
+                return Err(
+                    Problem::usage(format!("{} cannot be cleaned", path.display())).hint("name a file or folder")
+                );
             }
             Source::Stream(_) if self.follow => {
                 return Err(Problem::usage(format!("{} cannot change later", path.display()))
@@ -185,11 +216,11 @@ fn print(env: &Env, publication: &Publication) {
 }
 
 /// Whether a source has changed, but can be published as it is now.
-pub(super) fn has_changed(publication: &Publication) -> bool {
+pub(super) fn has_changed(ListedPublication { publication, drive_silent, .. }: &ListedPublication) -> bool {
     match publication.state {
         PublicationState::Changed => true,
         // Some files of this folder have changed.
-        PublicationState::Offered => publication.reason.is_some(),
+        PublicationState::Offered => publication.reason.is_some() && !drive_silent,
         PublicationState::Announcing | PublicationState::Missing => false,
     }
 }

@@ -87,6 +87,7 @@ impl Search {
         let request = CommandSearchRequest { request, numbered };
         let client = env.client()?;
         env.ask_about_small_circle(&client, self.allow_weak).await?;
+        env.ask_about_new_versions(&client).await?;
         let mut events = client.lines::<CommandSearchEvent>("/v1/search", &request).await?;
         let (mut number, today) = (0_usize, find_today());
         while let Some(CommandSearchEvent { event, since_day, is_outdated }) = events.next().await? {

@@ -1,5 +1,7 @@
 //! Tests realistic folders, with odd names, keys, empty folders and duplicate content.
 
+mod traces;
+
 use std::fs;
 use std::io::Write;
 use std::path::Path;

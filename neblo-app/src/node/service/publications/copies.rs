@@ -1,4 +1,4 @@
-//! Copies of data published from standard input or from the page. There is no file to read it from later.
+//! Copies of data published from standard input or from the page, and cleaned copies. There is no file to read it from later.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -40,6 +40,11 @@ impl Copies {
         path.starts_with(&self.dir)
     }
 
+    /// Chooses the path for a new copy, in a folder of its own.
+    pub(super) fn choose_path(&self, name: &str) -> PathBuf {
+        self.dir.join(hex::encode(rand::random::<[u8; 8]>())).join(name)
+    }
+
     pub(super) fn begin_draft(&self, name: &str) -> Result<u32, Problem> {
         let mut drafts = self.drafts.lock();
         if drafts.len() >= MAX_DRAFTS {
@@ -47,8 +52,8 @@ impl Copies {
                 Problem::usage(format!("{MAX_DRAFTS} files wait already")).hint("share a folder with all of them")
             );
         }
-        let (number, folder) = (rand::random(), hex::encode(rand::random::<[u8; 8]>()));
-        drafts.insert(number, (self.dir.join(folder).join(name), Instant::now()));
+        let number = rand::random();
+        drafts.insert(number, (self.choose_path(name), Instant::now()));
         Ok(number)
     }
 

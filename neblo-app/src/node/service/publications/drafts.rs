@@ -57,7 +57,9 @@ impl Service {
             let read =
                 Source::read(&path, extras, outboards, KnownFiles::new(), &mut |_, _| ControlFlow::Continue(()))?;
             let files = if path.is_dir() { read.entries.len() } else { 1 };
-            Ok(Preview { files, size: read.size, warnings: read.warnings })
+            let report = read.check_traces(&path, &path.file_name().unwrap_or_default().to_string_lossy());
+            let warnings = [read.warnings, report.warnings].concat();
+            Ok(Preview { files, size: read.size, warnings, traces: report.has_traces })
         })
         .await
     }

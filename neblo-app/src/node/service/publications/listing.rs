@@ -73,6 +73,10 @@ impl Service {
                 Some(signer) => FollowLink { network: self.config().network.clone(), key: signer.key() }.to_string(),
                 None => to_short(&publication.link),
             },
+            drive_silent: publication.reason == Some(self.explain_silence(Path::new(&publication.path))),
+            undecided: !upkeep.follow
+                && !upkeep.declined
+                && !self.0.offers.copies.contains(Path::new(&publication.path)),
             publication,
             follow: upkeep.follow,
         };

@@ -2,7 +2,7 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | publishes a file or folder | `publish`, `source`, `copies`; `drafts` takes those of the page |
+//! | publishes a file or folder | `publish`, `source`, `copies`, `cleaned`; `drafts` takes those of the page |
 //! | keeps publications announced | `offers`, `announcements` |
 //! | checks their sources | `source_check`, `lost_sources` |
 //! | publishes new versions of them | `new_versions` |
@@ -10,6 +10,7 @@
 //! | lists them | `listing` |
 
 mod announcements;
+mod cleaned;
 mod copies;
 mod drafts;
 mod endings;

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::{offers::read_place, source_check::has_other_files};
 use crate::{
-    api::{CommandPublishRequest, ExtendedPublishRequest, PublishEvent, PublishRequest},
+    api::{CommandPublishRequest, ExtendedPublishRequest, FollowRequest, PublishEvent, PublishRequest},
     codes::link::Kind,
     content::{Extras, KnownFiles, Root},
     metadata::{
@@ -31,6 +31,12 @@ const SETTLED_AFTER: Duration = Duration::from_secs(10);
 pub(super) struct Upkeep {
     /// Whether to publish each new version.
     pub(super) follow: bool,
+    /// Whether the user has refused that.
+    #[serde(default)]
+    pub(super) declined: bool,
+    /// Whether to keep the dates of its files from others.
+    #[serde(default)]
+    pub(super) no_dates: bool,
     #[serde(default)]
     hidden: bool,
     #[serde(default)]
@@ -59,8 +65,11 @@ impl Upkeep {
         root: &Root,
     ) -> Result<Self, StoreError> {
         let (mut follow, mut earlier, mut signers) = (request.follow, Vec::new(), Vec::new());
+        let (mut declined, mut no_dates) = (false, request.no_dates);
         for before in store.publications_at(path)?.into_iter().rev() {
             let upkeep = Self::read(store, before.row);
+            declined |= upkeep.declined;
+            no_dates |= upkeep.no_dates;
             follow |= upkeep.follow && before.metadata.name == name;
             signers.extend(upkeep.signer.filter(|_| before.metadata.name == name));
             for root_before in std::iter::once(before.metadata.root).chain(upkeep.earlier) {
@@ -72,7 +81,7 @@ impl Upkeep {
         earlier.truncate(MAX_EARLIER);
         let ExtendedPublishRequest { hidden, secrets, .. } = request.request;
         let signer = signers.into_iter().max_by_key(|it| it.number).or_else(|| follow.then(Signer::draw));
-        Ok(Self { follow, hidden, secrets, earlier, signer })
+        Ok(Self { follow, declined, no_dates, hidden, secrets, earlier, signer })
     }
 
     /// Adds the tags that lead to this version.
@@ -117,7 +126,36 @@ impl Service {
             },
             follow: upkeep.follow,
             again: true,
+            clean: false,
+            no_dates: upkeep.no_dates,
         })
+    }
+
+    /// Saves whether the user wants each new version to be published. After a yes, it looks for one at once.
+    pub(crate) async fn choose_to_follow(&self, FollowRequest { paths, follow }: FollowRequest) -> Result<(), Problem> {
+        let save = move |store: &Store| {
+            let mut chosen = store.publications()?;
+            chosen.retain(|it| paths.contains(&it.path.display().to_string()));
+            for publication in &chosen {
+                let upkeep = Upkeep::read(store, publication.row);
+                Upkeep { follow: follow || upkeep.follow, declined: !follow, ..upkeep }.save(store, publication.row)?;
+            }
+            Ok(chosen)
+        };
+        let (chosen, service) = (self.store().run(save).await?, self.clone());
+        if follow {
+            tokio::spawn(async move {
+                for publication in chosen {
+                    service.maintain(publication).await;
+                }
+            });
+        }
+        Ok(())
+    }
+
+    /// Whether the node publishes each new version by itself.
+    pub(super) async fn is_followed(&self, row: PublicationRow) -> bool {
+        self.store().run(move |store| Ok(Upkeep::read(store, row).follow)).await.unwrap_or(false)
     }
 
     /// The files of the last version of a folder. Only changed ones are read for the next.
@@ -160,7 +198,8 @@ impl Service {
             ..PublishRequest::default()
         };
         let (events, mut lines) = mpsc::channel(1);
-        let request = CommandPublishRequest { request: request.into(), follow: true, again: true };
+        let request =
+            CommandPublishRequest { request: request.into(), follow: true, again: true, ..Default::default() };
         let (began, mut took) = (Instant::now(), Duration::ZERO);
         let watching = async {
             while let Some(event) = lines.recv().await {

@@ -315,7 +315,7 @@ impl Service {
                     self.0.offers.gone().insert(row, gone);
                 }
                 if publication.state == PublicationState::Published {
-                    if self.withdraw_lost(row, reason, status).await {
+                    if self.withdraw_lost(row, reason, status).await && !(has_changed && self.is_followed(row).await) {
                         let count = if has_changed { &self.0.offers.newly_changed } else { &self.0.offers.newly_lost };
                         count.fetch_add(1, Ordering::Relaxed);
                     }
@@ -339,7 +339,8 @@ impl Service {
         self.0.offers.gone().remove(&row);
         match partly {
             Some(reason) => {
-                if self.0.offers.source_problems().insert(row, reason).is_none() {
+                let is_new = self.0.offers.source_problems().insert(row, reason).is_none();
+                if is_new && !self.is_followed(row).await {
                     self.0.offers.newly_changed.fetch_add(1, Ordering::Relaxed);
                 }
             }

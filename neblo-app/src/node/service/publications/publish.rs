@@ -117,13 +117,17 @@ impl Service {
         events: mpsc::Sender<PublishEvent>,
         publishing: RwLockReadGuard<'_, ()>,
     ) -> Result<(), Problem> {
-        let again = request.again;
+        let (again, clean) = (request.again, request.clean);
         let published = self.try_publish(path, request, metadata, &events).await;
         drop(publishing);
         match &published {
             Ok(publication) => {
                 self.forget_earlier(publication).await;
                 self.take_back_earlier(publication, again).await;
+                if clean {
+                    // The node may have had the same copy.
+                    self.remove_unused().await;
+                }
             }
             Err(_) => self.remove_unused().await,
         }
@@ -137,10 +141,11 @@ impl Service {
     async fn try_publish(
         &self,
         path: PathBuf,
-        request: CommandPublishRequest,
+        mut request: CommandPublishRequest,
         metadata: Metadata,
         events: &mpsc::Sender<PublishEvent>,
     ) -> Result<Publication, Problem> {
+        let path = self.clean_source(path, &mut request, &metadata.name, events).await?;
         let (service, sender, again) = (self.clone(), events.clone(), request.again);
         let at = path.clone();
         let reading = self.run_at(&at, move || service.read_source(path, &request, metadata, &sender));
@@ -219,7 +224,7 @@ impl Service {
         let (asked, request) = (request, &request.request);
         let extras = Extras { hidden: request.hidden, secrets: request.secrets };
         let known = if asked.again { self.list_known_files(&path)? } else { KnownFiles::new() };
-        let source = Source::read(&path, extras, &self.0.offers.outboards, known, &mut |done, total| {
+        let mut source = Source::read(&path, extras, &self.0.offers.outboards, known, &mut |done, total| {
             match events.try_send(PublishEvent::Hashing { done, total }) {
                 // The command is gone, so nobody would get the link.
                 Err(mpsc::error::TrySendError::Closed(_)) => ControlFlow::Break(()),
@@ -232,6 +237,10 @@ impl Service {
                 path.display()
             ))
             .hint("check who can write to its folder, then publish it again"));
+        }
+        // Nobody would read a warning about a version that the node publishes by itself.
+        if !(asked.again && asked.follow) {
+            source.warnings.extend(source.check_traces(&path, &metadata.name).warnings);
         }
         let (path, fingerprint) = match self.find_copy(&path, &source.root)? {
             Some(copy) => (copy.path, copy.fingerprint),

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::runtime;
 use tokio::time::{interval, sleep};
 
-use super::endings::Ending;
+use super::{endings::Ending, new_versions::Upkeep};
 use crate::{
     codes::link::Kind,
     content::{Attributes, Content, ContentError, Extras, Fingerprint, Manifest, ManifestEntry, Root},
@@ -244,14 +244,18 @@ impl Catalogue for Offered {
 
     fn attributes(&self, root: &Root) -> Vec<Attributes> {
         let Publication { metadata, path, .. } = &self.publication;
-        match (metadata.kind, metadata.root == *root) {
+        let mut all = match (metadata.kind, metadata.root == *root) {
             (Kind::File, _) => vec![Attributes::at(path)],
             (Kind::Collection, false) => {
                 let file = self.service.store().next_entry_of(self.publication.row, root, "").ok().flatten();
                 file.iter().map(|file| Attributes::at(&file.path)).collect()
             }
             (Kind::Collection, true) => self.list_attributes(),
+        };
+        if Upkeep::read(self.service.store(), self.publication.row).no_dates {
+            all.iter_mut().for_each(|Attributes(_, day)| *day = None);
         }
+        all
     }
 
     fn wait_for_end(&self) -> BoxFuture<'_, Status> {

@@ -9,6 +9,7 @@ use crate::{
     content::{self, Attributes, ContentError, Extras, Fingerprint, KnownFiles, Outboards, Root},
     problem::{Code, Problem, quote},
     store::Entry,
+    traces,
 };
 
 /// A source that was read. Its hash trees are saved.
@@ -46,6 +47,12 @@ impl Source {
         } else {
             Self::read_file(path, &found, extras, outboards, progress)
         }
+    }
+
+    /// Looks for places and names in its files. `path` is where it was read, and `name` its published name. Blocks on the disk.
+    pub(super) fn check_traces(&self, path: &Path, name: &str) -> traces::Report {
+        let files = self.entries.iter().map(|it| (it.name.clone(), it.path.clone()));
+        traces::check(&traces::name_files(path, name, files))
     }
 
     fn read_file(
