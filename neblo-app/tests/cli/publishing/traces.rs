@@ -90,6 +90,8 @@ fn people_are_asked_about_traces_and_once_about_new_versions() {
         fs::write(net.path(name), name).unwrap();
         node.publish(&net.path(name), &[]);
         fs::write(net.path(name), "a longer second version").unwrap();
+        // The node leaves a file alone that was written a moment ago, and looks again a minute later.
+        fs::File::open(net.path(name)).unwrap().set_modified(SystemTime::now() - SOON).unwrap();
         let asked = run_in_terminal(node, "list", answer).expect(0).stdout;
         assert!(asked.contains(&format!("{name} has changed. Share")), "{asked}");
         assert!(!run_in_terminal(node, "list", "y\n").stdout.contains("[y/N]"));
