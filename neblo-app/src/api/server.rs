@@ -39,7 +39,7 @@ pub(super) const NO_SUCH_CALL: &str = "the API has no such call";
 pub(super) const REQUEST_HEADER: &str = "neblo-request";
 /// Longest request body, except for published content.
 const MAX_REQUEST: usize = 256 * 1024;
-/// Interval at which the server checks that its socket is there. Tuned by hand.
+/// Interval at which the server checks that its socket is there.
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// Opens the socket of `data_dir`. The caller holds the directory's lock, so an existing socket is left over from a crash.

@@ -22,17 +22,17 @@ use crate::{config::Config, output::Output, problem::Problem};
 
 /// Interval between checks for new errors.
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// First pause before the node explains again why it waits. It grows fourfold each time. Tuned by hand.
+/// First pause before the node explains again why it waits. It grows fourfold each time.
 const FIRST_REMINDER_AFTER: Duration = Duration::from_secs(20);
-/// Longest pause before the node explains again why it waits. Tuned by hand.
+/// Longest pause before the node explains again why it waits.
 const LONGEST_REMINDER_AFTER: Duration = Duration::from_secs(6 * 3_600);
-/// First pause between attempts. It grows by half each time. Tuned by hand.
+/// First pause between attempts. It grows by half each time.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
-/// Longest pause between attempts. Tuned by hand.
+/// Longest pause between attempts.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// Time for nodes on the home network to answer. Tuned by hand: mDNS queries reach them within a second.
 const NEIGHBOURS_WITHIN: Duration = Duration::from_secs(3);
-/// Most different errors to show. Tuned by hand.
+/// Most different errors to show.
 const MAX_ERRORS: usize = 16;
 
 /// Joins the ring on behalf of a node.

@@ -28,7 +28,7 @@ use crate::{
     problem::Problem,
 };
 
-/// Interval between checks of the node's reachability. Swarm events trigger further checks. Tuned by hand.
+/// Interval between checks of the node's reachability. Swarm events trigger further checks.
 const POLL_EVERY: Duration = Duration::from_millis(500);
 
 /// Time after the last report of a twin until the node counts as alone again. Peers report one again whenever they connect,

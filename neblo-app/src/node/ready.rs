@@ -12,11 +12,11 @@ use crate::{
     problem::{Code, Problem},
 };
 
-/// Seconds without paths before the node says so. Most paths are rebuilt sooner. Tuned by hand.
+/// Seconds without paths before the node says so. Most paths are rebuilt sooner.
 const REPORT_LOSS_AFTER: u64 = 5;
-/// Seconds before the node explains that other nodes are missing. Tuned by hand.
+/// Seconds before the node explains that other nodes are missing.
 const EXPLAIN_NODES_AFTER: u64 = 2;
-/// Seconds before the node explains that only its paths are missing. Tuned by hand.
+/// Seconds before the node explains that only its paths are missing.
 const EXPLAIN_PATHS_AFTER: u64 = 20;
 
 /// Explains that too few computers are here to share anything.

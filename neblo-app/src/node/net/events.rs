@@ -18,7 +18,7 @@ use crate::{
     node::{behaviour::BehaviourEvent, datadir::DataDir},
 };
 
-/// Most remembered nodes on the home network. Tuned by hand.
+/// Most remembered nodes on the home network.
 const MAX_NEIGHBOURS: usize = 64;
 
 /// Records one event.

@@ -25,7 +25,7 @@ use crate::{
     store::Store,
 };
 
-/// Time after which a command learns that a drive has not answered yet. It prints that a second later. Tuned by hand.
+/// Time after which a command learns that a drive has not answered yet. It prints that a second later.
 const SLOW: Duration = Duration::from_secs(1);
 
 impl Service {

@@ -25,7 +25,7 @@ use crate::{
 /// The list does not wait longer than this for the next answer of a drive. Tuned by hand: the command says nothing for two
 /// seconds.
 const ANSWER_WITHIN: Duration = Duration::from_millis(1500);
-/// Drives that are looked at together. Tuned by hand.
+/// Drives that are looked at together.
 const AT_ONCE: usize = 16;
 
 /// A look at the source of a publication.

@@ -31,13 +31,13 @@ use crate::{
     transfer::Status,
 };
 
-/// Lifetime of a publication in days, unless it is renewed. Tuned by hand.
+/// Lifetime of a publication in days, unless it is renewed.
 pub(super) const LIFETIME_DAYS: u32 = 30;
-/// Days before expiry at which it is renewed. Tuned by hand.
+/// Days before expiry at which it is renewed.
 pub(super) const RENEWAL_DAYS: u32 = 7;
-/// Shortest pause between checks of the sources. Tuned by hand.
+/// Shortest pause between checks of the sources.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(60);
-/// Longest pause between checks of the sources. Tuned by hand.
+/// Longest pause between checks of the sources.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1_800);
 /// The pause takes this many times as long as the checks. Thousands of files on a network drive then cause little traffic.
 const PAUSE_FACTOR: u32 = 20;

@@ -27,7 +27,7 @@ use crate::{
     transfer::{Catalogue, EarlyRequest, ServeOptions, Status, serve_from},
 };
 
-/// Interval at which idle streams end if there are too many. Tuned by hand.
+/// Interval at which idle streams end if there are too many.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Interval at which a stream looks whether its file has changed. Tuned by hand: what a user deletes stops within a second, and the
 /// system answers from memory.
