@@ -67,9 +67,8 @@ fn find_other_settings(net: &Net, data: &DataDir, config: &Config) -> Option<Pro
     let own = hash_network(config, config.join_cost, config.paths.policy);
     let theirs = net.find_other_network(&own)?;
     let file = quote(&data.path().join(CONFIG_FILE));
-    let all = (0..=MAX_JOIN_COST).flat_map(|cost| [(cost, Policy::Hardened), (cost, Policy::Paper)]);
-    let Some((cost, policy)) = all.into_iter().find(|(cost, policy)| hash_network(config, *cost, *policy) == theirs)
-    else {
+    let mut all = (0..=MAX_JOIN_COST).flat_map(|cost| [(cost, Policy::Hardened), (cost, Policy::Paper)]);
+    let Some((cost, policy)) = all.find(|(cost, policy)| hash_network(config, *cost, *policy) == theirs) else {
         return Some(
             unreachable(&format!("your friend's node answers, but is not in this network, {}", config.network))
                 .hint("join with a code from `neblo invite` there: it has the network's name and settings"),
