@@ -89,12 +89,14 @@ test('the page invites, says where the code works, and sees friends come', async
 
 test('a dropped folder and a chosen file are shared after a preview', async () => {
   ['coast/1.jpg', 'coast/2.jpg', 'id_rsa'].forEach(name => founder.write(`Holiday/${name}`, name));
+  founder.write('Holiday/place.jpg', fs.readFileSync(new URL('../../traces/tests/files/place.jpg', import.meta.url)));
   const data = { items: [], files: [`${founder.home}/Holiday`], dragOperationsMask: 1 };
   const mouse = await sharing.context().newCDPSession(sharing);
   for (const type of ['dragEnter', 'dragOver', 'drop']) await mouse.send('Input.dispatchDragEvent', { type, x: 300, y: 300, data });
   await sharing.locator('[multiple]').setInputFiles({ name: 'Grüße.txt', mimeType: 'text/plain', buffer: Buffer.from('See you on Sunday') });
   await see(findRow(sharing, 'Grüße.txt'), '17 bytes');
   await see(findRow(sharing, 'Holiday'), /keys or passwords \(id_rsa\)/);
+  await see(findRow(sharing, 'Holiday'), /where .* taken/);
   assert.equal(await founder.run('list', '--json'), '');
 
   await click(sharing, 'Share all 2');
