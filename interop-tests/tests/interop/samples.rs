@@ -333,8 +333,8 @@ fn path() -> Vec<PathMessage<PeerId>> {
     vec![
         PathMessage::Open(Open { id: 77, subgroup: place(0xaa), resume: [6; 16], left: None }),
         PathMessage::Opened(Opened { id: 77 }),
-        PathMessage::Up(Up { id: 77, sealed: sealed() }),
-        PathMessage::Down(Down { id: 77, sealed: sealed() }),
+        PathMessage::Up(Up { id: 77, sealed: sealed(), ticket: None }),
+        PathMessage::Down(Down { id: 77, sealed: sealed(), ticket: None }),
         PathMessage::Broken(Broken { id: 77, up: true }),
         PathMessage::Expect(Expect { id: 77, ticket: [9; 16] }),
         PathMessage::Expecting(Expecting { ticket: [9; 16] }),

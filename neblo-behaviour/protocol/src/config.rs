@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::circle::Circle;
 use super::cost::{MAX_JOIN_COST, USUAL_JOIN_COST};
 use super::policy::PathPolicy;
 
@@ -14,6 +15,8 @@ pub(super) const PROBE_BUSY_AFTER: Duration = Duration::from_millis(750);
 pub struct Config {
     /// The network's name. Nodes of different networks never talk, because protocol names and derived addresses contain its hash.
     pub network: String,
+    /// This node's place in a closed network. Default: none, so anybody who knows the name can join (design D28).
+    pub circle: Option<Circle>,
     /// Number of members at which a subgroup is full. Default 75, tuned by hand (design D9).
     pub subgroup_size: usize,
     /// Proof of work that each identity needs every week to join subgroups, in leading zero bits of a hash.
@@ -78,6 +81,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             network: "neblo".into(),
+            circle: None,
             subgroup_size: 75,
             join_cost: USUAL_JOIN_COST,
             subgroups: true,
@@ -98,6 +102,11 @@ impl Config {
     /// Sets the network's name.
     pub fn with_network(mut self, network: impl Into<String>) -> Self {
         self.network = network.into();
+        self
+    }
+    /// Closes the network: only invited nodes get in. Its name should contain a secret, so that strangers learn nothing about it.
+    pub fn with_circle(mut self, circle: Circle) -> Self {
+        self.circle = Some(circle);
         self
     }
     /// Sets the number of members at which a subgroup is full (2 to 150).
@@ -149,7 +158,12 @@ impl Config {
     ///
     /// The hash covers the network's name. It also covers the path mechanism and the join cost if they are not the defaults. So
     /// nodes that would reject each other's statements never connect.
+    ///
+    /// All circles have the same hash, because anybody who connects can read it.
     pub fn network_hash(&self) -> String {
+        if self.circle.is_some() {
+            return "0".repeat(16);
+        }
         let context =
             if self.path_policy.is_paper() { "neblo 1 network, paths by the paper" } else { "neblo 1 network" };
         let cost = (self.join_cost != USUAL_JOIN_COST).then_some([0, self.join_cost]);

@@ -26,6 +26,7 @@
 //! | [`leader_rpc`] | requests to a leader over a path, and its replies |
 //! | [`address`] | addresses on the ring |
 //! | [`config`], [`policy`] | settings |
+//! | [`circle`] | who invited whom in a closed network, and which nodes count as one person |
 //! | [`seal`], [`cost`] | keys and signatures, and the proof of work for joining |
 //! | `codec` | the encoding of frames |
 //! | `rate`, `shares`, `seen` | limits for neighbours, and a filter for repeated messages |
@@ -44,6 +45,7 @@ mod released;
 
 pub mod address;
 pub mod backoff;
+pub mod circle;
 pub mod client;
 #[doc(hidden)]
 pub mod codec;

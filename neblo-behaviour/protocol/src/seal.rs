@@ -70,6 +70,11 @@ pub trait Keys<P: Peer>: Send {
 
     /// Returns whether `identity` is the key of `peer` and has signed `message`.
     fn verify(&self, peer: &P, identity: &[u8], message: &[u8], signature: &[u8]) -> bool;
+
+    /// Returns whether the key `identity` has signed `message`. A node needs it only in a [circle](crate::circle).
+    fn verify_key(&self, _identity: &[u8], _message: &[u8], _signature: &[u8]) -> bool {
+        false
+    }
 }
 
 /// The environment of a part that signs or seals: a [`Ctx`](super::context::Ctx) with the node's keys.

@@ -12,6 +12,8 @@ pub struct SimStream {
     pub token: Token,
     /// Hosts on its route so far, starting with the requester. In the paper's mechanism the publisher opens the stream and comes first.
     pub hops: Vec<u32>,
+    /// Its ticket on each link so far.
+    pub tickets: Vec<[u8; 16]>,
     /// The publication, once the publisher has accepted the stream.
     pub accepted: Option<PublicationId>,
     /// Whether it has ended.
@@ -40,12 +42,19 @@ impl Simulation {
             Output::StreamOpen { token, stream, next, header } => {
                 self.replace_requests(peer, token);
                 let (hops, hop_ids) = (vec![peer], vec![stream]);
-                let opened = SimStream { token, hops, accepted: None, ended: false, hop_ids };
+                let opened = SimStream { token, hops, tickets: Vec::new(), accepted: None, ended: false, hop_ids };
                 self.open_stream(opened, next.peer, header);
             }
             Output::StreamDeliver { stream, next, header, publication, .. } => {
                 let (hops, hop_ids) = (vec![peer], vec![stream]);
-                let opened = SimStream { token: 0, hops, accepted: Some(publication), ended: false, hop_ids };
+                let opened = SimStream {
+                    token: 0,
+                    hops,
+                    tickets: Vec::new(),
+                    accepted: Some(publication),
+                    ended: false,
+                    hop_ids,
+                };
                 self.open_stream(opened, next.peer, header);
             }
             Output::StreamReceived { token, stream } => {
@@ -112,6 +121,7 @@ impl Simulation {
         self.last_number += 1;
         let hop_id = self.last_number;
         stream.hops.push(step.to);
+        stream.tickets.push(step.header.ticket);
         stream.hop_ids.push(hop_id);
         self.streams_by_hop_id.insert(hop_id, step.stream);
         self.input(step.to, Input::StreamAsked { stream: hop_id, from: step.from, header: step.header });

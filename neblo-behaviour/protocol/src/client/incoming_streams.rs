@@ -12,7 +12,7 @@ use crate::leader_rpc::Incoming;
 const TICKET_LASTS: Duration = Duration::from_secs(60);
 /// How long a stream waits for its ticket. Tuned by hand.
 const STREAM_WAITS_FOR: Duration = Duration::from_secs(5);
-/// Most tickets that wait for their streams. Tuned by hand.
+/// Most tickets that wait for their streams. The oldest makes way, because an honest stream follows its ticket within a second.
 const MAX_EXPECTED: usize = 1_024;
 /// Most streams that wait for their tickets. Tuned by hand.
 const MAX_WAITING: usize = 16;
@@ -44,9 +44,11 @@ impl<P: Peer> Client<P> {
         let Some(id) = self.publications.find(&incoming.registration) else { return };
         let IncomingStreams { expected, waiting } = &mut self.incoming_streams;
         expected.retain(|_, expected| expected.until > ctx.now);
-        if expected.len() < MAX_EXPECTED {
-            expected.insert(incoming.ticket, ExpectedStream { publication: id, until: ctx.now + TICKET_LASTS });
+        if expected.len() >= MAX_EXPECTED {
+            let oldest = expected.iter().min_by_key(|(_, expected)| expected.until).map(|(ticket, _)| *ticket);
+            oldest.and_then(|ticket| expected.remove(&ticket));
         }
+        expected.insert(incoming.ticket, ExpectedStream { publication: id, until: ctx.now + TICKET_LASTS });
         if let Some(at) = waiting.iter().position(|waiting| waiting.ticket == incoming.ticket) {
             let waiting = waiting.remove(at);
             self.on_stream(ctx, waiting.stream, waiting.ticket);

@@ -7,7 +7,7 @@ mod requester;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use incoming_streams::IncomingStreams;
@@ -88,6 +88,8 @@ pub struct Client<P> {
     publications: Publications,
     /// Unanswered announcements and renewals by request number.
     unanswered: BTreeMap<u64, PublishRequest>,
+    /// Withdrawn registrations, each with the number of repetitions so far.
+    withdrawn: VecDeque<([u8; 16], u8)>,
     /// Interval of renewals: two thirds of the time for which a leader keeps a publication.
     renew_every: Duration,
     /// Whether to announce everything over a second path too.
@@ -142,6 +144,7 @@ impl<P: Peer> Client<P> {
             second_path,
             publications: Publications::default(),
             unanswered: BTreeMap::new(),
+            withdrawn: VecDeque::new(),
             new_until: BTreeMap::new(),
             lookups: BTreeMap::new(),
             streams: BTreeMap::new(),
@@ -249,8 +252,13 @@ impl<P: Peer> Client<P> {
 
     /// Returns the number for the next announcement or renewal. The first one is random, so it does not reveal how many came
     /// before.
+    ///
+    /// In a circle, rows outlive a restart. So the numbers follow the clock there.
     fn next_number(&mut self, ctx: &mut ClientCtx<'_, P>) -> u64 {
-        let next = self.last_number.map_or_else(|| ctx.rng.next_u64() >> 1, |last| last + 1);
+        let next = match ctx.paths.people().is_circle() {
+            true => self.last_number.map_or(0, |last| last + 1).max(ctx.unix << 24),
+            false => self.last_number.map_or_else(|| ctx.rng.next_u64() >> 1, |last| last + 1),
+        };
         *self.last_number.insert(next)
     }
 

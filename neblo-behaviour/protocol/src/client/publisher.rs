@@ -16,6 +16,7 @@ use super::publications::{PATHS, PathState, Publication, REPEAT_AFTER, Stage, wi
 use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer, open_path, report_unanswered, send_request};
 use crate::codec::{Blob, List};
 use crate::context::{Peer, Time, draw};
+use crate::hashing::{finish, hasher};
 use crate::interface::{Announcement, Answer, Failure, PublicationId, Purpose, Token, day_at, publication_id};
 use crate::leader_rpc::{Announce, LeaderRequest, MAX_RENEWED, Renew, prove_ownership};
 
@@ -23,6 +24,10 @@ use crate::leader_rpc::{Announce, LeaderRequest, MAX_RENEWED, Renew, prove_owner
 const MAX_OWN_PUBLICATIONS: usize = 100_000;
 /// Most commands that wait for one publication. Tuned by hand.
 const MAX_WAITING_COMMANDS: usize = 16;
+/// Number of new paths over which a publisher in a circle repeats a withdrawal. Nobody confirms one, and a row would stay for days.
+const WITHDRAWN_AGAIN: u8 = 2;
+/// Most withdrawals to repeat. The oldest goes first. More would crowd out the announcements.
+const MAX_WITHDRAWN: usize = MAX_UNANSWERED;
 /// Announcements sent at once. The rest follow at the next check. Tuned by hand.
 const ANNOUNCEMENTS_AT_ONCE: usize = 64;
 /// Most unanswered publish requests on a path. The rest follow as the leader answers.
@@ -54,6 +59,8 @@ pub(super) struct PublishRequest {
 
 impl<P: Peer> Client<P> {
     /// Updates the leader that holds the publications. Its predecessor keeps their registrations.
+    ///
+    /// In a circle, registrations stay. A new one would show when its publisher is online.
     pub fn set_leader(&mut self, now: Time, leader: P) {
         if self.leader.replace(leader).is_some_and(|former| former != leader) {
             // Later changes do not count. Otherwise, the first leader could use the registration for as long as leaders change.
@@ -98,10 +105,18 @@ impl<P: Peer> Client<P> {
         if self.publications.len() >= MAX_OWN_PUBLICATIONS {
             return Err(Failure::Overloaded);
         }
+        let registration = match ctx.paths.people().is_circle() {
+            // After a restart, the publication takes the row that has waited for it.
+            true => finish(
+                hasher!("neblo 1 registration").update(&announcement.secret).update(&id.0).update(&ctx.keys.identity()),
+            ),
+            false => draw(ctx.rng),
+        };
+        self.withdrawn.retain(|(withdrawn, _)| *withdrawn != registration);
         let publication = Publication {
             announcement,
             key,
-            registration: draw(ctx.rng),
+            registration,
             stage: Stage::Announcing,
             exposed_since: None,
             tokens: vec![token],
@@ -122,6 +137,12 @@ impl<P: Peer> Client<P> {
                 withdraw_from_leader(ctx, purpose, former);
             }
             withdraw_from_leader(ctx, purpose, publication.registration);
+            if ctx.paths.people().is_circle() {
+                if self.withdrawn.len() >= MAX_WITHDRAWN {
+                    self.withdrawn.pop_front();
+                }
+                self.withdrawn.push_back((publication.registration, 0));
+            }
             for token in publication.tokens {
                 ctx.emit(ClientEvent::Answer(token, Answer::Failed(Failure::Gone)));
             }
@@ -146,6 +167,13 @@ impl<P: Peer> Client<P> {
 
     /// Announces everything over a path that has become ready.
     pub(super) fn announce_all(&mut self, ctx: &mut ClientCtx<'_, P>, purpose: Purpose) {
+        if purpose == Purpose::Publishing {
+            self.withdrawn.retain_mut(|(registration, repeated)| {
+                withdraw_from_leader(ctx, purpose, *registration);
+                *repeated += 1;
+                *repeated < WITHDRAWN_AGAIN
+            });
+        }
         if purpose == Purpose::Publishing && !self.publications.is_empty() {
             // The path from joining carries no publication. This opens another one.
             open_path(ctx, purpose);

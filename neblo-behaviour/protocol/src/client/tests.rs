@@ -111,7 +111,7 @@ fn at(owner: &mut Owner, second: u64, act: impl FnOnce(&mut Client<u32>, &mut Cl
         &mut PathUserCtx { now: Time(second * 1_000_000), unix: second, rng: &mut rng, keys, out: &mut out, paths },
     );
     for (relay, message) in &out.frames {
-        let PathMessage::Up(Up { id, sealed }) = message else { continue };
+        let PathMessage::Up(Up { id, sealed, .. }) = message else { continue };
         let path = links.iter().find(|(_, link)| *link == Some((*relay, *id)));
         out.requests.extend(path.map(|(purpose, _)| *purpose).zip(StandInKeys::read_request(sealed)));
     }

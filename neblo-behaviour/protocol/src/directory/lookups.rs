@@ -11,11 +11,12 @@ use super::{
     OtherLeaders, ReturnPath, SubgroupLeader, send_reply,
 };
 use crate::address::OverlayAddr;
+use crate::circle::Party;
 use crate::codec::{Blob, List, to_bytes};
 use crate::context::{Contact, Peer, Time, draw};
 use crate::interface::Hit;
 use crate::leader_rpc::{Declined, Hits, LONGEST_WINDOW, LeaderReply, Lookup, MAX_SEALED_PLAIN, PathEnd};
-use crate::rate::{Limit, Rates};
+use crate::rate::{Bucket, Limit, Rates};
 
 /// Most lookups of members in progress. Tuned by hand.
 const MAX_LOOKUPS: usize = 1_024;
@@ -49,6 +50,11 @@ const MAX_SENT_LATE: usize = 64;
 /// Tuned by hand: a person searches now and then. A program that looks for a publisher searches a few times a second.
 const LOOKUPS_PER_PATH: Limit = Limit { per_second: 5, burst: 50 };
 const LOOKUPS_PER_RELAY: Limit = Limit { per_second: 50, burst: 200 };
+/// Lookups that this leader sends to others. They accept 20 a second, and the rest is kept for [`FAIR_LOOKUPS`].
+const LOOKUPS_TO_OTHERS: Limit = Limit { per_second: 16, burst: 70 };
+/// Lookups through one last relay that pass however busy the others are. One costs [`FAIR_COST`]: 75 relays then send 19 a second.
+const FAIR_LOOKUPS: Limit = Limit { per_second: 1, burst: 40 };
+const FAIR_COST: u64 = 4;
 
 /// A member's lookup.
 #[derive(Debug)]
@@ -168,7 +174,9 @@ impl<P: Peer> MemberLookup<P> {
 pub(super) struct MemberLookups<P> {
     open: BTreeMap<[u8; 16], MemberLookup<P>>,
     path_rate: Rates<PathEnd<P>>,
-    relay_rate: Rates<P>,
+    relay_rate: Rates<Party<P>>,
+    fair_rate: Rates<Party<P>>,
+    to_others: Bucket,
 }
 
 impl<P: Peer> Default for MemberLookups<P> {
@@ -177,6 +185,8 @@ impl<P: Peer> Default for MemberLookups<P> {
             open: BTreeMap::new(),
             path_rate: Rates::new(LOOKUPS_PER_PATH),
             relay_rate: Rates::new(LOOKUPS_PER_RELAY),
+            fair_rate: Rates::new(FAIR_LOOKUPS),
+            to_others: Bucket::new(LOOKUPS_TO_OTHERS, Time(0)),
         }
     }
 }
@@ -187,10 +197,17 @@ impl<P: Peer> MemberLookups<P> {
         self.open.clear();
     }
 
-    /// Counts a lookup over this path. Returns false if it is one too many.
-    fn admit(&mut self, now: Time, end: PathEnd<P>) -> bool {
-        let (path, relay) = (self.path_rate.take(now, end, 1), self.relay_rate.take(now, end.last_relay, 1));
-        path && relay && self.open.len() < MAX_LOOKUPS
+    /// Counts a lookup over this path, whose last relay belongs to `relay`. Returns false if it is one too many.
+    fn admit(&mut self, now: Time, end: PathEnd<P>, relay: Party<P>, has_others: bool) -> bool {
+        let is_within = self.path_rate.take(now, end, 1) & self.relay_rate.take(now, relay, 1);
+        if !is_within || self.open.len() >= MAX_LOOKUPS {
+            return false;
+        }
+        if has_others && self.fair_rate.take(now, relay, FAIR_COST) {
+            self.to_others.borrow(now, LOOKUPS_TO_OTHERS, 1);
+            return true;
+        }
+        !has_others || self.to_others.take(now, LOOKUPS_TO_OTHERS, 1)
     }
 
     /// Keeps hits that the expected leader may contradict, as long as there is room.
@@ -219,7 +236,8 @@ impl<P: Peer> Directory<P> {
         from: ReturnPath<P>,
         lookup: Lookup,
     ) {
-        let is_admitted = self.lookups.admit(ctx.now, from.end);
+        let relay = ctx.paths.people().party(from.end.last_relay);
+        let is_admitted = self.lookups.admit(ctx.now, from.end, relay, !others.leaders.is_empty());
         let Some(Leadership { subgroup, term }) = self.leads.filter(|_| is_admitted) else {
             return send_reply(ctx, from, LeaderReply::Declined(Declined { request: lookup.request }));
         };

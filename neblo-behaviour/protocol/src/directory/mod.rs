@@ -231,7 +231,7 @@ impl<P: Peer> Directory<P> {
     ) {
         match message {
             DirectoryMessage::Hits(hits) => self.on_leader_hits(ctx, from, hits),
-            DirectoryMessage::ResolveAsk(ask) => self.on_resolve_ask(ctx, from, &ask),
+            DirectoryMessage::ResolveAsk(ask) => self.on_resolve_ask(ctx, from, false, &ask),
             DirectoryMessage::ResolveAnswer(answer) => self.on_resolve_answer(ctx, from, answer),
             DirectoryMessage::TableCopy(piece) => self.on_table_copy(ctx, from, piece),
             DirectoryMessage::TableCopied(copied) => self.on_table_copied(ctx, from, &copied),
@@ -258,7 +258,7 @@ impl<P: Peer> Directory<P> {
                     .is_some_and(|proof| prove_ownership(ctx.keys, sealing, &announce.key) == Some(proof));
                 self.on_announce(ctx, from, announce, is_owned);
             }
-            LeaderRequest::Renew(renew) => self.on_renew(ctx, from, renew),
+            LeaderRequest::Renew(renew) => self.on_renew(ctx, from, &renew),
             LeaderRequest::Withdraw(withdraw) => self.on_withdraw(ctx, &withdraw),
             LeaderRequest::Lookup(lookup) => self.on_lookup(ctx, others(), from, lookup),
             LeaderRequest::Resolve(resolve) => self.on_resolve(ctx, others, from, &resolve),

@@ -212,7 +212,7 @@ impl<P: Peer> Directory<P> {
                 // The publisher has announced it again, and that row is newer.
                 Some(_) if self.rows.get(number).is_some() => {}
                 Some(mut row) => {
-                    row.inherit(ctx.now, self.row_lifetime);
+                    row.inherit(ctx.now, self.row_lifetime, ctx.paths.people().is_circle());
                     ctx.emit(DirectoryEvent::Application(Event::RowAdded { row: number, payload: row.payload() }));
                     self.rows.put(number, row);
                     self.mark_changed(ctx, TablePart::Row(number));

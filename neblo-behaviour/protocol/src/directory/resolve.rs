@@ -12,6 +12,7 @@ use super::{
     ReturnPath, send_reply,
 };
 use crate::address::OverlayAddr;
+use crate::circle::Party;
 use crate::context::{Contact, Peer, Time, draw};
 use crate::leader_rpc::{Incoming, LeaderReply, PathEnd, Resolve, Resolved, publisher_ticket};
 use crate::path::Bind;
@@ -34,6 +35,10 @@ const MAX_ATTEMPTS: u8 = 4;
 /// Anybody can be a leader, and each answer names a last relay. Tuned by hand: the same as for lookups, because one comes before each
 /// download.
 const STREAMS_PER_PEER: Limit = Limit { per_second: 20, burst: 100 };
+/// The same for one publication. So one asker cannot use its whole rate against one publisher.
+const STREAMS_PER_ROW: Limit = Limit { per_second: 10, burst: 64 };
+/// Streams to prepare for all askers together that this leader does not know as leaders. News of a new one arrive within a second.
+const STREAMS_FOR_UNKNOWN: Limit = Limit { per_second: 1, burst: 16 };
 
 /// A stream in preparation.
 #[derive(Debug)]
@@ -68,12 +73,19 @@ struct AskingLeader<P> {
 pub(super) struct StreamRequests<P> {
     /// Requests of own members by nonce, and streams to own members by ticket.
     open: BTreeMap<[u8; 16], StreamRequest<P>>,
-    rate: Rates<P>,
+    rate: Rates<Party<P>>,
+    row_rate: Rates<(Party<P>, u64)>,
+    unknown_rate: Rates<()>,
 }
 
 impl<P: Peer> Default for StreamRequests<P> {
     fn default() -> Self {
-        Self { open: BTreeMap::new(), rate: Rates::new(STREAMS_PER_PEER) }
+        Self {
+            open: BTreeMap::new(),
+            rate: Rates::new(STREAMS_PER_PEER),
+            row_rate: Rates::new(STREAMS_PER_ROW),
+            unknown_rate: Rates::new(STREAMS_FOR_UNKNOWN),
+        }
     }
 }
 
@@ -84,8 +96,8 @@ impl<P: Peer> StreamRequests<P> {
     }
 
     /// Counts a request from a leader or last relay. Returns false if it is one too many.
-    fn admit(&mut self, now: Time, from: P) -> bool {
-        self.open.len() < MAX_STREAMS && self.rate.take(now, from, 1)
+    fn admit(&mut self, now: Time, from: Party<P>, row: u64) -> bool {
+        self.open.len() < MAX_STREAMS && self.rate.take(now, from, 1) && self.row_rate.take(now, (from, row), 1)
     }
 
     /// Returns whether a requester may use this nonce: it is free, or the requester repeats its request.
@@ -122,7 +134,7 @@ impl<P: Peer> Directory<P> {
         resolve: &Resolve,
     ) {
         let Resolve { request, subgroup, row, ticket, nonce } = *resolve;
-        let is_admitted = self.streams.admit(ctx.now, from.end.last_relay);
+        let is_admitted = self.streams.admit(ctx.now, ctx.paths.people().party(from.end.last_relay), row);
         if self.leads.is_none() || !is_admitted {
             return send_resolved(ctx, from, request, None);
         }
@@ -151,14 +163,15 @@ impl<P: Peer> Directory<P> {
         }
     }
 
-    /// Prepares a stream to an own member, for another leader.
-    pub(super) fn on_resolve_ask(&mut self, ctx: &mut DirectoryCtx<'_, P>, from: P, ask: &ResolveAsk) {
+    /// Prepares a stream to an own member, for another leader. `is_known` tells whether this peer knows it as a leader.
+    pub fn on_resolve_ask(&mut self, ctx: &mut DirectoryCtx<'_, P>, from: P, is_known: bool, ask: &ResolveAsk) {
         let led = self.leads.map(|leads| leads.subgroup);
         if led.is_none() || ask.subgroup.is_some_and(|subgroup| led != Some(subgroup)) {
             let answer = ResolveAnswer { nonce: ask.nonce, next: None, ticket: [0; 16], elsewhere: true };
             return ctx.send(&Contact::bare(from), DirectoryMessage::ResolveAnswer(answer));
         }
-        if self.streams.admit(ctx.now, from) {
+        let may_ask = is_known || self.streams.unknown_rate.take(ctx.now, (), 1);
+        if may_ask && self.streams.admit(ctx.now, Party::Node(from), ask.registration) {
             self.prepare(ctx, AskingLeader { peer: Some(from), nonce: ask.nonce }, ask.registration, 0);
         }
     }
@@ -199,7 +212,7 @@ impl<P: Peer> Directory<P> {
     fn prepare(&mut self, ctx: &mut DirectoryCtx<'_, P>, asker: AskingLeader<P>, number: u64, attempts: u8) {
         let may_lack_rows = self.is_new(ctx.now, TABLE_INCOMPLETE_FOR);
         let row = self.rows.get_mut(number).filter(|_| self.leads.is_some());
-        if row.is_none() && !may_lack_rows || attempts >= MAX_ATTEMPTS {
+        if row.as_ref().is_none_or(|row| row.is_orphaned(ctx.now)) && !may_lack_rows || attempts >= MAX_ATTEMPTS {
             return self.send_resolve_answer(ctx, asker, None, [0; 16]);
         }
         let path = row.and_then(|row| Some((row.next_path()?, row.registration)));

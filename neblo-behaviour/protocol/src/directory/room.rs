@@ -1,14 +1,13 @@
 //! Shares the space for rows among last relays.
 //!
 //! A publisher may announce endlessly, over many paths. So the leader refuses a row if all rows from its last relay would then
-//! take more space than is free.
+//! take more space than is free. In a circle, all last relays of one person count as one.
 
 use std::collections::BTreeMap;
 
 use derive_where::derive_where;
 
 use super::rows::MAX_ROWS;
-use crate::context::Peer;
 
 /// Space for a subgroup's rows, at the leader and at each candidate, in bytes. Tuned by hand.
 pub(super) const MAX_TABLE_BYTES: usize = 256 << 20;
@@ -28,11 +27,16 @@ pub(super) struct Room<P> {
     all: usize,
 }
 
-impl<P: Peer> Room<P> {
+impl<P: Copy + Ord> Room<P> {
     /// Returns whether there is space for another row through `last`.
     pub(super) fn has(&self, last: P, payload: usize) -> bool {
         let taken = self.taken.get(&last).copied().unwrap_or(0);
         taken + size(payload) <= MAX_TABLE_BYTES.saturating_sub(self.all)
+    }
+
+    /// Returns whether rows take more than half of the table.
+    pub(super) fn is_scarce(&self) -> bool {
+        self.all > MAX_TABLE_BYTES / 2
     }
 
     /// Reserves the space of a row.

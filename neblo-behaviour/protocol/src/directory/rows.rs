@@ -11,8 +11,9 @@ use super::replica::SealedRow;
 use super::room::Room;
 use super::{CopiedRow, Directory, DirectoryCtx, DirectoryEvent, ReturnPath, send_reply};
 use crate::address::OverlayAddr;
+use crate::circle::Party;
 use crate::codec::{Blob, List};
-use crate::context::{Contact, Peer, Time};
+use crate::context::{Contact, Peer, Time, below};
 use crate::hashing::{finish, hasher};
 use crate::interface::{Event, Hit, MAX_PUBLICATION, day_at};
 use crate::leader_rpc::{Announce, Announced, Declined, LeaderReply, PathEnd, Renew, Renewed, Withdraw};
@@ -22,6 +23,10 @@ use crate::seal::{Keys, LAYER, LAYER_PLAIN};
 ///
 /// Tuned by hand: in simulations, 99 of 100 broken paths work again within 7.8 s, and the last of 45,000 did after 18.5 s.
 const REPAIRED_WITHIN: Duration = Duration::from_secs(20);
+/// Shortest time for which a circle lists a row after its last renewal. It draws a time up to twice as long (design D31).
+///
+/// Nearly everybody is online once a week, so a row that stays tells nothing about its publisher's hours.
+pub(super) const LINGERS_FOR: Duration = Duration::from_secs(7 * 86_400);
 /// Most rows kept. Tuned by hand.
 pub(super) const MAX_ROWS: usize = 200_000;
 
@@ -30,6 +35,14 @@ pub(super) fn row_number(registration: &[u8; 16]) -> u64 {
     let mut hasher = hasher!("neblo 1 row");
     hasher.update(registration);
     u64::from_be_bytes(finish(&hasher))
+}
+
+/// Returns when a row ends that is renewed now. Outside a circle, it `lasts` for a fixed time.
+fn draw_end<P: Peer>(ctx: &mut DirectoryCtx<'_, P>, lasts: Duration) -> Time {
+    if !ctx.paths.people().is_circle() {
+        return ctx.now + lasts;
+    }
+    ctx.now + LINGERS_FOR + Duration::from_secs(below(ctx.rng, LINGERS_FOR.as_secs() as usize) as u64)
 }
 
 /// A path to a publisher.
@@ -55,7 +68,7 @@ impl<P> PublisherPath<P> {
 pub(super) struct Row<P> {
     pub(super) registration: [u8; 16],
     /// The last relay whose share of space it uses ([`Room`]).
-    charged_relay: P,
+    charged_relay: Party<P>,
     /// The publisher's path, and its second path if it has one. At least one is set.
     paths: [Option<PublisherPath<P>>; 2],
     /// Number of prepared streams. They alternate between both paths.
@@ -66,6 +79,8 @@ pub(super) struct Row<P> {
     expiry_day: u32,
     payload: Blob<{ MAX_PUBLICATION }>,
     until: Time,
+    /// Whether hits include it until then, even without a path to its publisher.
+    lingers: bool,
 }
 
 impl<P: Peer> Row<P> {
@@ -107,10 +122,12 @@ impl<P: Peer> Row<P> {
     /// Records a request from the publisher over a path. Returns whether waiting streams should move to this path.
     ///
     /// Late requests from an earlier path do not count.
-    fn record_request(&mut self, return_path: ReturnPath<P>, request: u64, is_second: bool) -> bool {
+    fn record_request(&mut self, now: Time, return_path: ReturnPath<P>, request: u64, is_second: bool) -> bool {
+        let is_long_broken =
+            |path: &PublisherPath<P>| path.broken.is_some_and(|broken| broken + REPAIRED_WITHIN <= now);
         let [one, two] = &mut self.paths;
         let (path, other) = if is_second { (two, one) } else { (one, two) };
-        if path.is_some_and(|path| path.request > request) {
+        if path.is_some_and(|path| path.request > request && !(self.lingers && is_long_broken(&path))) {
             return false;
         }
         let is_unchanged = path.is_some_and(|path| path.return_path.end == return_path.end && path.is_working());
@@ -129,13 +146,13 @@ impl<P: Peer> Row<P> {
     }
 
     /// Returns whether the publisher has been out of reach for too long.
-    fn is_orphaned(&self, now: Time) -> bool {
+    pub(super) fn is_orphaned(&self, now: Time) -> bool {
         self.paths().all(|path| path.broken.is_some_and(|broken| broken + BROKEN_FOR <= now))
     }
 
-    /// Returns the row as a hit, while its publisher is reachable.
+    /// Returns the row as a hit, while its publisher is reachable or the row lingers.
     pub(super) fn to_hit(&self, now: Time, subgroup: OverlayAddr, number: u64) -> Option<Hit> {
-        if !self.is_reachable(now) {
+        if !self.lingers && !self.is_reachable(now) {
             return None;
         }
         let (key, expiry_day, payload) = (self.key, self.expiry_day, self.payload.clone());
@@ -151,8 +168,9 @@ impl<P: Peer> Row<P> {
     }
 
     /// Takes over a row from the former leader, but keeps it no longer than a new one. Its publisher's path has ended.
-    pub(super) fn inherit(&mut self, now: Time, lasts: Duration) {
-        self.until = self.until.min(now + lasts);
+    pub(super) fn inherit(&mut self, now: Time, lasts: Duration, lingers: bool) {
+        self.lingers = lingers;
+        self.until = self.until.min(now + if lingers { 2 * LINGERS_FOR } else { lasts });
         self.paths.iter_mut().flatten().for_each(|path| path.broken = Some(now));
     }
 
@@ -192,7 +210,7 @@ impl<P: Peer> Row<P> {
         let return_path = ReturnPath { end: copy.end, reply: *reply };
         Some(Self {
             registration: *registration,
-            charged_relay: copy.end.last_relay,
+            charged_relay: Party::Node(copy.end.last_relay),
             paths: [Some(PublisherPath { return_path, broken: None, request: 0 }), None],
             turn: 0,
             key: *key,
@@ -200,6 +218,7 @@ impl<P: Peer> Row<P> {
             expiry_day: u32::from_be_bytes(*day),
             payload: Blob::new(payload)?,
             until: copy.until,
+            lingers: false,
         })
     }
 }
@@ -211,7 +230,7 @@ pub(super) struct Rows<P> {
     rows: BTreeMap<u64, Row<P>>,
     /// Keys that their publishers own, each with the number of its row.
     owned: BTreeSet<([u8; 32], u64)>,
-    room: Room<P>,
+    room: Room<Party<P>>,
 }
 
 impl<P: Peer> Rows<P> {
@@ -261,22 +280,22 @@ impl<P: Peer> Rows<P> {
     /// publication is unknown.
     fn renew(
         &mut self,
+        ctx: &mut DirectoryCtx<'_, P>,
         registration: &[u8; 16],
-        until: Time,
+        lasts: Duration,
         return_path: ReturnPath<P>,
-        request: u64,
-        is_second: bool,
+        renew: &Renew,
     ) -> Option<bool> {
         let row = self.rows.get_mut(&row_number(registration)).filter(|row| row.registration == *registration)?;
-        row.until = until;
-        let (last, len) = (return_path.end.last_relay, row.payload.len());
+        row.until = draw_end(ctx, lasts);
+        let (last, len) = (ctx.paths.people().party(return_path.end.last_relay), row.payload.len());
         if row.charged_relay != last && self.room.has(last, len) {
             // After a takeover, it still counts for the former leader.
             self.room.give_back(row.charged_relay, len);
             self.room.take(last, len);
             row.charged_relay = last;
         }
-        Some(row.record_request(return_path, request, is_second))
+        Some(row.record_request(ctx.now, return_path, renew.request, renew.second))
     }
 
     /// Moves a repaired path to its new end. Returns the numbers of its rows.
@@ -308,7 +327,8 @@ impl<P: Peer> Directory<P> {
         let number = row_number(&announce.registration);
         let earlier = self.rows.get(number);
         let is_taken = earlier.is_some_and(|earlier| earlier.registration != announce.registration);
-        let has_room = self.rows.room.has(from.end.last_relay, announce.payload.len())
+        let last_relay = ctx.paths.people().party(from.end.last_relay);
+        let has_room = self.rows.room.has(last_relay, announce.payload.len())
             || earlier.is_some_and(|earlier| earlier.payload.len() >= announce.payload.len());
         if announce.expiry_day < day_at(ctx.unix) || !has_room || is_taken {
             return send_reply(ctx, from, LeaderReply::Declined(Declined { request: announce.request }));
@@ -322,16 +342,17 @@ impl<P: Peer> Directory<P> {
         }
         let mut row = Row {
             registration: announce.registration,
-            charged_relay: from.end.last_relay,
+            charged_relay: last_relay,
             paths: earlier.map_or([None, None], |earlier| earlier.paths),
             turn: 0,
             key: announce.key,
             is_owned,
             expiry_day: announce.expiry_day,
             payload: announce.payload,
-            until: ctx.now + self.row_lifetime,
+            until: draw_end(ctx, self.row_lifetime),
+            lingers: ctx.paths.people().is_circle(),
         };
-        let moved = row.record_request(from, announce.request, announce.second);
+        let moved = row.record_request(ctx.now, from, announce.request, announce.second);
         self.rows.put(number, row);
         self.sealed.remove(&number);
         self.mark_changed(ctx, TablePart::Row(number));
@@ -343,11 +364,10 @@ impl<P: Peer> Directory<P> {
     }
 
     /// Renews known publications, and reports unknown ones.
-    pub(super) fn on_renew(&mut self, ctx: &mut DirectoryCtx<'_, P>, from: ReturnPath<P>, renew: Renew) {
+    pub(super) fn on_renew(&mut self, ctx: &mut DirectoryCtx<'_, P>, from: ReturnPath<P>, renew: &Renew) {
         let mut unknown = Vec::new();
-        let until = ctx.now + self.row_lifetime;
-        for registration in renew.registrations.into_inner() {
-            let Some(moved) = self.rows.renew(&registration, until, from, renew.request, renew.second) else {
+        for registration in renew.registrations.iter().copied() {
+            let Some(moved) = self.rows.renew(ctx, &registration, self.row_lifetime, from, renew) else {
                 unknown.push(registration);
                 continue;
             };
@@ -379,7 +399,10 @@ impl<P: Peer> Directory<P> {
 
     pub(super) fn remove_stale_rows(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
         let (now, today) = (ctx.now, day_at(ctx.unix));
-        let is_stale = |row: &Row<P>| row.until <= now || row.expiry_day < today || row.is_orphaned(now);
+        // Rows of publishers that are here need the space more.
+        let is_scarce = self.rows.room.is_scarce();
+        let is_gone = |row: &Row<P>| row.is_orphaned(now) && (!row.lingers || is_scarce);
+        let is_stale = |row: &Row<P>| row.until <= now || row.expiry_day < today || is_gone(row);
         let stale: Vec<_> = self.rows.rows.iter().filter(|(_, row)| is_stale(row)).map(|(number, _)| *number).collect();
         for number in stale {
             self.remove_row(ctx, number);
@@ -413,7 +436,8 @@ mod tests {
         let payload = Blob::new(b"picture".to_vec()).unwrap();
         Row {
             registration: [1; 16],
-            charged_relay: 7,
+            charged_relay: Party::Node(7),
+            lingers: false,
             paths: [None, None],
             turn: 0,
             key: [2; 32],
@@ -435,9 +459,9 @@ mod tests {
     #[test]
     fn late_requests_over_an_earlier_path_are_ignored() {
         let mut row = row();
-        row.record_request(return_path(7, 70), 10, false);
-        row.record_request(return_path(8, 80), 11, false);
-        assert!(!row.record_request(return_path(7, 70), 10, false));
+        row.record_request(Time(0), return_path(7, 70), 10, false);
+        row.record_request(Time(0), return_path(8, 80), 11, false);
+        assert!(!row.record_request(Time(0), return_path(7, 70), 10, false));
         row.mark_broken(Time(1), return_path(7, 70).end);
         assert_eq!(last_relays(&row), [8]);
         assert!(row.has_working_path());
@@ -447,8 +471,8 @@ mod tests {
     fn each_path_of_a_publisher_has_its_own_numbers() {
         // The announcement over the second path arrives first.
         let mut row = row();
-        row.record_request(return_path(9, 90), 6, true);
-        row.record_request(return_path(7, 70), 5, false);
+        row.record_request(Time(0), return_path(9, 90), 6, true);
+        row.record_request(Time(0), return_path(7, 70), 5, false);
         assert_eq!(last_relays(&row), [7, 9]);
     }
 

@@ -9,7 +9,7 @@ use super::{Directory, DirectoryCtx, DirectoryEvent, DirectoryMessage, Directory
 use crate::address::OverlayAddr;
 use crate::context::{Contact, Sink, Time};
 use crate::leader_rpc::PathEnd;
-use crate::path::{Open, PathConfig, PathEvent, PathMessage, PathTimer, Paths};
+use crate::path::{Open, PathConfig, PathEvent, PathMessage, PathTimer, Paths, View};
 use crate::stand_in::StandInKeys;
 
 /// What a directory and its paths have done.
@@ -55,7 +55,13 @@ pub(super) fn run_at(
     let mut ctx = DirectoryCtx { now, unix: 0, rng: &mut rng, keys, out: &mut out, paths: &mut paths };
     ctx.on_paths(|paths, ctx| {
         let subgroup = OverlayAddr(0);
-        paths.set_views(ctx, Vec::new(), None, Some(subgroup));
+        let relays = vec![Contact::bare(END.last_relay)];
+        paths.set_views(
+            ctx,
+            vec![View { subgroup, leader: Contact::bare(0), leader_key: [0; 32], relays }],
+            None,
+            Some(subgroup),
+        );
         let open = Open { id: END.id, subgroup, resume: [0; 16], left: None };
         paths.on_message(ctx, &[0; 32], END.last_relay, PathMessage::Open(open));
     });

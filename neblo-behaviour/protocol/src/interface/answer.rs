@@ -2,6 +2,7 @@
 
 use super::{Hit, Ownership, PublicationId, Refusal, Status};
 use crate::address::OverlayAddr;
+use crate::circle::CircleStatus;
 
 /// Why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
@@ -128,4 +129,6 @@ pub enum Answer {
     },
     /// A snapshot of the node.
     Status(Box<Status>),
+    /// A snapshot of its circle, or `None` in an open network.
+    Circle(Option<CircleStatus>),
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, Token};
 use crate::address::OverlayAddr;
+use crate::circle::CodeKey;
 use crate::context::Contact;
 
 /// A search at all leaders.
@@ -168,6 +169,10 @@ pub enum Command<P> {
         /// Subgroups, each with its first relay.
         relays: Vec<(OverlayAddr, P)>,
     },
+    /// Take back a code below this node in its circle, and remove all nodes that came through it. Ends with `Ok` or `Failed`.
+    RemoveCode { token: Token, code: CodeKey },
+    /// Request a snapshot of the circle. Ends with `Circle`.
+    DescribeCircle { token: Token },
     /// The former name of [`CreateRing`](Self::CreateRing).
     #[deprecated(note = "use `CreateRing`")]
     Found {

@@ -84,6 +84,8 @@ pub enum Event<P> {
     FirstRelays(Vec<(OverlayAddr, P)>),
     /// A member to save as a known peer for the next start.
     Known(Contact<P>),
+    /// The friends and removals of this node's circle have changed. Save these bytes for [`Circle::new`](crate::circle::Circle::new).
+    CircleMemory(Vec<u8>),
     /// A message (UD) for a port's receiver.
     Delivered {
         port: u16,
@@ -155,6 +157,8 @@ pub struct Status {
     /// This node's rank among the candidates for leader, from 1. `None` for a leader.
     pub candidate: Option<usize>,
     /// Members of the subgroup in which this node publishes and searches. A leader does so as a guest elsewhere.
+    ///
+    /// In a circle, this field and the next count people.
     pub anonymity_set: usize,
     /// Peers that can relay this node's own paths. Neither this node nor the leader at the end counts.
     pub carriers: usize,

@@ -19,9 +19,16 @@ pub(super) trait Anonymity<P: Peer> {
                     node.refresh_after_setup(step);
                 }
             }
+            // A circle has no other leaders.
+            Frame::Directory(DirectoryMessage::Lookup(_) | DirectoryMessage::ResolveAsk(_))
+                if node.config.circle.is_some() => {}
             Frame::Directory(message) => {
                 if matches!(message, DirectoryMessage::Lookup(_)) {
                     part!(node, step, |ctx| node.subgroups.refuse_to_lead(ctx, from));
+                }
+                if let DirectoryMessage::ResolveAsk(ask) = &message {
+                    let leads = node.subgroups.leaders().any(|row| row.statement.contact.peer == from);
+                    return part!(node, step, over_paths | ctx | node.directory.on_resolve_ask(ctx, from, leads, ask));
                 }
                 let is_leader = |peer, subgroup| is_leader_of(&node.subgroups, peer, subgroup);
                 part!(node, step, over_paths | ctx | node.directory.on_message(ctx, is_leader, from, message));

@@ -1,7 +1,7 @@
 //! Passes the application's commands to the parts.
 
 use super::log::log_answer;
-use super::{Node, Output, ReplyTo, Step, check_port};
+use super::{Node, Output, ReplyTo, Step, check_port, part};
 use crate::context::Peer;
 use crate::interface::{Answer, Command, Failure, Token};
 use crate::messaging::OutgoingRequest;
@@ -62,7 +62,22 @@ impl<P: Peer> Node<P> {
                 let status = self.status();
                 Self::answer(step, token, Answer::Status(Box::new(status)));
             }
-            Command::PreferRelays { relays } => self.paths.prefer(relays),
+            Command::RemoveCode { token, code } => {
+                let answer = match part!(self, step, |ctx| self.subgroups.remove_code(ctx, &code)) {
+                    true => Answer::Ok,
+                    false => {
+                        Answer::Failed(Failure::Invalid("this node is in no circle, or may take back no more codes"))
+                    }
+                };
+                Self::answer(step, token, answer);
+            }
+            Command::DescribeCircle { token } => {
+                Self::answer(step, token, Answer::Circle(self.subgroups.describe_circle()));
+            }
+            Command::PreferRelays { relays } => {
+                self.subgroups.prefer(relays.first().map(|(subgroup, _)| *subgroup));
+                self.paths.prefer(relays);
+            }
             #[allow(deprecated)]
             Command::Found { token, known } => self.create_ring(step, token, known),
         }

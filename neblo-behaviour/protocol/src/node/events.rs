@@ -102,6 +102,9 @@ impl<P: Peer> Node<P> {
                     self.on_left(step);
                 }
             }
+            SubgroupEvent::Admitted(peer) => self.on_admitted(step, peer),
+            SubgroupEvent::Expel(peer) => self.expel(step, peer),
+            SubgroupEvent::CircleMemory(memory) => Self::emit(step, Event::CircleMemory(memory)),
             SubgroupEvent::LeaderFound { subgroup, leader } => {
                 part!(self, step, over_paths | ctx | self.directory.on_leader_found(ctx, subgroup, &leader));
             }

@@ -11,6 +11,9 @@ pub(super) const MAX_KNOWN: usize = 32;
 /// How many of the first known peers are never removed. Tuned by hand.
 pub(super) const MAX_PERMANENT: usize = 8;
 
+/// Most known peers of one person in a circle. False nodes then cannot push the friends out.
+const MAX_PER_PERSON: usize = 3;
+
 /// The known peers. The node asks them in turn.
 #[derive(Debug)]
 #[derive_where(Default)]
@@ -45,6 +48,13 @@ impl<P: Peer> KnownPeers<P> {
     pub(super) fn peek(&self, most: usize) -> Vec<Contact<P>> {
         let first = self.turn % self.peers.len().max(1);
         self.peers.iter().cycle().skip(first).take(self.peers.len().min(most)).cloned().collect()
+    }
+
+    /// Forgets a peer, unless it is the only one. Without any, the node would create a ring of its own.
+    pub(super) fn remove(&mut self, peer: P) {
+        if self.peers.len() > 1 {
+            self.peers.retain(|known| known.peer != peer);
+        }
     }
 
     /// Skips this many peers.
@@ -126,7 +136,11 @@ impl<P: Peer> Node<P> {
 
     /// Remembers a peer for later joins.
     pub(super) fn remember_member(&mut self, step: &mut Step<'_, P>, contact: Contact<P>) {
-        if contact.peer != self.me.peer && contact.has_addresses() && self.known_peers.add_member(&contact) {
+        let people = self.subgroups.people();
+        let is_alike = |known: &&Contact<P>| **known != contact && people.is_same(known.peer, contact.peer);
+        let has_room = people.admits(contact.peer) && self.known_peers.iter().filter(is_alike).count() < MAX_PER_PERSON;
+        if contact.peer != self.me.peer && contact.has_addresses() && has_room && self.known_peers.add_member(&contact)
+        {
             Self::emit(step, Event::Known(contact));
         }
     }
@@ -137,6 +151,14 @@ impl<P: Peer> Node<P> {
             self.known_peers.add_found(contact);
         }
         self.upkeep.search_soon();
+    }
+
+    /// Adds the friends from an earlier run, as far as there is room.
+    pub(super) fn remember_friends(&mut self) {
+        let mut friends = self.subgroups.list_friends();
+        friends.retain(|friend| friend.has_addresses() && !self.known_peers.peers.contains(friend));
+        friends.truncate(MAX_KNOWN.saturating_sub(self.known_peers.len()));
+        self.known_peers.peers.extend(friends);
     }
 
     /// Updates the known addresses of ring neighbours. Many homes get another address each night.

@@ -50,6 +50,7 @@ impl<P: Peer> Node<P> {
     pub(super) fn update_paths(&mut self, step: &mut Step<'_, P>, refresh: bool) {
         let outputs = step.out.len();
         let path_subgroup = self.path_subgroup();
+        self.paths.set_people(self.subgroups.people());
         self.update_directory(step);
         self.update_views(step, path_subgroup);
         self.update_guest_place(step, path_subgroup);
@@ -106,7 +107,9 @@ impl<P: Peer> Node<P> {
     /// Tells paths and client about this peer's subgroups. Its own paths go through `path_subgroup`.
     fn update_views(&mut self, step: &mut Step<'_, P>, path_subgroup: Option<OverlayAddr>) {
         let views: Vec<_> = self.subgroups.memberships().filter_map(|membership| self.view(membership)).collect();
-        if let Some(view) = views.iter().find(|view| Some(view.subgroup) == path_subgroup) {
+        if let Some(view) =
+            views.iter().find(|view| Some(view.subgroup) == path_subgroup && self.config.circle.is_none())
+        {
             self.client.set_leader(step.now, view.leader.peer);
         }
         let led_subgroup = self.subgroups.led_subgroup().map(Membership::subgroup);
@@ -117,12 +120,12 @@ impl<P: Peer> Node<P> {
 
     /// Returns the data of a subgroup that paths need, or `None` without a leader.
     fn view(&self, membership: &Membership<P>) -> Option<View<P>> {
-        let leader = membership.leader()?;
+        let leader = membership.leader().filter(|leader| self.admits(leader.contact.peer))?;
         Some(View {
             subgroup: membership.subgroup(),
             leader: leader.contact.clone(),
             leader_key: leader.sealing,
-            relays: membership.relays(self.me.peer).cloned().collect(),
+            relays: membership.relays(self.me.peer).filter(|relay| self.admits(relay.peer)).cloned().collect(),
         })
     }
 

@@ -21,6 +21,7 @@
 //! | a node | in |
 //! |---|---|
 //! | joins and leaves the ring | `subscription`, `known_peers` |
+//! | holds back the frames of strangers to its circle | `admission` |
 //! | stays in the ring | `upkeep`, `other_rings` |
 //! | moves data when a range gets another owner | `ranges` |
 //! | sends requests, and answers them | `ports`, `ring_port` |
@@ -29,6 +30,7 @@
 //! | holds connections, and handles lost ones | `connections` |
 //! | shows its state | `status`, `log` |
 
+mod admission;
 mod anonymity;
 mod commands;
 mod connections;
@@ -69,6 +71,7 @@ use super::ring::{Fingers, Ring};
 use super::seal::Keys;
 use super::subgroup::Subgroups;
 use crate::address::OverlayAddr;
+use admission::HeldFrames;
 use connections::Connections;
 pub use frame::{Frame, Hello};
 pub use input::Input;
@@ -223,6 +226,7 @@ pub struct Node<P: Peer> {
     allows_weak: bool,
     /// All members of this peer's subgroups, in order.
     fellow_members: Vec<P>,
+    held_frames: HeldFrames<P>,
 
     /// The connections that the parts need.
     connections: Connections<P>,
@@ -257,6 +261,12 @@ impl<P: Peer> Node<P> {
             carry_rate: config.carry_rate,
         };
         let PathPolicy { acknowledged_within, second_path, .. } = config.path_policy;
+        let mut subgroups = Subgroups::new(subgroup_config(&config), contact.clone(), public);
+        if let Some(circle) = &config.circle {
+            subgroups.enter_circle(&*keys, circle);
+        }
+        let mut paths = Paths::new(path_config, me);
+        paths.set_people(subgroups.people());
         Self {
             keys,
             leader_secret: secret,
@@ -265,8 +275,8 @@ impl<P: Peer> Node<P> {
             ring: Ring::new(config.probe_after + DEATHS_NOTICED_WITHIN),
             fingers: Fingers::new(config.delta),
             messaging: Messaging::new(config.return_way, config.carry_rate),
-            subgroups: Subgroups::new(subgroup_config(&config), contact.clone(), public),
-            paths: Paths::new(path_config, me),
+            subgroups,
+            paths,
             directory: Directory::new(contact.clone(), acknowledged_within),
             client: Client::new(acknowledged_within, second_path),
             paper: paper::create_paper(config.path_policy, contact.clone()),
@@ -282,6 +292,7 @@ impl<P: Peer> Node<P> {
             guest_for_now: false,
             allows_weak: false,
             fellow_members: Vec::new(),
+            held_frames: HeldFrames::default(),
 
             connections: Connections::default(),
             handlers: Handlers::default(),
@@ -351,7 +362,10 @@ impl<P: Peer> Node<P> {
     }
 
     fn on_frame(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) {
-        self.links.record_traffic(step.now, from);
+        let Some(frame) = self.admit(step, from, frame) else { return };
+        if self.admits(from) {
+            self.links.record_traffic(step.now, from);
+        }
         match frame {
             Frame::Hello(_) => {}
             Frame::Link(message) => self.on_link_message(step, from, message),

@@ -77,11 +77,12 @@ impl<P: Peer> Node<P> {
             Some(members) => members.saturating_sub(AnonymitySet::NON_CARRIERS),
             None => self.paths.carriers(),
         };
+        let members = home.iter().flat_map(|home| home.list.members.iter()).map(|member| member.contact.peer);
         // The leader of the only subgroup has its paths there, once it needs them.
         let leads_all = self.subgroups.leads()
             && self.subgroups.largest_other() == 0
-            && home
-                .is_some_and(|home| home.list.members.len() >= if self.allows_weak { 2 } else { AnonymitySet::LEAST });
+            && self.subgroups.people().count(members) >= if self.allows_weak { 1 } else { AnonymitySet::LEAST }
+            && home.is_some_and(|home| home.list.members.len() >= 2);
         let status = Status {
             address: self.address(),
             range: self.ring.range().map(|(range, _)| range),

@@ -107,6 +107,7 @@ impl<P: Peer> Node<P> {
             Subscription { token: Some(token), wanted: true, search_began: step.now, ..Subscription::default() };
         self.other_rings = OtherRings::default();
         self.enter_ring(step);
+        self.remember_friends();
         self.start_upkeep(step);
     }
 
@@ -123,6 +124,7 @@ impl<P: Peer> Node<P> {
         self.subscribe(step, token, Vec::new());
         if !subscribed && self.subscription.wanted {
             self.known_peers = KnownPeers::new(self.without_self(known), 0);
+            self.remember_friends();
         }
     }
 

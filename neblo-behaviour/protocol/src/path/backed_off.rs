@@ -7,7 +7,8 @@ use std::time::Duration;
 use derive_where::derive_where;
 use rand::Rng;
 
-use crate::context::{Contact, Peer, Time, below};
+use crate::circle::People;
+use crate::context::{Contact, Peer, Time};
 
 /// How long to avoid a dead or unreachable peer. By then the leader has removed it from the list. Tuned by hand.
 pub(super) const AVOID_DEAD_FOR: Duration = Duration::from_secs(30);
@@ -54,17 +55,13 @@ impl<P: Peer> BackedOff<P> {
         self.peers.retain(|other| other.peer != peer);
     }
 
-    /// Picks a random relay. It avoids backed-off ones while there are others.
-    pub(super) fn choose<'a>(&self, rng: &mut dyn Rng, now: Time, relays: &'a [Contact<P>]) -> Option<&'a Contact<P>> {
-        self.choose_best(rng, now, relays, |_| 0)
-    }
-
-    /// Picks one in the same way, among those with the highest rank.
+    /// Picks a random relay among those with the highest rank. It avoids backed-off ones while there are others.
     pub(super) fn choose_best<'a, R: Ord>(
         &self,
         rng: &mut dyn Rng,
         now: Time,
         relays: &'a [Contact<P>],
+        people: &People<P>,
         rank: impl Fn(&Contact<P>) -> R,
     ) -> Option<&'a Contact<P>> {
         let is_backed_off = |peer: P| self.peers.iter().any(|other| other.peer == peer && other.until > now);
@@ -74,7 +71,7 @@ impl<P: Peer> BackedOff<P> {
         }
         let best = candidates.iter().map(|relay| rank(relay)).max();
         candidates.retain(|relay| Some(rank(relay)) == best);
-        candidates.get(below(rng, candidates.len())).copied()
+        people.draw(rng, &candidates, |relay| relay.peer).copied()
     }
 }
 
@@ -91,8 +88,10 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(1);
         let mut backed_off = BackedOff::default();
         let mut chosen = |backed_off: &BackedOff<u32>, now| {
-            let mut chosen: Vec<_> =
-                (0..100).filter_map(|_| backed_off.choose(&mut rng, Time(now), &relays)).map(|it| it.peer).collect();
+            let mut chosen: Vec<_> = (0..100)
+                .filter_map(|_| backed_off.choose_best(&mut rng, Time(now), &relays, &People::default(), |_| 0))
+                .map(|it| it.peer)
+                .collect();
             chosen.sort_unstable();
             chosen.dedup();
             chosen

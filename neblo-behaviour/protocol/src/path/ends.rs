@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::forwarding::{open, seal};
 use super::relay_table::MAX_PER_PREVIOUS_HOP;
-use super::{Down, Opened, PathCtx, PathEvent, PathMessage, Paths, send_broken_to_owner};
+use super::{Down, Opened, PathCtx, PathEvent, PathMessage, Paths, Up, send_broken_to_owner};
 use crate::context::{Contact, Peer, Time};
 use crate::hashing::{finish, hasher};
-use crate::leader_rpc::{Envelope, LeaderReply, PathEnd};
+use crate::leader_rpc::{Envelope, LeaderReply, LeaderRequest, PathEnd};
 use crate::rate::{Limit, Rates};
 use crate::seal::Keys;
 use crate::seen::Seen;
@@ -94,9 +94,11 @@ impl<P: Peer> Ends<P> {
 }
 
 impl<P: Peer> Paths<P> {
-    /// Completes the setup of a path at this leader.
+    /// Completes the setup of a path at this leader. Its last relay must be a member, because each one gets a share of the leader.
     pub(super) fn accept_path(&mut self, ctx: &mut PathCtx<'_, P>, last_relay: P, id: u64) {
-        if self.ends.insert(PathEnd { last_relay, id }) {
+        let view = self.leads.and_then(|subgroup| self.view(subgroup));
+        let is_member = view.is_some_and(|view| view.relays.iter().any(|relay| relay.peer == last_relay));
+        if is_member && self.ends.insert(PathEnd { last_relay, id }) {
             ctx.out.send(&Contact::bare(last_relay), PathMessage::Opened(Opened { id }));
         } else {
             send_broken_to_owner(ctx, last_relay, id);
@@ -104,14 +106,11 @@ impl<P: Peer> Paths<P> {
     }
 
     /// Handles a sealed request to this leader.
-    pub(super) fn on_request(
-        &mut self,
-        ctx: &mut PathCtx<'_, P>,
-        leader_secret: &[u8; 32],
-        end: PathEnd<P>,
-        sealed: &[u8],
-    ) {
-        if let Some(envelope) = self.ends.open_request(ctx.now, ctx.keys, leader_secret, end, sealed) {
+    pub(super) fn on_request(&mut self, ctx: &mut PathCtx<'_, P>, leader_secret: &[u8; 32], end: PathEnd<P>, up: &Up) {
+        if let Some(mut envelope) = self.ends.open_request(ctx.now, ctx.keys, leader_secret, end, &up.sealed) {
+            if let (LeaderRequest::Resolve(resolve), Some(ticket)) = (&mut envelope.request, up.ticket) {
+                resolve.ticket = ticket;
+            }
             ctx.out.emit(PathEvent::RequestArrived { end, envelope: Box::new(envelope) });
         }
     }
@@ -121,8 +120,12 @@ impl<P: Peer> Paths<P> {
         if !self.ends.contains(&end) {
             return;
         }
+        let ticket = match message {
+            LeaderReply::Incoming(incoming) if self.people.is_circle() => Some(incoming.ticket),
+            _ => None,
+        };
         if let Some(sealed) = seal(ctx.keys, ctx.rng, reply, message) {
-            ctx.out.send(&Contact::bare(end.last_relay), PathMessage::Down(Down { id: end.id, sealed }));
+            ctx.out.send(&Contact::bare(end.last_relay), PathMessage::Down(Down { id: end.id, sealed, ticket }));
         }
     }
 

@@ -2,8 +2,8 @@
 //!
 //! Each new first relay learns who owns the paths. So the owner draws three when it joins a subgroup, and another only when none
 //! answers. A first relay that returns is used again: it already knows the owner.
-
-use std::time::Duration;
+//!
+//! The owner also keeps one that the member list lacks, for as long as it answers. The leader may have left it out on purpose.
 
 use derive_where::derive_where;
 use rand::Rng;
@@ -12,16 +12,15 @@ use super::View;
 use super::backed_off::{AVOID_DEAD_FOR, BackedOff};
 use super::reach::Reach;
 use crate::address::OverlayAddr;
+use crate::circle::People;
 use crate::context::{Contact, Peer, Time};
 
 /// Number drawn at first: one to use and two spares.
 const FIRST_RELAY_COUNT: usize = 3;
 /// Most first relays that a peer remembers. Tuned by hand.
 const MAX_REMEMBERED: usize = 16;
-/// How long to keep using a first relay that is missing from the member list. The leader may have left it out on purpose.
-///
-/// Tuned by hand: members discover different lists within seconds.
-const USE_MISSING_FOR: Duration = Duration::from_secs(600);
+/// In a circle, a first relay is drawn for good only among this many other people. Together with the owner, they are four (design D18).
+const LEAST_OTHERS: usize = 3;
 
 /// A first relay.
 #[derive(Clone, Debug)]
@@ -37,11 +36,13 @@ struct FirstRelay<P> {
     died: Option<Time>,
     /// It answers, but paths behind it fail. The leader or another relay can also cause that.
     doubted: bool,
+    /// It was drawn among a few people, who may all have been one attacker's choice.
+    is_provisional: bool,
 }
 
 impl<P: Peer> FirstRelay<P> {
     fn new(peer: P, subgroup: OverlayAddr) -> Self {
-        Self { peer, subgroup, contact: None, missing: None, died: None, doubted: false }
+        Self { peer, subgroup, contact: None, missing: None, died: None, doubted: false, is_provisional: false }
     }
 
     /// Updates it from the member list.
@@ -60,11 +61,10 @@ impl<P: Peer> FirstRelay<P> {
     }
 
     /// Returns whether it can be used now.
-    fn is_usable(&self, now: Time, candidates: &Candidates<'_, P>) -> bool {
+    fn is_usable(&self, candidates: &Candidates<'_, P>) -> bool {
         let is_member = self.subgroup == candidates.view.subgroup && self.peer != candidates.view.leader.peer;
         let fits = self.contact.as_ref().is_some_and(|contact| candidates.fits(contact));
-        let is_missing_for_long = self.missing.is_some_and(|since| now.since(since) >= USE_MISSING_FOR);
-        is_member && fits && self.died.is_none() && !is_missing_for_long
+        is_member && fits && self.died.is_none() && candidates.people.admits(self.peer)
     }
 }
 
@@ -73,20 +73,35 @@ impl<P: Peer> FirstRelay<P> {
 pub(super) struct Candidates<'a, P> {
     pub(super) view: &'a View<P>,
     pub(super) backed_off: &'a BackedOff<P>,
+    people: &'a People<P>,
     /// The owner's own reach, if it can connect to some relays, but not to all.
     owner: Option<Reach>,
+    /// Whether the owner can do without the other nodes of the leader's user. Together, leader and first relay know everything.
+    avoids_leader: bool,
 }
 
 impl<'a, P: Peer> Candidates<'a, P> {
-    pub(super) fn new(view: &'a View<P>, backed_off: &'a BackedOff<P>, owner: Reach) -> Self {
+    pub(super) fn new(view: &'a View<P>, backed_off: &'a BackedOff<P>, people: &'a People<P>, owner: Reach) -> Self {
         let fitting = view.relays.iter().filter(|relay| owner.can_connect(Reach::of(relay))).count();
         let owner = Some(owner).filter(|_| fitting > 0 && fitting < view.relays.len());
-        Self { view, backed_off, owner }
+        let strict = Self { view, backed_off, people, owner, avoids_leader: true };
+        Self { avoids_leader: people.is_circle() && view.relays.iter().any(|relay| strict.fits(relay)), ..strict }
+    }
+
+    /// Returns whether streams can pass between the owner and this relay.
+    pub(super) fn can_reach(&self, relay: &Contact<P>) -> bool {
+        self.owner.is_none_or(|owner| owner.can_connect(Reach::of(relay)))
     }
 
     /// Returns whether the owner can use this relay.
-    pub(super) fn fits(&self, relay: &Contact<P>) -> bool {
-        self.owner.is_none_or(|owner| owner.can_connect(Reach::of(relay)))
+    fn fits(&self, relay: &Contact<P>) -> bool {
+        self.can_reach(relay) && !(self.avoids_leader && self.people.is_same(relay.peer, self.view.leader.peer))
+    }
+
+    /// Returns whether a circle has too few people to draw a first relay for good.
+    fn are_few(&self) -> bool {
+        let others = self.view.relays.iter().chain([&self.view.leader]).map(|other| other.peer);
+        self.people.is_circle() && self.people.count(others) < LEAST_OTHERS
     }
 }
 
@@ -98,14 +113,9 @@ pub struct FirstRelays<P> {
 }
 
 impl<P: Peer> FirstRelays<P> {
-    /// Returns all first relays with their subgroups, the preferred one first.
+    /// Returns the first relays to keep, with their subgroups. The preferred one comes first.
     pub fn all(&self) -> Vec<(OverlayAddr, P)> {
-        self.relays.iter().map(|relay| (relay.subgroup, relay.peer)).collect()
-    }
-
-    /// Returns the peers alone, in the same order.
-    pub(super) fn order(&self) -> Vec<P> {
-        self.relays.iter().map(|relay| relay.peer).collect()
+        self.relays.iter().filter(|relay| !relay.is_provisional).map(|relay| (relay.subgroup, relay.peer)).collect()
     }
 
     pub(super) fn prefer(&mut self, subgroup: OverlayAddr, peer: P) {
@@ -174,16 +184,19 @@ impl<P: Peer> FirstRelays<P> {
         candidates: Candidates<'_, P>,
         second: bool,
     ) -> Option<Contact<P>> {
+        if !candidates.are_few() {
+            self.relays.retain(|relay| !relay.is_provisional);
+        }
         self.update(candidates.view, now);
-        while !self.has_enough(now, &candidates, second) {
+        while !self.has_enough(&candidates, second) {
             if !self.draw(rng, now, &candidates) {
                 break;
             }
         }
-        let chosen = self.find_sound(now, &candidates, second).or_else(|| self.retry_doubted(now, &candidates));
-        if chosen.is_none() && candidates.owner.is_some() {
+        let chosen = self.find_sound(&candidates, second).or_else(|| self.retry_doubted(&candidates));
+        if chosen.is_none() && (candidates.owner.is_some() || candidates.avoids_leader) {
             // No fitting member is alive. A path over others carries everything except streams.
-            return self.choose(rng, now, Candidates { owner: None, ..candidates }, second);
+            return self.choose(rng, now, Candidates { owner: None, avoids_leader: false, ..candidates }, second);
         }
         chosen
     }
@@ -197,13 +210,15 @@ impl<P: Peer> FirstRelays<P> {
     }
 
     /// Returns whether the owner need not draw another first relay.
-    fn has_enough(&self, now: Time, candidates: &Candidates<'_, P>, second: bool) -> bool {
+    fn has_enough(&self, candidates: &Candidates<'_, P>, second: bool) -> bool {
         // A young subgroup may have had fewer than three members to draw.
-        let drawn = self.relays.iter().filter(|relay| relay.subgroup == candidates.view.subgroup).count();
+        let is_here =
+            |relay: &&FirstRelay<P>| relay.subgroup == candidates.view.subgroup || candidates.people.is_circle();
+        let drawn = self.relays.iter().filter(is_here).count();
         if drawn < FIRST_RELAY_COUNT {
             return false;
         }
-        let usable = || self.relays.iter().filter(|relay| relay.is_usable(now, candidates));
+        let usable = || self.relays.iter().filter(|relay| relay.is_usable(candidates));
         // If three first relays answer and still fail, others may be the cause. So do not show the owner to another one.
         let listed = usable().filter(|relay| relay.missing.is_none()).count();
         let sound = usable().filter(|relay| !relay.doubted).count();
@@ -211,8 +226,8 @@ impl<P: Peer> FirstRelays<P> {
     }
 
     /// Finds a usable first relay whose paths have not failed.
-    fn find_sound(&self, now: Time, candidates: &Candidates<'_, P>, second: bool) -> Option<Contact<P>> {
-        let sound = self.relays.iter().filter(|relay| relay.is_usable(now, candidates) && !relay.doubted);
+    fn find_sound(&self, candidates: &Candidates<'_, P>, second: bool) -> Option<Contact<P>> {
+        let sound = self.relays.iter().filter(|relay| relay.is_usable(candidates) && !relay.doubted);
         let mut sound = sound.take(FIRST_RELAY_COUNT);
         let chosen = if second { sound.last() } else { sound.next() };
         chosen.and_then(|relay| relay.contact.clone())
@@ -223,23 +238,26 @@ impl<P: Peer> FirstRelays<P> {
         let is_new =
             |relay: &&Contact<P>| candidates.fits(relay) && !self.relays.iter().any(|known| known.peer == relay.peer);
         let others: Vec<_> = candidates.view.relays.iter().filter(is_new).cloned().collect();
-        let Some(drawn) = candidates.backed_off.choose(rng, now, &others) else { return false };
+        let people = candidates.people;
+        let is_other = |relay: &Contact<P>| !self.relays.iter().any(|known| people.is_same(known.peer, relay.peer));
+        let Some(drawn) = candidates.backed_off.choose_best(rng, now, &others, people, is_other) else { return false };
         if self.relays.len() >= MAX_REMEMBERED {
-            // Remove the one missing for longest, or else the last one.
+            // The first three stay, however long they are away. Of the others, the one missing for longest goes, or else the last.
             let missing = self.relays.iter().enumerate().filter_map(|(at, relay)| Some((relay.missing?, at)));
-            self.relays.remove(missing.min().map_or(MAX_REMEMBERED - 1, |(_, at)| at));
+            let longest = missing.skip_while(|(_, at)| *at < FIRST_RELAY_COUNT).min();
+            self.relays.remove(longest.map_or(MAX_REMEMBERED - 1, |(_, at)| at));
         }
-        self.relays
-            .push(FirstRelay { contact: Some(drawn.clone()), ..FirstRelay::new(drawn.peer, candidates.view.subgroup) });
+        let relay = FirstRelay::new(drawn.peer, candidates.view.subgroup);
+        self.relays.push(FirstRelay { contact: Some(drawn.clone()), is_provisional: candidates.are_few(), ..relay });
         true
     }
 
     /// Retries doubtful relays when no good one is left. If all are dead, it picks the one that died first.
-    fn retry_doubted(&mut self, now: Time, candidates: &Candidates<'_, P>) -> Option<Contact<P>> {
+    fn retry_doubted(&mut self, candidates: &Candidates<'_, P>) -> Option<Contact<P>> {
         self.relays.iter_mut().for_each(|relay| relay.doubted = false);
         let listed =
             || self.relays.iter().filter(|relay| relay.subgroup == candidates.view.subgroup && relay.missing.is_none());
-        let chosen = listed().find(|relay| relay.is_usable(now, candidates));
+        let chosen = listed().find(|relay| relay.is_usable(candidates));
         let chosen = chosen.or_else(|| listed().filter(|_| candidates.owner.is_none()).min_by_key(|relay| relay.died));
         chosen.and_then(|relay| relay.contact.clone())
     }
@@ -279,9 +297,9 @@ mod tests {
         }
 
         fn choose(&mut self, now: Time, view: &View<u32>, second: bool) -> u32 {
-            let backed_off = BackedOff::default();
+            let (backed_off, people) = (BackedOff::default(), People::default());
             let candidates =
-                Candidates::new(view, &backed_off, Reach { is_dialable: !self.relayed, ..Reach::default() });
+                Candidates::new(view, &backed_off, &people, Reach { is_dialable: !self.relayed, ..Reach::default() });
             self.first_relays.choose(&mut self.rng, now, candidates, second).expect("there are members").peer
         }
 

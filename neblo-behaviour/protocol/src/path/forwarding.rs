@@ -23,9 +23,10 @@ impl<P: Peer> Paths<P> {
         }
         let end = PathEnd { last_relay: from, id: up.id };
         if self.ends.contains(&end) {
-            self.on_request(ctx, leader_secret, end, &up.sealed);
+            self.on_request(ctx, leader_secret, end, &up);
         } else if let Some(link) = self.relay_table.towards_leader(ctx.now, from, up.id) {
-            let up = Up { id: link.id, ..up };
+            let path = self.relay_table.by_previous(from, up.id);
+            let up = Up { id: link.id, ticket: up.ticket.map(|ticket| self.rename_ticket(path, ticket)), ..up };
             ctx.out.send(&link.contact, PathMessage::Up(up));
             ctx.out.emit(PathEvent::Forwarded(link.contact.peer));
         } else {
@@ -39,12 +40,16 @@ impl<P: Peer> Paths<P> {
         }
         if let Some(own) = self.own.at_mut(from, down.id) {
             let reply = open(ctx.keys, &own.secret, &down.sealed);
-            if let Some(reply) = reply.filter(|reply| counts_on(own.role, reply)) {
+            if let Some(mut reply) = reply.filter(|reply| counts_on(own.role, reply)) {
                 own.record_answer();
+                if let (LeaderReply::Incoming(incoming), Some(ticket)) = (&mut reply, down.ticket) {
+                    self.keep_renamed_ticket(ctx, ticket, std::mem::replace(&mut incoming.ticket, ticket));
+                }
                 ctx.out.emit(PathEvent::LeaderReply(Box::new(reply)));
             }
         } else if let Some(link) = self.relay_table.towards_owner(ctx.now, from, down.id) {
-            let down = Down { id: link.id, ..down };
+            let path = self.relay_table.by_next_hop(from, down.id);
+            let down = Down { id: link.id, ticket: down.ticket.map(|ticket| self.rename_ticket(path, ticket)), ..down };
             ctx.out.send(&link.contact, PathMessage::Down(down));
             ctx.out.emit(PathEvent::Forwarded(link.contact.peer));
         } else if !self.delayed_breaks.has(from, down.id) {
@@ -55,7 +60,7 @@ impl<P: Peer> Paths<P> {
 
     /// Checks the size of a sealed payload, and counts its bytes for the sender. Returns whether to accept it.
     fn admit(&mut self, now: Time, from: P, sealed: &Sealed) -> bool {
-        SEALED_SIZES.contains(&sealed.len()) && self.byte_rates.take(now, from, sealed.len() as u64)
+        SEALED_SIZES.contains(&sealed.len()) && self.byte_rates.take(now, self.people.party(from), sealed.len() as u64)
     }
 
     pub(super) fn on_broken(&mut self, ctx: &mut PathCtx<'_, P>, from: P, broken: Broken) {
@@ -106,12 +111,16 @@ impl<P: Peer> Paths<P> {
     }
 
     /// Sends a request to the leader. Returns false if the path is not ready or the request is too long.
-    pub fn send_up(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, request: LeaderRequest) -> bool {
+    pub fn send_up(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, mut request: LeaderRequest) -> bool {
         let Some(path) = self.own.get(purpose) else { return false };
         let Some(first) = path.ready_link() else { return false };
+        let ticket = match &mut request {
+            LeaderRequest::Resolve(resolve) if self.people.is_circle() => Some(std::mem::take(&mut resolve.ticket)),
+            _ => None,
+        };
         let envelope = Envelope { reply: path.public, request };
         let Some(sealed) = seal(ctx.keys, ctx.rng, &path.leader_key, &envelope) else { return false };
-        ctx.out.send(&first.contact, PathMessage::Up(Up { id: first.id, sealed }));
+        ctx.out.send(&first.contact, PathMessage::Up(Up { id: first.id, sealed, ticket }));
         ctx.out.emit(PathEvent::Forwarded(first.contact.peer));
         true
     }

@@ -1,9 +1,7 @@
 //! Read access to the paths of a peer.
 
-use std::sync::Arc;
-
 use super::own_paths::OwnPath;
-use super::{FirstRelays, Paths, View};
+use super::{FirstRelays, Paths};
 use crate::context::Peer;
 use crate::interface::{Purpose, Status};
 use crate::leader_rpc::PathEnd;
@@ -77,17 +75,19 @@ impl<P: Peer> Paths<P> {
         self.streams.relayed()
     }
 
-    /// Returns the size of the subgroup for this peer's paths, including the leader and this peer.
+    /// Returns the number of people in the subgroup for this peer's paths, including the leader and this peer.
     ///
     /// The leader of the only subgroup is both.
     pub fn anonymity_set(&self) -> usize {
-        let others = |view: &Arc<View<P>>| if view.leader.peer == self.me { 1 } else { 2 };
-        self.own_view.as_ref().map_or(0, |view| view.relays.len() + others(view))
+        let Some(view) = &self.own_view else { return 0 };
+        let leader = Some(view.leader.peer).filter(|leader| *leader != self.me);
+        self.people.count(view.relays.iter().map(|relay| relay.peer).chain(leader).chain([self.me]))
     }
 
-    /// Returns the number of peers that can relay this peer's paths.
+    /// Returns the number of people that can relay this peer's paths. Its own user and the leader's do not count.
     pub fn carriers(&self) -> usize {
-        self.own_view.as_ref().map_or(0, |view| view.relays.len())
+        let Some(view) = &self.own_view else { return 0 };
+        self.anonymity_set().saturating_sub(if self.people.is_same(view.leader.peer, self.me) { 1 } else { 2 })
     }
 
     /// Returns whether this peer has a subgroup for its paths.

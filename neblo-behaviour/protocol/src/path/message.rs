@@ -32,12 +32,22 @@ record! {
 
 record! {
     /// Carries a sealed request towards the leader.
-    pub struct Up { 1 => id: u64, 2 => sealed: Sealed }
+    pub struct Up {
+        1 => id: u64,
+        2 => sealed: Sealed,
+        /// In a circle: the ticket of the stream that the request asks for, on this link.
+        3 => ticket: Option<[u8; 16]>,
+    }
 }
 
 record! {
     /// Carries a sealed reply towards the path's owner.
-    pub struct Down { 1 => id: u64, 2 => sealed: Sealed }
+    pub struct Down {
+        1 => id: u64,
+        2 => sealed: Sealed,
+        /// In a circle: the ticket of the stream that the reply announces, on this link.
+        3 => ticket: Option<[u8; 16]>,
+    }
 }
 
 record! {

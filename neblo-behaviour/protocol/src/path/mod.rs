@@ -17,7 +17,7 @@
 //! | relays the paths of others | `relay`, `relay_table`, `repair`, `delayed_breaks` |
 //! | receives requests as the leader | `ends` |
 //! | sends and forwards messages over paths | `forwarding` |
-//! | finds the next hop of a stream | `streams` |
+//! | finds the next hop of a stream | `streams`, `tickets` |
 //! | picks relays that can connect to it | `reach` |
 //! | lets client and directory use its paths | `user` |
 
@@ -38,6 +38,7 @@ mod repair;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod tickets;
 mod user;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,6 +58,7 @@ use relay_table::RelayTable;
 use streams::Streams;
 pub use user::{PathUserCtx, PathUserSink};
 
+use super::circle::{Party, People};
 use super::context::{Contact, Part, Peer};
 use super::interface::{Purpose, Refusal, StreamHeader, Token};
 use super::leader_rpc::{Envelope, LeaderReply, PathEnd};
@@ -194,6 +196,8 @@ pub struct Paths<P> {
     reach: Reach,
     /// IP versions of its connections. Its own addresses may lack one of them.
     ip_versions: Vec<IpVersion>,
+    /// Which nodes belong to one person.
+    people: People<P>,
     /// All subgroups of this peer.
     views: Vec<Arc<View<P>>>,
     /// The subgroup for this peer's paths.
@@ -219,9 +223,9 @@ pub struct Paths<P> {
     delayed_breaks: DelayedBreaks<P>,
     streams: Streams<P>,
     /// Limits path setups from each neighbour.
-    open_rates: Rates<P>,
+    open_rates: Rates<Party<P>>,
     /// Limits the bytes relayed for each neighbour.
-    byte_rates: Rates<P>,
+    byte_rates: Rates<Party<P>>,
 
     /// Paths that end at this leader.
     ends: Ends<P>,
@@ -254,6 +258,7 @@ impl<P: Peer> Paths<P> {
             me,
             reach: Reach::default(),
             ip_versions: Vec::new(),
+            people: People::default(),
             views: Vec::new(),
             own_view: None,
             leads: None,
@@ -343,6 +348,16 @@ impl<P: Peer> Paths<P> {
         }
         self.check_relayed(ctx);
         self.check_own(ctx);
+    }
+
+    /// Updates which nodes belong to one person.
+    pub fn set_people(&mut self, people: People<P>) {
+        self.people = people;
+    }
+
+    /// Returns which nodes belong to one person.
+    pub fn people(&self) -> &People<P> {
+        &self.people
     }
 
     /// Forgets breaks that departures since the view `before` explain.

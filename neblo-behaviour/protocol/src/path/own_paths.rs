@@ -270,13 +270,13 @@ impl<P: Peer> Paths<P> {
         failures: u32,
     ) -> Option<OwnPath<P>> {
         let view = self.own_view.clone()?;
-        let candidates = Candidates::new(&view, &self.backed_off, self.reach);
-        let order = self.first_relays.order();
+        let candidates = Candidates::new(&view, &self.backed_off, &self.people, self.reach);
+        let order = self.first_relays.all();
         let first = self.first_relays.choose(ctx.rng, ctx.now, candidates, purpose == Purpose::PublishingAgain);
         // With nobody between this peer and the leader, it relays for itself. Both know each other anyway (design D18).
         let is_alone_with_leader = view.relays.is_empty() && view.leader.peer != self.me;
         let first = first.or_else(|| is_alone_with_leader.then(|| Contact::bare(self.me)));
-        if self.first_relays.order() != order {
+        if self.first_relays.all() != order {
             ctx.out.emit(PathEvent::FirstRelaysChanged);
         }
         let (secret, public) = ctx.keys.generate(ctx.rng);
@@ -464,7 +464,7 @@ impl<P: Peer> Paths<P> {
         }
         // The member list has its latest addresses.
         let first = view.relays.iter().find(|relay| *relay == first).unwrap_or(first);
-        let carries_streams = Candidates::new(view, &self.backed_off, self.reach).fits(first);
+        let carries_streams = Candidates::new(view, &self.backed_off, &self.people, self.reach).can_reach(first);
         // If no fitting relay has answered lately, a new path would be no better. The owner would replace it again and again.
         let mut fitting = view.relays.iter().filter(|relay| self.reach.can_connect(Reach::of(relay)));
         !carries_streams && fitting.any(|relay| !self.first_relays.is_dead(now, relay.peer))

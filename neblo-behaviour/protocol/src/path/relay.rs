@@ -26,7 +26,7 @@ impl<P: Peer> Paths<P> {
         let leads = self.leads == Some(open.subgroup);
         // A count means that the sender does not know this leader yet. The path would lack relays.
         let is_valid = open.left.is_none_or(|left| !leads && (1..=RELAYS).contains(&left));
-        if !is_valid || !self.open_rates.take(ctx.now, from, 1) {
+        if !is_valid || !self.open_rates.take(ctx.now, self.people.party(from), 1) {
             send_broken_to_owner(ctx, from, open.id);
         } else if leads {
             self.accept_path(ctx, from, open.id);
@@ -45,7 +45,7 @@ impl<P: Peer> Paths<P> {
         if let Some(key) = room.instead_of {
             self.close_relayed(ctx, key);
         }
-        let (next, is_last_relay) = self.choose_next_hop(ctx, &view, open.left);
+        let (next, is_last_relay) = self.choose_next_hop(ctx, &view, from, open.left);
         let entry = RelayedPath {
             subgroup: open.subgroup,
             previous: from,
@@ -71,30 +71,35 @@ impl<P: Peer> Paths<P> {
         &self,
         ctx: &mut PathCtx<'_, P>,
         view: &View<P>,
+        previous: P,
         left: Option<u8>,
     ) -> (Contact<P>, bool) {
         let continues = left.map_or_else(|| chance(ctx.rng, self.config.p), |left| left > 1);
-        match self.choose_relay(ctx, &view.relays, left).filter(|_| continues) {
+        match self.choose_relay(ctx, &view.relays, previous, left).filter(|_| continues) {
             Some(relay) => (relay.clone(), false),
             None => (view.leader.clone(), true),
         }
     }
 
-    /// Picks the next relay. A path may return to its owner: otherwise, each path would clear one more suspect for the colluders on
+    /// Picks the next relay. A path may return to its owner as its last relay: otherwise, each path would clear one more suspect for the colluders on
     /// it.
     ///
     /// It picks one that can connect to this peer, if there is any. Last relays should also reach those of other paths. So it prefers
     /// public nodes with IPv4 for them, then other public nodes.
+    ///
+    /// Among those, it avoids the previous hop, and all nodes of that person or its own. So first and last relay differ.
     fn choose_relay<'a>(
         &self,
         ctx: &mut PathCtx<'_, P>,
         relays: &'a [Contact<P>],
+        previous: P,
         left: Option<u8>,
     ) -> Option<&'a Contact<P>> {
         let is_last = left == Some(2);
-        self.backed_off.choose_best(ctx.rng, ctx.now, relays, |relay| {
+        self.backed_off.choose_best(ctx.rng, ctx.now, relays, &self.people, |relay| {
+            let is_other = [previous, self.me].map(|peer| !self.people.is_same(peer, relay.peer));
             let relay = Reach::of(relay);
-            (self.reach.can_connect(relay), is_last && relay.is_dialable, is_last && relay.can_be_last())
+            (self.reach.can_connect(relay), is_last && relay.is_dialable, is_last && relay.can_be_last(), is_other)
         })
     }
 
@@ -130,7 +135,7 @@ impl<P: Peer> Paths<P> {
                 continue;
             };
             let others: Vec<_> = view.relays.iter().filter(|relay| relay.peer != peer).cloned().collect();
-            let relay = self.choose_relay(ctx, &others, entry.relays_left).cloned();
+            let relay = self.choose_relay(ctx, &others, entry.previous, entry.relays_left).cloned();
             entry.is_last_relay = relay.is_none();
             entry.next = relay.unwrap_or_else(|| view.leader.clone());
             entry.next_id = ctx.rng.next_u64();

@@ -67,7 +67,7 @@ impl<P: Peer> Paths<P> {
             return Err(entry);
         }
         let Some(view) = self.view(entry.subgroup) else { return Err(entry) };
-        let (next, is_last_relay) = self.choose_next_hop(ctx, &view, entry.relays_left);
+        let (next, is_last_relay) = self.choose_next_hop(ctx, &view, entry.previous, entry.relays_left);
         entry.next = next;
         entry.next_id = ctx.rng.next_u64();
         entry.is_last_relay = is_last_relay;
@@ -91,7 +91,7 @@ impl<P: Peer> Paths<P> {
         let (_, reply) = ctx.keys.generate(ctx.rng);
         let envelope = Envelope { reply, request: LeaderRequest::Resume(Resume { value }) };
         if let Some(sealed) = seal(ctx.keys, ctx.rng, &view.leader_key, &envelope) {
-            ctx.out.send(&next, PathMessage::Up(Up { id, sealed }));
+            ctx.out.send(&next, PathMessage::Up(Up { id, sealed, ticket: None }));
         }
         ctx.out.send(&Contact::bare(previous), PathMessage::Mended(Mended { id: previous_id }));
     }

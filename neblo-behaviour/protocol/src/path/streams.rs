@@ -14,7 +14,7 @@ use crate::leader_rpc::PathEnd;
 
 /// How long a ticket waits for its stream. Tuned by hand.
 const TICKET_LASTS: Duration = Duration::from_secs(60);
-/// Most tickets kept. Tuned by hand.
+/// Most tickets kept. The oldest makes way, because an honest stream follows its ticket within a second.
 const MAX_TICKETS: usize = 4_096;
 /// How long a last relay holds an early stream. Tuned by hand: leaders answer sooner, or the requester asks again.
 const EARLY_WAITS_FOR: Duration = Duration::from_secs(3);
@@ -32,6 +32,8 @@ enum Ticket<P> {
     Expect { path: PathKey<P> },
     /// A stream from the requester goes from this path to another last relay. `early` streams may pass too.
     Bind { path: PathKey<P>, next: Contact<P>, next_ticket: [u8; 16], early: bool },
+    /// A stream ends at this publisher. Its ticket had this value before the relays renamed it.
+    Renamed([u8; 16]),
 }
 
 /// A ticket, and when it expires.
@@ -122,6 +124,7 @@ impl<P: Peer> Streams<P> {
     pub(super) fn forget_path(&mut self, key: PathKey<P>) {
         self.tickets.retain(|_, kept| match &kept.ticket {
             Ticket::Expect { path } | Ticket::Bind { path, .. } => *path != key,
+            Ticket::Renamed(_) => true,
         });
     }
 }
@@ -129,13 +132,21 @@ impl<P: Peer> Streams<P> {
 impl<P: Peer> Paths<P> {
     fn keep_ticket(&mut self, ctx: &mut PathCtx<'_, P>, name: [u8; 16], ticket: Ticket<P>) {
         self.streams.expire(ctx.now);
-        if self.streams.tickets.len() < MAX_TICKETS {
-            self.streams.tickets.insert(name, KeptTicket { ticket, until: ctx.now + TICKET_LASTS });
-            // One timer serves all tickets, however often a leader repeats its message.
-            if !std::mem::replace(&mut self.streams.has_timer, true) {
-                ctx.out.arm(TICKET_LASTS, PathTimer::ExpireTickets);
-            }
+        let tickets = &mut self.streams.tickets;
+        if tickets.len() >= MAX_TICKETS {
+            let oldest = tickets.iter().min_by_key(|(_, kept)| kept.until).map(|(name, _)| *name);
+            oldest.and_then(|name| tickets.remove(&name));
         }
+        tickets.insert(name, KeptTicket { ticket, until: ctx.now + TICKET_LASTS });
+        // One timer serves all tickets, however often a leader repeats its message.
+        if !std::mem::replace(&mut self.streams.has_timer, true) {
+            ctx.out.arm(TICKET_LASTS, PathTimer::ExpireTickets);
+        }
+    }
+
+    /// Remembers the `original` value of a ticket, which the requester's handshake names.
+    pub(super) fn keep_renamed_ticket(&mut self, ctx: &mut PathCtx<'_, P>, ticket: [u8; 16], original: [u8; 16]) {
+        self.keep_ticket(ctx, ticket, Ticket::Renamed(original));
     }
 
     /// Removes expired tickets and sets the next timer.
@@ -184,13 +195,13 @@ impl<P: Peer> Paths<P> {
         };
         if let Some(at) = self.streams.unbound.iter().position(|(unbound, _)| *unbound == ticket) {
             let (_, token) = self.streams.unbound.remove(at);
-            self.open_stream(ctx, token, ticket, false);
+            self.open_renamed_stream(ctx, token, ticket, false);
             return;
         }
         // A requester that has asked again wants only its latest stream.
         if let Some(at) = self.streams.early.iter().rposition(is_bound) {
             let EarlyStream { stream, from, header, .. } = self.streams.early.remove(at);
-            self.on_stream_request(ctx, stream, from, &header);
+            self.route_stream(ctx, stream, from, &header);
         }
     }
 
@@ -222,6 +233,11 @@ impl<P: Peer> Paths<P> {
 
     /// Handles a neighbour's request for a stream.
     pub fn on_stream_request(&mut self, ctx: &mut PathCtx<'_, P>, stream: u64, from: P, header: &StreamHeader) {
+        self.route_stream(ctx, stream, from, &self.rename_stream(from, header));
+    }
+
+    /// Forwards, holds or refuses a stream. Its ticket has the value for the next link.
+    fn route_stream(&mut self, ctx: &mut PathCtx<'_, P>, stream: u64, from: P, header: &StreamHeader) {
         if let Some(id) = header.link {
             self.relay_table.mark_used(ctx.now, from, id);
         }
@@ -308,9 +324,8 @@ impl<P: Peer> Paths<P> {
         };
         let PathKey { previous, id } = *path;
         self.streams.tickets.remove(&ticket);
-        if self.relay_table.by_previous(previous, id).is_none() {
-            return Err(Refusal::Unknown);
-        }
+        let path = self.relay_table.by_previous(previous, id).ok_or(Refusal::Unknown)?;
+        let ticket = self.rename_ticket(Some(path), ticket);
         if previous == self.me {
             return Ok(StreamRoute::Here(ticket));
         }
@@ -321,6 +336,13 @@ impl<P: Peer> Paths<P> {
     ///
     /// An `early` stream does not wait for the leader's answer.
     pub fn open_stream(&mut self, ctx: &mut PathCtx<'_, P>, token: Token, ticket: [u8; 16], early: bool) -> bool {
+        // This peer may be its own relay.
+        let first = self.first_link(Purpose::Downloading).filter(|(first, _)| *first == self.me);
+        let ticket = self.rename_ticket(first.and_then(|(me, id)| self.relay_table.by_previous(me, id)), ticket);
+        self.open_renamed_stream(ctx, token, ticket, early)
+    }
+
+    fn open_renamed_stream(&mut self, ctx: &mut PathCtx<'_, P>, token: Token, ticket: [u8; 16], early: bool) -> bool {
         let first = self.own.get(Purpose::Downloading).and_then(OwnPath::ready_link).cloned();
         let Some(first) = first else { return false };
         let (mut next, mut header) = (first.contact, stream_header(Some(first.id), ticket, early));
@@ -345,9 +367,13 @@ impl<P: Peer> Paths<P> {
         true
     }
 
-    /// Returns the ticket with which a stream has reached this publisher.
+    /// Returns the ticket by which leader and requester know a stream that has reached this publisher.
     pub fn arrived_ticket(&self, stream: u64) -> Option<[u8; 16]> {
-        self.streams.arrived.get(&stream).copied()
+        let arrived = self.streams.arrived.get(&stream)?;
+        match self.streams.tickets.get(arrived) {
+            Some(KeptTicket { ticket: Ticket::Renamed(original), .. }) => Some(*original),
+            _ => Some(*arrived),
+        }
     }
 
     /// Refuses a stream that has reached this publisher.
@@ -361,7 +387,9 @@ impl<P: Peer> Paths<P> {
     /// These are the stream's neighbours. At an end of the stream, they include the first relays of this peer's paths.
     pub fn on_stream_ended(&mut self, stream: u64) -> Vec<P> {
         self.streams.early.retain(|early| early.stream != stream);
-        self.streams.arrived.remove(&stream);
+        if let Some(ticket) = self.streams.arrived.remove(&stream) {
+            self.streams.tickets.remove(&ticket);
+        }
         let Some(neighbours) = self.streams.open.remove(&stream) else { return Vec::new() };
         let ends_here = neighbours.iter().any(Option::is_none);
         let first = self.own.in_use().filter(|_| ends_here).filter_map(OwnPath::first).map(|first| first.peer);

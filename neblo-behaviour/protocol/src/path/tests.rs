@@ -74,7 +74,7 @@ fn a_leader_pauses_a_path_that_sends_bad_records() {
         at(&mut leader, 0, |leader, ctx| leader.on_message(ctx, &secret, 7, open));
     }
     let mut arrives = |second: u64, id: u64, sealed: Sealed| {
-        let up = PathMessage::Up(Up { id, sealed });
+        let up = PathMessage::Up(Up { id, sealed, ticket: None });
         let out = at(&mut leader, second, |leader, ctx| leader.on_message(ctx, &secret, 7, up));
         out.events.iter().any(|event| matches!(event, PathEvent::RequestArrived { .. }))
     };
@@ -188,10 +188,22 @@ fn the_last_relay_is_a_public_node_with_ipv4_if_there_is_one() {
     for expected in [3, 2, 1] {
         at(&mut relay, 0, |relay, ctx| {
             for _ in 0..20 {
-                assert_eq!(relay.choose_next_hop(ctx, &members, Some(2)).0.peer, expected);
+                assert_eq!(relay.choose_next_hop(ctx, &members, 9, Some(2)).0.peer, expected);
             }
         });
         members.relays.retain(|member| member.peer != expected);
+    }
+}
+
+#[test]
+fn a_relay_sends_a_path_back_only_if_there_is_nobody_else() {
+    let mut relay = paths(5);
+    for (members, expected) in [(view(1, 0, &[1, 2]), 2), (view(1, 0, &[1]), 1)] {
+        at(&mut relay, 0, |relay, ctx| {
+            for left in [2, 3].repeat(10) {
+                assert_eq!(relay.choose_next_hop(ctx, &members, 1, Some(left)).0.peer, expected);
+            }
+        });
     }
 }
 
@@ -204,7 +216,7 @@ fn a_peer_with_a_public_ipv6_address_still_picks_relays_with_ipv4() {
     let me = Contact::new(5, vec![V6.to_vec()]);
     let next = |relay: &mut Paths<u32>| {
         let mut next = None;
-        at(relay, 0, |relay, ctx| next = Some(relay.choose_next_hop(ctx, &members, Some(2)).0.peer));
+        at(relay, 0, |relay, ctx| next = Some(relay.choose_next_hop(ctx, &members, 9, Some(2)).0.peer));
         next
     };
     assert!(relay.set_contact(&me));
@@ -261,7 +273,7 @@ fn a_leader_cannot_find_out_early_who_has_left() {
     let opened = PathMessage::Opened(Opened { id });
     at(&mut relay, 1, |relay, ctx| relay.on_message(ctx, &[0; 32], leader, opened));
     at(&mut relay, 2, |relay, ctx| relay.on_peer_dead(ctx, owner));
-    let down = PathMessage::Down(Down { id, sealed: Sealed::new(vec![1; SEALED_SIZES[0]]).unwrap() });
+    let down = PathMessage::Down(Down { id, sealed: Sealed::new(vec![1; SEALED_SIZES[0]]).unwrap(), ticket: None });
     let out = at(&mut relay, 3, |relay, ctx| relay.on_message(ctx, &[0; 32], leader, down));
     assert!(out.sent.is_empty(), "{:?}", out.sent);
     let out = at(&mut relay, 60, |relay, ctx| relay.on_timer(ctx, PathTimer::ReportBreaks));

@@ -153,7 +153,11 @@ impl Keys<u32> for StandInKeys {
     }
 
     fn verify(&self, peer: &u32, identity: &[u8], message: &[u8], signature: &[u8]) -> bool {
+        identity.starts_with(&peer.to_le_bytes()) && self.verify_key(identity, message, signature)
+    }
+
+    fn verify_key(&self, identity: &[u8], message: &[u8], signature: &[u8]) -> bool {
         let half = digest(&[identity, message]);
-        identity.starts_with(&peer.to_le_bytes()) && signature == [half, half].concat()
+        signature == [half, half].concat()
     }
 }

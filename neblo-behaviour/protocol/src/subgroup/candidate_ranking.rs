@@ -7,7 +7,7 @@
 //! keeps the order of joining.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use derive_where::derive_where;
@@ -15,6 +15,7 @@ use derive_where::derive_where;
 use super::message::{MemberList, Moved, Statement};
 use super::{SubgroupCtx, SubgroupTimer, Subgroups};
 use crate::address::OverlayAddr;
+use crate::circle::People;
 use crate::codec::{Blob, Shared};
 use crate::context::{Contact, Peer, Time};
 
@@ -139,19 +140,25 @@ impl<P: Peer> Observations<P> {
         }
     }
 
-    /// Moves dialable members to the front, and keeps the order otherwise.
-    pub(super) fn put_dialable_first(&self, candidates: &mut [Shared<Statement<P>>]) {
+    /// Moves dialable members to the front, and keeps the order otherwise. In a circle, each person has one place there.
+    pub(super) fn put_dialable_first(&self, candidates: &mut [Shared<Statement<P>>], people: &People<P>) {
         candidates.sort_by_key(|member| !self.is_dialable(member));
+        if people.is_circle() {
+            let mut seen = BTreeSet::new();
+            let is_first = |peer: &P| seen.insert(people.party(*peer));
+            let first: Vec<P> = candidates.iter().map(|member| member.contact.peer).filter(is_first).collect();
+            candidates.sort_by_key(|member| (!self.is_dialable(member), !first.contains(&member.contact.peer)));
+        }
     }
 
-    /// Returns an order with dialable candidates first, or `None` if they are already first.
-    pub(super) fn order_by_reach(&self, list: &MemberList<P>) -> Option<Vec<P>> {
-        let candidates = list.members.get(1..)?;
-        if candidates.is_sorted_by_key(|member| !self.is_dialable(member)) {
+    /// Returns the candidates in that order, or `None` if they have it already.
+    pub(super) fn order_by_reach(&self, list: &MemberList<P>, people: &People<P>) -> Option<Vec<P>> {
+        let before = list.members.get(1..)?;
+        if !people.is_circle() && before.is_sorted_by_key(|member| !self.is_dialable(member)) {
             return None;
         }
-        let mut candidates = candidates.to_vec();
-        self.put_dialable_first(&mut candidates);
+        let mut candidates = before.to_vec();
+        self.put_dialable_first(&mut candidates, people);
         Some(candidates.iter().map(|member| member.contact.peer).collect())
     }
 }
@@ -214,10 +221,11 @@ impl<P: Peer> Subgroups<P> {
     pub(super) fn rank_candidates(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
         let Some(home) = self.home() else { return };
         let policy = self.config.policy;
-        let mut order: Vec<_> = home.list.members.iter().skip(1).collect();
+        let mut order: Vec<_> = home.list.members.iter().skip(1).cloned().collect();
         // The sort is stable: among equals, earlier members stay in front.
         order.sort_by_key(|member| Reverse(self.observations.rank(policy, ctx.now, member)));
-        let best = order.iter().find(|member| !member.guest).copied();
+        self.observations.put_dialable_first(&mut order, &self.people());
+        let best = order.iter().find(|member| !member.guest);
         let better = best.filter(|best| home.leader().is_some_and(|me| self.is_much_better(ctx.now, best, me)));
         let successor = better.map(|better| better.contact.clone());
         let order: Vec<P> = order.into_iter().map(|member| member.contact.peer).collect();

@@ -17,8 +17,11 @@ const ROUNDS_TO_IDLE_GUEST: u32 = 240;
 const LED_AGAIN_WITHIN: Duration = Duration::from_secs(6);
 
 impl<P: Peer> Subgroups<P> {
-    /// Looks for a subgroup to join as a guest.
+    /// Looks for a subgroup to join as a guest. A circle has no other.
     pub fn want_guest(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
+        if self.circle.is_some() {
+            return;
+        }
         self.wants_guest = true;
         if self.has_poor_guest_place() && !self.is_leaving() {
             self.leave_place(ctx, Place::Guest);

@@ -56,6 +56,11 @@ impl<P: Peer> Subgroups<P> {
         }
     }
 
+    /// Prefers the subgroup of an earlier run. In another one, a further member would become this peer's first relay.
+    pub fn prefer(&mut self, former: Option<OverlayAddr>) {
+        self.former = former;
+    }
+
     /// Leaves both subgroups. A leader hands over first, then emits [`SubgroupEvent::Left`].
     pub fn leave(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
         self.leave_place(ctx, Place::Guest);
@@ -91,6 +96,11 @@ impl<P: Peer> Subgroups<P> {
         }
         if place == Place::Guest {
             return self.seek_guest_place(ctx);
+        }
+        if self.circle.is_some() {
+            self.start_stage(ctx, place, Stage::Asking { peers: Vec::new(), answers: Vec::new() });
+            self.timers.set(ctx, STEP_WITHIN, SubgroupTimer::ContinueJoining(place));
+            return self.start_poll(ctx);
         }
         let peers = self.home.known_peers.clone();
         if peers.is_empty() {
@@ -139,17 +149,29 @@ impl<P: Peer> Subgroups<P> {
 
     /// Joins the emptiest of the known peers' subgroups. If all are full, the first one's leader names another.
     pub(super) fn choose_subgroup(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
-        let Stage::Asking { peers, answers } = &self.home.stage else { return };
+        let Stage::Asking { peers, answers } = self.home.stage.clone() else { return };
         let rank = |(peer, answer): &&(P, SubgroupInfo<P>)| {
             let is_full = answer.is_full();
             let size = if is_full { 0 } else { answer.size.unwrap_or(0) };
-            (is_full, size, peers.iter().position(|asked| asked.peer == *peer))
+            (
+                self.former.is_none() || answer.subgroup != self.former,
+                is_full,
+                size,
+                peers.iter().position(|asked| asked.peer == *peer),
+            )
         };
         let best = answers.iter().filter(|(_, answer)| answer.subgroup.is_some()).min_by_key(rank).cloned();
-        let Some((_, SubgroupInfo { subgroup: Some(subgroup), leader, .. })) = best else {
+        let Some((_, SubgroupInfo { subgroup: Some(subgroup), leader, size, .. })) = best else {
             // None of them has a subgroup yet, so ask again.
             return self.start_over_soon(ctx, Place::Home);
         };
+        // A small subgroup is the only one, or it would have merged.
+        let has_others = !self.is_small(size.map_or(0, usize::from));
+        if let Some(former) = self.former.take().filter(|former| *former != subgroup && has_others) {
+            // The next step after this search begins again with the known peers.
+            self.home.steps = START_OVER_EVERY_FINDING - 1;
+            return self.find_leader(ctx, Place::Home, former);
+        }
         let Some(leader) = leader.filter(|leader| leader.peer != self.me.peer) else {
             return self.find_leader(ctx, Place::Home, subgroup);
         };
@@ -205,6 +227,14 @@ impl<P: Peer> Subgroups<P> {
 
     /// Asks the registry who leads a subgroup.
     pub(super) fn find_leader(&mut self, ctx: &mut SubgroupCtx<'_, P>, place: Place, subgroup: OverlayAddr) {
+        if self.circle.is_some() {
+            // A circle has no registry.
+            return if self.home.has_place() {
+                self.home.stage = Stage::Joined
+            } else {
+                self.start_over_soon(ctx, place)
+            };
+        }
         let search = self.search_leader(ctx, subgroup);
         self.start_stage(ctx, place, Stage::Finding { subgroup, search });
     }
@@ -229,6 +259,7 @@ impl<P: Peer> Subgroups<P> {
             state.steps += 1;
             return self.retry_soon(ctx, place);
         };
+        self.send_passes(ctx, &leader, vec![self.me.peer]);
         ctx.out.send(&leader, SubgroupMessage::Join(JoinSubgroup { statement }));
         self.start_stage(ctx, place, Stage::Joining { subgroup, leader });
     }

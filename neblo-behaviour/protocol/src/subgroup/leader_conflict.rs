@@ -5,6 +5,8 @@
 //!
 //! A leader asks members before it steps down for a higher-ranked rival. If they do not follow the rival, it takes a higher term
 //! itself. An honest rival then steps down: it may have been cut off for a while.
+//!
+//! In a circle, a poll decides between rivals.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -144,7 +146,10 @@ impl<P: Peer> Subgroups<P> {
     /// Answers another peer that acts as the leader of this subgroup. It may have been silent or cut off.
     ///
     /// The higher term wins. With equal terms, the smaller peer id does. Only the loser gets an answer.
-    pub(super) fn answer_rival(&self, ctx: &mut SubgroupCtx<'_, P>, from: P, subgroup: OverlayAddr, term: u64) {
+    pub(super) fn answer_rival(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, subgroup: OverlayAddr, term: u64) {
+        if self.circle.is_some() {
+            return self.ask_for_vote(ctx, from);
+        }
         let Some(home) = self.led_subgroup().filter(|home| home.subgroup() == subgroup) else { return };
         if self.own_rank(home) > LeaderRank::new(term, from) {
             self.send_leader_hello(ctx, &Contact::bare(from));
@@ -173,6 +178,9 @@ impl<P: Peer> Subgroups<P> {
         let Some(home) = self.led_subgroup().filter(|home| home.subgroup() == subgroup) else { return };
         if rival.peer == self.me.peer || self.observations.is_deposed(rival.peer) {
             return;
+        }
+        if self.circle.is_some() {
+            return self.ask_for_vote(ctx, rival.peer);
         }
         if self.own_rank(home) > LeaderRank::new(term, rival.peer) {
             return self.send_leader_hello(ctx, &rival);
@@ -258,7 +266,7 @@ impl<P: Peer> Subgroups<P> {
     }
 
     /// Steps down for another leader of this subgroup, and sends the members there.
-    fn step_down_for(&mut self, ctx: &mut SubgroupCtx<'_, P>, other: Contact<P>) {
+    pub(super) fn step_down_for(&mut self, ctx: &mut SubgroupCtx<'_, P>, other: Contact<P>) {
         let Some(home) = self.home.membership.take() else { return };
         let subgroup = home.subgroup();
         for member in home.relays(self.me.peer).filter(|member| **member != other) {

@@ -133,6 +133,15 @@ impl<P: Peer> Subgroups<P> {
             return;
         }
         let contact = statement.contact.clone();
+        if self.circle.is_some() && statement.guest {
+            return;
+        }
+        let is_full =
+            self.home().is_some_and(|home| home.list.member(from).is_none()) && self.size() >= self.config.full;
+        if let Some(lighter) = is_full.then(|| self.find_lighter_member(from)).flatten() {
+            self.on_member_lost(ctx, lighter);
+            self.commit(ctx, None);
+        }
         if let Some(redirect) = self.redirect(ctx, &statement) {
             return ctx.out.send(&contact, SubgroupMessage::Redirect(redirect));
         }
@@ -167,7 +176,7 @@ impl<P: Peer> Subgroups<P> {
         let members = home.list.size();
         let guests = home.list.members.len() - members;
         let has_room = if newcomer.guest { guests < MAX_GUESTS } else { members < self.config.full };
-        has_room && self.accepts_network_of(&newcomer.contact)
+        has_room && (self.circle.is_some() || self.accepts_network_of(&newcomer.contact))
     }
 
     /// Names another subgroup for a newcomer, because this one is full (paths paper §2, design D9).
@@ -220,6 +229,8 @@ impl<P: Peer> Subgroups<P> {
         let removed = std::mem::take(&mut leading.removed);
         let added = std::mem::take(&mut leading.added);
         let order = leading.order.take();
+        let people = self.people();
+        let added_peers: Vec<P> = added.iter().map(|member| member.contact.peer).collect();
         let mut change = MemberChange {
             subgroup: home.subgroup(),
             term: home.list.term,
@@ -235,7 +246,7 @@ impl<P: Peer> Subgroups<P> {
             return;
         }
         if change.moved.is_empty()
-            && let Some(order) = self.observations.order_by_reach(&list)
+            && let Some(order) = self.observations.order_by_reach(&list, &people)
         {
             // The next leader must be dialable, however late it joined.
             change.moved = List::chop(plan_moves(&list, &order));
@@ -244,10 +255,13 @@ impl<P: Peer> Subgroups<P> {
         change.signature = list.signature.clone();
         for member in home.relays(self.me.peer) {
             if newcomer.is_none_or(|newcomer| newcomer.peer != member.peer) {
+                self.send_passes(ctx, member, added_peers.clone());
                 ctx.out.send(member, SubgroupMessage::Change(change.clone()));
             }
         }
         if let Some(newcomer) = newcomer {
+            // The passes come first, so that the newcomer draws its first relays among all members.
+            self.send_passes(ctx, newcomer, self.list_members());
             ctx.out.send(newcomer, SubgroupMessage::Members(list.clone()));
         }
         self.set_membership(ctx, Place::Home, list.into());

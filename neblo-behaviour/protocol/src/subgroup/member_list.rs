@@ -129,6 +129,8 @@ impl<P: Peer> Subgroups<P> {
         if state.has_asked(list.subgroup, from) {
             Some(ListReason::Awaited)
         } else if place == Place::Home
+            // In a circle, anybody could send such a list at the right moment.
+            && self.circle.is_none()
             && state.leaderless_since.is_some()
             && membership.is_none_or(|home| home.subgroup() != list.subgroup)
             // A list with this peer as a guest is for its guest place.
@@ -208,6 +210,10 @@ impl<P: Peer> Subgroups<P> {
             self.succession.stop();
             self.comparison.remember_root(root);
             self.restart_fast_rounds(ctx);
+            self.ask_for_missing_passes(ctx);
+            if has_new_leader {
+                self.restart_polls(ctx);
+            }
             if self.guest().is_some_and(|guest| guest.subgroup() == subgroup) {
                 self.guest = MembershipState::default();
             }
@@ -235,6 +241,7 @@ impl<P: Peer> Subgroups<P> {
                 leading.added.push(statement.into());
                 self.commit(ctx, None);
             } else if let Some(leader) = membership.leader() {
+                self.send_passes(ctx, &leader.contact, vec![self.me.peer]);
                 ctx.out.send(&leader.contact, SubgroupMessage::Join(JoinSubgroup { statement }));
             }
         }

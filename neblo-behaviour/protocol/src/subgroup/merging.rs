@@ -26,13 +26,13 @@ impl<P: Peer> Subgroups<P> {
         self.home().map_or(0, |home| home.list.size())
     }
 
-    fn is_small(&self) -> bool {
-        self.size() < self.config.full.div_ceil(4).max(LEAST_MEMBERS).min(self.config.full)
+    pub(super) fn is_small(&self, size: usize) -> bool {
+        size < self.config.full.div_ceil(4).max(LEAST_MEMBERS).min(self.config.full)
     }
 
     /// Checks whether this leader's subgroup should merge with another.
     pub(super) fn consider_merging(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
-        let (small, now) = (self.is_small(), ctx.now);
+        let (small, now) = (self.is_small(self.size()), ctx.now);
         let Some(leading) = &mut self.leading else { return };
         leading.merge_into = None;
         if !small || self.handover.is_some() {
@@ -70,8 +70,10 @@ impl<P: Peer> Subgroups<P> {
     pub(super) fn dissolve(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
         let Some(home) = self.led_subgroup().cloned() else { return };
         let (subgroup, term) = (home.subgroup(), home.list.term);
-        let unregister = Unregister::of(ctx.keys, subgroup, term);
-        self.send_registration(ctx, subgroup, &RegistryRequest::Unregister(unregister));
+        if self.circle.is_none() {
+            let unregister = Unregister::of(ctx.keys, subgroup, term);
+            self.send_registration(ctx, subgroup, &RegistryRequest::Unregister(unregister));
+        }
         self.announce_end(ctx);
         // Guests now look elsewhere, and other leaders stop asking.
         let linked = self.leading.iter().flat_map(|leading| leading.links.contacts());
@@ -91,7 +93,8 @@ impl<P: Peer> Subgroups<P> {
 
     /// Handles the leader's request to join another subgroup, or another leader of this one.
     pub(super) fn on_move_to(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, move_to: MoveTo<P>) {
-        if move_to.leader.peer == self.me.peer {
+        // In a circle, no leader can send its members elsewhere.
+        if move_to.leader.peer == self.me.peer || self.circle.is_some() && move_to.to != move_to.subgroup {
             return;
         }
         for place in Place::BOTH {

@@ -1,6 +1,7 @@
 //! Messages between members and leaders of subgroups.
 
 use crate::address::OverlayAddr;
+use crate::circle::{Pass, Removal};
 use crate::codec::{Blob, List, Shared, choice, digest_of, record, standalone};
 pub use crate::config::Resources;
 use crate::context::{Contact, Peer};
@@ -12,6 +13,8 @@ use crate::seal::{Keys, signed};
 pub const MAX_MEMBERS: usize = 214;
 /// Most rows in an answer from the registry. Tuned by hand.
 pub const MAX_ROWS: usize = 64;
+/// Most passes or removals in one message. So many of the longest fit a frame.
+pub const MAX_PASSES_AT_ONCE: usize = 32;
 /// Most transport addresses in a statement. A full list must fit a frame. Tuned by hand.
 const MAX_ADDRESSES: usize = 4;
 /// Longest transport address in a statement, in bytes. Tuned by hand.
@@ -344,6 +347,47 @@ record! {
     }
 }
 
+record! {
+    /// Asks a peer for its pass to a circle (design D28).
+    pub struct AskPasses {
+        /// A hash of the network's secret and both peers.
+        1 => proof: [u8; 16],
+        /// Whether the sender also wants the passes of the receiver's friends.
+        2 => friends: bool,
+        /// Further peers whose passes it wants.
+        3 => peers: List<Blob<64>, MAX_MEMBERS>,
+    }
+}
+
+record! {
+    /// Passes of members of a circle.
+    pub struct Passes<P> { 1 => passes: List<Pass<P>, MAX_PASSES_AT_ONCE> }
+}
+
+record! {
+    /// Asks a member for its removals, unless it has the same as the sender.
+    pub struct CompareRemovals {
+        /// A hash over the sender's removals, if it has any.
+        1 => digest: Option<[u8; 8]>,
+        2 => answer: bool,
+    }
+}
+
+record! {
+    /// Codes that members have taken back.
+    pub struct Removals { 1 => removals: List<Removal, MAX_PASSES_AT_ONCE> }
+}
+
+record! {
+    /// Says which leader a member of a circle follows, if any (design D29).
+    pub struct Vote<P> {
+        1 => subgroup: Option<OverlayAddr>,
+        2 => leader: Option<Contact<P>>,
+        /// Whether the sender wants the receiver's vote.
+        3 => asks: bool,
+    }
+}
+
 choice! {
     /// The messages of subgroups.
     pub enum SubgroupMessage<P> {
@@ -368,6 +412,11 @@ choice! {
         15 => SteppedDown(SteppedDown),
         /// Older nodes ignore it. They watch more peers themselves.
         16 => SilentMember(SilentMember<P>),
+        17 => AskPasses(AskPasses),
+        18 => Passes(Passes<P>),
+        19 => CompareRemovals(CompareRemovals),
+        20 => Removals(Removals),
+        21 => Vote(Vote<P>),
     }
 }
 

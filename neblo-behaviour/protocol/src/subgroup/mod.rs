@@ -4,12 +4,14 @@
 //! |---|---|
 //! | joins, and keeps the member list | `joining`, `subgroup_choice`, `member_list`, `guests` |
 //! | leads | `leading`, `limits`, `merging` |
+//! | stays with its friends in a circle | `admission`, `poll` |
 //! | watches others | `watching` |
 //! | gets another leader | `candidate_ranking`, `leader_handover`, `succession`, `leader_conflict`, `equivocation` |
 //! | finds other leaders | `registry`, `registry_client`, `leader_search`, `known_leaders`, `leader_links` |
 //!
 //! `membership` has the state of a member.
 
+mod admission;
 mod candidate_ranking;
 mod equivocation;
 mod guests;
@@ -25,12 +27,14 @@ mod member_list;
 mod membership;
 mod merging;
 mod message;
+mod poll;
 mod registry;
 mod registry_client;
 mod subgroup_choice;
 mod succession;
 mod watching;
 
+use admission::Admission;
 pub use candidate_ranking::LeaderPolicy;
 use candidate_ranking::Observations;
 pub use equivocation::DEPOSED_WITHIN;
@@ -84,6 +88,14 @@ pub enum SubgroupTimer {
     JudgeRival,
     /// Conclude a search for a leader, with the answers so far.
     ConcludeSearch(u64),
+    /// Expel the peers that have shown no pass.
+    ExpelStrangers,
+    /// Give the circle's memory to the application.
+    SaveCircle,
+    /// Conclude a poll, with the votes so far.
+    ConcludePoll,
+    /// Ask a friend for its vote.
+    AskFriend,
 }
 
 /// Events of subgroups.
@@ -124,6 +136,12 @@ pub enum SubgroupEvent<P> {
     CopyTable(P),
     /// This peer has left its subgroup properly.
     Left,
+    /// A peer has shown the pass that this one asked for.
+    Admitted(P),
+    /// A peer has shown no pass, or has been removed from the circle.
+    Expel(P),
+    /// The circle's friends or removals have changed.
+    CircleMemory(Vec<u8>),
     /// The search of [`Subgroups::seek_leader`] has found a leader.
     LeaderFound { subgroup: OverlayAddr, leader: Contact<P> },
 }
@@ -166,6 +184,10 @@ pub struct Subgroups<P> {
     me: Contact<P>,
     /// This peer's public X25519 key.
     sealing: [u8; 32],
+    /// Passes, removals and polls, if the network is a circle.
+    circle: Option<Admission<P>>,
+    /// The subgroup of this peer's first relays from an earlier run.
+    former: Option<OverlayAddr>,
     home: MembershipState<P>,
     guest: MembershipState<P>,
     /// Whether this peer wants a guest place and keeps looking for one.
@@ -212,6 +234,8 @@ impl<P: Peer> Subgroups<P> {
             config,
             me,
             sealing,
+            circle: None,
+            former: None,
             home: MembershipState::default(),
             guest: MembershipState::default(),
             wants_guest: false,
@@ -235,6 +259,10 @@ impl<P: Peer> Subgroups<P> {
             self.leaders.revive(from);
         }
         match message {
+            // A circle has no other leaders. This one is a rival, or leads nodes for which there was no room.
+            SubgroupMessage::LeaderHello(_) | SubgroupMessage::LeaderNews(_) if self.circle.is_some() => {
+                self.ask_for_vote(ctx, from);
+            }
             SubgroupMessage::AskSubgroup(ask) => {
                 let info = self.describe_subgroup(ask.request);
                 ctx.out.send(&Contact::bare(from), SubgroupMessage::SubgroupInfo(info));
@@ -255,6 +283,11 @@ impl<P: Peer> Subgroups<P> {
             SubgroupMessage::LeaderNews(row) => self.on_leader_news(ctx, from, row),
             SubgroupMessage::SteppedDown(_) => self.unlink(ctx, from),
             SubgroupMessage::SilentMember(silent) => self.on_silent_member(ctx, from, &silent),
+            SubgroupMessage::AskPasses(ask) => self.on_ask_passes(ctx, from, &ask),
+            SubgroupMessage::Passes(passes) => self.on_passes(ctx, from, passes.passes.into_inner()),
+            SubgroupMessage::CompareRemovals(compare) => self.on_compare_removals(ctx, from, &compare),
+            SubgroupMessage::Removals(removals) => self.on_removals(ctx, from, removals.removals.into_inner()),
+            SubgroupMessage::Vote(vote) => self.on_vote(ctx, from, vote),
         }
     }
 
@@ -276,11 +309,18 @@ impl<P: Peer> Subgroups<P> {
             SubgroupTimer::JudgeClaim(place) => self.judge_claim(ctx, place),
             SubgroupTimer::ConcludeSearch(search) => self.conclude_search(ctx, search),
             SubgroupTimer::JudgeRival => self.judge_rival(ctx),
+            SubgroupTimer::ExpelStrangers => self.expel_strangers(ctx),
+            SubgroupTimer::SaveCircle => self.save_circle(ctx),
+            SubgroupTimer::ConcludePoll => self.conclude_poll(ctx),
+            SubgroupTimer::AskFriend => self.ask_friend(ctx),
         }
     }
 
     /// Handles the death of a peer.
     pub fn on_peer_dead(&mut self, ctx: &mut SubgroupCtx<'_, P>, peer: P) {
+        if let Some(circle) = &mut self.circle {
+            circle.heard.remove(&peer);
+        }
         self.leaders.lose(ctx.now, peer);
         self.on_asked_leader_lost(ctx, peer);
         if self.leading.is_some() {
@@ -298,7 +338,7 @@ impl<P: Peer> Subgroups<P> {
         at: OverlayAddr,
         payload: &[u8],
     ) -> Option<Vec<u8>> {
-        self.registry.on_request(ctx, &self.config, at, payload)
+        self.circle.is_none().then(|| self.registry.on_request(ctx, &self.config, at, payload))?
     }
 
     /// Handles a peer that leaves a subgroup. For this subgroup, it counts as dead.

@@ -68,6 +68,9 @@ impl<P: Peer> Subgroups<P> {
 
     /// Registers and looks for other leaders. A settled leader does one part of it in each round.
     pub(super) fn use_registry(&mut self, ctx: &mut SubgroupCtx<'_, P>, settled: Option<u32>) {
+        if self.circle.is_some() {
+            return;
+        }
         self.register(ctx, settled.is_none_or(|round| round.is_multiple_of(ROUNDS_PER_RENEWAL)));
         match settled {
             Some(round) => self.ask_buckets_again(ctx, round),

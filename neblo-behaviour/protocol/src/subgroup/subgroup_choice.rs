@@ -78,7 +78,7 @@ impl<P: Peer> Subgroups<P> {
     /// Returns whether to decline a place after seeing the list.
     ///
     /// A member declines if the new subgroup is smaller than its own. A guest declines if less than half of the claimed members
-    /// exist.
+    /// exist. In a circle, a poll has decided.
     pub(super) fn should_decline(&self, place: Place, list: &MemberList<P>) -> bool {
         let members = list.size();
         if place == Place::Guest {
@@ -87,7 +87,7 @@ impl<P: Peer> Subgroups<P> {
         }
         let former =
             self.home().filter(|home| self.home.leaderless_since.is_none() && home.subgroup() != list.subgroup);
-        former.is_some() && members < self.size()
+        self.circle.is_none() && former.is_some() && members < self.size()
     }
 
     /// Declines the place, and tells the leader that has offered it.

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use super::joining::CREATE_SUBGROUP_AFTER;
 use super::membership::Stage;
-use super::message::{JoinSubgroup, MemberList, SubgroupMessage, Suspect};
+use super::message::{JoinSubgroup, MemberList, Statement, SubgroupMessage, Suspect};
 use super::{Place, SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
-use crate::codec::{Blob, List};
+use crate::codec::{Blob, List, Shared};
 use crate::context::{Contact, Peer, Time};
 
 /// Time for the leader to accept this peer again. Tuned by hand.
@@ -83,7 +83,8 @@ impl<P: Peer> Subgroups<P> {
 
     pub(super) fn candidates(&self) -> Vec<Contact<P>> {
         let members = self.home().map(|home| home.list.members.as_slice()).unwrap_or_default();
-        members.iter().skip(1).filter(|member| !member.guest).map(|member| member.contact.clone()).collect()
+        let may_lead = |member: &&Shared<Statement<P>>| !member.guest && self.admits(member.contact.peer);
+        members.iter().skip(1).filter(may_lead).map(|member| member.contact.clone()).collect()
     }
 
     /// Returns this peer's rank among the candidates, from 1.
@@ -198,11 +199,11 @@ impl<P: Peer> Subgroups<P> {
         members.retain(|member| {
             let peer = member.contact.peer;
             let is_gone = home.is_led_by(peer) && former != FormerLeader::Stays;
-            !is_gone && !self.observations.is_deposed(peer)
+            !is_gone && !self.observations.is_deposed(peer) && self.admits(peer)
         });
         let Some(mine) = members.iter().position(|member| member.contact.peer == self.me.peer) else { return };
         let mine = members.remove(mine);
-        self.observations.put_dialable_first(&mut members);
+        self.observations.put_dialable_first(&mut members, &self.people());
         members.insert(0, mine);
         let list = MemberList {
             subgroup: home.subgroup(),

@@ -3,6 +3,7 @@
 mod beginnings;
 mod blind;
 mod churn;
+mod circle;
 mod coming_back;
 mod diversity;
 mod early;

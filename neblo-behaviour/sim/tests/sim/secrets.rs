@@ -235,7 +235,7 @@ fn withdraw(sim: &mut Simulation, keys: &StandInKeys, record: &Record, registrat
     let to = *record.up.sealed.first_chunk::<32>().unwrap();
     let sealed = Sealed::new(Keys::<u32>::seal(keys, &mut StdRng::seed_from_u64(1), &to, &plain)).unwrap();
     let (last, id) = sim.node(record.leader).paths().all_ends().next().expect("a path ends at the leader");
-    sim.inject(last, record.leader, Frame::Path(PathMessage::Up(Up { id, sealed })));
+    sim.inject(last, record.leader, Frame::Path(PathMessage::Up(Up { id, sealed, ticket: None })));
     sim.run(Duration::from_secs(1));
 }
 

@@ -139,8 +139,8 @@ fn frames_that_make_no_sense_do_nothing() {
         let next = Contact::bare(3);
         for message in [
             PathMessage::Opened(Opened { id }),
-            PathMessage::Up(Up { id, sealed: sealed.clone() }),
-            PathMessage::Down(Down { id, sealed }),
+            PathMessage::Up(Up { id, sealed: sealed.clone(), ticket: None }),
+            PathMessage::Down(Down { id, sealed, ticket: None }),
             PathMessage::Broken(Broken { id, up: id % 2 == 0 }),
             PathMessage::Expect(Expect { id, ticket: [1; 16] }),
             PathMessage::Expecting(Expecting { ticket: [2; 16] }),

@@ -85,7 +85,7 @@ impl Stage {
                 *seen.borrow_mut() |= sent.from == leader && broken.id == id;
             }
         });
-        self.sim.inject(self.relay, self.leader, Frame::Path(PathMessage::Up(Up { id, sealed })));
+        self.sim.inject(self.relay, self.leader, Frame::Path(PathMessage::Up(Up { id, sealed, ticket: None })));
         self.sim.run(Duration::from_millis(200));
         !*broken.borrow()
     }

@@ -32,7 +32,7 @@ fn a_service_is_found_by_its_key_although_others_announce_it() {
         };
         let envelope = Envelope { reply: [8; 32], request: LeaderRequest::Announce(announce) };
         let sealed = seal(&mut sim, &leader_key, &envelope);
-        sim.inject(squatter, leader, Frame::Path(PathMessage::Up(Up { id, sealed })));
+        sim.inject(squatter, leader, Frame::Path(PathMessage::Up(Up { id, sealed, ticket: None })));
     }
     sim.run(Duration::from_millis(200));
     assert_eq!(sim.node(leader).status().rows, 301);

@@ -1,0 +1,222 @@
+//! The passes and removals that a member knows.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::chain::{BranchId, Chain, CodeKey, Pass, Removal};
+use super::people::{Lineage, People};
+use super::{Circle, CircleStatus, KnownNode};
+use crate::codec::{Blob, List, from_bytes, record, to_bytes};
+use crate::context::{Contact, Peer};
+use crate::hashing::{finish, hasher};
+use crate::seal::Keys;
+
+/// Most passes kept, 3 KiB each at most. When there are more, the lighter half goes, except for members of the subgroup.
+const MAX_PASSES: usize = 1_024;
+/// Most friends: as many as the largest subgroup has members.
+const MAX_FRIENDS: usize = 150;
+/// Most nodes of one person among the friends: a desktop, a laptop and one more.
+const FRIENDS_PER_PERSON: usize = 3;
+/// Most removals by the founder, and by all members behind one of the founder's codes. Any member can sign removals without end.
+const MAX_REMOVALS_BY_FOUNDER: usize = 1_024;
+const MAX_REMOVALS_PER_CODE: usize = 32;
+/// Most removals in all.
+const MAX_REMOVALS: usize = MAX_REMOVALS_BY_FOUNDER + MAX_FRIENDS * MAX_REMOVALS_PER_CODE;
+
+record! {
+    /// The part of a roster that a node keeps over restarts.
+    struct Memory<P> {
+        1 => removals: List<Removal, MAX_REMOVALS>,
+        2 => friends: List<Pass<P>, MAX_FRIENDS>,
+    }
+}
+
+/// Why a roster has not added a pass.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Refused {
+    /// It has this pass, or a later one.
+    Known,
+    /// The pass is forged, or belongs to another circle.
+    Invalid,
+    /// Somebody has taken back one of its codes.
+    Removed(Box<Removal>),
+}
+
+/// The passes and removals that a member knows.
+#[derive(Debug)]
+pub(crate) struct Roster<P> {
+    me: P,
+    chain: Chain,
+    /// Passes of others.
+    passes: BTreeMap<P, Pass<P>>,
+    /// The same nodes, and this one.
+    people: People<P>,
+    /// Removals by their code and signer, each with the founder's code above the signer.
+    removals: BTreeMap<(CodeKey, BranchId), (Option<BranchId>, Removal)>,
+}
+
+impl<P: Peer> Roster<P> {
+    /// Creates a roster. It ignores a damaged memory, and that of another circle.
+    pub(crate) fn new(keys: &dyn Keys<P>, me: P, circle: &Circle) -> Self {
+        let mut people = People::default();
+        people.insert(me, &circle.chain);
+        let mut roster =
+            Self { me, chain: circle.chain.clone(), passes: BTreeMap::new(), people, removals: BTreeMap::new() };
+        if let Ok(Memory { removals, friends }) = from_bytes(&circle.memory) {
+            removals.iter().for_each(|removal| _ = roster.add_removal(keys, removal));
+            friends.into_inner().into_iter().for_each(|pass| _ = roster.add_pass(keys, pass));
+        }
+        roster
+    }
+
+    /// Encodes friends and removals for the next start.
+    pub(crate) fn write_memory(&self) -> Vec<u8> {
+        let mut friends: Vec<_> = self.list_friends(|_| false).into_iter().cloned().collect();
+        friends.sort_by_key(|pass| pass.contact.peer);
+        to_bytes(&Memory { removals: List::chop(self.removals().cloned().collect()), friends: List::chop(friends) })
+    }
+
+    pub(crate) fn people(&self) -> &People<P> {
+        &self.people
+    }
+
+    /// Returns the founder's identity.
+    pub(crate) fn founder(&self) -> &[u8] {
+        &self.chain.founder
+    }
+
+    pub(crate) fn pass(&self, peer: P) -> Option<&Pass<P>> {
+        self.passes.get(&peer)
+    }
+
+    /// Signs this node's pass with its present addresses.
+    pub(crate) fn sign_pass(&self, keys: &dyn Keys<P>, me: &Contact<P>, unix: u64) -> Pass<P> {
+        Pass { chain: self.chain.clone(), contact: me.clone(), issued: unix, signature: Blob::default() }.sign(keys)
+    }
+
+    /// Checks and adds the pass of another node.
+    pub(crate) fn add_pass(&mut self, keys: &dyn Keys<P>, pass: Pass<P>) -> Result<(), Refused> {
+        let (peer, known) = (pass.contact.peer, self.passes.get(&pass.contact.peer));
+        let is_known = |known: &Pass<P>| {
+            known.issued > pass.issued || known.chain == pass.chain && known.contact.is_same(&pass.contact)
+        };
+        if peer == self.me || known.is_some_and(is_known) {
+            return Err(Refused::Known);
+        }
+        if pass.chain.founder != self.chain.founder {
+            return Err(Refused::Invalid);
+        }
+        if let Some(removal) = self.find_removal(&pass.chain) {
+            return Err(Refused::Removed(Box::new(removal.clone())));
+        }
+        let has_same_chain = known.is_some_and(|known| known.chain == pass.chain);
+        if !pass.is_signed_by(keys, &peer, pass.chain.member()) || !has_same_chain && !pass.chain.is_valid(keys) {
+            return Err(Refused::Invalid);
+        }
+        if !has_same_chain {
+            self.people.insert(peer, &pass.chain);
+        }
+        self.passes.insert(peer, pass);
+        Ok(())
+    }
+
+    /// Forgets the lighter half of the passes if there are too many. Their nodes show them again when they are asked.
+    pub(crate) fn make_room(&mut self, is_needed: impl Fn(P) -> bool) {
+        if self.passes.len() > MAX_PASSES {
+            let light: Vec<_> =
+                self.rank(is_needed).iter().skip(MAX_PASSES / 2).map(|pass| pass.contact.peer).collect();
+            light.into_iter().for_each(|peer| self.forget(peer));
+        }
+    }
+
+    fn forget(&mut self, peer: P) {
+        self.passes.remove(&peer);
+        self.people.remove(peer);
+    }
+
+    /// Orders all passes: the preferred ones, then the heaviest, then the latest.
+    fn rank(&self, is_preferred: impl Fn(P) -> bool) -> Vec<&Pass<P>> {
+        let weights = self.people.weigh(&self.passes.keys().copied().collect::<Vec<_>>());
+        let mut ranked: Vec<_> = self.passes.values().zip(weights).collect();
+        ranked.sort_by_cached_key(|(pass, weight)| Reverse((is_preferred(pass.contact.peer), *weight, pass.issued)));
+        ranked.into_iter().map(|(pass, _)| pass).collect()
+    }
+
+    /// Lists a few nodes of each person.
+    pub(crate) fn list_friends(&self, is_preferred: impl Fn(P) -> bool) -> Vec<&Pass<P>> {
+        let mut counts = BTreeMap::new();
+        let mut ranked = self.rank(is_preferred);
+        ranked.retain(|pass| {
+            let count = counts.entry(self.people.party(pass.contact.peer)).or_insert(0);
+            *count += 1;
+            *count <= FRIENDS_PER_PERSON
+        });
+        ranked.truncate(MAX_FRIENDS);
+        ranked
+    }
+
+    pub(crate) fn removals(&self) -> impl Iterator<Item = &Removal> {
+        self.removals.values().map(|(_, removal)| removal)
+    }
+
+    /// Returns a hash over all removals, or `None` without any.
+    pub(crate) fn digest_removals(&self) -> Option<[u8; 8]> {
+        let mut hasher = hasher!("neblo 1 removals");
+        for (code, by) in self.removals.keys() {
+            hasher.update(blake3::hash(code).as_bytes()).update(&by.to_be_bytes());
+        }
+        (!self.removals.is_empty()).then(|| finish(&hasher))
+    }
+
+    fn find_removal(&self, chain: &Chain) -> Option<&Removal> {
+        let of_code = |code: &CodeKey| self.removals.range((code.clone(), 0)..=(code.clone(), BranchId::MAX));
+        let mut removals = chain.steps.iter().flat_map(|step| of_code(&step.code)).map(|(_, (_, removal))| removal);
+        removals.find(|removal| removal.removes(chain))
+    }
+
+    /// Signs the removal of a code below this node.
+    pub(crate) fn sign_removal(&self, keys: &dyn Keys<P>, code: CodeKey) -> Removal {
+        Removal { by: self.chain.clone(), code, signature: Blob::default() }.sign(keys)
+    }
+
+    /// Returns whether this code is taken back for everybody below this node.
+    pub(crate) fn has_removed(&self, code: &CodeKey) -> bool {
+        self.removals.contains_key(&(code.clone(), self.chain.name_member()))
+    }
+
+    /// Checks and adds a removal. Returns the peers that it removes, or `None` if it is known, invalid or one too many.
+    pub(crate) fn add_removal(&mut self, keys: &dyn Keys<P>, removal: &Removal) -> Option<Vec<P>> {
+        let key = (removal.code.clone(), removal.by.name_member());
+        let is_new = removal.by.founder == self.chain.founder && !self.removals.contains_key(&key);
+        if !is_new || self.find_removal(&removal.by).is_some() || !removal.is_valid(keys) {
+            return None;
+        }
+        // The codes of removed members are gone with them. This frees the room that they have taken.
+        self.removals.retain(|_, (_, other)| !removal.removes(&other.by));
+        let branch = (!removal.by.steps.is_empty()).then(|| Lineage::of(&removal.by).name_code());
+        let most = if branch.is_some() { MAX_REMOVALS_PER_CODE } else { MAX_REMOVALS_BY_FOUNDER };
+        let of_branch = self.removals.values().filter(|(other, _)| *other == branch).count();
+        if of_branch >= most || branch.is_some() && self.removals.len() >= MAX_REMOVALS - MAX_REMOVALS_BY_FOUNDER {
+            return None;
+        }
+        self.removals.insert(key, (branch, removal.clone()));
+        let removed = self.passes.iter().filter(|(_, pass)| removal.removes(&pass.chain));
+        let removed: Vec<_> = removed.map(|(peer, _)| *peer).collect();
+        removed.iter().for_each(|peer| self.forget(*peer));
+        Some(removed)
+    }
+
+    /// Returns a snapshot. `here` are the members of this node's subgroup.
+    pub(crate) fn describe(&self, here: &[P]) -> CircleStatus {
+        let describe = |(peer, pass): (&P, &Pass<P>)| KnownNode {
+            codes: pass.chain.steps.iter().map(|step| step.code.clone()).collect(),
+            is_here: here.contains(peer),
+        };
+        CircleStatus {
+            is_removed: self.find_removal(&self.chain).is_some(),
+            people_here: self.people.count(here.iter().copied().chain([self.me])),
+            people_known: self.people.count(self.passes.keys().copied().chain([self.me])),
+            nodes: self.passes.iter().map(describe).collect(),
+        }
+    }
+}

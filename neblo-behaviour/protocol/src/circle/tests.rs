@@ -1,0 +1,125 @@
+use neblo_fuzz::{Run, fuzz_tests};
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+
+use super::*;
+use crate::context::Contact;
+use crate::stand_in::StandInKeys;
+
+fn found() -> Chain {
+    Chain::found(&StandInKeys::new(0))
+}
+
+/// Returns the chain of `member`, who has used a code of the peer at the end of `inviter`.
+fn invite(inviter: &Chain, code: u32, people: u8, member: u32) -> Option<Chain> {
+    let keys = StandInKeys::new(u32::from_le_bytes(*inviter.member().first_chunk().unwrap()));
+    let code = StandInKeys::new(code);
+    inviter.invite(&keys, &code, [0; 16], people)?.accept(&code, &StandInKeys::new(member).identity())
+}
+
+fn create_roster(me: u32, chain: Chain) -> Roster<u32> {
+    Roster::new(&StandInKeys::new(me), me, &Circle::new(chain, Vec::new()))
+}
+
+fn sign_pass(peer: u32, chain: Chain) -> Pass<u32> {
+    create_roster(peer, chain).sign_pass(&StandInKeys::new(peer), &Contact::bare(peer), 1)
+}
+
+fn name_code(code: u32) -> CodeKey {
+    CodeKey::new(StandInKeys::new(code).identity()).unwrap()
+}
+
+#[test]
+fn false_nodes_are_drawn_as_often_as_one_friend() {
+    let mut people = People::default();
+    (1..=11).for_each(|friend| people.insert(friend, &invite(&found(), 1_000 + friend, 1, friend).unwrap()));
+    let attacker = invite(&found(), 2_000, 1, 12).unwrap();
+    people.insert(12, &attacker);
+    // He claims that each of his codes is for 200 people.
+    (13..512).for_each(|node| people.insert(node, &invite(&attacker, 3_000 + node, 200, node).unwrap()));
+    let nodes: Vec<u32> = (1..512).collect();
+    assert_eq!(people.count(nodes.iter().copied()), 12);
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    let his = (0..600).filter(|_| *people.draw(&mut rng, &nodes, |node| *node).unwrap() >= 12).count();
+    assert!((30..=70).contains(&his), "{his} of 600");
+}
+
+#[test]
+fn a_member_keeps_its_share_beside_the_nodes_that_it_has_invited() {
+    let mut people = People::default();
+    let friend = invite(&found(), 1_000, 1, 1).unwrap();
+    people.insert(1, &friend);
+    (2..6).for_each(|node| people.insert(node, &invite(&friend, 1_001, 0, node).unwrap()));
+    let weights = people.weigh(&[1, 2, 3, 4, 5, 99]);
+    assert_eq!(weights, [4, 1, 1, 1, 1, 0].map(|parts| parts * weights[1]));
+}
+
+#[test]
+fn the_founders_own_computers_are_one_person() {
+    let mut people = People::default();
+    people.insert(0, &found());
+    people.insert(1, &invite(&found(), 1_000, 0, 1).unwrap());
+    (2..9).for_each(|node| people.insert(node, &invite(&found(), 1_001, 3, node).unwrap()));
+    assert!(people.is_same(0, 1) && !people.is_same(2, 3));
+    assert_eq!([people.count(0..2), people.count(0..4), people.count(0..9)], [1, 3, 4]);
+}
+
+#[test]
+fn a_chain_has_at_most_eight_steps() {
+    let chain = (1..=8).try_fold(found(), |chain, member| invite(&chain, 1_000 + member, 0, member)).unwrap();
+    assert!(chain.is_valid(&StandInKeys::new(0)));
+    assert_eq!(invite(&chain, 2_000, 0, 9), None);
+}
+
+#[test]
+fn a_pass_needs_all_its_signatures() {
+    let (keys, mut roster) = (StandInKeys::new(0), create_roster(0, found()));
+    let chain = invite(&found(), 1_000, 1, 1).unwrap();
+    let mut steps = chain.steps.to_vec();
+    steps[0].people = 9;
+    let heavier = Chain { steps: crate::List::chop(steps), ..chain.clone() };
+    // A member must not name a friend as one of its own nodes.
+    let friend = Pass { contact: Contact::bare(2), ..sign_pass(1, invite(&chain, 1_001, 0, 2).unwrap()) };
+    for forged in [sign_pass(1, heavier), sign_pass(2, chain.clone()), friend] {
+        assert_eq!(roster.add_pass(&keys, forged), Err(Refused::Invalid));
+    }
+    assert_eq!(roster.add_pass(&keys, sign_pass(1, chain)), Ok(()));
+}
+
+#[test]
+fn a_member_cannot_crowd_out_the_removals_of_others() {
+    let (keys, mut roster) = (StandInKeys::new(0), create_roster(0, found()));
+    let [flooder, friend] = [1, 2].map(|peer| create_roster(peer, invite(&found(), 1_000 + peer, 1, peer).unwrap()));
+    let flood = (0..100).map(|code| flooder.sign_removal(&StandInKeys::new(1), name_code(code)));
+    assert_eq!(flood.filter(|removal| roster.add_removal(&keys, removal).is_some()).count(), 32);
+    assert!(roster.add_removal(&keys, &friend.sign_removal(&StandInKeys::new(2), name_code(7))).is_some());
+    assert!(roster.add_removal(&keys, &roster.sign_removal(&keys, name_code(1_001))).is_some());
+    assert_eq!(roster.removals().count(), 2);
+}
+
+#[test]
+fn false_nodes_push_no_friend_out_of_the_roster_or_its_memory() {
+    let (keys, mut roster) = (StandInKeys::new(0), create_roster(0, found()));
+    for peer in 1..1_500 {
+        let code = 10_000 + peer.min(12);
+        roster.add_pass(&keys, sign_pass(peer, invite(&found(), code, 1, peer).unwrap())).unwrap();
+        roster.make_room(|_| false);
+    }
+    assert!(roster.describe(&[]).nodes.len() <= 1_024);
+    let restarted = Roster::new(&keys, 0, &Circle::new(found(), roster.write_memory()));
+    assert!((1..12).all(|friend| restarted.people().admits(friend)));
+    assert_eq!(restarted.describe(&[]).nodes.len(), 11 + 3);
+}
+
+fuzz_tests!(fuzz);
+
+fn fuzz(run: Run) {
+    let (keys, code) = (StandInKeys::new(1), StandInKeys::new(1_001));
+    let inviter = invite(&found(), 1_000, 1, 1).unwrap();
+    let samples = [inviter.invite(&keys, &code, [3; 16], 0).unwrap().to_bytes()];
+    run.fuzz("invites", &samples, |bytes| {
+        let Ok(invite) = Invite::from_bytes(bytes) else { return false };
+        assert_eq!(Invite::from_bytes(&invite.to_bytes()).as_ref(), Ok(&invite));
+        invite.accept(&code, &keys.identity()).is_some()
+    });
+}

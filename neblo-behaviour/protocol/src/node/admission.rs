@@ -1,0 +1,79 @@
+//! Keeps the frames of unknown peers away from the parts, until these peers have shown a pass (design D28).
+
+use std::collections::VecDeque;
+
+use derive_where::derive_where;
+
+use super::{Frame, Node, Output, Step, part};
+use crate::context::Peer;
+use crate::subgroup::SubgroupMessage;
+
+/// Most frames that wait for one peer's pass. Further ones are dropped. It arrives within a round trip.
+const MAX_HELD_PER_PEER: usize = 16;
+/// Most frames, and bytes, that wait in all. The oldest make way.
+const MAX_HELD: usize = 1_024;
+const MAX_HELD_BYTES: usize = 1 << 20;
+
+/// Frames that wait for the pass of their sender, each with its length.
+#[derive(Debug)]
+#[derive_where(Default)]
+pub(super) struct HeldFrames<P>(VecDeque<(P, usize, Frame<P>)>);
+
+impl<P: Peer> HeldFrames<P> {
+    fn push(&mut self, from: P, frame: Frame<P>) {
+        if self.0.iter().filter(|(peer, ..)| *peer == from).count() < MAX_HELD_PER_PEER {
+            self.0.push_back((from, frame.encoded_len(), frame));
+        }
+        let mut bytes: usize = self.0.iter().map(|(_, len, _)| len).sum();
+        while self.0.len() > MAX_HELD || bytes > MAX_HELD_BYTES {
+            bytes -= self.0.pop_front().map_or(bytes, |(_, len, _)| len);
+        }
+    }
+
+    fn take(&mut self, from: P) -> Vec<Frame<P>> {
+        let (taken, others): (VecDeque<_>, _) = self.0.drain(..).partition(|(peer, ..)| *peer == from);
+        self.0 = others;
+        taken.into_iter().map(|(.., frame)| frame).collect()
+    }
+}
+
+impl<P: Peer> Node<P> {
+    /// Returns whether a peer may take part. In a circle, it must have shown a pass.
+    pub fn admits(&self, peer: P) -> bool {
+        self.subgroups.admits(peer)
+    }
+
+    /// Returns the frame if the parts may have it now. Otherwise, it waits for its sender's pass.
+    pub(super) fn admit(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) -> Option<Frame<P>> {
+        if self.config.circle.is_none() {
+            return Some(frame);
+        }
+        if self.admits(from) {
+            part!(self, step, |ctx| self.subgroups.on_member_heard(ctx, from));
+        } else if !matches!(frame, Frame::Subgroup(SubgroupMessage::AskPasses(_) | SubgroupMessage::Passes(_))) {
+            self.held_frames.push(from, frame);
+            part!(self, step, |ctx| self.subgroups.ask_for_pass(ctx, from));
+            return None;
+        }
+        Some(frame)
+    }
+
+    /// Handles the frames that have waited for a peer's pass.
+    pub(super) fn on_admitted(&mut self, step: &mut Step<'_, P>, peer: P) {
+        for frame in self.held_frames.take(peer) {
+            self.on_frame(step, peer, frame);
+        }
+    }
+
+    /// Ends everything with a peer that has no pass, or has been removed.
+    pub(super) fn expel(&mut self, step: &mut Step<'_, P>, peer: P) {
+        self.held_frames.take(peer);
+        self.known_peers.remove(peer);
+        self.count("peers without a pass");
+        step.out.push(Output::Disconnect(peer));
+        // A stranger must not cause the work that follows a death.
+        if self.find_connection(peer).is_ok() || self.fellow_members.binary_search(&peer).is_ok() {
+            self.on_peer_gone(step, peer);
+        }
+    }
+}

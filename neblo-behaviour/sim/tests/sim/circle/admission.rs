@@ -1,0 +1,135 @@
+//! Only invited nodes get in, and a code can be taken back.
+
+use neblo_protocol::interface::Failure;
+use neblo_protocol::node::Frame;
+use neblo_protocol::subgroup::SubgroupMessage;
+
+use super::*;
+
+#[test]
+fn a_stranger_gets_nothing_but_a_question() {
+    let mut friends = Friends::gather(4_100, 5, Config::default());
+    let sent = Rc::<RefCell<Vec<Frame<u32>>>>::default();
+    let to_strangers = sent.clone();
+    friends.sim.watch_frames(move |sent| {
+        if sent.from < 5 && sent.to >= 5 {
+            to_strangers.borrow_mut().push(sent.frame.clone());
+        }
+    });
+    // Both know the network's name. One has a circle of its own, and the other none.
+    let other_founder = friends.join(Chain::found(&StandInKeys::new(5)), 0);
+    let open = friends.sim.join(Config::default(), &[1]);
+    friends.sim.run(Duration::from_secs(120));
+    assert!(sent.borrow().len() > 1);
+    for frame in sent.borrow().iter() {
+        assert!(matches!(frame, Frame::Subgroup(SubgroupMessage::AskPasses(_))), "{frame:?}");
+    }
+    for stranger in [other_founder, open] {
+        assert_eq!(friends.sim.node(stranger).address(), None);
+    }
+    assert_eq!(friends.describe(0).nodes.len(), 4);
+}
+
+#[test]
+fn a_forged_code_lets_nobody_in() {
+    let mut friends = Friends::gather(4_101, 4, Config::default());
+    let forger = StandInKeys::new(4);
+    let invite = Chain::found(&forger).invite(&forger, &code_keys(9), [0; 16], 1).unwrap();
+    let mut chain = invite.accept(&code_keys(9), &forger.identity()).unwrap();
+    chain.founder = friends.chains[0].founder.clone();
+    let forger = friends.join(chain, 0);
+    friends.sim.run(Duration::from_secs(60));
+    assert_eq!(friends.sim.node(forger).address(), None);
+    assert!((0..4).all(|peer| !friends.sim.node(peer).admits(forger)));
+}
+
+#[test]
+fn nodes_behind_one_code_are_too_few_to_share() {
+    let mut friends = Friends::found(4_102, Config::default());
+    for _ in 0..6 {
+        friends.invite(0, 1, 1);
+        friends.sim.run(Duration::from_millis(300));
+    }
+    friends.wait_until_together(&[0, 1, 2, 3, 4, 5, 6], 30);
+    let token = announce(&mut friends.sim, 3, b"photo");
+    assert!(matches!(friends.sim.answers(3, token), [Answer::Failed(Failure::TooWeak { members: 2 })]));
+    assert!(!friends.sim.node(0).status().ready);
+
+    // A code for five counts as the two who have come.
+    let class = [(); 2].map(|()| friends.invite(0, 2, 5));
+    friends.wait_until_together(&[0, 3, class[0], class[1]], 30);
+    assert_eq!(friends.sim.node(3).status().anonymity_set, 4);
+    let token = announce(&mut friends.sim, 3, b"photo");
+    let is_announced = |sim: &Simulation| matches!(sim.answers(3, token), [Answer::Announced(_)]);
+    assert!(friends.sim.run_until(Duration::from_secs(10), is_announced));
+}
+
+#[test]
+fn a_code_is_taken_back_with_all_who_came_through_it() {
+    for seed in seeds(4_110..4_116) {
+        let mut friends = Friends::gather(seed, 7, Config::default());
+        // The next leader is among those that go.
+        let guests = [20, 21].map(|code| friends.invite(1, code, 0));
+        friends.wait_until_together(&[0, guests[0], guests[1]], 30);
+        friends.sim.run(Duration::from_secs(2));
+        friends.sim.kill(0);
+        friends.wait_until_together(&[1, 2, 3, 4, 5, 6], 30);
+        friends.restart(0);
+        friends.wait_until_together(&[0, 1, 2, 3, 4, 5, 6], 60);
+        assert_eq!(leader_of(&friends.sim, 0), Some(1), "seed {seed}");
+
+        // Nobody can take back a code above or beside itself.
+        friends.remove(guests[0], 1);
+        friends.remove(2, 3);
+        friends.sim.run(Duration::from_secs(5));
+        friends.wait_until_together(&[0, 1, 2, 3, 4, 5, 6, guests[0], guests[1]], 1);
+
+        friends.sim.kill(6);
+        friends.remove(0, 1);
+        friends.sim.run(Duration::from_secs(1));
+        let (staying, removed) = ([0, 2, 3, 4, 5], [1, guests[0], guests[1]]);
+        for peer in staying {
+            assert!(removed.iter().all(|removed| !friends.sim.node(peer).admits(*removed)), "seed {seed}");
+        }
+        friends.wait_until_together(&staying, 20);
+
+        // A friend who was away learns it from the others, although the founder has gone.
+        friends.sim.kill(0);
+        friends.restart(6);
+        friends.restart(1);
+        let late = friends.invite(0, 1, 1);
+        friends.sim.command(late, |_| Command::AddKnownPeers { known: vec![contact(2)] });
+        friends.sim.run(Duration::from_secs(30));
+        friends.wait_until_together(&[2, 3, 4, 5, 6], 60);
+        assert_eq!(friends.sim.node(6).status().members, 5, "seed {seed}");
+        assert!(!friends.sim.node(6).admits(1) && !friends.sim.node(2).admits(late), "seed {seed}");
+        assert!(friends.describe(1).is_removed && !friends.describe(2).is_removed, "seed {seed}");
+    }
+}
+
+#[test]
+fn two_halves_of_a_circle_find_each_other_again() {
+    for seed in seeds(4_120..4_132) {
+        let people = 4 + seed as u32 % 9;
+        let mut friends = Friends::gather(seed, people, Config::default());
+        let halves = (0..people).map(|peer| (peer % 2) as u8).collect();
+        friends.sim.set_conditions(Conditions { partition: halves, ..Conditions::default() });
+        friends.sim.run(Duration::from_secs(120));
+        assert_ne!(leader_of(&friends.sim, 0), leader_of(&friends.sim, 1), "seed {seed}");
+        friends.sim.set_conditions(Conditions::default());
+        friends.wait_until_together(&(0..people).collect::<Vec<_>>(), 90);
+    }
+}
+
+#[test]
+fn a_circle_comes_together_after_all_were_off() {
+    for seed in seeds(4_140..4_152) {
+        let people = 2 + seed as u32 % 11;
+        let all: Vec<_> = (0..people).collect();
+        let mut friends = Friends::gather(seed, people, Config::default());
+        all.iter().for_each(|peer| friends.sim.kill(*peer));
+        friends.sim.run(Duration::from_secs(60));
+        all.iter().for_each(|peer| friends.restart(*peer));
+        friends.wait_until_together(&all, 30);
+    }
+}
