@@ -88,6 +88,11 @@ impl<P: Peer> Ring<P> {
             return;
         }
         self.epochs.observe(join.epoch.unwrap_or(0));
+        let founder = self.roster.as_ref().and_then(|roster| roster.members.first());
+        if founder.is_some_and(|founder| founder.contact.peer == from && !founder.is(&join.me)) {
+            // The founder has left without a word. Otherwise, the members would send everybody to it for ever, even the founder itself.
+            self.on_peer_dead(ctx, from);
+        }
         if self.roster.is_some() {
             return self.on_join_small_ring(ctx, join);
         }

@@ -13,7 +13,7 @@ use derive_where::derive_where;
 use super::outgoing::NewOwner;
 use super::own_range::OwnRange;
 use super::successors::Successors;
-use super::{Join, Neighbours, NotJoined, Phase, Principal, Ring, RingCtx, RingEvent, RingMessage, RingTimer, Roster};
+use super::{Join, Neighbours, NotJoined, Nudge, Phase, Principal, Ring, RingCtx, RingEvent, RingMessage, RingTimer, Roster};
 use crate::address::{AddrRange, OverlayAddr};
 use crate::codec::List;
 use crate::context::Peer;
@@ -154,6 +154,9 @@ impl<P: Peer> Ring<P> {
             // during its next search for other rings, and not whenever a stranger writes.
             if self.is_founder() {
                 ctx.out.send(&member.contact, RingMessage::Roster(roster));
+            } else {
+                // The sender takes this member for its founder, and would wait for its rosters for ever.
+                ctx.out.send(&member.contact, RingMessage::Nudge(Nudge { leaving: true }));
             }
             ctx.out.emit(RingEvent::Seen(member.contact.clone()));
             if self.is_alone() {
