@@ -5,7 +5,7 @@ use std::fmt;
 use data_encoding::BASE32_NOPAD;
 use serde::{Deserialize, Serialize};
 
-use crate::problem::Problem;
+use crate::{names::is_deceptive, problem::Problem, spelling::fold};
 
 /// Default number of members at which a subgroup is full.
 pub const USUAL_SUBGROUP_SIZE: usize = 75;
@@ -32,6 +32,38 @@ pub fn check_network(name: &str) -> Result<(), Problem> {
             .hint("use 1 to 64 letters, digits, `-`, `_` and `.`"));
     }
     Ok(())
+}
+
+/// Most bytes of a circle's name, and of a note about a code.
+const MAX_TITLE: usize = 120;
+/// Most letters that the short name of a circle takes from its title. Paths of sockets contain them, and have only 103 bytes.
+const MAX_SHORT_NAME: usize = 24;
+
+/// Refuses a title that is empty or too long, or that could change a terminal's display.
+pub(crate) fn check_title(title: &str) -> Result<(), Problem> {
+    if title.trim().is_empty() || title.len() > MAX_TITLE || title.chars().any(is_deceptive) {
+        return Err(Problem::usage(format!("{title:?} is not a valid name"))
+            .hint(format!("use one line of at most {MAX_TITLE} bytes")));
+    }
+    Ok(())
+}
+
+/// Returns the name of a circle in links, folders and commands. It needs no quotes in a shell.
+pub(crate) fn shorten_title(title: &str) -> String {
+    if check_network(title).is_ok() {
+        return title.to_owned();
+    }
+    let folded = fold(title);
+    let words: Vec<_> = folded.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    let mut short = words.join("-");
+    // Titles in other scripts, and long ones, would all become the same.
+    if short.is_empty() || short.len() > MAX_SHORT_NAME || folded.chars().any(|c| !c.is_ascii() && c.is_alphanumeric())
+    {
+        short.truncate(MAX_SHORT_NAME);
+        let hash = blake3::hash(folded.as_bytes()).to_hex();
+        short = format!("{}-{hash:.6}", if short.is_empty() { "circle" } else { short.trim_end_matches('-') });
+    }
+    short
 }
 
 /// The secret of a closed network. Invitations contain it. The name alone leads nobody there, so it may be in every word list.
@@ -99,5 +131,21 @@ mod tests {
         assert_eq!((text.len(), NetworkSecret::try_from(text.clone())), (26, Ok(secret)));
         assert!(NetworkSecret::try_from(text[1..].to_owned()).is_err());
         assert!(!format!("{secret:?}").contains(&text));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_title_has_a_short_name_of_its_own() {
+        assert_eq!(shorten_title("Familie Müller"), "familie-muller");
+        assert_eq!(shorten_title("Our_Photos.2"), "Our_Photos.2");
+        let long = "a very long name for a very small circle, number ";
+        let short = ["家族", "友達", "📷", "../..", &format!("{long}1"), &format!("{long}2")].map(shorten_title);
+        assert!(short.iter().all(|name| check_network(name).is_ok()), "{short:?}");
+        assert_eq!(short.iter().collect::<std::collections::BTreeSet<_>>().len(), short.len());
+        assert!(["", " ", "a\nb", "\u{1b}[31m", "\u{202e}exe"].iter().all(|title| check_title(title).is_err()));
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use libp2p::{PeerId, identity::Keypair};
+use neblo_behaviour::protocol::circle::{Chain, Pass, Removal};
 use neblo_behaviour::protocol::context::Contact;
 use neblo_behaviour::protocol::cost::{JoinCost, week_of};
 use neblo_behaviour::protocol::directory::{
@@ -24,9 +25,9 @@ use neblo_behaviour::protocol::ring::{
 };
 use neblo_behaviour::protocol::seal::Keys;
 use neblo_behaviour::protocol::subgroup::{
-    AskMembers, AskSubgroup, EquivocationProof, JoinSubgroup, Lead, LeaderHello, LeaderRow, LeaveSubgroup,
-    MemberChange, MemberList, MoveTo, Moved, Redirect, Resources, SilentMember, Statement, SteppedDown, SubgroupInfo,
-    SubgroupMessage, Suspect,
+    AskMembers, AskPasses, AskSubgroup, CompareRemovals, EquivocationProof, JoinSubgroup, Lead, LeaderHello, LeaderRow,
+    LeaveSubgroup, MemberChange, MemberList, MoveTo, Moved, Passes, Redirect, Removals, Resources, SilentMember,
+    Statement, SteppedDown, SubgroupInfo, SubgroupMessage, Suspect, Vote,
 };
 use neblo_behaviour::protocol::{Blob, List};
 use neblo_behaviour::swarm::keys::SwarmKeys;
@@ -200,6 +201,11 @@ pub(crate) fn with_more() -> Vec<(&'static str, Frame<PeerId>)> {
             "path-open-counted",
             Frame::Path(PathMessage::Open(Open { id: 77, subgroup: place(0xaa), resume: [6; 16], left: Some(3) })),
         ),
+        ("path-up-ticket", Frame::Path(PathMessage::Up(Up { id: 77, sealed: blob(b"sealed"), ticket: Some([9; 16]) }))),
+        (
+            "path-down-ticket",
+            Frame::Path(PathMessage::Down(Down { id: 77, sealed: blob(b"sealed"), ticket: Some([9; 16]) })),
+        ),
         ("path-bind-early", Frame::Path(PathMessage::Bind(Bind { early: true, ..bind() }))),
         ("link-probe-patient", Frame::Link(LinkMessage { nonce: 42, answer: false, patient: true })),
     ]
@@ -321,7 +327,30 @@ fn subgroup() -> Vec<SubgroupMessage<PeerId>> {
         SubgroupMessage::LeaderNews(row()),
         SubgroupMessage::SteppedDown(SteppedDown {}),
         SubgroupMessage::SilentMember(SilentMember { subgroup: place(0xaa), member: Contact::bare(peer(4)) }),
+        SubgroupMessage::AskPasses(AskPasses {
+            proof: [7; 16],
+            friends: true,
+            peers: list(vec![blob(&peer(3).to_bytes())]),
+        }),
+        SubgroupMessage::Passes(Passes {
+            passes: list(vec![
+                Pass { chain: chain(), contact: contact(2), issued: NOW, signature: Blob::default() }.sign(&keys(2)),
+            ]),
+        }),
+        SubgroupMessage::CompareRemovals(CompareRemovals { digest: Some([8; 8]), answer: true }),
+        SubgroupMessage::Removals(Removals {
+            removals: list(vec![
+                Removal { by: chain(), code: blob(&keys(8).identity()), signature: Blob::default() }.sign(&keys(2)),
+            ]),
+        }),
+        SubgroupMessage::Vote(Vote { subgroup: Some(subgroup), leader: Some(contact(1)), asks: true }),
     ]
+}
+
+/// Peer 1 has founded a circle, and has invited peer 2 with the code 9.
+fn chain() -> Chain {
+    let invite = Chain::found(&keys(1)).invite(&keys(1), &keys(9), [9; 16], 1).unwrap();
+    invite.accept(&keys(9), &keys(2).identity()).unwrap()
 }
 
 fn bind() -> Bind<PeerId> {
@@ -488,6 +517,11 @@ fn name(frame: &Frame<PeerId>) -> String {
             SubgroupMessage::LeaderNews(_) => "leader-news",
             SubgroupMessage::SteppedDown(_) => "stepped-down",
             SubgroupMessage::SilentMember(_) => "silent-member",
+            SubgroupMessage::AskPasses(_) => "ask-passes",
+            SubgroupMessage::Passes(_) => "passes",
+            SubgroupMessage::CompareRemovals(_) => "compare-removals",
+            SubgroupMessage::Removals(_) => "removals",
+            SubgroupMessage::Vote(_) => "vote",
         },
         Frame::Path(message) => match message {
             PathMessage::Open(_) => "open",

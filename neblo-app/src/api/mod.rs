@@ -7,6 +7,7 @@
 //! A command calls [`Client`]. In the node, `server` passes the request to [`Service`](crate::node::Service). The other modules define
 //! requests and answers, which `--json` prints too. `docs/json.md` documents them for users.
 
+mod circle;
 mod client;
 mod computers;
 mod drafts;
@@ -24,6 +25,7 @@ mod types;
 
 use std::path::{Path, PathBuf};
 
+pub use circle::*;
 pub(crate) use client::cut_off;
 pub use client::{Client, Lines};
 pub use computers::Computers;

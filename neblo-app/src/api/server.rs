@@ -23,8 +23,9 @@ use tokio_util::sync::CancellationToken;
 use super::{
     CommandGetRequest, CommandInvitation, CommandPublishRequest, CommandSearchEvent, CommandSearchRequest,
     ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedPublishRequest, FolderListing, FolderRequest,
-    GetEvent, LatestRequest, ListedPublication, ListedTransfer, MAX_SOCKET_PATH, NodeUse, Paths, Peer, PublishEvent,
-    SearchEvent, Status, Transfer, UnexposeRequest, UnpublishRequest, Unpublished, page, socket_path,
+    GetEvent, InviteRequest, LatestRequest, ListedCode, ListedPublication, ListedTransfer, MAX_SOCKET_PATH, NodeUse,
+    Paths, Peer, PublishEvent, RemoveRequest, SearchEvent, Status, Transfer, UnexposeRequest, UnpublishRequest,
+    Unpublished, page, socket_path,
 };
 use crate::{
     node::{DataDir, Service},
@@ -128,7 +129,9 @@ pub(crate) fn build_router(service: Service) -> Router {
         .route("/v1/allow-weak", post(allow_weak))
         .route("/v1/peers", get(peers))
         .route("/v1/paths", get(paths))
-        .route("/v1/invitation", get(invitation))
+        .route("/v1/invitation", get(invitation).post(invite))
+        .route("/v1/codes", get(codes))
+        .route("/v1/codes/remove", post(remove_codes))
         .route("/v1/publications", get(publications))
         .route("/v1/publish", post(publish))
         // An older node would ignore `clean` and `no_dates`. It refuses this route.
@@ -209,8 +212,26 @@ async fn allow_weak(State(service): State<Service>, Json(allow): Json<bool>) -> 
     Ok(Json(service.allow_weak(allow).await?))
 }
 
-async fn invitation(State(service): State<Service>) -> Result<Json<CommandInvitation>, ErrorResponse> {
-    Ok(Json(service.invitation_for_command()?))
+async fn invitation(service: State<Service>) -> Result<Json<CommandInvitation>, ErrorResponse> {
+    invite(service, Json(InviteRequest::default())).await
+}
+
+async fn invite(
+    State(service): State<Service>,
+    Json(request): Json<InviteRequest>,
+) -> Result<Json<CommandInvitation>, ErrorResponse> {
+    Ok(Json(service.invite(request).await?))
+}
+
+async fn codes(State(service): State<Service>) -> Result<Json<Vec<ListedCode>>, ErrorResponse> {
+    Ok(Json(service.list_codes().await?))
+}
+
+async fn remove_codes(
+    State(service): State<Service>,
+    Json(request): Json<RemoveRequest>,
+) -> Result<Json<Vec<ListedCode>>, ErrorResponse> {
+    Ok(Json(service.remove_codes(&request.code).await?))
 }
 
 async fn peers(State(service): State<Service>) -> Json<Vec<Peer>> {

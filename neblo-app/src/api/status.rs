@@ -55,6 +55,9 @@ pub struct Status {
     /// The computers of a small network. `None` in a larger one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub computers: Option<super::Computers>,
+    /// The circle, if the network is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub circle: Option<super::Circle>,
     /// Whether the user agrees to share among fewer than four computers. `None` if nobody has asked yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allows_weak: Option<bool>,
@@ -64,6 +67,14 @@ pub struct Status {
     /// The user's next step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_step: Option<String>,
+}
+
+impl Status {
+    /// Counts those among whom a user hides, the user included: people in a circle, or else the computers of a small network.
+    pub(crate) fn count_people(&self) -> Option<usize> {
+        let computers = self.computers.as_ref().map(|computers| computers.here);
+        self.circle.as_ref().map(|circle| circle.people_here).or(computers)
+    }
 }
 
 /// Reachability of a node.

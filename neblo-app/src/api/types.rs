@@ -31,6 +31,9 @@ pub(crate) struct CommandInvitation {
     /// The user's next step if the code does not work everywhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) next_step: Option<String>,
+    /// In a circle: most people that the code counts as. With 0, its computers count as the inviter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) people: Option<u8>,
 }
 
 /// A peer in an invitation.

@@ -42,12 +42,14 @@ impl Env {
             return Ok(());
         }
         let status: api::Status = client.get("/v1/status").await?;
-        let Some(computers) = status.computers.filter(|computers| (2..4).contains(&computers.here)) else {
-            return Ok(());
+        let is_alone = status.subgroup.as_ref().is_none_or(|subgroup| subgroup.members < 2)
+            && status.computers.as_ref().is_none_or(|computers| computers.here < 2);
+        let people = status.count_people().filter(|people| *people < 4 && !is_alone && status.allows_weak.is_none());
+        let Some(people) = people else { return Ok(()) };
+        let computers = match &status.computers {
+            Some(computers) if computers.here <= people => computers.to_string(),
+            _ => format!("all computers behind one code count as one person, so you are only {people}"),
         };
-        if status.allows_weak.is_some() {
-            return Ok(());
-        }
         let question = format!(
             "{computers}.\nWith fewer than 4, the others can tell what you share, search and fetch.\nDo you trust everybody in {}? Then \
              you need not wait, now and later.",

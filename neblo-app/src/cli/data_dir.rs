@@ -11,6 +11,7 @@ use etcetera::BaseStrategy;
 use crate::{
     api::socket_path,
     config::{CONFIG_FILE, Config, settings},
+    network::shorten_title,
     node::{DataDir, IDENTITY_FILE},
     problem::{Code, Problem},
 };
@@ -71,6 +72,12 @@ impl DataDirs {
         };
         all.retain(|dir| dir.join(IDENTITY_FILE).exists());
         all
+    }
+
+    /// Returns the short name of the user's circle with this title. Other text stays as it is.
+    pub(super) fn find_short_name(&self, typed: String) -> String {
+        let short = shorten_title(&typed);
+        if short != typed && self.list_used().iter().any(|dir| read_network(dir) == short) { short } else { typed }
     }
 
     /// The directory of the node to talk to: that of `network`, or of the only running node.

@@ -13,30 +13,64 @@ use crate::{
     problem::Problem,
 };
 
+/// Longest code to draw. Its QR code has version 13, which is 77 columns wide with its border.
+const MAX_DRAWN: usize = 619;
+
 /// Print a code for a friend to join this network
 ///
 /// Your friend runs `neblo join CODE`. The code contains the network's name and settings, and the addresses of up to
 /// three peers. Anyone who has it can join, so give it only to friends.
-#[derive(Debug, Args)]
+///
+/// In a network from `neblo new`, all who use one code count as one person, so that nobody gains by running many nodes.
+/// The founder therefore makes a code for each friend. `neblo remove` takes one back.
+#[derive(Debug, Default, Args)]
 #[command(after_help = "\
 Examples:
   neblo invite
+  neblo invite --for Ada
+  neblo invite --for 'class 7b' --people 25
   neblo invite --json | jq -r .code
-
 In a terminal, it also prints a QR code.")]
-pub(super) struct Invite {}
+pub(super) struct Invite {
+    /// A note for yourself, by which you can take the code back
+    #[arg(long = "for", value_name = "NAME")]
+    name: Option<String>,
+
+    /// As the founder: one code for up to so many people
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=150))]
+    people: Option<u8>,
+
+    /// The code is for another computer of yours
+    #[arg(long, conflicts_with = "people")]
+    mine: bool,
+}
 
 impl Invite {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
-        let told: api::CommandInvitation = env.client()?.get("/v1/invitation").await?;
+        let request = api::InviteRequest { name: self.name, people: self.people.or(self.mine.then_some(0)) };
+        let client = env.client()?;
+        let told: api::CommandInvitation = match request {
+            // A node of release 0.2 may still be running.
+            api::InviteRequest { name: None, people: None } => client.get("/v1/invitation").await?,
+            request => client.post("/v1/invitation", &request).await?,
+        };
         let code = &told.invitation.code;
         if !env.out.json() && env.out.interactive() && std::io::stdout().is_terminal() {
-            if has_unicode() {
+            if has_unicode() && code.len() <= MAX_DRAWN {
                 env.out.say(draw(code, has_colours())?);
             }
             env.out.say("your friend runs `neblo join CODE` with this code:");
         }
         env.out.data(&told, |told| told.invitation.code.clone());
+        match told.people {
+            Some(0) if !self.mine => env
+                .out
+                .say("note: your friend counts as one person with you; a code from the founder hides everybody better"),
+            Some(1) => {
+                env.out.say("note: this code is for one friend; make another for the next: neblo invite --for NAME")
+            }
+            _ => {}
+        }
         if let Some(limit) = explain_limit(&told) {
             env.out.say(limit);
         }

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     api::{self, Client},
-    codes::invitation::Invitation,
+    codes::invitation::{CircleInvitation, Invitation, JoinCode},
     config::{
         CONFIG_FILE, Config, Overrides, Policy, bootstrap_peer,
         settings::{self, Shared},
@@ -66,9 +66,10 @@ impl Join {
         } else {
             self.code.concat()
         };
-        let invitation: Invitation = code.parse().map_err(|error: crate::codes::invitation::InvitationError| {
-            Problem::usage(error.to_string()).hint(error.hint())
-        })?;
+        let JoinCode { invitation, circle } =
+            code.parse().map_err(|error: crate::codes::invitation::InvitationError| {
+                Problem::usage(error.to_string()).hint(error.hint())
+            })?;
         let network = &invitation.split_network().0.to_owned();
         if let Some(named) = env.network.as_ref().filter(|named| *named != network) {
             return Err(Problem::usage(format!("the code is for network {network}, not for {named}"))
@@ -87,7 +88,7 @@ impl Join {
         // Reports errors in the settings before anything is written.
         let before = Config::load(&data_dir, Overrides::default())?;
         claim(&data_dir, network)?;
-        save(&data_dir, &invitation, &before, self.same_network, env.out)?;
+        save(&data_dir, &invitation, circle.as_ref(), &before, self.same_network, env.out)?;
         let starts_in_background = self.reach.starts_in_background();
         save_announced(&data_dir, self.reach.announced())?;
         let over = Overrides { network: Some(network.clone()), ..self.reach.overrides() };
@@ -112,7 +113,9 @@ async fn stop_newcomer(env: &Env, data_dir: &Path, network: &str) -> Result<(), 
         return Err(refusal.hint("to be in both networks, choose a new folder with --data-dir"));
     }
     let client = Client::new(data_dir);
-    if !client.get::<api::Status>("/v1/status").await.is_ok_and(|status| status.ring.is_none()) {
+    let is_outside =
+        |status: api::Status| status.ring.is_none() || status.circle.is_some_and(|circle| circle.is_removed);
+    if !client.get("/v1/status").await.is_ok_and(is_outside) {
         return Err(refusal.hint(format!("to use this code, run `{}`, and join again", env.write_command("stop"))));
     }
     env.out.say("your node has not got in with its last code, so it starts again with this one");
@@ -140,6 +143,7 @@ async fn report_entry(out: Output, client: &Client) -> Result<(), Problem> {
 fn save(
     data_dir: &Path,
     invitation: &Invitation,
+    circle: Option<&CircleInvitation>,
     before: &Config,
     same_network: bool,
     out: Output,
@@ -157,16 +161,21 @@ fn save(
     let known = known_peers(&data.remembered(), before, network);
     // If no member has let this node in yet, there is nothing to merge. Its last invitation may have been too old.
     let is_new = known.is_empty() || data.is_only_invited(network);
-    if !is_new && before.network == *network && before.secret != secret {
+    if !is_new && before.network == *network && (before.secret != secret || is_other_circle(&data, circle)?) {
         return Err(Problem::usage(format!("you are already in another network named {network}"))
             .hint("to be in both, choose a new folder with --data-dir"));
     }
-    if !is_new && !invitation.peers.iter().any(|peer| known.contains(&peer.id)) && !same_network {
+    // Nobody can merge two circles.
+    if !is_new && circle.is_none() && !invitation.peers.iter().any(|peer| known.contains(&peer.id)) && !same_network {
         let merges = format!(
             "you are already in a network named {network}, but know nobody in this code; if it is for another one, \
              both become one, and all members can find what you publish"
         );
         confirm(out, &merges, "--same-network, or keep the networks apart with --data-dir and a new folder")?;
+    }
+    match circle {
+        Some(CircleInvitation { title, invite }) => data.accept_invite(invite, title)?,
+        None => data.save_membership(None)?,
     }
     if is_new {
         data.set_invited(Some(network))?;
@@ -180,6 +189,14 @@ fn save(
         bootstrap: invitation.bootstrap(),
     };
     settings::save(&data.path().join(CONFIG_FILE), &shared)
+}
+
+/// Whether the code has another founder than this node's circle, or only one of both is a circle.
+///
+/// Any member knows the secret, and could otherwise lure a friend into a circle of false nodes.
+fn is_other_circle(data: &DataDir, circle: Option<&CircleInvitation>) -> Result<bool, Problem> {
+    let own = data.read_membership()?.map(|membership| membership.read_chain()).transpose()?;
+    Ok(own.as_ref().map(|chain| &chain.founder) != circle.map(|circle| &circle.invite.inviter.founder))
 }
 
 /// All peers that a node knows in a network.

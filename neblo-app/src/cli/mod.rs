@@ -18,6 +18,7 @@ mod new;
 mod open;
 mod peers;
 mod publish;
+mod remove;
 mod search;
 mod service;
 mod status;
@@ -95,6 +96,7 @@ enum Command {
     Service(service::Service),
     Join(join::Join),
     Invite(invite::Invite),
+    Remove(remove::Remove),
     Publish(publish::Publish),
     List(list::List),
     Unpublish(unpublish::Unpublish),
@@ -241,8 +243,9 @@ pub fn main() -> ExitCode {
 fn run(cli: Cli, out: Output) -> anyhow::Result<()> {
     start_log(out);
     let data_dirs = DataDirs::new(cli.data_dir)?;
-    cli.network.as_deref().map_or(Ok(()), check_network)?;
-    let env = Env { data_dirs, network: cli.network, out };
+    let network = cli.network.map(|typed| data_dirs.find_short_name(typed));
+    network.as_deref().map_or(Ok(()), check_network)?;
+    let env = Env { data_dirs, network, out };
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("cannot start the runtime")?;
     let done = runtime.block_on(async {
@@ -257,6 +260,7 @@ fn run(cli: Cli, out: Output) -> anyhow::Result<()> {
             Command::Service(command) => interruptible(command.run(&env)).await,
             Command::Networks(command) => interruptible(command.run(&env)).await,
             Command::Invite(command) => interruptible(command.run(&env)).await,
+            Command::Remove(command) => interruptible(command.run(&env)).await,
             Command::Publish(command) => interruptible(command.run(&env)).await,
             Command::List(command) => interruptible(command.run(&env)).await,
             Command::Unpublish(command) => interruptible(command.run(&env)).await,

@@ -11,33 +11,37 @@ use super::{
 };
 use crate::{
     config::{
-        CONFIG_FILE, Config, Overrides, check_network,
+        CONFIG_FILE, Config, Overrides,
         settings::{self, Shared},
     },
-    network::NetworkSecret,
-    node::DataDir,
+    network::{NetworkSecret, check_title, shorten_title},
+    node::{DataDir, membership::Membership},
     problem::Problem,
 };
 
 /// Found a network for your friends, run its first node, and print an invitation
 ///
 /// The node runs in the background until `neblo stop`. Only people with an invitation can find the network and join it.
+/// Members can see who invited whom.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   neblo new our-photos
+  neblo new Familie Müller
   neblo new our-photos --listen /ip4/0.0.0.0/tcp/4001")]
 pub(super) struct New {
     /// Name of the network, as your friends will see it
-    name: String,
+    #[arg(required = true)]
+    name: Vec<String>,
     #[command(flatten)]
     reach: ReachArgs,
 }
 
 impl New {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
-        let name = &self.name;
-        check_network(name)?;
+        let title = self.name.join(" ").trim().to_owned();
+        check_title(&title)?;
+        let name = &shorten_title(&title);
         let data_dir = env.data_dirs.choose_for_node(Some(name))?;
         if is_running(&data_dir) || was_used(&data_dir, name)? {
             return Err(Problem::usage(format!("you are already in a network named {name}"))
@@ -53,13 +57,19 @@ impl New {
             policy: before.paths.policy,
             bootstrap: Vec::new(),
         };
+        found(&data_dir, title)?;
         settings::save(&data_dir.join(CONFIG_FILE), &shared)?;
         save_announced(&data_dir, self.reach.announced())?;
         let over = self.reach.overrides();
         background::start(env, &data_dir, write_node_args(&data_dir, name, &over)).await?;
         let there = Env { data_dirs: env.data_dirs.clone(), network: Some(name.clone()), out: env.out };
-        Invite {}.run(&there).await
+        Invite::default().run(&there).await
     }
+}
+
+fn found(data_dir: &std::path::Path, title: String) -> Result<(), Problem> {
+    let data = DataDir::open(data_dir)?;
+    data.save_membership(Some(&Membership::found(&data.identity()?, title)))
 }
 
 /// Whether a node has run in this directory and network.

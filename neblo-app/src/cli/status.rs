@@ -76,8 +76,8 @@ fn describe(status: &api::Status) -> String {
     } else {
         format!("NOT READY: {}", explain_wait(status))
     };
-    let mut text =
-        format!("{state}\nnetwork     {}\nsharing     {}", status.network, count_shared(status.publications));
+    let network = status.circle.as_ref().map_or(&status.network, |circle| &circle.title);
+    let mut text = format!("{state}\nnetwork     {network}\nsharing     {}", count_shared(status.publications));
     if let Some(privacy) = describe_privacy(status) {
         text.push_str(&format!("\nprivacy     {privacy}"));
     }
@@ -102,10 +102,13 @@ fn count_shared(publications: usize) -> String {
 
 /// Says how well the node's user is hidden, if others could guess.
 fn describe_privacy(status: &api::Status) -> Option<String> {
-    let here = status.computers.as_ref()?.here;
+    let here = status.count_people()?;
     match here {
-        ..2 => None,
-        2 | 3 => Some("with so few here, the others can tell what you share, search and fetch".to_owned()),
+        ..2 if status.computers.as_ref().is_some_and(|computers| computers.here < 2) => None,
+        ..4 => Some("with so few here, the others can tell what you share, search and fetch".to_owned()),
+        _ if status.circle.is_some() => {
+            Some(format!("others must guess which of {here} people you are; more friends hide you better"))
+        }
         _ => Some(format!("others must guess which of {here} you are; more friends hide you better")),
     }
 }
@@ -140,6 +143,7 @@ fn describe_details(status: &api::Status) -> String {
         )),
         None => text.push_str("subgroup    none\n"),
     }
+    let others = if status.circle.is_some() { "people" } else { "peers" };
     let api::PathState { ready, building, later } = &status.paths;
     for (state, names) in [("ready", ready), ("being built", building), ("when needed", later)] {
         if !names.is_empty() {
@@ -147,7 +151,7 @@ fn describe_details(status: &api::Status) -> String {
         }
     }
     text.push_str(&format!(
-        "anonymity   among {} peers{}\n",
+        "anonymity   among {} {others}{}\n",
         status.anonymity_set,
         if status.anonymity_set < 11 { " (weak)" } else { "" },
     ));
@@ -162,7 +166,7 @@ fn describe_details(status: &api::Status) -> String {
         human(status.relayed_bytes)
     ));
     if let Some(odds) = status.odds_of_exposure {
-        text.push_str(&describe_odds(odds, status.anonymity_set));
+        text.push_str(&describe_odds(odds, status.anonymity_set, others));
     }
     text.push_str(&describe_clock(status.clock_ahead));
     let services = status.services;
@@ -180,9 +184,9 @@ fn describe_details(status: &api::Status) -> String {
 }
 
 /// Describes the chance that colluders know your paths, if a tenth of the peers collude.
-fn describe_odds(percent: u8, peers: usize) -> String {
+fn describe_odds(percent: u8, peers: usize, others: &str) -> String {
     let colluding = peers.div_ceil(10);
-    format!("\nodds        {percent} % chance of exposure if {colluding} of your {peers} peers work together")
+    format!("\nodds        {percent} % chance of exposure if {colluding} of your {peers} {others} work together")
 }
 
 /// Clock difference in seconds above which the user is warned.

@@ -3,18 +3,22 @@
 //! Version 1 has these fields in its envelope: flags, join cost, subgroup size and secret if flags say so, network name and number of
 //! peers. For each peer it has the id, the number of addresses, and the addresses as binary multiaddrs. Names, ids and addresses start
 //! with their length in one byte.
+//!
+//! Version 2 leads to a circle. Its title and its [`Invite`] come before those fields. The invite starts with its length in two bytes.
 
 use std::{fmt, str::FromStr};
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::protocol::cost::MAX_JOIN_COST;
+use neblo_behaviour::{protocol::cost::MAX_JOIN_COST, swarm::circle::Invite};
 
 use super::{
     address::bootstrap_peer,
     envelope::{self, CodeError, Fields, push_count, push_field},
     scheme::Scheme,
 };
-use crate::network::{NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network, split_full_name, write_full_name};
+use crate::network::{
+    NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network, check_title, split_full_name, write_full_name,
+};
 
 /// The prefix of a code.
 pub const SCHEME: &str = Scheme::Invitation.prefix();
@@ -26,6 +30,7 @@ pub const MAX_ADDRESSES: usize = 2;
 /// Longest code with a third peer. In capitals, it fits a QR code of version 8, which is 49 modules wide.
 const MAX_QR_LEN: usize = 279;
 const VERSION: u8 = 1;
+const VERSION_FOR_CIRCLES: u8 = 2;
 /// Set if the network uses the paper's path policy.
 const FLAG_PAPER: u8 = 1;
 /// Set if the code has a subgroup size, because it is not the default.
@@ -50,6 +55,21 @@ pub struct Invitation {
     pub subgroup_size: u8,
     /// Peers to join through.
     pub peers: Vec<InvitedPeer>,
+}
+
+/// A whole code: the way to a network, and for a circle the right to enter it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct JoinCode {
+    pub(crate) invitation: Invitation,
+    pub(crate) circle: Option<CircleInvitation>,
+}
+
+/// The part of a code that only circles have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct CircleInvitation {
+    /// The circle's name, as its founder typed it.
+    pub(crate) title: String,
+    pub(crate) invite: Invite,
 }
 
 /// A peer to join through.
@@ -235,10 +255,43 @@ impl FromStr for Invitation {
 
     /// Parses a pasted code, in either case, with or without other words around it.
     fn from_str(text: &str) -> Result<Self, InvitationError> {
-        match envelope::read(Scheme::Invitation, text)? {
-            (VERSION, fields) => Ok(Self::decode(&fields)?),
-            _ => Err(InvitationError::Newer),
-        }
+        text.parse().map(|code: JoinCode| code.invitation)
+    }
+}
+
+impl CircleInvitation {
+    fn decode(fields: &mut Fields<'_>) -> Result<Self, CodeError> {
+        let title = std::str::from_utf8(fields.read_field()?).ok().filter(|title| check_title(title).is_ok());
+        let title = title.ok_or(CodeError::Senseless("the name of its network is malformed"))?.to_owned();
+        let len = usize::from(u16::from_be_bytes(fields.read_array()?));
+        let invite = fields.0.split_off(..len).and_then(|bytes| Invite::from_bytes(bytes).ok());
+        Ok(Self { title, invite: invite.ok_or(CodeError::Senseless("it does not say who invites"))? })
+    }
+}
+
+impl fmt::Display for JoinCode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(CircleInvitation { title, invite }) = &self.circle else { return self.invitation.fmt(f) };
+        let (mut bytes, invite) = (Vec::new(), invite.to_bytes());
+        push_field(&mut bytes, title.as_bytes());
+        bytes.extend(u16::try_from(invite.len()).unwrap_or(u16::MAX).to_be_bytes());
+        bytes.extend(invite.into_iter().chain(self.invitation.encode()));
+        f.write_str(&envelope::write(Scheme::Invitation, VERSION_FOR_CIRCLES, &bytes))
+    }
+}
+
+impl FromStr for JoinCode {
+    type Err = InvitationError;
+
+    fn from_str(text: &str) -> Result<Self, InvitationError> {
+        let (version, bytes) = envelope::read(Scheme::Invitation, text)?;
+        let mut fields = Fields(&bytes);
+        let circle = match version {
+            VERSION => None,
+            VERSION_FOR_CIRCLES => Some(CircleInvitation::decode(&mut fields)?),
+            _ => return Err(InvitationError::Newer),
+        };
+        Ok(Self { invitation: Invitation::decode(fields.0)?, circle })
     }
 }
 

@@ -4,7 +4,7 @@ use std::{
     fs, io,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -24,6 +24,8 @@ use crate::{
 const BUDGET: Duration = Duration::from_millis(20);
 /// SQLite instructions between two checks of the time, which take some microseconds.
 const STEPS: i32 = 500;
+/// Most time that counts for so many instructions. A busy machine may pause a small search for longer than its whole budget.
+const SLOWEST_CHECK: Duration = Duration::from_micros(100);
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, IndexError>>;
 
@@ -61,18 +63,23 @@ pub(super) struct Database {
 #[derive(Default)]
 struct Deadline {
     at: Mutex<Option<Instant>>,
+    /// Checks that pass in any case.
+    free_checks: AtomicU64,
     passed: AtomicBool,
 }
 
 impl Deadline {
-    fn set(&self, at: Option<Instant>) {
-        *self.at.lock() = at;
+    fn set(&self, budget: Option<Duration>) {
+        *self.at.lock() = budget.and_then(|budget| Instant::now().checked_add(budget));
+        let free_checks = budget.unwrap_or_default().div_duration_f64(SLOWEST_CHECK) as u64;
+        self.free_checks.store(free_checks, Ordering::Relaxed);
         self.passed.store(false, Ordering::Relaxed);
     }
 
     fn is_over(&self) -> bool {
         let at = *self.at.lock();
-        let over = at.is_some_and(|at| Instant::now() >= at);
+        let is_free = self.free_checks.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let over = is_free.is_err() && at.is_some_and(|at| Instant::now() >= at);
         if over {
             self.passed.store(true, Ordering::Relaxed);
         }
@@ -187,7 +194,7 @@ impl Database {
 
     pub(super) fn search(&mut self, query: &Query, limit: usize, budget: Duration) -> Result<Vec<u64>, IndexError> {
         let statement = sql::translate(query, limit);
-        self.deadline.set(Instant::now().checked_add(budget));
+        self.deadline.set(Some(budget));
         let found = self.select(&statement);
         let passed = self.deadline.passed.load(Ordering::Relaxed);
         self.deadline.set(None);

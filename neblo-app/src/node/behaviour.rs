@@ -46,7 +46,7 @@ use neblo_behaviour::swarm::address::is_loopback;
 
 use neblo_behaviour::{
     protocol::subgroup::Resources,
-    swarm::{QuicWindows, SwarmConfig},
+    swarm::{QuicWindows, SwarmConfig, circle::Circle},
 };
 
 use self::circuit_queue::CircuitQueue;
@@ -112,10 +112,11 @@ impl std::fmt::Debug for Behaviour {
     }
 }
 
-pub(super) fn build_swarm(key: Keypair, config: &Config) -> Result<Swarm<Behaviour>, Problem> {
+pub(super) fn build_swarm(key: Keypair, config: &Config, circle: Option<Circle>) -> Result<Swarm<Behaviour>, Problem> {
     let failed = |error: &dyn std::fmt::Display| Problem::failed(format!("cannot set up the transports: {error}"));
     let relaying = SwarmConfig::default().with_relay_rate(config.limits.relayed_rate.bytes());
-    let protocol = configure_protocol(config);
+    let mut protocol = configure_protocol(config);
+    protocol.circle = circle;
     let windows = QuicWindows::of(&protocol);
     let neblo = neblo_behaviour::Behaviour::with_swarm_config(&key, protocol, relaying);
     // Incoming connections fill at most three quarters, so the node can always dial peers it needs.

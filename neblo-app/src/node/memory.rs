@@ -37,6 +37,9 @@ pub struct Remembered {
     pub outside: BTreeMap<String, Vec<Multiaddr>>,
     /// Members of small networks, by network: the peer id, and when it was last here, in seconds since 1970.
     pub seen: BTreeMap<String, BTreeMap<String, u64>>,
+    /// Friends and removals of this node's circle, in hex digits.
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(super) circle: Arc<str>,
     /// Those that are here now.
     #[serde(skip)]
     pub(super) present: BTreeSet<String>,

@@ -7,12 +7,13 @@
 //! | starts and ends with `neblo up` | `run` |
 //! | joins the network, and tells its user about it | `join`, `name_lookup`, `ready`, `trouble` |
 //! | stays reachable behind home routers | `reach` |
-//! | keeps its identity and the peers that it knows | `datadir`, `memory` |
+//! | keeps its identity and the peers that it knows | `datadir`, `memory`, `membership` |
 
 mod behaviour;
 mod circle;
 mod datadir;
 mod join;
+pub(crate) mod membership;
 mod memory;
 mod muxer;
 mod name_lookup;
@@ -61,7 +62,7 @@ impl Node {
     /// Starts a node. It listens but has not joined a ring yet.
     pub async fn start(data: DataDir, config: Config) -> Result<Self, Problem> {
         let data = Arc::new(data);
-        let swarm = behaviour::build_swarm(data.identity()?, &config)?;
+        let swarm = behaviour::build_swarm(data.identity()?, &config, data.read_circle()?)?;
         let handle = swarm.behaviour().neblo.handle();
         let (net, swarm) = net::start(swarm, &config, data.clone()).await?;
         prefer_relays(&handle, &data, &config.network).await;

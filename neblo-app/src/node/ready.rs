@@ -32,6 +32,19 @@ pub(super) fn explain_few(computers: &Computers) -> Problem {
     }
 }
 
+/// Explains that the computers of a circle belong to too few people.
+pub(super) fn explain_few_people(people: usize) -> Problem {
+    let people = if people < 2 { "one person".to_owned() } else { format!("{people} people") };
+    let message = format!(
+        "the computers here count as {people}, because all behind one code count as one; with fewer than {}, the others can tell what \
+         you do",
+        AnonymitySet::LEAST
+    );
+    Problem::new(Code::Unreachable, message).hint(
+        "if you trust them, add --allow-weak to your commands; otherwise wait for friends with codes of their own",
+    )
+}
+
 /// Reports changes until the node stops.
 pub(super) async fn report_readiness(service: Service, out: Output) {
     let (mut was_ready, mut has_explained, mut seconds) = (false, false, 0_u64);
@@ -121,6 +134,11 @@ pub(crate) fn explain_wait(status: &Status) -> Problem {
         ),
         Some(nodes) if nodes < needed => {
             return explain_few(status.computers.as_ref().unwrap_or(&Computers { here: nodes, away: Vec::new() }));
+        }
+        Some(_)
+            if needed > 2 && status.circle.as_ref().is_some_and(|circle| (1..needed).contains(&circle.people_here)) =>
+        {
+            return explain_few_people(status.count_people().unwrap_or(1));
         }
         Some(_) => (
             "the node is still finding ways to the others".to_owned(),

@@ -99,3 +99,100 @@ fn a_founder_can_join_with_the_code_of_somebody_who_could_not_join() {
         wait_until(SOON, "both are in", || (count() == Some(1)).then_some(()));
     }
 }
+
+/// A node in the background, as `neblo new` and `neblo join` start it.
+struct Member(std::path::PathBuf);
+
+impl Member {
+    fn start(dir: &Path, name: &str, command: &[&str]) -> (Self, Vec<serde_json::Value>) {
+        let member = Self(dir.join(name));
+        fs::create_dir_all(&member.0).unwrap();
+        if command[0] == "new" {
+            fs::write(member.0.join("neblo.toml"), "join_cost = 0\n").unwrap();
+        }
+        let lines = member.ask(&[command, &LISTEN].concat());
+        (member, lines)
+    }
+
+    fn join(dir: &Path, name: &str, code: &str) -> Self {
+        Self::start(dir, name, &["join", code, "--background"]).0
+    }
+
+    fn run(&self, args: &[&str]) -> crate::harness::Finished {
+        run(&[args, &["--data-dir", self.0.to_str().unwrap()]].concat())
+    }
+
+    fn ask(&self, args: &[&str]) -> Vec<serde_json::Value> {
+        self.run(&[args, &["--json"]].concat()).expect(0).json()
+    }
+
+    fn invite(&self, args: &[&str]) -> String {
+        self.ask(&[&["invite"], args].concat())[0]["code"].as_str().unwrap().to_owned()
+    }
+
+    fn wait_for(&self, what: &str, holds: impl Fn(&serde_json::Value) -> bool) {
+        wait_until(3 * SOON, what, || holds(&self.ask(&["status"])[0]).then_some(()));
+    }
+
+    fn wait_for_members(&self, computers: u64, people: u64) {
+        self.wait_for(&format!("{computers} computers of {people} people"), |status| {
+            let is_whole = status["subgroup"]["members"] == computers && status["ring"]["successors"] == computers - 1;
+            is_whole && status["circle"]["people_here"] == people
+        });
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.run(&["stop"]);
+    }
+}
+
+#[test]
+fn a_circle_counts_people_and_takes_codes_back() {
+    let dir = tempdir().unwrap();
+    let dir = dir.path();
+    let (founder, founded) = Member::start(dir, "founder", &["new", "Familie Müller"]);
+    let first = Member::join(dir, "first", founded[1]["code"].as_str().unwrap());
+    let code = founder.invite(&["--for", "Second"]);
+    let second = Member::join(dir, "second", &code);
+    let laptop = Member::join(dir, "laptop", &second.invite(&[]));
+    second.run(&["invite", "--people", "9"]).expect(2);
+
+    // Four computers of three people hide nobody.
+    first.wait_for_members(4, 3);
+    assert!(first.run(&["status", "--network", "Familie Müller"]).expect(0).stdout.contains("Familie Müller"));
+    let (source, target) = (dir.join("photo.txt"), dir.join("copy.txt"));
+    fs::write(&source, "Sunday").unwrap();
+    let refused = first.run(&["publish", source.to_str().unwrap()]).expect(5);
+    assert!(refused.stderr.contains("--allow-weak"), "{}", refused.stderr);
+
+    let third = Member::join(dir, "third", &founder.invite(&[]));
+    [&first, &third].iter().for_each(|member| member.wait_for_members(5, 4));
+    let link = first.ask(&["publish", source.to_str().unwrap()])[0]["link"].as_str().unwrap().to_owned();
+    third.run(&["get", &link, "-o", target.to_str().unwrap()]).expect(0);
+    assert_eq!(fs::read_to_string(&target).unwrap(), "Sunday");
+
+    // The third friend is away while the founder removes the second, and the founder is away when it returns.
+    third.run(&["stop"]).expect(0);
+    founder.run(&["remove", "nobody"]).expect(4);
+    assert_eq!(founder.ask(&["remove", "second"])[0]["computers"], 2);
+    first.wait_for_members(2, 2);
+    assert_eq!(
+        founder.ask(&["remove"]).iter().map(|code| code["is_removed"] == true).collect::<Vec<_>>(),
+        [false, true, false]
+    );
+    founder.run(&["stop"]).expect(0);
+    third.run(&[&["up", "--background"][..], &LISTEN].concat()).expect(0);
+    third.wait_for_members(2, 2);
+    founder.run(&[&["up", "--background"][..], &LISTEN].concat()).expect(0);
+    drop(laptop);
+
+    // The code lets nobody in any more, and says so. A new one does.
+    let late = Member::join(dir, "late", &code);
+    for member in [&late, &second] {
+        member.wait_for("it knows", |status| status["trouble"].as_str().is_some_and(|it| it.contains("taken back")));
+    }
+    second.run(&[&["join", &founder.invite(&[]), "--background"][..], &LISTEN].concat()).expect(0);
+    first.wait_for_members(4, 4);
+}

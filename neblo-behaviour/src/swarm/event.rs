@@ -59,6 +59,9 @@ pub enum Event {
     /// The first relays in use, each with its subgroup. Pass them to [`Handle::prefer_relays`](super::Handle::prefer_relays) after a
     /// restart.
     FirstRelays(Vec<(OverlayAddr, PeerId)>),
+    /// The friends or removals of the node's circle have changed. Pass these bytes to [`Circle::new`](super::circle::Circle::new) after a
+    /// restart.
+    CircleMemory(Vec<u8>),
     /// The node owns other addresses now.
     RangeChanged {
         range: AddrRange,

@@ -164,6 +164,10 @@ impl Keys<PeerId> for SwarmKeys {
         PublicKey::try_decode_protobuf(identity)
             .is_ok_and(|key| key.to_peer_id() == *peer && key.verify(message, signature))
     }
+
+    fn verify_key(&self, identity: &[u8], message: &[u8], signature: &[u8]) -> bool {
+        PublicKey::try_decode_protobuf(identity).is_ok_and(|key| key.verify(message, signature))
+    }
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@
 pub mod address;
 mod behaviour;
 mod callbacks;
+pub mod circle;
 mod connection;
 mod counters;
 mod event;

@@ -210,12 +210,12 @@ fn a_leader_links_publishing_and_searching_only_by_chance() {
     near("linked by the last relay", found.share(), 1.0 / f64::from(N), 0.01);
 }
 
-/// A member's paths share their first relay. If it were often the last relay too, the leader could link them.
+/// A member's paths share their first relay. If it were the last relay too, it would see both ends of a path.
 #[test]
-fn the_last_relay_is_the_first_as_often_as_any_other_member() {
+fn the_last_relay_is_never_the_first() {
     const MEMBERS: u32 = 20;
     let (mut paths, mut same) = (0, 0);
-    for seed in 0..200 {
+    for seed in 0..50 {
         let mut subgroup = Subgroup::new(seed, Setting::hardened(MEMBERS));
         let owners = subgroup.members();
         owners.iter().for_each(|owner| subgroup.open(*owner));
@@ -226,9 +226,8 @@ fn the_last_relay_is_the_first_as_often_as_any_other_member() {
             (paths, same) = (paths + 1, same + u32::from(path[1] == path[3]));
         }
     }
-    let (found, chance) = (f64::from(same) / f64::from(paths), 1.0 / f64::from(MEMBERS - 1));
-    println!("{found:.4} of {paths} paths ({chance:.4} by chance)");
-    assert!((found - chance).abs() < 0.015, "{found:.4}");
+    println!("{same} of {paths} paths");
+    assert_eq!((same, paths), (0, 50 * MEMBERS));
 }
 
 /// Opening times match publishing with searching paths no better than chance. This holds for old members, also after a change of leader,

@@ -107,6 +107,7 @@ fn record_protocol_event(net: &Net, data: &DataDir, state: &mut SwarmState, even
             let relays = relays.iter().map(|(group, peer)| (group.to_string(), peer.to_string()));
             remembered.relays.insert(net.network.clone(), relays.collect());
         }),
+        Event::CircleMemory(memory) => data.remember(|remembered| remembered.circle = hex::encode(memory).into()),
         Event::Known { peer, addresses } => {
             for address in addresses.into_iter().filter_map(|it| it.with_p2p(peer).ok()) {
                 data.remember_peer(&net.network, address);

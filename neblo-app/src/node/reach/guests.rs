@@ -38,10 +38,11 @@ impl Guests {
         self.members.remove(peer);
     }
 
-    /// Returns the peers that must leave.
-    pub(super) fn take_strangers(&mut self, now: Instant) -> Vec<PeerId> {
+    /// Returns the peers that must leave. In a circle, `admits` tells who has shown a pass.
+    pub(super) fn take_strangers(&mut self, now: Instant, admits: impl Fn(PeerId) -> bool) -> Vec<PeerId> {
         let late = self.since.iter().filter(|(_, since)| now >= **since + SAYS_WITHIN);
-        let strangers: Vec<_> = late.map(|(peer, _)| *peer).filter(|peer| !self.members.contains(peer)).collect();
+        let strangers: Vec<_> =
+            late.map(|(peer, _)| *peer).filter(|peer| !self.members.contains(peer) || !admits(*peer)).collect();
         self.since.retain(|peer, _| !strangers.contains(peer));
         strangers
     }
@@ -59,8 +60,9 @@ mod tests {
         guests.record_protocols(member, true);
         guests.record_protocols(stranger, false);
         guests.remove(&gone);
-        assert!(guests.take_strangers(start).is_empty());
-        assert_eq!(guests.take_strangers(start + SAYS_WITHIN), [stranger]);
-        assert!(guests.take_strangers(start + SAYS_WITHIN).is_empty());
+        assert!(guests.take_strangers(start, |_| true).is_empty());
+        assert_eq!(guests.take_strangers(start + SAYS_WITHIN, |_| true), [stranger]);
+        assert!(guests.take_strangers(start + SAYS_WITHIN, |_| true).is_empty());
+        assert_eq!(guests.take_strangers(start + SAYS_WITHIN, |_| false), [member], "it has no pass");
     }
 }

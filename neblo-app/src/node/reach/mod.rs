@@ -324,7 +324,7 @@ impl AddressManager {
         let need = self.find_need();
         self.leave_dead_relays(swarm);
         self.reservations.maintain(swarm, need, now);
-        for stranger in self.guests.take_strangers(now) {
+        for stranger in self.guests.take_strangers(now, |peer| swarm.behaviour().neblo.node().admits(peer)) {
             // It has gone already if this fails.
             let _gone = swarm.disconnect_peer_id(stranger);
         }
@@ -484,7 +484,7 @@ mod tests {
     async fn a_relay_is_known_by_its_own_information_and_not_by_ours() {
         let listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
         let config = Config { listen, join_cost: 0, ..Config::default() };
-        let mut swarm = build_swarm(Keypair::generate_ed25519(), &config).unwrap();
+        let mut swarm = build_swarm(Keypair::generate_ed25519(), &config, None).unwrap();
         let (peer_id, connection_id) = (PeerId::random(), ConnectionId::new_unchecked(1));
         let address: Multiaddr = "/ip4/203.0.113.7/tcp/1".parse().unwrap();
         let endpoint = ConnectedPoint::Dialer {

@@ -37,7 +37,7 @@ pub(super) fn explain(what: &str, failure: &Failure) -> Problem {
 pub(super) fn describe(failure: &Failure) -> String {
     match failure {
         Failure::TooWeak { members } => {
-            format!("only {members} computers are here; with fewer than 4, the others can tell what you do")
+            format!("only {members} of you are here; with fewer than 4, the others can tell what you do")
         }
         Failure::TooFew { .. } => "nobody else is here".to_owned(),
         Failure::LeadsAlone => "too few others are here to hide what you do".to_owned(),

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::swarm::address::{ip, is_circuit, is_tcp};
 
-use super::Service;
+use super::{Service, run_blocking};
 use crate::{
     api::{self, Reached},
     codes::{
         address::Reach,
-        invitation::{Invitation, InvitedPeer, MAX_ADDRESSES, MAX_PEERS},
+        invitation::{Invitation, InvitedPeer, JoinCode, MAX_ADDRESSES, MAX_PEERS},
     },
     config::Config,
     node::Net,
@@ -20,11 +20,16 @@ use crate::{
 impl Service {
     /// Creates a code with which others join the network.
     pub fn invitation(&self) -> Result<api::Invitation, Problem> {
-        self.invitation_for_command().map(|told| told.invitation)
+        self.write_invitation(api::InviteRequest::default()).map(|told| told.invitation)
     }
 
     /// The same for a command, which also tells its user where the code works.
-    pub(crate) fn invitation_for_command(&self) -> Result<api::CommandInvitation, Problem> {
+    pub(crate) async fn invite(&self, request: api::InviteRequest) -> Result<api::CommandInvitation, Problem> {
+        let service = self.clone();
+        run_blocking(move || service.write_invitation(request)).await
+    }
+
+    fn write_invitation(&self, request: api::InviteRequest) -> Result<api::CommandInvitation, Problem> {
         let config = self.config();
         let remembered = self.0.data.remembered();
         let first_relays = remembered.relays.get(&config.network).into_iter().flatten();
@@ -54,8 +59,10 @@ impl Service {
         } else {
             how.to_do.filter(|_| reach < Reach::Internet || is_public && !how.is_tested)
         };
+        let circle = self.issue_code(request)?;
+        let people = circle.as_ref().map(|circle| circle.invite.people);
         let invitation = api::Invitation {
-            code: invitation.to_string(),
+            code: JoinCode { invitation: invitation.clone(), circle }.to_string(),
             network: config.network.clone(),
             join_cost: invitation.join_cost,
             path_policy: invitation.policy,
@@ -63,7 +70,7 @@ impl Service {
             reach,
             peers: invitation.peers.iter().map(describe).collect(),
         };
-        Ok(api::CommandInvitation { invitation, next_step })
+        Ok(api::CommandInvitation { invitation, next_step, people })
     }
 }
 

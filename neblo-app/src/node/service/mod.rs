@@ -11,8 +11,10 @@
 //! | recognises the folder of a download or publication | `place` |
 //! | ends idle streams when many are open | `served_streams` |
 //! | ends when a command asks for it | `shutdown` |
-//! | reports its state, and what is wrong | `status`, `failure`, `invite` |
+//! | reports its state, and what is wrong | `status`, `failure` |
+//! | invites friends, and takes invitations back | `invite`, `codes` |
 
+mod codes;
 mod comeback;
 mod directory;
 mod downloads;
@@ -42,7 +44,7 @@ use self::{
     publications::offers::Offers,
     tunnels::{client::Tunnels, exposures::Exposures},
 };
-use super::{datadir::DataDir, net::Net, trouble};
+use super::{datadir::DataDir, membership::Membership, net::Net, trouble};
 use crate::{
     codes::link::{Inside, LinkError, Target, Wanted},
     config::Config,
@@ -63,6 +65,8 @@ struct Inner {
     net: Arc<Net>,
     data: Arc<DataDir>,
     config: Config,
+    /// Its place in a circle, as the database has it.
+    membership: parking_lot::Mutex<Option<Membership>>,
     disks: Disks,
     offers: Offers,
     downloads: Downloads,
@@ -93,6 +97,7 @@ impl Service {
         let disks =
             Disks::start(data.path()).map_err(|error| Problem::failed(format!("cannot start threads: {error}")))?;
         let service = Self(Arc::new(Inner {
+            membership: parking_lot::Mutex::new(data.read_membership()?),
             disks,
             offers: Offers::open(data.path())?,
             downloads: Downloads::default(),

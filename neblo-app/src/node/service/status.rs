@@ -7,7 +7,7 @@ use crate::{
     api::{self, PathState, Paths, Peer, Range, Ring, Role, Status, Subgroup},
     config::Policy,
     node::net,
-    problem::Problem,
+    problem::{Code, Problem},
 };
 
 impl Service {
@@ -38,13 +38,17 @@ impl Service {
         });
         let paths = path_state(&status);
         let net = &self.0.net;
-        let trouble = self.find_trouble();
+        let circle = self.describe_circle().await?;
+        let is_removed = circle.as_ref().is_some_and(|circle| circle.is_removed);
+        let trouble = if is_removed { Some(explain_removal()) } else { self.find_trouble() };
         Ok(Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             peer_id: net.peer_id().to_string(),
             listen_addrs: net.addresses().iter().map(ToString::to_string).collect(),
             network: self.config().network.clone(),
+            circle,
             ready: ring.is_some()
+                && !is_removed
                 && subgroup.is_some()
                 && status.ready
                 && count_nodes(&status) >= self.needed_nodes(false),
@@ -97,6 +101,11 @@ impl Service {
     pub fn peers(&self) -> Vec<Peer> {
         self.0.net.peers()
     }
+}
+
+fn explain_removal() -> Problem {
+    Problem::new(Code::Unreachable, "your invitation has been taken back, or that of the friend who invited you")
+        .hint("ask for a new code, and join with it")
 }
 
 fn path_state(status: &interface::Status) -> PathState {

@@ -13,7 +13,9 @@ use derive_where::derive_where;
 use super::outgoing::NewOwner;
 use super::own_range::OwnRange;
 use super::successors::Successors;
-use super::{Join, Neighbours, NotJoined, Nudge, Phase, Principal, Ring, RingCtx, RingEvent, RingMessage, RingTimer, Roster};
+use super::{
+    Join, Neighbours, NotJoined, Nudge, Phase, Principal, Ring, RingCtx, RingEvent, RingMessage, RingTimer, Roster,
+};
 use crate::address::{AddrRange, OverlayAddr};
 use crate::codec::List;
 use crate::context::Peer;

@@ -184,6 +184,7 @@ impl Behaviour {
                 Event::Held(publication)
             }
             NodeEvent::FirstRelays(relays) => Event::FirstRelays(relays),
+            NodeEvent::CircleMemory(memory) => Event::CircleMemory(memory),
             NodeEvent::Known(contact) => {
                 let addresses = contact.addresses().filter_map(|bytes| Multiaddr::try_from(bytes.to_vec()).ok());
                 // The program stores these addresses. After a restart, the node dials them without this check.

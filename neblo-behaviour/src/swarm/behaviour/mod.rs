@@ -236,6 +236,8 @@ impl Behaviour {
     }
 
     /// Returns true if a peer with these protocols is a node of this network. Peers name their protocols with libp2p's identify.
+    ///
+    /// All circles have the same protocols. In a circle, ask [`Node::admits`] too.
     pub fn is_spoken_by(&self, protocols: &[StreamProtocol]) -> bool {
         protocols.contains(&self.names.name(SubstreamKind::Stream))
     }

@@ -9,6 +9,7 @@
 //! | announces, searches and connects | `publications`, `offer`, `lookup`, `incoming` |
 //! | keeps an index, in case its node leads | `directory`, `exact_index` |
 //! | reads the node's state | `status` |
+//! | takes back invitations to its circle | `circle` |
 //!
 //! `commands` carries all calls to the behaviour.
 //!
@@ -38,6 +39,8 @@ mod lookup;
 mod finder;
 
 mod status;
+
+mod circle;
 
 mod commands;
 mod directory;

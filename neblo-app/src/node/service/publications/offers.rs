@@ -31,8 +31,8 @@ use crate::{
     transfer::Status,
 };
 
-/// Lifetime of a publication in days, unless it is renewed.
-pub(super) const LIFETIME_DAYS: u32 = 30;
+/// Least lifetime of a publication in days, unless it is renewed.
+const LIFETIME_DAYS: u32 = 30;
 /// Days before expiry at which it is renewed.
 pub(super) const RENEWAL_DAYS: u32 = 7;
 /// Shortest pause between checks of the sources.
@@ -135,6 +135,11 @@ pub(super) fn read_place(store: &Store, row: PublicationRow) -> Option<Place> {
 }
 
 impl Service {
+    /// Returns the last day of a publication from today. It is the same for all of one month, so it links none of them.
+    pub(super) fn choose_last_day(&self) -> u32 {
+        (self.today() / LIFETIME_DAYS).saturating_add(2).saturating_mul(LIFETIME_DAYS)
+    }
+
     /// Returns today in days since 1970, by the network's clock. This computer's may be wrong by months.
     pub(in crate::node::service) fn today(&self) -> u32 {
         find_day(SystemTime::now(), self.handle().clock_ahead())
@@ -363,7 +368,7 @@ impl Service {
         let (stored_key, stored_day) = (publication.secret_key, publication.expiry_day);
         if old {
             publication.secret_key = rand::random();
-            publication.expiry_day = self.today().saturating_add(LIFETIME_DAYS);
+            publication.expiry_day = self.choose_last_day();
         }
         let Ok(offer) = self.offer(&publication) else { return };
         let (id, mut key, mut day) = (offer.id(), publication.secret_key, publication.expiry_day);

@@ -12,7 +12,6 @@ use tokio::sync::{RwLockReadGuard, mpsc};
 use super::{
     listing::Look,
     new_versions::Upkeep,
-    offers::LIFETIME_DAYS,
     source::{Source, check_place, look_at, write_copy_command},
 };
 use crate::{
@@ -257,7 +256,7 @@ impl Service {
             copy: None,
             fingerprint,
             secret_key: rand::random(),
-            expiry_day: self.today().saturating_add(LIFETIME_DAYS),
+            expiry_day: self.choose_last_day(),
             created: 0,
             state: PublicationState::Published,
             allow_weak: request.request.allow_weak,

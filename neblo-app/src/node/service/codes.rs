@@ -1,0 +1,157 @@
+//! Makes the codes of a circle, lists them, and takes them back.
+
+use std::time::SystemTime;
+
+use neblo_behaviour::swarm::circle::{self, CircleStatus, CodeKey, Invite, MAX_STEPS};
+
+use super::{Service, failure, run_blocking};
+use crate::{
+    api::{self, InviteRequest, ListedCode},
+    codes::invitation::{CircleInvitation, JoinCode},
+    network::check_title,
+    node::membership::{IssuedCode, Membership},
+    problem::{Code, Problem},
+    spelling::fold,
+};
+
+/// Most codes of one node. It must remember each one, or it could not take it back.
+const MAX_CODES: usize = 10_000;
+
+fn read_clock() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs())
+}
+
+fn explain_open_network() -> Problem {
+    Problem::usage("in this network, all codes are alike, and none can be taken back")
+        .hint("found one that knows who invited whom: neblo new NAME")
+}
+
+impl Service {
+    /// Changes and saves the membership. It blocks.
+    fn change_membership<T>(&self, change: impl FnOnce(&mut Membership) -> Result<T, Problem>) -> Result<T, Problem> {
+        let mut saved = self.0.membership.lock();
+        let mut membership = saved.clone().ok_or_else(explain_open_network)?;
+        let result = change(&mut membership)?;
+        self.0.data.save_membership(Some(&membership))?;
+        *saved = Some(membership);
+        Ok(result)
+    }
+
+    /// Signs a new code and remembers it. Returns `None` in a network that is no circle. It blocks.
+    pub(super) fn issue_code(&self, request: InviteRequest) -> Result<Option<CircleInvitation>, Problem> {
+        let InviteRequest { name, people } = request;
+        if self.0.membership.lock().is_none() && name.is_none() && people.is_none() {
+            return Ok(None);
+        }
+        name.as_deref().map_or(Ok(()), check_title)?;
+        self.change_membership(|membership| {
+            let invite = self.sign_code(membership, people)?;
+            let key = hex::encode(&*circle::name_code(&invite));
+            membership.codes.push(IssuedCode {
+                key,
+                name,
+                people: invite.people,
+                made: read_clock(),
+                is_removed: false,
+            });
+            Ok(Some(CircleInvitation { title: membership.title.clone(), invite }))
+        })
+    }
+
+    fn sign_code(&self, membership: &Membership, people: Option<u8>) -> Result<Invite, Problem> {
+        let chain = membership.read_chain()?;
+        let ask_founder = format!("ask the founder of {} for a code", membership.title);
+        if !chain.steps.is_empty() && people.is_some_and(|people| people > 0) {
+            return Err(Problem::usage("those whom you invite count as one person with you").hint(ask_founder));
+        }
+        if membership.codes.len() >= MAX_CODES {
+            return Err(Problem::usage(format!("this node has made {MAX_CODES} codes"))
+                .hint("send one of them again, or let a friend invite"));
+        }
+        circle::invite(&self.0.data.identity()?, &chain, people.unwrap_or(1)).ok_or_else(|| {
+            Problem::usage(format!("you cannot invite: {MAX_STEPS} invitations lie between the founder and you"))
+                .hint(ask_founder)
+        })
+    }
+
+    async fn read_circle(&self) -> Result<Option<(Membership, CircleStatus)>, Problem> {
+        let Some(membership) = self.0.membership.lock().clone() else { return Ok(None) };
+        let status = self.handle().describe_circle().await;
+        let status = status.map_err(|failure| failure::explain("read the state of the node", &failure))?;
+        Ok(status.map(|status| (membership, status)))
+    }
+
+    /// Describes the circle for `neblo status`.
+    pub(super) async fn describe_circle(&self) -> Result<Option<api::Circle>, Problem> {
+        let Some((membership, status)) = self.read_circle().await? else { return Ok(None) };
+        Ok(Some(api::Circle {
+            is_founder: membership.read_chain()?.steps.is_empty(),
+            title: membership.title,
+            people_here: status.people_here,
+            people_known: status.people_known,
+            is_removed: status.is_removed,
+        }))
+    }
+
+    /// Lists the codes that this node has made.
+    pub(crate) async fn list_codes(&self) -> Result<Vec<ListedCode>, Problem> {
+        let (membership, status) = self.read_circle().await?.ok_or_else(explain_open_network)?;
+        let list = |(number, code): (usize, IssuedCode)| {
+            let key = read_key(&code);
+            let came = || status.nodes.iter().filter(|node| node.codes.contains(&key));
+            ListedCode {
+                number,
+                people: code.people,
+                age: read_clock().saturating_sub(code.made),
+                computers: came().count(),
+                here: came().filter(|node| node.is_here).count(),
+                is_removed: code.is_removed,
+                name: code.name,
+            }
+        };
+        Ok((1..).zip(membership.codes).map(list).collect())
+    }
+
+    /// Takes back the codes that the user means. Returns them with the computers that were behind them.
+    pub(crate) async fn remove_codes(&self, typed: &str) -> Result<Vec<ListedCode>, Problem> {
+        let mut listed = self.list_codes().await?;
+        let codes = self.0.membership.lock().iter().flat_map(|membership| membership.codes.clone()).collect::<Vec<_>>();
+        let meant = find_meant(&codes, typed);
+        listed.retain(|code| meant.contains(&code.number));
+        if listed.is_empty() {
+            return Err(Problem::new(Code::NotFound, "you have made no such code")
+                .hint("`neblo remove` lists yours; a friend's code goes with the one that you gave this friend"));
+        }
+        for (_, code) in (1..).zip(&codes).filter(|(number, _)| meant.contains(number)) {
+            let removed = self.handle().remove_code(read_key(code)).await;
+            removed.map_err(|failure| failure::explain("take the code back", &failure))?;
+        }
+        let service = self.clone();
+        run_blocking(move || {
+            service.change_membership(|membership| {
+                let codes = (1..).zip(&mut membership.codes).filter(|(number, _)| meant.contains(number));
+                codes.for_each(|(_, code)| code.is_removed = true);
+                Ok(())
+            })
+        })
+        .await?;
+        Ok(listed.into_iter().map(|code| ListedCode { is_removed: true, ..code }).collect())
+    }
+}
+
+fn read_key(code: &IssuedCode) -> CodeKey {
+    hex::decode(&code.key).ok().and_then(CodeKey::new).unwrap_or_default()
+}
+
+/// Returns the numbers of the codes with this number, name or text. One friend may have got several.
+fn find_meant(codes: &[IssuedCode], typed: &str) -> Vec<usize> {
+    if let Ok(number) = typed.trim().parse() {
+        return vec![number];
+    }
+    let pasted = typed.parse::<JoinCode>().ok().and_then(|code| code.circle).map(|it| circle::name_code(&it.invite));
+    let is_meant = |code: &IssuedCode| match &pasted {
+        Some(key) => read_key(code) == *key,
+        None => code.name.as_ref().is_some_and(|name| fold(name) == fold(typed.trim())),
+    };
+    (1..).zip(codes).filter(|(_, code)| is_meant(code)).map(|(number, _)| number).collect()
+}

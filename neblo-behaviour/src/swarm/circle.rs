@@ -1,0 +1,60 @@
+//! Founds circles, and makes and accepts their invitations (design D28).
+//!
+//! A circle is a network that only invited nodes get into. However many nodes a member runs, together they count as one.
+//!
+//! ```
+//! use libp2p::identity::Keypair;
+//! use neblo_behaviour::swarm::circle::{self, Circle, Invite};
+//! use neblo_behaviour::Config;
+//!
+//! let (founder, friend) = (Keypair::generate_ed25519(), Keypair::generate_ed25519());
+//! let founders_chain = circle::found(&founder);
+//! // These bytes let their holder in, so they travel privately, together with the network's name.
+//! let bytes = circle::invite(&founder, &founders_chain, 1).unwrap().to_bytes();
+//!
+//! let chain = circle::accept(&friend, &Invite::from_bytes(&bytes).unwrap()).unwrap();
+//! let config = Config::default().with_network("photos/a long random secret").with_circle(Circle::new(chain, Vec::new()));
+//! # assert!(config.circle.is_some());
+//! ```
+//!
+//! Each node keeps its chain, and the bytes of [`Event::CircleMemory`](super::Event::CircleMemory), for its next start.
+//! [`Handle::remove_code`](super::Handle::remove_code) takes an invitation back.
+
+use libp2p_identity::Keypair;
+
+use super::keys::SwarmKeys;
+pub use crate::protocol::circle::{Chain, Circle, CircleStatus, CodeKey, Invite, KnownNode, MAX_STEPS};
+use crate::protocol::seal::Keys;
+
+/// Founds a circle. Returns the founder's chain.
+pub fn found(identity: &Keypair) -> Chain {
+    Chain::found(&SwarmKeys::new(identity.clone()))
+}
+
+/// Makes an invitation. Returns `None` if the inviter's own chain has [`MAX_STEPS`] already.
+///
+/// The founder says for how many `people` it is, or 0 for a further computer of its own. Nodes that others invite count as part of
+/// their inviter.
+pub fn invite(identity: &Keypair, chain: &Chain, people: u8) -> Option<Invite> {
+    let seed = rand::random();
+    chain.invite(&SwarmKeys::new(identity.clone()), &derive_code_keys(seed)?, seed, people)
+}
+
+/// Returns the chain with which this identity enters the circle, or `None` if the invitation is forged.
+pub fn accept(identity: &Keypair, invite: &Invite) -> Option<Chain> {
+    invite.accept(&derive_code_keys(invite.seed)?, &identity.public().encode_protobuf())
+}
+
+/// Returns the public key of an invitation. It lets nobody in, but is enough to take the invitation back.
+pub fn name_code(invite: &Invite) -> CodeKey {
+    derive_code_keys(invite.seed).and_then(|keys| CodeKey::new(keys.identity())).unwrap_or_default()
+}
+
+/// Returns whether a node has heard that one of its codes was taken back. It then needs a new invitation.
+pub fn is_removed(identity: &Keypair, circle: &Circle) -> bool {
+    circle.is_removed(&SwarmKeys::new(identity.clone()), identity.public().to_peer_id())
+}
+
+fn derive_code_keys(seed: [u8; 16]) -> Option<SwarmKeys> {
+    Keypair::ed25519_from_bytes(blake3::derive_key("neblo 1 code key", &seed)).ok().map(SwarmKeys::new)
+}
