@@ -24,7 +24,7 @@ const LONGEST: usize = 128;
 const SEEN: usize = 4_096;
 /// Messages buffered for the program.
 const WAITING: usize = 1_024;
-/// Most children of one node. Further joins travel on. Tuned by hand.
+/// Most children of one node. Further joins travel on.
 const MAX_CHILDREN: usize = 256;
 /// Missed renewals after which a parent removes a child.
 const MISSED: u32 = 3;

@@ -16,7 +16,7 @@ use crate::record::{Record, address_of};
 const PORT: u16 = 5000;
 /// Number of owners of a record.
 const COPIES: u8 = 3;
-/// Most records in a forwarder's cache. Tuned by hand.
+/// Most records in a forwarder's cache.
 const MAX_CACHED: usize = 1_000;
 
 /// Records that passed through a forwarder, each with its expiry time.

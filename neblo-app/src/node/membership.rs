@@ -5,7 +5,7 @@ use neblo_behaviour::swarm::circle::{self, Chain, Circle, Invite};
 use serde::{Deserialize, Serialize};
 
 use super::DataDir;
-use crate::problem::Problem;
+use crate::problem::{Code, Problem};
 
 /// Database setting that stores the [`Membership`].
 const MEMBERSHIP: &str = "circle";
@@ -55,6 +55,12 @@ fn explain_damage() -> Problem {
         .hint("restore the directory from a backup, or join with a new code and another --data-dir")
 }
 
+/// Explains that this node is no member any more.
+pub(super) fn explain_removal() -> Problem {
+    Problem::new(Code::Unreachable, "your invitation has been taken back, or that of the friend who invited you")
+        .hint("ask for a new code, and join with it")
+}
+
 impl DataDir {
     /// Returns this node's place in its circle, or `None` in another network.
     pub(crate) fn read_membership(&self) -> Result<Option<Membership>, Problem> {
@@ -76,6 +82,12 @@ impl DataDir {
         Ok(Some(Circle::new(membership.read_chain()?, memory)))
     }
 
+    /// Returns whether this node has heard that one of its codes was taken back. It checks all remembered signatures.
+    pub(super) fn is_removed(&self) -> bool {
+        let (Ok(Some(circle)), Ok(identity)) = (self.read_circle(), self.identity()) else { return false };
+        circle::is_removed(&identity, &circle)
+    }
+
     /// Uses an invitation to a circle.
     ///
     /// A member may only need the code's addresses. So it keeps its place, unless it was removed.
@@ -85,8 +97,7 @@ impl DataDir {
             Problem::usage("the code is complete, but its signatures are wrong")
                 .hint("ask for a new code, made by `neblo invite`")
         })?;
-        let is_kept = |old: Circle| old.chain.founder == chain.founder && !circle::is_removed(&identity, &old);
-        if self.read_circle()?.is_some_and(is_kept) {
+        if self.read_circle()?.is_some_and(|old| old.chain.founder == chain.founder) && !self.is_removed() {
             return Ok(());
         }
         self.save_membership(Some(&Membership::new(&chain, title.to_owned())))

@@ -33,7 +33,7 @@ pub(super) fn explain_few(computers: &Computers) -> Problem {
 }
 
 /// Explains that the computers of a circle belong to too few people.
-pub(super) fn explain_few_people(people: usize) -> Problem {
+fn explain_few_people(people: usize) -> Problem {
     let people = if people < 2 { "one person".to_owned() } else { format!("{people} people") };
     let message = format!(
         "the computers here count as {people}, because all behind one code count as one; with fewer than {}, the others can tell what \

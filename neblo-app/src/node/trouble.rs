@@ -1,7 +1,7 @@
 //! Finds out what cuts a node off. Most often it is this computer or its network, and more nodes would not help then.
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
-use neblo_behaviour::protocol::cost::MAX_JOIN_COST;
+use neblo_behaviour::protocol::{circle::CIRCLE_HASH, cost::MAX_JOIN_COST};
 use neblo_behaviour::swarm::address::{ip, is_loopback};
 
 use super::{
@@ -64,7 +64,10 @@ fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &str) -> 
 
 /// Explains that the nodes which this one joins through have other settings.
 fn find_other_settings(net: &Net, data: &DataDir, config: &Config) -> Option<Problem> {
-    let own = hash_network(config, config.join_cost, config.paths.policy);
+    let own = match data.read_membership() {
+        Ok(Some(_)) => CIRCLE_HASH.to_owned(),
+        _ => hash_network(config, config.join_cost, config.paths.policy),
+    };
     let theirs = net.find_other_network(&own)?;
     let file = quote(&data.path().join(CONFIG_FILE));
     let mut all = (0..=MAX_JOIN_COST).flat_map(|cost| [(cost, Policy::Hardened), (cost, Policy::Paper)]);

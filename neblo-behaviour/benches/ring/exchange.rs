@@ -1,10 +1,10 @@
 //! Requests and responses between two nodes, measured in turn for NEBLO and libp2p.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::figures::{Figures, median, percentile};
+use crate::measurement::{Load, Measurement, measure_cpu};
 use crate::messaging::Messaging;
-use crate::process;
 use crate::request_response::RequestResponse;
 use crate::transport::Medium;
 
@@ -16,42 +16,6 @@ const TURNS: usize = 5;
 const TURN: Duration = Duration::from_millis(1_500);
 /// Unmeasured time before the first measurement.
 const WARM: Duration = Duration::from_millis(500);
-
-#[derive(Debug, Default)]
-pub(crate) struct Measurement {
-    pub(crate) latencies: Vec<Duration>,
-    pub(crate) duration: Duration,
-    /// CPU seconds used by both ends.
-    cpu: f64,
-}
-
-impl Measurement {
-    pub(crate) fn new(began: Instant, latencies: Vec<Duration>) -> Self {
-        Self { latencies, duration: began.elapsed(), cpu: 0.0 }
-    }
-
-    fn rate(&self) -> f64 {
-        self.latencies.len() as f64 / self.duration.as_secs_f64()
-    }
-
-    fn cpu_us(&self) -> f64 {
-        self.cpu * 1e6 / self.latencies.len() as f64
-    }
-}
-
-/// Runs an exchange, and adds the CPU seconds that it used.
-async fn measure_cpu(exchange: impl Future<Output = anyhow::Result<Measurement>>) -> anyhow::Result<Measurement> {
-    let before = process::cpu()?;
-    let measurement = exchange.await?;
-    Ok(Measurement { cpu: process::cpu()? - before, ..measurement })
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Load {
-    pub(crate) size: usize,
-    pub(crate) in_flight: usize,
-    pub(crate) duration: Duration,
-}
 
 /// The common name of an exchange's figures.
 pub(crate) fn name(medium: Medium, size: usize, in_flight: usize) -> String {

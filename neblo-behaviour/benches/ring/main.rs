@@ -22,6 +22,7 @@ mod figures;
 mod host;
 mod kad;
 mod lookups;
+mod measurement;
 mod messaging;
 mod neblo;
 mod process;

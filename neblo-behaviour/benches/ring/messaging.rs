@@ -7,7 +7,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use neblo_behaviour::{Handle, OverlayAddr};
 
-use crate::exchange::{Load, Measurement};
+use crate::measurement::{Load, Measurement};
 use crate::neblo::{Node, PORT};
 use crate::transport::{Medium, Traffic};
 

@@ -10,8 +10,8 @@ use libp2p::{PeerId, StreamProtocol, Swarm};
 use libp2p_request_response::{Behaviour, Codec, Config, Event, Message, ProtocolSupport};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::exchange::{Load, Measurement};
 use crate::host;
+use crate::measurement::{Load, Measurement};
 use crate::transport::{Medium, Traffic};
 
 const MAX_LEN: u32 = 1 << 20;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::circle::Circle;
+use super::circle::{CIRCLE_HASH, Circle};
 use super::cost::{MAX_JOIN_COST, USUAL_JOIN_COST};
 use super::policy::PathPolicy;
 
-/// Idle time before probing a link that carries streams. Their bytes count as signs of life. Tuned by hand.
+/// Idle time before probing a link that carries streams. Their bytes count as signs of life.
 pub(super) const PROBE_BUSY_AFTER: Duration = Duration::from_millis(750);
 
 /// Settings of a [`Node`](super::Node).
@@ -158,11 +158,9 @@ impl Config {
     ///
     /// The hash covers the network's name. It also covers the path mechanism and the join cost if they are not the defaults. So
     /// nodes that would reject each other's statements never connect.
-    ///
-    /// All circles have the same hash, because anybody who connects can read it.
     pub fn network_hash(&self) -> String {
         if self.circle.is_some() {
-            return "0".repeat(16);
+            return CIRCLE_HASH.to_owned();
         }
         let context =
             if self.path_policy.is_paper() { "neblo 1 network, paths by the paper" } else { "neblo 1 network" };

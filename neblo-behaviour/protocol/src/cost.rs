@@ -7,14 +7,14 @@
 
 use crate::hashing::{finish, hasher};
 
-/// How long a proof is valid, in seconds. All statements that expire in one week share a proof. Tuned by hand.
+/// How long a proof is valid, in seconds. All statements that expire in one week share a proof.
 pub const WEEK: u64 = 7 * 24 * 3600;
 /// Default cost in bits. Tuned by hand: 0.3 s of a busy core.
 pub const USUAL_JOIN_COST: u8 = 20;
 /// Highest cost in bits. Tuned by hand: some minutes of a processor.
 pub const MAX_JOIN_COST: u8 = 30;
 
-/// How long a statement is valid, in seconds. Tuned by hand.
+/// How long a statement is valid, in seconds.
 pub(crate) const STATEMENT_LASTS: u64 = 24 * 3600;
 
 /// Returns the week in which a statement expires, counted from 1970.

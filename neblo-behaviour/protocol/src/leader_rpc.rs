@@ -28,7 +28,7 @@ pub const REPAIRS_PER_RELAY: u8 = 4;
 /// Most repair checks of one path.
 pub const MAX_CHECKS: usize = REPAIRING_RELAYS * REPAIRS_PER_RELAY as usize;
 
-/// Longest time that a leader collects results for a lookup. Tuned by hand.
+/// Longest time that a leader collects results for a lookup.
 pub const LONGEST_WINDOW: Duration = Duration::from_secs(60);
 
 /// The end of a path, as its leader sees it.

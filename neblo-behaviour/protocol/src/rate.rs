@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::context::Time;
 
-/// Most buckets kept. Beyond that, full ones are removed, because they carry no information. Tuned by hand.
+/// Most buckets kept. Beyond that, full ones are removed, because they carry no information.
 const MAX_BUCKETS: usize = 1_024;
 /// Parts of a token, so that a microsecond earns at least one.
 const PARTS: i128 = 1_000_000;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Maximum places or peers in one file. Tuned by hand.
+/// Maximum places or peers in one file.
 const MOST: usize = 10_000;
 /// Longest latency in milliseconds (a minute), and longest time in seconds (a year).
 const LONGEST_LATENCY: f64 = 60_000.0;

@@ -20,7 +20,7 @@ const SIZES: [u32; 5] = [10, 20, 40, 75, 100];
 /// Number of peers that join an old subgroup, and the time between two of them.
 const NEWCOMERS: u32 = 30;
 const NEWCOMER_EVERY: Duration = Duration::from_secs(600);
-/// How often the simulation checks for newcomers with a searching path. Short enough to tell paths apart. Tuned by hand.
+/// How often the simulation checks for newcomers with a searching path. Short enough to tell paths apart.
 const LOOKED: Duration = Duration::from_secs(1);
 
 /// How many pairs of paths the leader matched.

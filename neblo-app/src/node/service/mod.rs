@@ -203,12 +203,11 @@ impl Service {
 
     /// Replaces a `problem` by its cause, if something cuts this node off. `what` is the command, as in "cannot search".
     fn find_cause(&self, what: &str, problem: Problem) -> Problem {
-        match self.find_trouble() {
-            Some(cause) if problem.code == Code::Unreachable => {
-                Problem { message: format!("cannot {what}: {}", cause.message), ..cause }
-            }
-            _ => problem,
+        if problem.code != Code::Unreachable {
+            return problem;
         }
+        let cause = self.0.data.is_removed().then(super::membership::explain_removal).or_else(|| self.find_trouble());
+        cause.map_or(problem, |cause| Problem { message: format!("cannot {what}: {}", cause.message), ..cause })
     }
 }
 

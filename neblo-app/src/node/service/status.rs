@@ -6,8 +6,9 @@ use super::{Service, failure, small_circle::count_nodes};
 use crate::{
     api::{self, PathState, Paths, Peer, Range, Ring, Role, Status, Subgroup},
     config::Policy,
+    node::membership::explain_removal,
     node::net,
-    problem::{Code, Problem},
+    problem::Problem,
 };
 
 impl Service {
@@ -101,11 +102,6 @@ impl Service {
     pub fn peers(&self) -> Vec<Peer> {
         self.0.net.peers()
     }
-}
-
-fn explain_removal() -> Problem {
-    Problem::new(Code::Unreachable, "your invitation has been taken back, or that of the friend who invited you")
-        .hint("ask for a new code, and join with it")
 }
 
 fn path_state(status: &interface::Status) -> PathState {

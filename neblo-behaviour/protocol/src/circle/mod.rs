@@ -29,6 +29,9 @@ pub use chain::{Chain, CodeKey, Invite, MAX_STEPS, Pass, Removal, Step};
 pub use people::{Party, People};
 pub(crate) use roster::{Refused, Roster};
 
+/// The network hash of every circle. Anybody who connects can read it, so it tells them nothing.
+pub const CIRCLE_HASH: &str = "0000000000000000";
+
 /// A node's place in a circle. Pass it to [`Config::with_circle`](crate::Config::with_circle).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

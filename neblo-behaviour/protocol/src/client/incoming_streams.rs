@@ -8,13 +8,13 @@ use crate::context::{Peer, Time};
 use crate::interface::{PublicationId, Refusal};
 use crate::leader_rpc::Incoming;
 
-/// How long a ticket waits for its stream. Tuned by hand.
+/// How long a ticket waits for its stream.
 const TICKET_LASTS: Duration = Duration::from_secs(60);
-/// How long a stream waits for its ticket. Tuned by hand.
+/// How long a stream waits for its ticket.
 const STREAM_WAITS_FOR: Duration = Duration::from_secs(5);
 /// Most tickets that wait for their streams. The oldest makes way, because an honest stream follows its ticket within a second.
 const MAX_EXPECTED: usize = 1_024;
-/// Most streams that wait for their tickets. Tuned by hand.
+/// Most streams that wait for their tickets.
 const MAX_WAITING: usize = 16;
 
 /// Tickets that wait for their stream, and streams that wait for their ticket.

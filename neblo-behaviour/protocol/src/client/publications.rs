@@ -10,7 +10,7 @@ use crate::context::{Peer, Time, draw};
 use crate::interface::{Announcement, Answer, PublicationId, Purpose, Token};
 use crate::leader_rpc::{LeaderRequest, Withdraw};
 
-/// Wait before repeating an unanswered announcement or renewal. Tuned by hand.
+/// Wait before repeating an unanswered announcement or renewal.
 pub(super) const REPEAT_AFTER: Duration = Duration::from_secs(4);
 /// How long requesters may use a hit. A publication keeps its registration for as long after a change of leader. Tuned by hand: a download
 /// looks for its publisher again after some seconds without data.

@@ -20,15 +20,15 @@ use crate::hashing::{finish, hasher};
 use crate::interface::{Announcement, Answer, Failure, PublicationId, Purpose, Token, day_at, publication_id};
 use crate::leader_rpc::{Announce, LeaderRequest, MAX_RENEWED, Renew, prove_ownership};
 
-/// Most publications of one peer. Tuned by hand.
+/// Most publications of one peer.
 const MAX_OWN_PUBLICATIONS: usize = 100_000;
-/// Most commands that wait for one publication. Tuned by hand.
+/// Most commands that wait for one publication.
 const MAX_WAITING_COMMANDS: usize = 16;
 /// Number of new paths over which a publisher in a circle repeats a withdrawal. Nobody confirms one, and a row would stay for days.
 const WITHDRAWN_AGAIN: u8 = 2;
 /// Most withdrawals to repeat. The oldest goes first. More would crowd out the announcements.
 const MAX_WITHDRAWN: usize = MAX_UNANSWERED;
-/// Announcements sent at once. The rest follow at the next check. Tuned by hand.
+/// Announcements sent at once. The rest follow at the next check.
 const ANNOUNCEMENTS_AT_ONCE: usize = 64;
 /// Most unanswered publish requests on a path. The rest follow as the leader answers.
 ///
@@ -36,16 +36,16 @@ const ANNOUNCEMENTS_AT_ONCE: usize = 64;
 const MAX_UNANSWERED: usize = 256;
 /// How long the leader's answer counts. Tuned by hand: it may come after the publisher has repeated the request.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(60);
-/// Shortest time between checks for due announcements. Tuned by hand.
+/// Shortest time between checks for due announcements.
 const SHORTEST_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// Longest time between checks for due announcements. Tuned by hand.
+/// Longest time between checks for due announcements.
 const LONGEST_CHECK_INTERVAL: Duration = Duration::from_secs(600);
-/// Renewals sent at once. Tuned by hand.
+/// Renewals sent at once.
 const RENEWALS_AT_ONCE: usize = 8;
 /// Time after a path change until the publisher renews everything again.
 ///
 /// The leader sends streams over the path that it heard from last. The old path stays open for 10 s, and its last messages arrive
-/// before this time. Tuned by hand.
+/// before this time.
 pub(super) const PATH_SETTLES_WITHIN: Duration = Duration::from_secs(8);
 
 /// An unanswered announcement, or an unanswered renewal of several publications.

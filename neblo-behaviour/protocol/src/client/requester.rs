@@ -18,9 +18,9 @@ use crate::context::{Peer, Time, draw};
 use crate::interface::{Answer, Failure, Hit, MAX_PUBLICATION, Purpose, Refusal, Search, Token, day_at};
 use crate::leader_rpc::{Hits, LONGEST_WINDOW, LeaderRequest, Lookup, Resolve, Resolved};
 
-/// Most open lookups, and most requested streams. Tuned by hand.
+/// Most open lookups, and most requested streams.
 const MAX_OPEN_REQUESTS: usize = 1_024;
-/// Time for the paths, added to a lookup's window. Tuned by hand.
+/// Time for the paths, added to a lookup's window.
 const PATHS_NEED: Duration = Duration::from_secs(12);
 /// Shortest window of a lookup that is sent late. Tuned by hand: leaders answer within tenths of a second.
 const LEAST_WINDOW: Duration = Duration::from_secs(1);
@@ -34,7 +34,7 @@ const REPORTS_STOP_AFTER: Duration = Duration::from_millis(2_200);
 ///
 /// Tuned by hand: leaders answer sooner, even if they wait for the publisher to announce again.
 const RESEND_AFTER: Duration = Duration::from_millis(2_500);
-/// Time-out for preparing a stream, including path setup and retries. Tuned by hand.
+/// Time-out for preparing a stream, including path setup and retries.
 const CONNECT_WITHIN: Duration = Duration::from_secs(15);
 /// Waits before the requester asks for a refused stream again.
 ///

@@ -22,16 +22,16 @@ use crate::context::{Contact, Peer, Time};
 use crate::hashing::{finish, hasher};
 use crate::leader_rpc::PathEnd;
 
-/// Time for collecting changes. Tuned by hand.
+/// Time for collecting changes.
 const COLLECT_CHANGES_FOR: Duration = Duration::from_millis(100);
-/// Wait before resending an unanswered piece. Tuned by hand.
+/// Wait before resending an unanswered piece.
 const RESEND_PIECE_AFTER: Duration = Duration::from_secs(2);
 /// Approximate size of a piece in bytes. One row may exceed it. Tuned by hand: below 64 KiB with the longest row.
 const PIECE_BYTES: usize = 52 * 1024;
 /// Upper bounds for a row without its payload, and for a path, in bytes. Measured.
 const ROW_BYTES: usize = 352;
 const PATH_BYTES: usize = 1_100;
-/// Smallest piece whose transfer time tells the bandwidth. Tuned by hand.
+/// Smallest piece whose transfer time tells the bandwidth.
 const LEAST_MEASURED_BYTES: usize = 4 * 1024;
 
 /// A part of the table that may have changed.

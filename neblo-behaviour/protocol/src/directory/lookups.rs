@@ -18,15 +18,15 @@ use crate::interface::Hit;
 use crate::leader_rpc::{Declined, Hits, LONGEST_WINDOW, LeaderReply, Lookup, MAX_SEALED_PLAIN, PathEnd};
 use crate::rate::{Bucket, Limit, Rates};
 
-/// Most lookups of members in progress. Tuned by hand.
+/// Most lookups of members in progress.
 const MAX_LOOKUPS: usize = 1_024;
 /// Time after which a leader counts as silent. Another member may lead by then, without knowing the lookup.
 ///
 /// Tuned by hand: leaders answer within tenths of a second.
 const SILENT_AFTER: Duration = Duration::from_secs(1);
-/// After a change among the leaders, publishers announce again elsewhere within this time. Tuned by hand.
+/// After a change among the leaders, publishers announce again elsewhere within this time.
 const ANNOUNCED_AGAIN_WITHIN: Duration = Duration::from_secs(2);
-/// Time that a lookup leaves for asking all leaders again. It waits no longer for leaders that keep changing. Tuned by hand.
+/// Time that a lookup leaves for asking all leaders again. It waits no longer for leaders that keep changing.
 const REPEAT_NEEDS: Duration = Duration::from_secs(4);
 /// With more leaders, a lookup ignores such changes. Tuned by hand: one leader of dozens holds few publications, and some leader
 /// always changes.
@@ -36,7 +36,7 @@ const FEW_LEADERS: usize = 64;
 /// Most of dozens of leaders have no hits, and each report would take a record on the path. Tuned by hand: nobody notices the
 /// delay of a count.
 const REPORT_COUNT_AFTER: Duration = Duration::from_millis(200);
-/// Most uninvited leaders whose hits count for a lookup. Tuned by hand.
+/// Most uninvited leaders whose hits count for a lookup.
 const MAX_UNINVITED: usize = 64;
 /// Most unconfirmed hits of all lookups together. Tuned by hand: they take up to 64 MiB.
 const MAX_UNCONFIRMED: usize = 4_096;

@@ -7,7 +7,7 @@ use crate::interface::{Hit, MAX_PUBLICATION};
 use crate::leader_rpc::MAX_CHECKS;
 use crate::seal::{Keys, LAYER, signed};
 
-/// Most rows, and most paths, in one piece of a copy. Tuned by hand.
+/// Most rows, and most paths, in one piece of a copy.
 pub const MAX_COPIED: usize = 512;
 
 record! {

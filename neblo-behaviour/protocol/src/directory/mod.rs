@@ -39,9 +39,9 @@ use copying::{TableCopies, TablePart};
 use lookups::MemberLookups;
 pub use message::*;
 use repairable::RepairablePaths;
-use replica::{EarlyMessage, Replica, SealedRow};
+use replica::{EarlyMessage, Replica};
 use resolve::StreamRequests;
-use rows::Rows;
+use rows::{Rows, SealedRow};
 use searches::IndexSearches;
 use table_key::OwnTableKey;
 

@@ -14,12 +14,12 @@ use crate::codec::List;
 use crate::context::{Contact, Peer, Time};
 use crate::leader_rpc::{MAX_CHECKS, PathEnd, Resume, Vouch};
 
-/// Most repairable paths. The owners of further ones must rebuild them. Tuned by hand.
+/// Most repairable paths. The owners of further ones must rebuild them.
 pub(super) const MAX_PATHS: usize = 8_192;
 /// Most repairs of one path, before its owner must rebuild it. Tuned by hand: it limits a relay that keeps repairing a path to
 /// itself.
 const MAX_REPAIRS: u8 = 16;
-/// Time for repairing a broken path. Its rows stay that long. Tuned by hand.
+/// Time for repairing a broken path. Its rows stay that long.
 pub(super) const BROKEN_FOR: Duration = Duration::from_secs(120);
 
 /// A path that relays may repair.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::copying::TablePart;
 use super::repairable::{MAX_PATHS, RepairablePath, RepairablePaths};
-use super::room::MAX_TABLE_BYTES;
-use super::rows::{MAX_ROWS, Row, row_number};
+use super::room::{MAX_ROWS, MAX_TABLE_BYTES};
+use super::rows::{Row, SealedRow, row_number};
 use super::{
     CopiedRow, Directory, DirectoryCtx, DirectoryEvent, DirectoryMessage, SubgroupLeader, TableCopied, TableCopy,
     TableKey,
@@ -18,14 +18,6 @@ use crate::leader_rpc::PathEnd;
 
 /// Most early messages to keep. The oldest goes first. Tuned by hand: leaders hardly ever change at once.
 const MAX_EARLY: usize = 4;
-
-/// A copied row that is still sealed.
-#[derive(Clone, Debug)]
-pub(super) struct SealedRow<P> {
-    pub(super) end: PathEnd<P>,
-    pub(super) until: Time,
-    pub(super) sealed: Vec<u8>,
-}
 
 /// A candidate's copy of the table.
 #[derive(Debug)]

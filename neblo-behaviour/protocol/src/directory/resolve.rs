@@ -18,13 +18,13 @@ use crate::leader_rpc::{Incoming, LeaderReply, PathEnd, Resolve, Resolved, publi
 use crate::path::Bind;
 use crate::rate::{Limit, Rates};
 
-/// Time-out for preparing a stream. Tuned by hand.
+/// Time-out for preparing a stream.
 const PREPARED_WITHIN: Duration = Duration::from_secs(6);
-/// Time for a publisher to announce again after its path broke. It does so as soon as it has a new path. Tuned by hand.
+/// Time for a publisher to announce again after its path broke. It does so as soon as it has a new path.
 const REANNOUNCED_WITHIN: Duration = Duration::from_secs(2);
-/// Time in which a new leader waits for unknown publishers. The copied table may lack them. Tuned by hand.
+/// Time in which a new leader waits for unknown publishers. The copied table may lack them.
 const TABLE_INCOMPLETE_FOR: Duration = Duration::from_secs(10);
-/// Most streams in preparation. Tuned by hand.
+/// Most streams in preparation.
 const MAX_STREAMS: usize = 4_096;
 /// Most attempts to prepare one stream over the publisher's paths.
 ///

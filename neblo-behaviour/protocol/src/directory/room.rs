@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use derive_where::derive_where;
 
-use super::rows::MAX_ROWS;
-
-/// Space for a subgroup's rows, at the leader and at each candidate, in bytes. Tuned by hand.
+/// Most rows kept.
+pub(super) const MAX_ROWS: usize = 200_000;
+/// Space for a subgroup's rows, at the leader and at each candidate, in bytes.
 pub(super) const MAX_TABLE_BYTES: usize = 256 << 20;
 /// Approximate size of a row without its payload, in bytes. Measured.
 const ROW_BYTES: usize = 512;

@@ -7,7 +7,6 @@ use derive_where::derive_where;
 
 use super::copying::TablePart;
 use super::repairable::BROKEN_FOR;
-use super::replica::SealedRow;
 use super::room::Room;
 use super::{CopiedRow, Directory, DirectoryCtx, DirectoryEvent, ReturnPath, send_reply};
 use crate::address::OverlayAddr;
@@ -27,8 +26,6 @@ const REPAIRED_WITHIN: Duration = Duration::from_secs(20);
 ///
 /// Nearly everybody is online once a week, so a row that stays tells nothing about its publisher's hours.
 pub(super) const LINGERS_FOR: Duration = Duration::from_secs(7 * 86_400);
-/// Most rows kept. Tuned by hand.
-pub(super) const MAX_ROWS: usize = 200_000;
 
 /// Computes a row's number, by which hits name it. It is the same at every leader, so a hit outlives its leader.
 pub(super) fn row_number(registration: &[u8; 16]) -> u64 {
@@ -43,6 +40,14 @@ fn draw_end<P: Peer>(ctx: &mut DirectoryCtx<'_, P>, lasts: Duration) -> Time {
         return ctx.now + lasts;
     }
     ctx.now + LINGERS_FOR + Duration::from_secs(below(ctx.rng, LINGERS_FOR.as_secs() as usize) as u64)
+}
+
+/// A copied row that is still sealed.
+#[derive(Clone, Debug)]
+pub(super) struct SealedRow<P> {
+    pub(super) end: PathEnd<P>,
+    pub(super) until: Time,
+    pub(super) sealed: Vec<u8>,
 }
 
 /// A path to a publisher.

@@ -13,21 +13,21 @@ use crate::interface::{Event, Hit, Verdict, read_key_query};
 use crate::rate::{Limit, Rates};
 use crate::seen::Seen;
 
-/// Most searches that the application has not answered. Tuned by hand.
+/// Most searches that the application has not answered.
 const MAX_SEARCHES: usize = 256;
 /// Time-out for the application's answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
-/// Most hits that a leader returns, even if the lookup allows more. Tuned by hand.
+/// Most hits that a leader returns, even if the lookup allows more.
 pub(super) const MAX_HITS: u16 = 256;
-/// Bytes of one leader's hits in a frame. Tuned by hand.
+/// Bytes of one leader's hits in a frame.
 const MAX_FRAME_OF_HITS: usize = 64 * 1024;
-/// Largest age of a lookup in seconds. It allows for clock differences and slow multicast. Tuned by hand.
+/// Largest age of a lookup in seconds. It allows for clock differences and slow multicast.
 const FRESH_SECONDS: u64 = 600;
-/// Most lookups remembered. Tuned by hand.
+/// Most lookups remembered.
 const MAX_SEEN: usize = 8_192;
 /// How long to remember a lookup. It may repeat between the fastest and the slowest allowed clock.
 const SEEN_FOR: Duration = Duration::from_secs(2 * FRESH_SECONDS + 1);
-/// Lookups from one other leader, with all its members. Unknown leaders share this limit. Tuned by hand.
+/// Lookups from one other leader, with all its members. Unknown leaders share this limit.
 const LOOKUPS_PER_LEADER: Limit = Limit { per_second: 20, burst: 100 };
 
 /// A lookup for this leader's index.

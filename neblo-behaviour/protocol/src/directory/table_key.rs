@@ -16,11 +16,11 @@ use rand::Rng;
 
 /// Members that keep the key. Tuned by hand: one may be dead.
 const KEEPERS: usize = 2;
-/// The leader chooses the keepers among this many candidates, from the top. Others have joined later. Tuned by hand.
+/// The leader chooses the keepers among this many candidates, from the top. Others have joined later.
 const CONSIDERED_KEEPERS: usize = 8;
-/// Keys that a keeper stores for a subgroup: for the leader's last copy and the one before. Tuned by hand.
+/// Keys that a keeper stores for a subgroup: for the leader's last copy and the one before.
 const MAX_KEPT_KEYS: usize = 2;
-/// Members that may receive one key, or copies under it. Tuned by hand.
+/// Members that may receive one key, or copies under it.
 const MAX_MEMBERS_PER_KEY: usize = 64;
 /// How often a new leader asks for the key, before it abandons the copy. Tuned by hand: after a crash without a sign, some
 /// members recognise the new leader seconds later than others.

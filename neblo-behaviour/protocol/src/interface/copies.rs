@@ -2,7 +2,7 @@
 
 use crate::address::{AddrRange, OverlayAddr};
 
-/// Number of copies R, including the address itself. A message reaches at most this many owners. Tuned by hand (design D5).
+/// Number of copies R, including the address itself. A message reaches at most this many owners (design D5).
 pub const MAX_COPIES: u8 = 8;
 
 /// Exponent of a step, the distance between two neighbouring copies: 2^128 / R = 2^125.

@@ -26,10 +26,10 @@ former_names!(interface);
 /// Largest payload of a message to an overlay address, in bytes.
 pub const MAX_PAYLOAD: usize = 64 * 1024;
 
-/// Largest frame in bytes. It holds a payload with its envelope, or a full member list. Tuned by hand.
+/// Largest frame in bytes. It holds a payload with its envelope, or a full member list.
 pub const MAX_FRAME: usize = 160 * 1024;
 
-/// Largest publication payload and largest query, in bytes. Each must fit one sealed record of 16 KiB. Tuned by hand.
+/// Largest publication payload and largest query, in bytes. Each must fit one sealed record of 16 KiB.
 pub const MAX_PUBLICATION: usize = 8 * 1024;
 
 /// Identifies a command and its answer. The caller picks one that no pending command has.

@@ -107,7 +107,7 @@ const SUSPECTED_FOR: Duration = Duration::from_secs(4);
 const MAX_STRIKES: u8 = 3;
 /// Largest nonce of a probe. Tuned by hand: it takes three bytes on the wire, and only has to tell a link's probes apart.
 const MAX_NONCE: u64 = 0xffff;
-/// Wait before dialling an unreachable watched peer again. Tuned by hand.
+/// Wait before dialling an unreachable watched peer again.
 const REDIAL_AFTER: Duration = Duration::from_millis(500);
 /// The same when there was no room for a connection. Tuned by hand: unused connections close in that time.
 const REDIAL_WITHOUT_ROOM_AFTER: Duration = Duration::from_secs(20);

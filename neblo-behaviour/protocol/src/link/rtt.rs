@@ -4,14 +4,14 @@ use std::time::Duration;
 
 /// Shortest time-out of a probe (design D2).
 const SHORTEST_TIME_OUT: Duration = Duration::from_millis(400);
-/// Longest time-out of a probe. Tuned by hand.
+/// Longest time-out of a probe.
 pub(super) const LONGEST_TIME_OUT: Duration = Duration::from_secs(3);
 /// The same for a link with streams.
 ///
 /// Tuned by hand: streams wait during these time-outs. A slow link survives, because anything that arrives within three of them is
 /// a sign of life.
 pub(super) const LONGEST_BUSY_TIME_OUT: Duration = Duration::from_millis(700);
-/// Time-out before any round trip has been measured. Tuned by hand.
+/// Time-out before any round trip has been measured.
 const FIRST_TIME_OUT: Duration = Duration::from_millis(1_000);
 
 /// Estimates the round-trip time of a link.

@@ -12,17 +12,17 @@ use crate::context::{Peer, Time};
 use crate::interface::{Event, Failure, Passage, Passing};
 use crate::shares::Shares;
 
-/// Most messages that wait, in all and at one port. Tuned by hand.
+/// Most messages that wait, in all and at one port.
 ///
 /// When there is no room, the neighbour with the most messages loses one to another neighbour. Nobody hears of a lost message. For
 /// a lost request or response, the requester hears that this peer is overloaded.
 const MAX_PASSING: usize = 1_024;
 const MAX_PER_PORT: usize = 64;
-/// Most bytes that wait. Neighbours share them in the same way. Tuned by hand.
+/// Most bytes that wait. Neighbours share them in the same way.
 const MAX_BYTES: usize = 16 << 20;
-/// Longest wait for a decision on a message. No requester waits for it. Tuned by hand.
+/// Longest wait for a decision on a message. No requester waits for it.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
-/// Length of a bucket. The messages in a bucket expire together. Tuned by hand.
+/// Length of a bucket. The messages in a bucket expire together.
 const BUCKET_LENGTH: Duration = Duration::from_millis(50);
 
 /// A waiting message. The forwarder has its payload.

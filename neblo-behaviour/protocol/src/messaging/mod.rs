@@ -58,10 +58,10 @@ use crate::address::OverlayAddr;
 
 former_names!(messaging);
 
-/// Longest wait for a response. Tuned by hand.
+/// Longest wait for a response.
 const LONGEST_WAIT: Duration = Duration::from_secs(120);
 
-/// Cost of a message besides its payload, in bytes. Short messages take work too. Tuned by hand.
+/// Cost of a message besides its payload, in bytes. Short messages take work too.
 const MESSAGE_OVERHEAD: u64 = 512;
 
 /// Returns the cost of forwarding a payload.

@@ -34,9 +34,9 @@ const LAYERS: usize = 24;
 pub const ONION: usize = LAYERS * LAYER;
 /// Bytes for a peer in a layer: the longest id that libp2p keeps in full.
 const PEER_BYTES: usize = 44;
-/// Most requests that a peer remembers in case their next hop dies. Tuned by hand.
+/// Most requests that a peer remembers in case their next hop dies.
 const MAX_RECENT: usize = 128;
-/// How long it remembers them. Tuned by hand.
+/// How long it remembers them.
 const REMEMBERED_FOR: Duration = Duration::from_secs(3);
 
 /// A stack of layers, the outermost first.

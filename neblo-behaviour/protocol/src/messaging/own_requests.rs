@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::calendar::Calendar;
 use super::onion::Onions;
-use super::return_path::ReturnPath;
+use super::return_path::{ReturnPath, Sent};
 use super::{
     LONGEST_WAIT, Messaging, MessagingCtx, MessagingEvent, MessagingTimer, Payload, Request, Route, Router, Subject,
     check, first_hops,
@@ -16,15 +16,15 @@ use crate::config::ReturnWay;
 use crate::context::{Contact, Peer, Time, below};
 use crate::interface::{FIRST_USER_PORT, Failure, Recipients, placement};
 
-/// Most own requests at once. Each copy counts. Tuned by hand.
+/// Most own requests at once. Each copy counts.
 const MAX_OPEN_REQUESTS: usize = 1_024;
-/// How many of them only NEBLO itself may use. Tuned by hand.
+/// How many of them only NEBLO itself may use.
 const RESERVED_FOR_NEBLO: usize = 64;
 /// Wait before another attempt. Tuned by hand: after a death, the next owner usually takes over at once.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(64) };
 /// Failures after which the wait doubles each time. Tuned by hand: an unreachable owner may stay so for minutes.
 const FAST_RETRIES: u32 = 3;
-/// Length of a bucket. The requests in a bucket share a timer, so they may end early by this much. Tuned by hand.
+/// Length of a bucket. The requests in a bucket share a timer, so they may end early by this much.
 const BUCKET_LENGTH: Duration = Duration::from_millis(10);
 
 /// An own request.
@@ -41,19 +41,6 @@ struct OwnRequest<P> {
     failures: u32,
     /// The result of the last attempt.
     last_failure: Failure,
-}
-
-/// State of an attempt.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sent<P> {
-    /// No attempt is pending.
-    No,
-    /// This peer itself owns the address.
-    Here,
-    /// The attempt's track.
-    Track(u64),
-    /// The number of the attempt, which is also in the onion, and the first hop.
-    Onion { attempt: u64, to: P },
 }
 
 /// A request to send.

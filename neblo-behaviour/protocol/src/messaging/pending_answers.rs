@@ -8,7 +8,7 @@ use super::{MessagingCtx, MessagingTimer, ReturnPath};
 use crate::context::{Peer, Time};
 use crate::shares::Shares;
 
-/// Most requests in the table. Tuned by hand.
+/// Most requests in the table.
 ///
 /// When it is full, the neighbour with the most requests loses one to another neighbour. This member refuses further requests of
 /// that neighbour as overloaded.

@@ -1,7 +1,6 @@
 //! Sends answers back to the requester, over tracks or with the request's onion.
 
 use super::onion::{Layer, Onions};
-use super::own_requests::Sent;
 use super::tracks::Track;
 use super::{
     Messaging, MessagingCtx, MessagingEvent, MessagingMessage, NoResponse, ONION, OVER_RATE, Onion, Payload, Request,
@@ -10,6 +9,19 @@ use super::{
 use crate::config::ReturnWay;
 use crate::context::{Contact, Peer};
 use crate::interface::{Failure, Passing};
+
+/// State of an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sent<P> {
+    /// No attempt is pending.
+    No,
+    /// This peer itself owns the address.
+    Here,
+    /// The attempt's track.
+    Track(u64),
+    /// The number of the attempt, which is also in the onion, and the first hop.
+    Onion { attempt: u64, to: P },
+}
 
 /// How the previous hop recognises a request.
 #[derive(Clone, Debug, PartialEq, Eq)]

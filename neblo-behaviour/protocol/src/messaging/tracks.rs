@@ -8,13 +8,13 @@ use super::{MessagingCtx, MessagingTimer, ReturnKey, ReturnPath, Subject};
 use crate::context::{Peer, Time};
 use crate::shares::Shares;
 
-/// Most tracks. When there are more, the neighbour with the most tracks loses its oldest ones. Tuned by hand.
+/// Most tracks. When there are more, the neighbour with the most tracks loses its oldest ones.
 const MAX_TRACKS: usize = 65_536;
-/// Most tracks for one neighbour. When there are more, it loses its oldest ones. Tuned by hand.
+/// Most tracks for one neighbour. When there are more, it loses its oldest ones.
 ///
 /// Other peers send through the same neighbour. Old requests that nobody answers must not hold up their new ones.
 const MAX_PER_NEIGHBOUR: usize = 4_096;
-/// A neighbour with too many tracks loses one in this many at once, because a search for the oldest takes time. Tuned by hand.
+/// A neighbour with too many tracks loses one in this many at once, because a search for the oldest takes time.
 const END_TOGETHER: usize = 16;
 /// Length of a bucket. The tracks in a bucket expire together.
 const BUCKET_LENGTH: Duration = Duration::from_millis(250);

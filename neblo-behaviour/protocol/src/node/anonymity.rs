@@ -1,6 +1,6 @@
 //! Hides this peer's user. The rest of the node never asks how.
 
-use super::{Frame, Node, Step, members::is_leader_of, paper::PaperPaths, part};
+use super::{Frame, Node, Step, members::is_leader_of, part};
 use crate::client::AnonymitySet;
 use crate::context::Peer;
 use crate::directory::DirectoryMessage;
@@ -122,17 +122,7 @@ pub(super) trait Anonymity<P: Peer> {
     }
 }
 
-/// The usual mechanism.
-struct HardenedPaths;
-
-impl<P: Peer> Anonymity<P> for HardenedPaths {}
-
 impl<P: Peer> Node<P> {
-    /// Returns the mechanism that all nodes of this network use.
-    pub(super) fn mechanism(&self) -> &'static dyn Anonymity<P> {
-        if self.config.path_policy.is_paper() { &PaperPaths } else { &HardenedPaths }
-    }
-
     /// Returns whether a path for this purpose is ready.
     pub fn is_ready(&self, purpose: Purpose) -> bool {
         self.mechanism().is_ready(self, purpose)

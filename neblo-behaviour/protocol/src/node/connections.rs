@@ -10,7 +10,7 @@ use crate::address::OverlayAddr;
 use crate::context::{Contact, Peer, Time};
 use crate::link::{DialFailure, LinkMessage, LinkTimer, LinkUse};
 
-/// Delay before checking connections, so that many changes need one check. Tuned by hand.
+/// Delay before checking connections, so that many changes need one check.
 const REFRESH_AFTER: Duration = Duration::from_millis(50);
 /// The same after a change of relayed paths. Tuned by hand: most path setups end within this time, so one check is enough.
 const REFRESH_AFTER_SETUP: Duration = Duration::from_millis(300);

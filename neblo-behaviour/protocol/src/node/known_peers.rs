@@ -6,9 +6,9 @@ use super::{Node, Step};
 use crate::context::{Contact, Peer};
 use crate::interface::Event;
 
-/// Most known peers. Tuned by hand.
+/// Most known peers.
 pub(super) const MAX_KNOWN: usize = 32;
-/// How many of the first known peers are never removed. Tuned by hand.
+/// How many of the first known peers are never removed.
 pub(super) const MAX_PERMANENT: usize = 8;
 
 /// Most known peers of one person in a circle. False nodes then cannot push the friends out.

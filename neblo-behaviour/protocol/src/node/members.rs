@@ -1,6 +1,6 @@
 //! Updates all parts when this peer's subgroups get other members or another leader.
 
-use super::{Node, Step, paper::adapt_subgroups, part};
+use super::{Node, Step, part};
 use crate::address::OverlayAddr;
 use crate::client::AnonymitySet;
 use crate::config::Config;
@@ -9,7 +9,7 @@ use crate::cost::JoinCost;
 use crate::directory::{Leadership, OtherLeaders, SubgroupLeader};
 use crate::interface::{Event, Purpose};
 use crate::path::View;
-use crate::subgroup::{LeaderRow, Membership, SubgroupConfig, Subgroups};
+use crate::subgroup::{LeaderPolicy, LeaderRow, Membership, SubgroupConfig, Subgroups};
 
 /// Relays that the home subgroup needs, besides its leader and this peer, before paths go through it (design D18).
 const ENOUGH_RELAYS: usize = 2;
@@ -169,7 +169,9 @@ pub(super) fn subgroup_config(config: &Config) -> SubgroupConfig {
     let mut subgroups = SubgroupConfig::new(config.network.clone(), config.subgroup_size);
     subgroups.cost = JoinCost::new(config.network.clone(), config.join_cost);
     if config.path_policy.is_paper() {
-        adapt_subgroups(config, &mut subgroups);
+        (subgroups.policy, subgroups.resources) = (LeaderPolicy::Claimed, config.resources);
+        // Leaders move only when they publish or search (paths paper §2).
+        subgroups.idle_guests = false;
     }
     subgroups
 }

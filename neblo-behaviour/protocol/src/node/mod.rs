@@ -26,7 +26,7 @@
 //! | moves data when a range gets another owner | `ranges` |
 //! | sends requests, and answers them | `ports`, `ring_port` |
 //! | learns who is in its subgroups | `members` |
-//! | hides its user | `anonymity`; under the paper's policy, `paper` |
+//! | hides its user | `anonymity`, `mechanism`; under the paper's policy, `paper` |
 //! | holds connections, and handles lost ones | `connections` |
 //! | shows its state | `status`, `log` |
 
@@ -39,6 +39,7 @@ mod frame;
 mod input;
 mod known_peers;
 mod log;
+mod mechanism;
 mod members;
 mod other_rings;
 mod output;
@@ -93,9 +94,9 @@ use upkeep::Upkeep;
 const PORT_RING: u16 = 0;
 /// The port of the registry.
 const PORT_REGISTRY: u16 = 1;
-/// Time from the first probe until the node knows that two neighbours in a row have died silently. Tuned by hand.
+/// Time from the first probe until the node knows that two neighbours in a row have died silently.
 const DEATHS_NOTICED_WITHIN: Duration = Duration::from_secs(15);
-/// A timer this late means that some peers may have stopped waiting for an answer. Tuned by hand.
+/// A timer this late means that some peers may have stopped waiting for an answer.
 const PAUSED_AFTER: Duration = Duration::from_secs(1);
 /// A timer this late means that the program or the machine was suspended. Tuned by hand: two rounds. Others declare a silent
 /// neighbour dead only later.

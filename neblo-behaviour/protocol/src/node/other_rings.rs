@@ -13,24 +13,24 @@ use crate::interface::Failure;
 ///
 /// Tuned by hand: after a partition, one side loses many members. After a single loss, neighbours name the successor.
 const FIRST_SEARCH_ROUNDS: u64 = 8;
-/// Most maintenance rounds between two searches. Tuned by hand.
+/// Most maintenance rounds between two searches.
 const MAX_SEARCH_ROUNDS: u64 = 2_048;
 /// The first interval in a small ring, which may be part of a split one.
 ///
 /// Tuned by hand: 4 s, because others may have created a ring at the same moment, as after a power cut.
 const FIRST_SMALL_RING_ROUNDS: u64 = 2;
-/// The longest interval in a small ring. Tuned by hand.
+/// The longest interval in a small ring.
 const MAX_SMALL_RING_ROUNDS: u64 = 64;
-/// Known peers that a member of a small ring asks in each search. Tuned by hand.
+/// Known peers that a member of a small ring asks in each search.
 const ASKED_BY_SMALL_RING: usize = 4;
-/// Known peers that an isolated node asks in each search. Tuned by hand.
+/// Known peers that an isolated node asks in each search.
 const ASKED_BY_ISOLATED: usize = 8;
 /// An isolated node that has found another ring this many times joins it with a new address. The owner of its old address there may not
-/// answer. Tuned by hand.
+/// answer.
 const MAX_VAIN_SEARCHES: u8 = 3;
 /// Losses within this time count as one event. Tuned by hand: twice the time to detect a death.
 const LOST_TOGETHER_WITHIN: Duration = Duration::from_secs(30);
-/// The ring may have split if a node loses one in this many neighbours at once. Tuned by hand.
+/// The ring may have split if a node loses one in this many neighbours at once.
 const SPLIT_IF_ONE_IN: usize = 3;
 
 /// A lost peer.

@@ -2,12 +2,10 @@
 
 use super::{Frame, Node, Output, Step, anonymity::Anonymity, part};
 use crate::client::AnonymitySet;
-use crate::config::Config;
 use crate::context::{Contact, Peer};
 use crate::interface::{Answer, Command, Event, Purpose, Search, Status, StreamHeader, Verdict};
 use crate::paper::{Members, Paper, PaperConfig, PaperEvent};
 use crate::policy::PathPolicy;
-use crate::subgroup::{LeaderPolicy, SubgroupConfig};
 
 /// The paper's mechanism.
 pub(super) struct PaperPaths;
@@ -117,13 +115,6 @@ impl<P: Peer> Anonymity<P> for PaperPaths {
 pub(super) fn create_paper<P: Peer>(policy: PathPolicy, me: Contact<P>) -> Paper<P> {
     let PathPolicy { p, ttl, timer, .. } = policy;
     Paper::new(PaperConfig { p, ttl, falls: 1.0, timer, restoration: true }, me)
-}
-
-/// Changes subgroups as the paper needs it.
-pub(super) fn adapt_subgroups(config: &Config, subgroups: &mut SubgroupConfig) {
-    (subgroups.policy, subgroups.resources) = (LeaderPolicy::Claimed, config.resources);
-    // Leaders move only when they publish or search (paths paper §2).
-    subgroups.idle_guests = false;
 }
 
 impl<P: Peer> Node<P> {

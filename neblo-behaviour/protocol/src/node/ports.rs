@@ -12,7 +12,7 @@ use crate::interface::{Answer, Event, FIRST_USER_PORT, Failure, HandlerKind, Pas
 use crate::messaging::{Message, Messaging, MessagingMessage, OutgoingRequest, Request, Route, Router};
 use crate::ring::{Fingers, Hop, Ring};
 
-/// Time-out for requests to the registry. Tuned by hand.
+/// Time-out for requests to the registry.
 const REGISTRY_WITHIN: Duration = Duration::from_secs(4);
 
 /// The receiver of a response. A `secret` opens a sealed response.

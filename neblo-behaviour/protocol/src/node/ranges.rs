@@ -22,15 +22,15 @@ use crate::interface::{
 };
 use crate::subgroup::{COPIES as REGISTRY_COPIES, RegistryRequest};
 
-/// Time that the owners of an interval have to restore its data. Tuned by hand.
+/// Time that the owners of an interval have to restore its data.
 const INTERVAL_WITHIN: Duration = Duration::from_secs(20);
-/// Waits before asking the owners of an interval again. Tuned by hand.
+/// Waits before asking the owners of an interval again.
 const RETRY_INTERVAL: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(128) };
-/// Requests for an interval before this node abandons it. Tuned by hand.
+/// Requests for an interval before this node abandons it.
 const MAX_INTERVAL_TRIES: u8 = 8;
-/// Most intervals in progress. This node abandons further ones. Tuned by hand.
+/// Most intervals in progress. This node abandons further ones.
 const MAX_INTERVALS: usize = 256;
-/// Most regenerations for others at once. Further requests are refused, and repeated later. Tuned by hand.
+/// Most regenerations for others at once. Further requests are refused, and repeated later.
 const MAX_OPEN_REGENERATIONS: usize = 32;
 /// Most registry rows to send to the new owner of a range. Others arrive with their next renewal. Tuned by hand: the rows that two
 /// buckets return at once.
@@ -39,7 +39,7 @@ const MAX_PASSED_ROWS: usize = 128;
 const MAX_HANDLER_CALLS: usize = 32;
 /// Most waiting calls. Further ones are skipped and counted. Tuned by hand: 512 ranges at once.
 const MAX_WAITING_CALLS: usize = 4_096;
-/// Most completed parts to remember, so that a repeated request does not run the handler again. Tuned by hand.
+/// Most completed parts to remember, so that a repeated request does not run the handler again.
 const MAX_DONE_PARTS: usize = 256;
 
 /// The reason for a handler's call.

@@ -9,7 +9,7 @@ use crate::context::{Contact, Peer};
 use crate::interface::{Failure, Recipients};
 use crate::messaging::{OutgoingRequest, Request};
 
-/// Time-out for locating an owner or a finger. Tuned by hand.
+/// Time-out for locating an owner or a finger.
 pub(super) const LOCATE_WITHIN: Duration = Duration::from_secs(4);
 
 record! {

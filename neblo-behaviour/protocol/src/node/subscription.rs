@@ -17,7 +17,7 @@ use crate::ring::Principal;
 ///
 /// Tuned by hand: two round trips to an owner.
 const LOCATE_THROUGH_ONE_WITHIN: Duration = Duration::from_secs(2);
-/// Failed attempts for each known peer before joining fails. Tuned by hand.
+/// Failed attempts for each known peer before joining fails.
 const ATTEMPTS_PER_PEER: usize = 6;
 /// Number of known peers to ask at once: first one, then more each time. Tuned by hand: four questions reach all of them.
 const ASKED_AT_ONCE: [usize; 4] = [1, 4, 11, 16];
@@ -25,12 +25,12 @@ const ASKED_AT_ONCE: [usize; 4] = [1, 4, 11, 16];
 ///
 /// Tuned by hand: nodes that start together are all online by then.
 const CREATE_RING_AFTER: Duration = Duration::from_secs(3);
-/// The same if another online peer should create the ring. Tuned by hand.
+/// The same if another online peer should create the ring.
 const CREATE_RING_INSTEAD_AFTER: Duration = Duration::from_secs(14);
 /// How long a new member tries one address, whose owner may be silent or refuse it. Tuned by hand: longer than it takes to detect a
 /// death, or than a busy owner needs.
 const JOIN_WITHIN: Duration = Duration::from_secs(30);
-/// Most `Leave` commands that wait at once. Tuned by hand.
+/// Most `Leave` commands that wait at once.
 const MAX_LEAVING: usize = 16;
 /// Delay before the answer to `Leave`.
 ///

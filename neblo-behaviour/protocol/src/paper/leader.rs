@@ -16,19 +16,19 @@ use crate::codec::{Blob, from_bytes, to_bytes};
 use crate::context::{Contact, Peer, draw};
 use crate::interface::{Event, PublicationId, Verdict, day_at};
 
-/// Most rows, paths and searches kept. Tuned by hand.
+/// Most rows, paths and searches kept.
 const MAX_ROWS: usize = 200_000;
 const MAX_PATHS: usize = 65_536;
 const MAX_SEARCHES: usize = 256;
-/// Most responses that wait for one totalPing. Tuned by hand.
+/// Most responses that wait for one totalPing.
 const MAX_WAITING_RESPONSES: usize = 256;
 /// How long the leader waits until the application answers a search. The usual mechanism waits as long.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
-/// Most hits for one lookup. Tuned by hand.
+/// Most hits for one lookup.
 const MAX_HITS: u16 = 256;
 /// Largest age of a lookup in seconds. Tuned by hand: clocks differ, and the multicast takes time.
 const MAX_AGE_SECONDS: u64 = 600;
-/// Most lookups that a leader remembers. Tuned by hand.
+/// Most lookups that a leader remembers.
 pub(super) const MAX_SEEN: usize = 8_192;
 /// How long a leader remembers a lookup. Then the lookup is too old by any allowed clock.
 pub(super) const SEEN_FOR: Duration = Duration::from_secs(2 * MAX_AGE_SECONDS + 1);

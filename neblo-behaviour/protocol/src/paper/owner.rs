@@ -15,16 +15,16 @@ use crate::interface::{
     Announcement, Answer, Failure, Hit, MAX_PUBLICATION, PublicationId, Search, Token, day_at, publication_id,
 };
 
-/// How long the owner waits for a download to begin. Tuned by hand.
+/// How long the owner waits for a download to begin.
 const DOWNLOAD_WITHIN: Duration = Duration::from_secs(15);
-/// Most publications of one peer, and most lookups and downloads in progress. Tuned by hand.
+/// Most publications of one peer, and most lookups and downloads in progress.
 const MAX_CONTENTS: usize = 10_000;
 const MAX_OPEN_REQUESTS: usize = 1_024;
-/// Most commands that wait for one publication. Tuned by hand.
+/// Most commands that wait for one publication.
 const MAX_WAITING_COMMANDS: usize = 16;
-/// Up to this many publications, the list grows one at a time. Tuned by hand.
+/// Up to this many publications, the list grows one at a time.
 const MAX_EXACT_CAPACITY: usize = 4;
-/// Paths that may fail in a row before the waiting commands do. Tuned by hand.
+/// Paths that may fail in a row before the waiting commands do.
 const MAX_FAILED_PATHS: u8 = 5;
 
 /// This peer's path and publications.

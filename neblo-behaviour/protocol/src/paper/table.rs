@@ -5,10 +5,10 @@ use derive_where::derive_where;
 use super::{Connection, Paper, PaperCtx, PaperMessage};
 use crate::context::{Peer, below, chance};
 
-/// Most entries in all, and from one previous peer. Tuned by hand.
+/// Most entries in all, and from one previous peer.
 const MAX_ENTRIES: usize = 8_192;
 const MAX_PER_PREVIOUS: usize = 512;
-/// Draws from all members before a peer collects the valid ones. Tuned by hand.
+/// Draws from all members before a peer collects the valid ones.
 const DRAWS: usize = 8;
 
 /// An entry for a path. A path that visits a peer twice has two entries there, with different neighbours.

@@ -7,11 +7,11 @@ use super::table::{Entry, RoutingTable};
 use super::{Connection, Failure, Members, Paper, PaperCtx, PaperMessage, PaperTimer, Ping, Replace, TotalPing};
 use crate::context::{Contact, Peer};
 
-/// Time-out of a ping. Tuned by hand.
+/// Time-out of a ping.
 const PING_WITHIN: Duration = Duration::from_secs(2);
 /// Time-out of a totalPing. Tuned by hand: twenty hops of 100 ms in each direction.
 pub(super) const TOTAL_PING_WITHIN: Duration = Duration::from_secs(4);
-/// How long an owner waits until all members have received the leader's broadcast. Tuned by hand.
+/// How long an owner waits until all members have received the leader's broadcast.
 const REPUBLISH_AFTER: Duration = Duration::from_millis(500);
 
 impl<P: Peer> Paper<P> {

@@ -10,11 +10,11 @@ use rand::Rng;
 use crate::circle::People;
 use crate::context::{Contact, Peer, Time};
 
-/// How long to avoid a dead or unreachable peer. By then the leader has removed it from the list. Tuned by hand.
+/// How long to avoid a dead or unreachable peer. By then the leader has removed it from the list.
 pub(super) const AVOID_DEAD_FOR: Duration = Duration::from_secs(30);
-/// How long to avoid a peer after a failed path setup. The silent relay may be further on. Tuned by hand.
+/// How long to avoid a peer after a failed path setup. The silent relay may be further on.
 const AVOID_SILENT_FOR: Duration = Duration::from_secs(5);
-/// Most peers remembered. Tuned by hand.
+/// Most peers remembered.
 const MAX_BACKED_OFF: usize = 64;
 
 /// Backed-off peers, in the order in which they were added.

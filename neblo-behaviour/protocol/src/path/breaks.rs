@@ -8,9 +8,9 @@ use std::time::Duration;
 use crate::backoff::Backoff;
 use crate::context::Time;
 
-/// Breaks without a wait. Both last relays may leave, and the subgroup may merge. Tuned by hand.
+/// Breaks without a wait. Both last relays may leave, and the subgroup may merge.
 const FREE_BREAKS: u32 = 4;
-/// Waits after breaks that are not free. Tuned by hand.
+/// Waits after breaks that are not free.
 const WAIT: Backoff = Backoff { first: Duration::from_secs(1), longest: FORGOTTEN_AFTER };
 /// Time after which one break is forgotten. It is also the longest wait, so nobody can force more than one rebuild in 10 minutes.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);

@@ -16,7 +16,7 @@ use crate::context::{Contact, Peer};
 /// So the leader hears of a break at this moment even if several relays in a row have left. Tuned by hand: 75 members that stay for 26
 /// minutes each (paths paper §5) lose three in a minute. Relays repair the path around a dead relay long before.
 const REPORT_SECONDS: u64 = 60;
-/// Most breaks that wait. Further ones are reported at once. Tuned by hand.
+/// Most breaks that wait. Further ones are reported at once.
 const MAX_DELAYED: usize = 4_096;
 
 /// Paths whose previous hop is gone, by next hop and id.

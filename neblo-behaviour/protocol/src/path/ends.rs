@@ -13,7 +13,7 @@ use crate::rate::{Limit, Rates};
 use crate::seal::Keys;
 use crate::seen::Seen;
 
-/// Most paths that may end at a leader. Tuned by hand.
+/// Most paths that may end at a leader.
 const MAX_ENDS: usize = 65_536;
 /// Requests from one path that the leader cannot open. Each one costs it a key exchange.
 ///
@@ -23,7 +23,7 @@ pub(super) const BAD_REQUESTS_PER_PATH: Limit = Limit { per_second: 1, burst: 8 
 ///
 /// Tuned by hand: one owner needs a hundred paths through a relay to block the others there.
 const BAD_REQUESTS_PER_RELAY: Limit = Limit { per_second: 100, burst: 512 };
-/// How long a leader remembers a request. A relay that resends one gets no second reply. Tuned by hand.
+/// How long a leader remembers a request. A relay that resends one gets no second reply.
 const REQUESTS_SEEN_FOR: Duration = Duration::from_secs(3_600);
 /// Most requests that it remembers. Tuned by hand: 18 a second for an hour.
 const MAX_SEEN_REQUESTS: usize = 65_536;

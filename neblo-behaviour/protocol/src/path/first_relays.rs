@@ -17,7 +17,7 @@ use crate::context::{Contact, Peer, Time};
 
 /// Number drawn at first: one to use and two spares.
 const FIRST_RELAY_COUNT: usize = 3;
-/// Most first relays that a peer remembers. Tuned by hand.
+/// Most first relays that a peer remembers.
 const MAX_REMEMBERED: usize = 16;
 /// In a circle, a first relay is drawn for good only among this many other people. Together with the owner, they are four (design D18).
 const LEAST_OTHERS: usize = 3;

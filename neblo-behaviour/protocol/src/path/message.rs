@@ -5,7 +5,7 @@ use crate::codec::{Blob, choice, record};
 use crate::context::Contact;
 use crate::leader_rpc::SEALED_SIZES;
 
-/// Relays of a path. The first knows the owner, the last knows the leader, and the middle one separates them. Tuned by hand.
+/// Relays of a path. The first knows the owner, the last knows the leader, and the middle one separates them.
 pub const RELAYS: u8 = 3;
 
 /// A sealed payload.

@@ -30,14 +30,14 @@ use crate::timers::TimerTable;
 ///
 /// Tuned by hand: several dials in a row fit, and a dead relay costs little time.
 const SETUP_WITHIN: Duration = Duration::from_millis(1_500);
-/// Longest time-out for path setup. Tuned by hand.
+/// Longest time-out for path setup.
 const LONGEST_SETUP: Duration = Duration::from_secs(8);
-/// Waits after refused path setups. Tuned by hand.
+/// Waits after refused path setups.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(100), longest: Duration::from_secs(10) };
 
 /// Weight of one answer in a path's success rate. Tuned by hand: two missing answers in a row bring it below [`LEAST_SUCCESS`].
 const ANSWER_WEIGHT: f32 = 0.3;
-/// Success rate below which the owner rebuilds a path, because a relay may drop everything. Tuned by hand.
+/// Success rate below which the owner rebuilds a path, because a relay may drop everything.
 const LEAST_SUCCESS: f32 = 0.5;
 
 enum State<P> {

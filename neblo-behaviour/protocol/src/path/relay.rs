@@ -17,7 +17,7 @@ use super::{
 };
 use crate::context::{Contact, Peer, chance, draw};
 
-/// Next hops that a relay tries before path setup fails. Tuned by hand.
+/// Next hops that a relay tries before path setup fails.
 const MAX_REDIRECTS: u8 = 3;
 
 impl<P: Peer> Paths<P> {

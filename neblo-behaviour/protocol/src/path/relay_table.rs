@@ -13,18 +13,24 @@ use std::time::Duration;
 
 use derive_where::derive_where;
 
-use super::repair::Repair;
 use crate::address::OverlayAddr;
 use crate::context::{Contact, Peer, Time};
 
-/// Most paths that this peer relays. Tuned by hand.
+/// Most paths that this peer relays.
 pub(super) const MAX_RELAYED: usize = 8_192;
-/// Most paths from one previous hop, so that no peer can fill the table. Tuned by hand.
+/// Most paths from one previous hop, so that no peer can fill the table.
 pub(super) const MAX_PER_PREVIOUS_HOP: usize = 512;
 /// Idle time after which a path may be replaced when the table is full.
 ///
 /// Tuned by hand: publishers renew over theirs every 20 minutes, and a searcher sets up a new path within a second.
 const IDLE_AFTER: Duration = Duration::from_secs(3_600);
+
+/// A repair in progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Repair {
+    pub(super) generation: u64,
+    pub(super) attempts: u8,
+}
 
 /// The state of a relayed path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,8 +14,7 @@ use crate::interface::Purpose;
 ///
 /// Tuned by hand: the longest time for path setup.
 const REPLACED_WITHIN: Duration = Duration::from_secs(8);
-/// How long the old path stays open. Its last messages arrive, and the publisher announces everything over the new one. Tuned by
-/// hand.
+/// How long the old path stays open. Its last messages arrive, and the publisher announces everything over the new one.
 const STAYS_OPEN_FOR: Duration = Duration::from_secs(10);
 /// A replaced path for searching or downloading stays open for another random time. Its mean is the replacement interval, divided by
 /// this. An outdated path is replaced after such a time.
@@ -23,7 +22,7 @@ const STAYS_OPEN_FOR: Duration = Duration::from_secs(10);
 /// So the path's end does not reveal its successor. Tuned by hand: with 75 members and hourly replacement, about six paths start before
 /// one ends.
 const STAYS_PER_INTERVAL: u32 = 6;
-/// Most replaced paths that stay open: one for each purpose. Tuned by hand.
+/// Most replaced paths that stay open: one for each purpose.
 const MAX_REPLACED: usize = 4;
 /// Most open paths in former subgroups. Beyond that, the owner ignores further replies over the oldest one. Its streams continue until
 /// the next report of breaks. Tuned by hand: a member moves at most twice between two reports.

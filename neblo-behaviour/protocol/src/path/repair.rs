@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use super::forwarding::seal;
-use super::relay_table::{PathKey, RelayState, RelayedPath};
+use super::relay_table::{PathKey, RelayState, RelayedPath, Repair};
 use super::{
     Mended, PathCtx, PathEvent, PathMessage, PathTimer, Paths, Up, send_broken_to_leader, send_broken_to_owner,
 };
@@ -19,17 +19,10 @@ use crate::hashing::{finish, hasher};
 use crate::interface::Purpose;
 use crate::leader_rpc::{Envelope, LeaderRequest, MAX_CHECKS, REPAIRING_RELAYS, REPAIRS_PER_RELAY, Resume, Vouch};
 
-/// Time-out for a repair, the same as for an owner's first attempt. Tuned by hand.
+/// Time-out for a repair, the same as for an owner's first attempt.
 const REPAIR_WITHIN: Duration = Duration::from_millis(1_500);
-/// Attempts to repair one break before the owner hears of it. Tuned by hand.
+/// Attempts to repair one break before the owner hears of it.
 const MAX_ATTEMPTS: u8 = 2;
-
-/// A repair in progress.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Repair {
-    pub(super) generation: u64,
-    attempts: u8,
-}
 
 /// Computes the next relay's secret, s(i+1) from s(i).
 pub(super) fn next_secret(secret: &[u8; 16]) -> [u8; 16] {

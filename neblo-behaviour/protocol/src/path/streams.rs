@@ -12,7 +12,7 @@ use crate::context::{Contact, Peer, Time};
 use crate::interface::{OWN_STREAMS, Purpose, Refusal, StreamHeader, Token};
 use crate::leader_rpc::PathEnd;
 
-/// How long a ticket waits for its stream. Tuned by hand.
+/// How long a ticket waits for its stream.
 const TICKET_LASTS: Duration = Duration::from_secs(60);
 /// Most tickets kept. The oldest makes way, because an honest stream follows its ticket within a second.
 const MAX_TICKETS: usize = 4_096;
@@ -22,7 +22,7 @@ const EARLY_WAITS_FOR: Duration = Duration::from_secs(3);
 ///
 /// Tuned by hand: each waits for a few round trips. A refused requester opens a usual stream later.
 const MAX_EARLY: usize = 64;
-/// The same for one neighbour. Tuned by hand.
+/// The same for one neighbour.
 const MAX_EARLY_PER_NEIGHBOUR: usize = 16;
 
 /// Where a last relay sends the stream with this ticket. Each ticket lets one stream through.

@@ -21,8 +21,7 @@ const REPEAT_AFTER: Duration = Duration::from_secs(2);
 const FORWARD_WITHIN: Duration = Duration::from_millis(1_500);
 /// Most epochs that a member forwards at once. A neighbour causes at most 4 r messages in that time.
 const MAX_FORWARDS: usize = 4;
-/// Repeats before an epoch counts as known. So a successor that forwards nothing cannot keep a range from its owner for long. Tuned
-/// by hand.
+/// Repeats before an epoch counts as known. So a successor that forwards nothing cannot keep a range from its owner for long.
 const MAX_REPEATS: u8 = 30;
 
 /// Tracks which epoch of this member its successors know, and forwards those of other members.

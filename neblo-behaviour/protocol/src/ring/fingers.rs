@@ -20,15 +20,15 @@ const YOUNG_ROUNDS: u32 = 15;
 const YOUNG_REQUESTS: u32 = 24;
 /// Rounds between later requests. Tuned by hand: they replace all fingers within some hours.
 const SELDOM_ROUNDS: u32 = 600;
-/// Most lost fingers that a member replaces one by one. When it loses more, it requests all levels. Tuned by hand.
+/// Most lost fingers that a member replaces one by one. When it loses more, it requests all levels.
 const MAX_LOST: usize = 16;
-/// Most requests in a round. Tuned by hand.
+/// Most requests in a round.
 const MAX_REQUESTS_PER_ROUND: usize = 4;
-/// Factor that widens the slack, because a target lies a little before its owner. Tuned by hand.
+/// Factor that widens the slack, because a target lies a little before its owner.
 const SLACK_MARGIN: f64 = 1.0625;
 /// How long routes avoid an unreachable peer. Tuned by hand: the ring repairs its lists within a few rounds.
 const BACK_OFF_FOR: Duration = Duration::from_secs(10);
-/// Most peers that routes avoid at once. Tuned by hand.
+/// Most peers that routes avoid at once.
 const MAX_BACKED_OFF: usize = 64;
 
 /// A link to a distant member.

@@ -10,15 +10,15 @@ use super::{Give, HandoverStep, MAX_SUCCESSORS, Principal, Ring, RingCtx, RingEv
 use crate::address::AddrRange;
 use crate::context::{Contact, Peer};
 
-/// Most ranges that a member receives at once, and most received ones that it remembers. Tuned by hand.
+/// Most ranges that a member receives at once, and most received ones that it remembers.
 const MAX_INCOMING: usize = 8;
-/// Most departed members to remember, so that a late frame does not bring them back. Tuned by hand.
+/// Most departed members to remember, so that a late frame does not bring them back.
 const MAX_DEPARTED: usize = 8;
 /// Longest plausible range, as a multiple of the distance to the last of eight successors.
 ///
 /// Tuned by hand: such a range usually spans more than a hundred members. After a mass death, the survivors' ranges are long too.
 const MAX_RANGE_FACTOR: u128 = 16;
-/// Time-out for the data of an incoming range. Tuned by hand.
+/// Time-out for the data of an incoming range.
 const SETTLE_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -12,7 +12,7 @@ use crate::address::AddrRange;
 use crate::codec::List;
 use crate::context::{Contact, Peer};
 
-/// Wait before a new member retries its join. Tuned by hand.
+/// Wait before a new member retries its join.
 const RETRY_JOIN_AFTER: Duration = Duration::from_millis(250);
 
 impl<P: Peer> Ring<P> {

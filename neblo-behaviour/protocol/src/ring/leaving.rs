@@ -4,9 +4,9 @@ use super::outgoing::{Outgoing, Stage};
 use super::{Nudge, Ring, RingCtx, RingEvent, RingMessage};
 use crate::context::Peer;
 
-/// Rounds of a second that the successor has to accept the range. Tuned by hand.
+/// Rounds of a second that the successor has to accept the range.
 const OFFER_ROUNDS: u8 = 6;
-/// Rounds that the leaving member has to send the range's data. Tuned by hand.
+/// Rounds that the leaving member has to send the range's data.
 const MIGRATE_ROUNDS: u8 = 60;
 
 /// Progress of a member that leaves.

@@ -10,13 +10,13 @@ use crate::address::AddrRange;
 use crate::codec::List;
 use crate::context::Peer;
 
-/// Most ranges that a member hands over at once. It answers "busy" to further requests. Tuned by hand.
+/// Most ranges that a member hands over at once. It answers "busy" to further requests.
 const MAX_OUTGOING: usize = 4;
-/// Transferred ranges for which a member still forwards messages. Tuned by hand.
+/// Transferred ranges for which a member still forwards messages.
 const MAX_FORWARDED_RANGES: usize = 8;
-/// How often a member repeats unanswered messages. Tuned by hand.
+/// How often a member repeats unanswered messages.
 const REPEAT_OFFERS_AFTER: Duration = Duration::from_secs(1);
-/// Offers of a range before its owner takes it back. Tuned by hand.
+/// Offers of a range before its owner takes it back.
 const MAX_OFFERS: u8 = 30;
 
 /// Progress of a handover.

@@ -13,7 +13,7 @@ use crate::address::{AddrRange, OverlayAddr};
 use crate::context::Peer;
 use crate::interface::Ownership;
 
-/// Default time between claiming a pending range and inheriting it. Tuned by hand.
+/// Default time between claiming a pending range and inheriting it.
 pub(super) const CLAIM_AFTER: Duration = Duration::from_secs(20);
 
 /// This member's range, and what it knows of the two ranges before it: the pending one, then the predecessor's.

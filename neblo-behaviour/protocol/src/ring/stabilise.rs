@@ -12,7 +12,7 @@ use crate::address::AddrRange;
 use crate::codec::List;
 use crate::context::{Contact, Peer};
 
-/// Wait before asking again after the answer "busy". Tuned by hand.
+/// Wait before asking again after the answer "busy".
 const RETRY_BUSY_AFTER: Duration = Duration::from_millis(150);
 
 /// An unanswered question to another member (Zave's rule 6).

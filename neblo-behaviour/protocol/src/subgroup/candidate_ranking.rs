@@ -32,15 +32,15 @@ pub enum LeaderPolicy {
     Claimed,
 }
 
-/// Shortest membership before a living leader hands over to a candidate. Tuned by hand.
+/// Shortest membership before a living leader hands over to a candidate.
 const PROVEN_AFTER: Duration = Duration::from_secs(60);
 /// The same for an undialable leader. Tuned by hand: soon enough that few members have announced anything yet.
 const REPLACES_UNDIALABLE_AFTER: Duration = Duration::from_secs(3);
 /// Doublings by which a candidate must lead under the paper's policy. Tuned by hand: otherwise two would keep swapping places.
 const CLAIMED_MARGIN: u64 = 2;
-/// Most former members to remember. Tuned by hand.
+/// Most former members to remember.
 const MAX_FORMER: usize = 256;
-/// Most deposed leaders to remember. Tuned by hand.
+/// Most deposed leaders to remember.
 const MAX_DEPOSED: usize = 64;
 
 /// A candidate's rank. The first field that differs decides.

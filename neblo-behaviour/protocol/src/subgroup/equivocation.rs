@@ -23,7 +23,7 @@ use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
 use crate::context::{Contact, Peer, below};
 
-/// How often a member shows its root. Each message takes about 250 bytes. Tuned by hand.
+/// How often a member shows its root. Each message takes about 250 bytes.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
 /// Rounds after a change before members compare less often.
 ///
@@ -43,9 +43,8 @@ const LEADER_EVERY_SLOW_ROUNDS: u32 = 2;
 /// Time within which members depose a leader that has signed two lists of one version.
 pub const DEPOSED_WITHIN: Duration = Duration::from_secs(15);
 /// Most messages of this kind to check in a round, from one member and from all strangers together. Each costs a signature check.
-/// Tuned by hand.
 const MAX_CHECKS_PER_ROUND: u32 = 8;
-/// Most roots kept. Tuned by hand.
+/// Most roots kept.
 const MAX_ROOTS: usize = 8;
 
 /// The progress of comparing lists with other members.

@@ -11,30 +11,30 @@ use crate::context::{Contact, Peer, draw};
 use crate::cost::{STATEMENT_LASTS, week_at};
 use crate::seal::Keys;
 
-/// Wait before retrying a step of joining. Tuned by hand.
+/// Wait before retrying a step of joining.
 const RETRY_STEP_AFTER: Duration = Duration::from_millis(400);
-/// Time-out for a step of joining. Tuned by hand.
+/// Time-out for a step of joining.
 const STEP_WITHIN: Duration = Duration::from_secs(3);
-/// Time-out for answers from known peers. Tuned by hand.
+/// Time-out for answers from known peers.
 const KNOWN_PEERS_WITHIN: Duration = Duration::from_secs(1);
-/// Steps after which a guest stops looking. Tuned by hand.
+/// Steps after which a guest stops looking.
 const MAX_STEPS: u32 = 40;
-/// Steps after which a member stops trying to move to another subgroup. Tuned by hand.
+/// Steps after which a member stops trying to move to another subgroup.
 const MAX_MOVE_STEPS: u32 = 4;
-/// Steps before a newcomer that finds no leader asks the known peers again. Tuned by hand.
+/// Steps before a newcomer that finds no leader asks the known peers again.
 const START_OVER_EVERY_FINDING: u32 = 12;
 /// The same for a newcomer whose leader does not answer.
 const START_OVER_EVERY_JOINING: u32 = 6;
-/// How long a peer looks for a subgroup before it creates one. Tuned by hand.
+/// How long a peer looks for a subgroup before it creates one.
 pub(super) const CREATE_SUBGROUP_AFTER: Duration = Duration::from_secs(24);
 /// Longest time without a subgroup, after the peer has joined the ring or lost its leader.
 ///
 /// Each step of the search has a time-out. After the search, the peer leads a subgroup of its own, which merges with another if
 /// it stays small.
 pub const MAX_TIME_WITHOUT_SUBGROUP: Duration = Duration::from_secs(30);
-/// Most known peers to ask for their subgroup. Tuned by hand.
+/// Most known peers to ask for their subgroup.
 const MAX_KNOWN_PEERS: usize = 3;
-/// How often in a row a newcomer may be redirected. Tuned by hand.
+/// How often in a row a newcomer may be redirected.
 const MAX_REFUSALS: u32 = 6;
 
 impl<P: Peer> Subgroups<P> {

@@ -10,7 +10,7 @@ use super::registry;
 use crate::address::OverlayAddr;
 use crate::context::{Contact, Peer, Time};
 
-/// Most leaders to remember. Tuned by hand.
+/// Most leaders to remember.
 const MAX_LEADERS: usize = 4_096;
 /// How long to expect a successor for a lost leader. Tuned by hand: the time of a succession, plus two requests to the registry.
 const SUCCEEDED_WITHIN: Duration = Duration::from_secs(12);
@@ -20,11 +20,11 @@ const SUCCEEDED_AFTER_RESTART_WITHIN: Duration = Duration::from_secs(3);
 ///
 /// Tuned by hand: only the connection may have failed.
 const VACANT_FOR: Duration = Duration::from_secs(30);
-/// Most subgroups without a leader to remember. Tuned by hand.
+/// Most subgroups without a leader to remember.
 const MAX_VACANT: usize = 64;
 /// How long to ignore rows of an ended subgroup. The registry may list it until then.
 const ENDED_FOR: Duration = registry::REGISTRATION_LASTS;
-/// Most ended subgroups to remember. Tuned by hand.
+/// Most ended subgroups to remember.
 const MAX_ENDED: usize = 64;
 
 /// A leader's latest row.

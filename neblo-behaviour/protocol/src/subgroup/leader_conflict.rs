@@ -20,16 +20,16 @@ use crate::address::OverlayAddr;
 use crate::codec::List;
 use crate::context::{Contact, Peer, shuffle};
 
-/// Time for the leader, and for members, to answer, and how often a member asks the leader. Tuned by hand.
+/// Time for the leader, and for members, to answer, and how often a member asks the leader.
 const ANSWER_WITHIN: Duration = Duration::from_millis(750);
 const MAX_ASKS: u8 = 2;
-/// Number of present and former members that a leader asks about its rival. Tuned by hand.
+/// Number of present and former members that a leader asks about its rival.
 const VOTERS: usize = 7;
 /// A leader steps down if more than one in this many answers names its rival.
 ///
 /// Tuned by hand: a third, which is as many colluding members as a subgroup may hold (docs/measurements.md).
 const RIVAL_NEEDS_ONE_IN: usize = 3;
-/// Shortest time until a leader takes a higher term than a rival again. Tuned by hand.
+/// Shortest time until a leader takes a higher term than a rival again.
 const RAISE_EVERY: Duration = Duration::from_secs(10);
 
 /// A peer's claim to be the new leader.

@@ -11,11 +11,11 @@ use super::succession::FormerLeader;
 use super::{SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
 use crate::context::{Contact, Peer};
 
-/// Time-out for copying the table, and for the new leader to appear. Tuned by hand.
+/// Time-out for copying the table, and for the new leader to appear.
 const STEP_WITHIN: Duration = Duration::from_secs(3);
-/// Candidates that a leaving leader tries before it just leaves. Tuned by hand.
+/// Candidates that a leaving leader tries before it just leaves.
 const MAX_CANDIDATES: u8 = 2;
-/// Most time-outs while copying the table, if the leader stays. Tuned by hand.
+/// Most time-outs while copying the table, if the leader stays.
 const MAX_COPY_WAITS: u8 = 10;
 
 /// The progress of a handover.

@@ -22,12 +22,12 @@ use crate::interface::Recipients;
 const FURTHER_ANSWERS_WITHIN: Duration = Duration::from_millis(750);
 /// Number of equal answers that is enough: more than half of three.
 const ENOUGH_EQUAL: usize = 2;
-/// Most open searches, and how long each stays without all answers. Tuned by hand.
+/// Most open searches, and how long each stays without all answers.
 const MAX_SEARCHES: usize = 1_024;
 const SEARCH_LASTS: Duration = Duration::from_secs(10);
-/// Most leaders to look for at once. Tuned by hand.
+/// Most leaders to look for at once.
 const MAX_WANTED: usize = 256;
-/// How often, and how many times, to ask the registry for a wanted leader. Tuned by hand.
+/// How often, and how many times, to ask the registry for a wanted leader.
 const SEEK_EVERY: Duration = Duration::from_millis(500);
 const MAX_SEEKS: u32 = 12;
 

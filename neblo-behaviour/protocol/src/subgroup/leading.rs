@@ -13,22 +13,22 @@ use crate::address::OverlayAddr;
 use crate::codec::{Blob, List, Shared};
 use crate::context::{Contact, Peer, Time};
 
-/// How long to collect changes of the list. Tuned by hand.
+/// How long to collect changes of the list.
 const COLLECT_CHANGES_FOR: Duration = Duration::from_millis(150);
-/// Most guests. Tuned by hand.
+/// Most guests.
 const MAX_GUESTS: usize = 64;
 /// How long to send newcomers to a subgroup that another newcomer should create.
 ///
 /// Tuned by hand: the newcomer may be gone, and the others must not wait for long.
 const SUGGESTED_FOR: Duration = Duration::from_secs(5);
-/// How often, and how many times, a new leader registers and looks for others before it slows down. Tuned by hand.
+/// How often, and how many times, a new leader registers and looks for others before it slows down.
 const YOUNG_ROUND_LASTS: Duration = Duration::from_millis(1_500);
 const YOUNG_ROUNDS: u32 = 8;
 /// Factor by which a round takes longer while no other leader is known.
 ///
 /// Tuned by hand: the leader then renews its row every two minutes. The registry keeps rows for 150 s, and timers may be an eighth late.
 const ALONE_FACTOR: u32 = 2;
-/// Rounds between checks whether multicast neighbours still lead. Tuned by hand.
+/// Rounds between checks whether multicast neighbours still lead.
 const GREET_EVERY: u32 = 4;
 
 /// A subgroup that a newcomer should create, and how long others are sent there.

@@ -24,7 +24,7 @@ const ALWAYS_ACCEPTED: usize = 3;
 /// A full subgroup accepts one in this many members from one network. Tuned by hand: it tolerates more than twice as many
 /// colluders (2 in 7).
 const ACCEPTED_ONE_IN: usize = 8;
-/// Most peers whose addresses are kept. Tuned by hand.
+/// Most peers whose addresses are kept.
 const MAX_ORIGINS: usize = 4_096;
 /// News of leaders from one neighbour.
 ///

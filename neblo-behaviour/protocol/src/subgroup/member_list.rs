@@ -13,7 +13,7 @@ use crate::context::{Contact, Peer};
 use crate::cost::{STATEMENT_LASTS, week_at};
 use crate::seal::Keys;
 
-/// Highest accepted term and version of an unknown list. Later lists need room above them. Tuned by hand.
+/// Highest accepted term and version of an unknown list. Later lists need room above them.
 const MAX_FIRST_NUMBER: u64 = 1 << 62;
 
 /// The number of a list among all lists of its subgroup. Terms count first.

@@ -15,7 +15,7 @@ use super::message::{LeaveSubgroup, MoveTo, RegistryRequest, SubgroupMessage, Un
 use super::{Place, SubgroupCtx, Subgroups};
 use crate::context::{Contact, Peer};
 
-/// How long a subgroup may be small, because it is new or has just lost members. Tuned by hand.
+/// How long a subgroup may be small, because it is new or has just lost members.
 const SMALL_FOR: Duration = Duration::from_secs(30);
 
 /// A subgroup below this size is always small, because its paths hide nobody (design D18).

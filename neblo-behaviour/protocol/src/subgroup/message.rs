@@ -11,13 +11,13 @@ use crate::seal::{Keys, signed};
 
 /// Most members in a list: the largest full subgroup (150) and the most guests (64).
 pub const MAX_MEMBERS: usize = 214;
-/// Most rows in an answer from the registry. Tuned by hand.
+/// Most rows in an answer from the registry.
 pub const MAX_ROWS: usize = 64;
 /// Most passes or removals in one message. So many of the longest fit a frame.
 pub const MAX_PASSES_AT_ONCE: usize = 32;
-/// Most transport addresses in a statement. A full list must fit a frame. Tuned by hand.
+/// Most transport addresses in a statement. A full list must fit a frame.
 const MAX_ADDRESSES: usize = 4;
-/// Longest transport address in a statement, in bytes. Tuned by hand.
+/// Longest transport address in a statement, in bytes.
 const MAX_ADDRESS_LEN: usize = 64;
 /// Allowed clock difference, in seconds, for the expiry of a statement.
 ///

@@ -18,14 +18,14 @@ use crate::hashing::{finish, hasher};
 use crate::interface::Recipients;
 use crate::seal::Keys;
 
-/// How long a registration stays without renewal: more than two intervals. Tuned by hand.
+/// How long a registration stays without renewal: more than two intervals.
 pub(crate) const REGISTRATION_LASTS: Duration = Duration::from_secs(150);
 /// How often a settled leader renews its row and asks each bucket for others. Tuned by hand: new leaders announce themselves to
 /// the others.
 pub(crate) const RENEW_EVERY: Duration = Duration::from_secs(60);
-/// Number of buckets in the list of leaders. Tuned by hand.
+/// Number of buckets in the list of leaders.
 pub(crate) const BUCKETS: u8 = 4;
-/// Most rows at one address, and most addresses. Tuned by hand.
+/// Most rows at one address, and most addresses.
 pub(crate) const MAX_ROWS_AT_ONE: usize = 1_024;
 const MAX_ADDRESSES: usize = 4_096;
 
@@ -50,7 +50,7 @@ pub(super) fn bucket_of(network: &str, subgroup: OverlayAddr) -> OverlayAddr {
 }
 
 /// Largest accepted jump above the known leader's term. Without it, a leader could take the highest term, and nobody could
-/// succeed it. Tuned by hand.
+/// succeed it.
 pub(super) const TERM_STEP: u64 = 1 << 20;
 
 /// Decides between two leaders of one subgroup: the higher term wins, then the smaller peer id. All members agree on it.

@@ -14,14 +14,14 @@ use super::{Place, SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
 use crate::codec::{Blob, List, Shared};
 use crate::context::{Contact, Peer, Time};
 
-/// Time for the leader to accept this peer again. Tuned by hand.
+/// Time for the leader to accept this peer again.
 ///
 /// The leader may be alive, and have closed the link because it declared this peer dead. A successor would then split the
 /// subgroup.
 const RETURNS_WITHIN: Duration = Duration::from_millis(1_500);
-/// How long a peer refuses to lead after a suspension. Its member list is old, and another may lead by now. Tuned by hand.
+/// How long a peer refuses to lead after a suspension. Its member list is old, and another may lead by now.
 const NO_LEAD_AFTER_SLEEP: Duration = Duration::from_secs(15);
-/// Time for a candidate to appear as the leader. Tuned by hand.
+/// Time for a candidate to appear as the leader.
 const TAKES_OVER_WITHIN: Duration = Duration::from_secs(2);
 
 /// A member's report that the leader of this term is dead.
