@@ -19,8 +19,8 @@ use tokio::{io::AsyncRead, net::UnixStream, time::timeout};
 use tokio_util::io::ReaderStream;
 
 use super::{
-    ExtendedPublishRequest, PublishEvent,
-    server::{ForgetTransfers, HitNumber, NO_SUCH_CALL, REQUEST_HEADER, TransferId},
+    ExtendedPublishRequest, PublishEvent, TransferId,
+    server::{ForgetTransfers, HitNumber, NO_SUCH_CALL, REQUEST_HEADER},
     socket_path,
 };
 use crate::problem::{Code, ErrorObject, Problem, quote};

@@ -194,3 +194,10 @@ pub enum TransferState {
     /// Stopped by `neblo transfers --cancel`.
     Cancelled,
 }
+
+/// Number of a transfer.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct TransferId {
+    /// The number.
+    pub(crate) id: u64,
+}

@@ -17,7 +17,7 @@ use prometheus_client::{
 };
 use tokio::net::TcpListener;
 
-use super::{NodeUse, Status, server::ErrorResponse};
+use super::{NodeUse, Status, responses::ErrorResponse};
 use crate::{node::Service, problem::Problem};
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";

@@ -14,8 +14,8 @@ use neblo_page::Page;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DraftFile, NewDraft, NodeUse, Preview, PublishEvent,
-    server::{ErrorResponse, TransferId, stream_events},
+    DraftFile, NewDraft, NodeUse, Preview, PublishEvent, TransferId,
+    responses::{ErrorResponse, stream_events},
 };
 use crate::{desktop, node::Service, problem::Problem};
 

@@ -1,6 +1,5 @@
 //! Server of the API, inside the node.
 
-use std::convert::Infallible;
 use std::fs::Permissions;
 use std::os::unix::{ffi::OsStrExt, fs::PermissionsExt};
 use std::path::Path;
@@ -9,31 +8,31 @@ use std::time::Duration;
 
 use axum::{
     Json, Router,
-    body::{Body, Bytes},
+    body::Body,
     extract::{DefaultBodyLimit, State},
-    http::{HeaderMap, StatusCode, header},
-    response::{IntoResponse, Response},
+    http::HeaderMap,
+    response::Response,
     routing::{get, post},
 };
 use neblo_page::Page;
 use serde::{Deserialize, Serialize};
-use tokio::{net::UnixListener, sync::mpsc, task::JoinSet, time::sleep};
+use tokio::{net::UnixListener, task::JoinSet, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     CommandGetRequest, CommandInvitation, CommandPublishRequest, CommandSearchEvent, CommandSearchRequest,
     ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedPublishRequest, FolderListing, FolderRequest,
     GetEvent, InviteRequest, LatestRequest, ListedCode, ListedPublication, ListedTransfer, MAX_SOCKET_PATH, NodeUse,
-    Paths, Peer, PublishEvent, RemoveRequest, SearchEvent, Status, Transfer, UnexposeRequest, UnpublishRequest,
-    Unpublished, page, socket_path,
+    Paths, Peer, PublishEvent, RemoveRequest, SearchEvent, Status, Transfer, TransferId, UnexposeRequest,
+    UnpublishRequest, Unpublished, page,
+    responses::{ErrorResponse, stream_events},
+    socket_path,
 };
 use crate::{
     node::{DataDir, Service},
-    problem::{Code, ErrorObject, Problem},
+    problem::{Code, Problem},
 };
 
-/// Events that wait for a slow reader.
-const MAX_EVENTS: usize = 64;
 /// The error for an unknown path.
 pub(super) const NO_SUCH_CALL: &str = "the API has no such call";
 /// Header that carries an [`ExtendedPublishRequest`] as JSON when the body is the content.
@@ -153,16 +152,9 @@ pub(crate) fn build_router(service: Service) -> Router {
         .route("/v1/transfers/cancel", post(cancel))
         .route("/v1/transfers/forget", post(forget))
         .merge(page::build_router())
-        .fallback(async || ErrorResponse(Problem::new(Code::NotFound, NO_SUCH_CALL)))
+        .fallback(async || ErrorResponse::from(Problem::new(Code::NotFound, NO_SUCH_CALL)))
         .layer(DefaultBodyLimit::max(MAX_REQUEST))
         .with_state(service)
-}
-
-/// Number of a transfer.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct TransferId {
-    /// The number.
-    pub(crate) id: u64,
 }
 
 /// Number of a hit of the last search.
@@ -177,27 +169,6 @@ pub(crate) struct HitNumber {
 pub(crate) struct ForgetTransfers {
     /// One transfer; without it, all finished ones.
     pub(crate) id: Option<u64>,
-}
-
-/// The response to a failed request.
-pub(crate) struct ErrorResponse(Problem);
-
-impl From<Problem> for ErrorResponse {
-    fn from(problem: Problem) -> Self {
-        Self(problem)
-    }
-}
-
-impl IntoResponse for ErrorResponse {
-    fn into_response(self) -> Response {
-        let status = match self.0.code {
-            Code::Usage => StatusCode::BAD_REQUEST,
-            Code::NotFound => StatusCode::NOT_FOUND,
-            Code::Unreachable => StatusCode::GATEWAY_TIMEOUT,
-            _ => StatusCode::INTERNAL_SERVER_ERROR,
-        };
-        (status, Json(ErrorObject { error: self.0 })).into_response()
-    }
 }
 
 async fn status(State(service): State<Service>) -> Result<Json<Status>, ErrorResponse> {
@@ -254,7 +225,7 @@ async fn choose_to_follow(
     State(service): State<Service>,
     Json(request): Json<super::FollowRequest>,
 ) -> Result<Json<()>, ErrorResponse> {
-    service.choose_to_follow(request).await.map(Json).map_err(ErrorResponse)
+    service.choose_to_follow(request).await.map(Json).map_err(ErrorResponse::from)
 }
 
 /// The body is the content, so the request travels in a header.
@@ -266,7 +237,9 @@ async fn publish_bytes(
     let request =
         headers.get(REQUEST_HEADER).map(|value| serde_json::from_slice::<ExtendedPublishRequest>(value.as_bytes()));
     let Some(Ok(request)) = request else {
-        return Err(ErrorResponse(Problem::usage(format!("the header {REQUEST_HEADER} needs a request as JSON"))));
+        return Err(ErrorResponse::from(Problem::usage(format!(
+            "the header {REQUEST_HEADER} needs a request as JSON"
+        ))));
     };
     let bytes = body.into_data_stream();
     Ok(stream_events(PublishEvent::Error, |events| async move { service.publish_bytes(request, bytes, events).await }))
@@ -353,27 +326,6 @@ async fn forget(
     Json(ForgetTransfers { id }): Json<ForgetTransfers>,
 ) -> Result<Json<Vec<Transfer>>, ErrorResponse> {
     Ok(Json(service.forget_transfers(id).await?))
-}
-
-/// Runs `work` and streams its events, one JSON object a line. The channel closes when the reader disconnects.
-pub(super) fn stream_events<E, W>(error: fn(Problem) -> E, work: impl FnOnce(mpsc::Sender<E>) -> W) -> Response
-where
-    E: Serialize + Send + 'static,
-    W: Future<Output = Result<(), Problem>> + Send + 'static,
-{
-    let (sender, receiver) = mpsc::channel(MAX_EVENTS);
-    let work = work(sender.clone());
-    tokio::spawn(async move {
-        if let Err(problem) = work.await {
-            let _reader_gone = sender.send(error(problem)).await;
-        }
-    });
-    let body = futures::stream::unfold(receiver, async |mut receiver: mpsc::Receiver<E>| {
-        let mut line = serde_json::to_vec(&receiver.recv().await?).ok()?;
-        line.push(b'\n');
-        Some((Ok::<_, Infallible>(Bytes::from(line)), receiver))
-    });
-    ([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(body)).into_response()
 }
 
 #[cfg(test)]

@@ -298,6 +298,7 @@ impl FromStr for JoinCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use neblo_behaviour::swarm::circle;
     use neblo_fuzz::{Run, fuzz_tests};
     use proptest::prelude::*;
 
@@ -316,6 +317,20 @@ mod tests {
             subgroup_size: 75,
             peers: vec![peer(FIRST.parse().unwrap(), &both), peer(PeerId::random(), &both)],
         }
+    }
+
+    fn invite_to_circle() -> JoinCode {
+        let founder = libp2p::identity::Keypair::generate_ed25519();
+        let invite = circle::invite(&founder, &circle::found(&founder), 1).unwrap();
+        JoinCode {
+            invitation: invitation(), circle: Some(CircleInvitation { title: "Familie Müller".into(), invite })
+        }
+    }
+
+    #[test]
+    fn a_code_for_a_circle_reads_back_in_capitals() {
+        let code = invite_to_circle();
+        assert_eq!(code.to_string().to_uppercase().parse(), Ok(code));
     }
 
     /// A code with a valid envelope around these fields.
@@ -429,13 +444,17 @@ mod tests {
         let samples = [invitation().encode(), small.encode()];
         // Length and checksum are right here. Otherwise, no damaged code would get any further.
         run.fuzz("invitation", &samples, |fields| reads_back(&code(fields)));
+        let (_, in_circle) = envelope::read(Scheme::Invitation, &invite_to_circle().to_string()).unwrap();
+        run.fuzz("invitation to a circle", &[in_circle], |fields| {
+            reads_back(&envelope::write(Scheme::Invitation, VERSION_FOR_CIRCLES, fields))
+        });
         run.fuzz_text("pasted invitation", &[format!("join us: {}", invitation())], reads_back);
     }
 
     /// Returns whether a text is an invitation, which must then read back.
     fn reads_back(text: &str) -> bool {
-        let Ok(invitation) = text.parse::<Invitation>() else { return false };
-        assert_eq!(invitation.to_string().parse(), Ok(invitation));
+        let Ok(code) = text.parse::<JoinCode>() else { return false };
+        assert_eq!(code.to_string().parse(), Ok(code));
         true
     }
 
