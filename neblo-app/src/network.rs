@@ -132,11 +132,6 @@ mod tests {
         assert!(NetworkSecret::try_from(text[1..].to_owned()).is_err());
         assert!(!format!("{secret:?}").contains(&text));
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
 
     #[test]
     fn any_title_has_a_short_name_of_its_own() {

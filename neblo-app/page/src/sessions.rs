@@ -1,4 +1,4 @@
-//! Who may come in. A browser trades the token in its address for a session, once.
+//! Sessions of the page. A browser trades the token in its address for a session, once.
 //!
 //! A session has two secrets, and a request needs both. No script can read the *cookie*, but browsers send it to every port of this
 //! computer: to servers of other users, and to strangers' services after `neblo connect`. The page keeps the *key* in storage that belongs

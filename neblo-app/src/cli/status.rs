@@ -250,13 +250,18 @@ mod tests {
 
     #[test]
     fn odds_and_clocks_are_told_in_plain_words() {
-        assert!(describe_odds(10, 100).contains("10 % chance of exposure if 10 of your 100 peers work together"));
+        assert!(
+            describe_odds(10, 100, "peers").contains("10 % chance of exposure if 10 of your 100 peers work together")
+        );
         assert_eq!(describe_clock(119), "");
         assert!(describe_clock(-90_000).contains("25 hours ahead of others"), "{}", describe_clock(-90_000));
         assert!(describe_clock(900).contains("15 minutes behind"));
-        for text in
-            [describe_odds(10, 10_000), describe_clock(7_199), describe_clock(-7_199), describe_clock(-86_400_000)]
-        {
+        for text in [
+            describe_odds(10, 10_000, "peers"),
+            describe_clock(7_199),
+            describe_clock(-7_199),
+            describe_clock(-86_400_000),
+        ] {
             assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
         }
     }

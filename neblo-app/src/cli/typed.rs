@@ -119,7 +119,7 @@ pub(super) fn suggest(error: &clap::Error) -> Option<Problem> {
 /// Names used by other programs, with the command that does the same here.
 const SYNONYMS: &[(&str, &str)] = &[
     ("add share send upload put push offer seed import post", "`neblo publish PATH` shares a file or folder"),
-    ("rm remove del delete unshare withdraw revoke unseed retract", "`neblo unpublish LINK` stops sharing something"),
+    ("rm del delete unshare withdraw revoke unseed retract", "`neblo unpublish LINK` stops sharing something"),
     ("download fetch receive recv pull dl cp copy save wget clone", "`neblo get LINK` downloads a file or folder"),
     ("find query lookup grep locate", "`neblo search WORD` finds what others publish"),
     ("ls dir shares files published publications", "`neblo list` shows what you share"),

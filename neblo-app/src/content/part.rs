@@ -45,7 +45,7 @@ pub struct PartFile {
     root: Root,
     len: u64,
     resumed: bool,
-    /// Whether its path shows the same file. Some network drives number a file anew each time that somebody looks.
+    /// Whether its path shows the same file. Some network drives give a file a new number each time that somebody looks.
     is_identified: bool,
     /// The only open file. On some network drives, a locked file cannot be read or written through another one.
     file: File,

@@ -98,7 +98,7 @@ fn a_download_among_four_nodes_waits_for_one_that_left() {
     wait_until(SOON, "it waits for more nodes", || {
         let transfer = transfer()?;
         assert_ne!(transfer["state"], "failed", "{transfer}");
-        transfer["reason"].as_str()?.contains("computers are here").then_some(())
+        transfer["reason"].as_str()?.contains("of you are here").then_some(())
     });
     assert_eq!(net.nodes[publisher].wait(SOON), Some(0));
     net.restart(publisher);

@@ -82,7 +82,7 @@ pub(crate) fn find(file: impl Read + Seek, traces: &mut Traces) -> io::Result<()
     Ok(())
 }
 
-/// Writes the archive anew. The times of its parts stay behind.
+/// Writes a new archive. The times of its parts stay behind.
 pub(crate) fn clean(bytes: &[u8]) -> io::Result<Vec<u8>> {
     let (archive, mut budget) = (open(io::Cursor::new(bytes))?, MAX_BYTES);
     let parts = list_parts(&archive)?;

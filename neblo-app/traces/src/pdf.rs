@@ -65,7 +65,7 @@ pub(crate) fn find(bytes: &[u8], traces: &mut Traces) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes the document anew. Its earlier versions, which a PDF file may carry along, stay behind.
+/// Writes a new document. Earlier versions, which a PDF file may carry along, stay behind.
 pub(crate) fn clean(bytes: &[u8]) -> io::Result<Vec<u8>> {
     let mut document = load(bytes)?;
     if document.was_encrypted() {

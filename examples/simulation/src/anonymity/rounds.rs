@@ -49,6 +49,8 @@ pub struct Rounds {
     pub until: Vec<Option<u32>>,
     /// Attacks in which another peer passed 0.95 before that.
     pub wrong: u32,
+    /// The last round that exposed an owner who still had its original first relay.
+    pub last_behind_pin: u32,
     /// Number of rounds.
     pub rounds: u32,
 }
@@ -139,6 +141,7 @@ pub fn predecessor_attack(seed: u64, members: u32, c: u32, attack: Attack, (roun
     let mut until: BTreeMap<(usize, u32), Option<u32>> = beliefs.keys().map(|key| (*key, None)).collect();
     let mut wrong = BTreeSet::new();
     let mut truth = Truth::default();
+    let (mut pins, mut last_behind_pin) = (BTreeMap::new(), 0);
     for round in 1..=rounds {
         begin_round(&mut subgroup, attack, round, &all);
         let log = subgroup.take_log();
@@ -159,8 +162,9 @@ pub fn predecessor_attack(seed: u64, members: u32, c: u32, attack: Attack, (roun
                     continue;
                 }
                 // A colluding first relay that repairs the path needs no message, because its table already names the owner.
-                let repairs = attack == Attack::Repaired
-                    && subgroup.first_relay(*owner).is_some_and(|(relay, _)| colluders.contains(&relay));
+                let relay = subgroup.first_relay(*owner).map(|(relay, _)| relay);
+                let repairs = attack == Attack::Repaired && relay.is_some_and(|relay| colluders.contains(&relay));
+                let is_pinned = *pins.entry(*owner).or_insert(relay) == relay;
                 let again = belief.last.filter(|_| repairs);
                 belief.note(&walk, hidden, attack, first.get(owner).copied().or(again));
                 match belief.likeliest(&walk) {
@@ -168,10 +172,13 @@ pub fn predecessor_attack(seed: u64, members: u32, c: u32, attack: Attack, (roun
                     (posterior, Some(_)) if posterior > SURE => drop(wrong.insert(key)),
                     _ => {}
                 }
+                if found.is_some() && is_pinned {
+                    last_behind_pin = round;
+                }
             }
         }
     }
-    Rounds { until: until.into_values().collect(), wrong: wrong.len() as u32, rounds }
+    Rounds { last_behind_pin, until: until.into_values().collect(), wrong: wrong.len() as u32, rounds }
 }
 
 fn begin_round(subgroup: &mut Subgroup, attack: Attack, round: u32, all: &[u32]) {

@@ -142,10 +142,11 @@ fn behind_a_pinned_first_relay_new_paths_reveal_no_owner() {
         let unpinned = predecessor_attack(6, N, c, Attack::Unpinned, (60, 4));
         assert!(unpinned.found_within(60) > 0.9, "c = {c}: without a pin {:.3} are found", unpinned.found_within(60));
         for attack in [Attack::Rebuilt, Attack::Repaired] {
-            // Each round breaks every path. If this lasted longer, owners would switch to a spare first relay.
+            // Each round breaks every path. So a rare owner switches to a spare first relay, and more would if this lasted longer.
             let found = predecessor_attack(6, N, c, attack, (40, 4));
             near(&format!("{attack:?}, c = {c}"), found.found_within(40), f64::from(c) / 99.0, 0.04);
-            assert_eq!(found.found_within(10), found.found_within(40), "{attack:?}, c = {c}");
+            assert_eq!(found.last_behind_pin, 1, "{attack:?}, c = {c}");
+            assert!(found.found_within(40) - found.found_within(1) < 0.01, "{attack:?}, c = {c}");
             assert!(found.wrong as usize * 50 <= found.until.len(), "{} of {} wrong", found.wrong, found.until.len());
         }
     }

@@ -144,7 +144,7 @@ fn a_part_file_of_release_0_1_is_continued() {
     let part = setup.open().unwrap();
     part.write_slice(0..32_768, &setup.slice(0..32_768)).unwrap();
     part.save().unwrap();
-    // That release set the length of the whole file first.
+    // This release set the length of the whole file first.
     part.file.set_len(LEN as u64).unwrap();
     drop(part);
     let part = setup.open().unwrap();

@@ -23,7 +23,7 @@ fn read_clock() -> u64 {
 
 fn explain_open_network() -> Problem {
     Problem::usage("in this network, all codes are alike, and none can be taken back")
-        .hint("found one that knows who invited whom: neblo new NAME")
+        .hint("found one that knows who invited whom: neblo new NAME; to stop sharing a file: neblo unpublish")
 }
 
 impl Service {
@@ -120,7 +120,7 @@ impl Service {
         listed.retain(|code| meant.contains(&code.number));
         if listed.is_empty() {
             return Err(Problem::new(Code::NotFound, "you have made no such code")
-                .hint("`neblo remove` lists yours; a friend's code goes with the one that you gave this friend"));
+                .hint("`neblo remove` lists your codes; `neblo unpublish` stops sharing a file"));
         }
         for (_, code) in (1..).zip(&codes).filter(|(number, _)| meant.contains(number)) {
             let removed = self.handle().remove_code(read_key(code)).await;

@@ -54,7 +54,7 @@ impl Place {
         Self { part: fs::metadata(part).ok().map(|found| found.ino()), ..self }
     }
 
-    /// Whether both are the same folder, or at least on the same disk. USB sticks number their folders anew each time.
+    /// Whether both are the same folder, or at least on the same disk. USB sticks give their folders new numbers each time.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         self.mounts == other.mounts
             && match (&self.disk, &other.disk) {

@@ -34,7 +34,7 @@ impl DerefMut for Owner {
     }
 }
 
-/// What a client and its paths have done.
+/// The output of a client and its paths.
 #[derive(Debug, Default)]
 struct Done {
     events: Vec<ClientEvent>,

@@ -134,6 +134,10 @@ impl Pieces {
     pub fn len(&self) -> usize {
         self.0.iter().map(Bytes::len).sum()
     }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
 }
 
 impl From<Vec<u8>> for Pieces {

@@ -12,7 +12,7 @@ use crate::leader_rpc::PathEnd;
 use crate::path::{Open, PathConfig, PathEvent, PathMessage, PathTimer, Paths, View};
 use crate::stand_in::StandInKeys;
 
-/// What a directory and its paths have done.
+/// The output of a directory and its paths.
 #[derive(Default)]
 pub(super) struct Done {
     pub(super) sent: Vec<(u32, DirectoryMessage<u32>)>,

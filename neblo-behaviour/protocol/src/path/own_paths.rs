@@ -58,7 +58,7 @@ enum State<P> {
     },
 }
 
-/// What an own path is for now.
+/// The present use of an own path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     /// It carries requests, once it is ready.

@@ -12,7 +12,7 @@ use super::*;
 ///
 /// Among 50, a node holds three times as many connections. Their keep-alives alone take 9 MB.
 const MOST_MB_A_DAY: [(usize, f64); 2] = [(8, 20.0), (50, 35.0)];
-/// What a frame takes besides its own bytes: headers from IP to QUIC, encryption, and a share of an acknowledgement. Measured on loopback:
+/// The overhead of a frame: headers from IP to QUIC, encryption, and a share of an acknowledgement. Measured on loopback:
 /// a probe, its answer and the acknowledgement take 222 bytes, 21 of them for the frames.
 const FRAME_OVERHEAD: f64 = 101.0;
 /// A QUIC connection without frames sends a packet after this time, and gets another one back.

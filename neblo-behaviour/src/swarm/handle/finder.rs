@@ -110,7 +110,7 @@ impl Finder {
         self.search.handle.allow_weak = allow;
     }
 
-    /// Asks all leaders anew, and waits for the first hit that fits. The leaders have `window` to answer.
+    /// Asks all leaders again, and waits for the first hit that fits. The leaders have `window` to answer.
     ///
     /// Without a hit, the publisher of the last stream comes next. Its path may be under repair, and its leader then holds the request.
     ///

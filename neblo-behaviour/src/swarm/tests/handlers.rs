@@ -80,7 +80,7 @@ async fn work_without_a_handler_is_done_at_once() {
     work(&mut nodes[0], 1, RangeWork::Migration(MIGRATION));
     run(&mut nodes, |nodes| list_commands(&mut nodes[0]).contains(&"done 1".to_owned())).await;
     let commands = list_commands(&mut nodes[0]);
-    assert_eq!(commands, ["set Some(true) None", "set Some(false) Some(false)", "2000 MessageReceiver true", "done 1"]);
+    assert_eq!(commands, ["set Some(true) None", "set Some(false) None", "2000 MessageReceiver true", "done 1"]);
 }
 
 fn passing(node: &mut Swarm<Behaviour>, pass: u64, from: PeerId) {
