@@ -3,9 +3,17 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::streams::StreamStep;
 use neblo_protocol::context::Time;
+use neblo_protocol::interface::StreamHeader;
 use neblo_protocol::node::{Frame, Input, Timer};
+
+/// A stream reaches its next hop.
+pub(super) struct StreamStep {
+    pub(super) stream: u64,
+    pub(super) from: u32,
+    pub(super) to: u32,
+    pub(super) header: StreamHeader,
+}
 
 /// A scheduled event.
 pub(super) enum Due {

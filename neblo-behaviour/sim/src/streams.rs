@@ -1,7 +1,7 @@
 //! Streams. The simulation covers their route, but not their bytes.
 
 use super::Simulation;
-use super::queue::Due;
+use super::queue::{Due, StreamStep};
 use neblo_protocol::interface::{Answer, PublicationId, Refusal, StreamHeader, Token};
 use neblo_protocol::node::{Input, Output};
 
@@ -26,14 +26,6 @@ impl SimStream {
     pub(super) fn has_link(&self, a: u32, b: u32) -> bool {
         self.hops.windows(2).any(|pair| pair == [a, b] || pair == [b, a])
     }
-}
-
-/// A stream reaches its next hop.
-pub(super) struct StreamStep {
-    stream: u64,
-    from: u32,
-    to: u32,
-    header: StreamHeader,
 }
 
 impl Simulation {

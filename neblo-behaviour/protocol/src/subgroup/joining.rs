@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::leader_handover::LeaderHandover;
-use super::membership::{Membership, MembershipState, Stage};
+use super::membership::{CREATE_SUBGROUP_AFTER, Membership, MembershipState, Stage};
 use super::message::{AskSubgroup, JoinSubgroup, LeaveSubgroup, Redirect, Statement, SubgroupInfo, SubgroupMessage};
 use super::{Place, SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
 use crate::address::OverlayAddr;
@@ -25,9 +25,7 @@ const MAX_MOVE_STEPS: u32 = 4;
 const START_OVER_EVERY_FINDING: u32 = 12;
 /// The same for a newcomer whose leader does not answer.
 const START_OVER_EVERY_JOINING: u32 = 6;
-/// How long a peer looks for a subgroup before it creates one.
-pub(super) const CREATE_SUBGROUP_AFTER: Duration = Duration::from_secs(24);
-/// Longest time without a subgroup, after the peer has joined the ring or lost its leader.
+/// How long a peer looks for a subgroup before it creates one./// Longest time without a subgroup, after the peer has joined the ring or lost its leader.
 ///
 /// Each step of the search has a time-out. After the search, the peer leads a subgroup of its own, which merges with another if
 /// it stays small.

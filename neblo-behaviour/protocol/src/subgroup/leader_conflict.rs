@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::member_list::apply_change;
-use super::membership::Membership;
+use super::membership::{Claim, Membership};
 use super::message::{AskSubgroup, LeaderHello, MemberChange, MemberList, MoveTo, SubgroupInfo, SubgroupMessage};
 use super::registry::{LeaderRank, TERM_STEP};
 use super::{Place, SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
@@ -31,20 +31,6 @@ const VOTERS: usize = 7;
 const RIVAL_NEEDS_ONE_IN: usize = 3;
 /// Shortest time until a leader takes a higher term than a rival again.
 const RAISE_EVERY: Duration = Duration::from_secs(10);
-
-/// A peer's claim to be the new leader.
-#[derive(Clone, Debug)]
-pub(super) struct Claim<P> {
-    /// Number of the request to the current leader.
-    request: u64,
-    asks: u8,
-    /// The current leader, which can deny the claim.
-    leader: Contact<P>,
-    subgroup: OverlayAddr,
-    claimant: Contact<P>,
-    /// The list from the new leader. Without one, the member asks for it.
-    list: Option<MemberList<P>>,
-}
 
 /// Another leader of the subgroup that this peer leads.
 #[derive(Clone, Debug)]

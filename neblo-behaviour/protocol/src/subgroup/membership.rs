@@ -1,14 +1,17 @@
 //! A peer's place in a subgroup, and its search for one.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use derive_where::derive_where;
 
-use super::leader_conflict::Claim;
 use super::message::{ListRoot, MemberList, Statement, SubgroupInfo};
 use crate::address::OverlayAddr;
 use crate::codec::Shared;
 use crate::context::{Contact, Peer, Time};
+
+/// Time without a leader after which a peer creates a subgroup itself.
+pub(super) const CREATE_SUBGROUP_AFTER: Duration = Duration::from_secs(24);
 
 /// A peer has a place in its home subgroup, and may have another as a guest elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -86,6 +89,20 @@ impl<P> Stage<P> {
             _ => None,
         }
     }
+}
+
+/// A peer's claim to be the new leader.
+#[derive(Clone, Debug)]
+pub(super) struct Claim<P> {
+    /// Number of the request to the current leader.
+    pub(super) request: u64,
+    pub(super) asks: u8,
+    /// The current leader, which can deny the claim.
+    pub(super) leader: Contact<P>,
+    pub(super) subgroup: OverlayAddr,
+    pub(super) claimant: Contact<P>,
+    /// The list from the new leader. Without one, the member asks for it.
+    pub(super) list: Option<MemberList<P>>,
 }
 
 #[derive(Clone, Debug)]

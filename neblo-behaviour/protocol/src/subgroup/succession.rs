@@ -7,8 +7,7 @@
 
 use std::time::Duration;
 
-use super::joining::CREATE_SUBGROUP_AFTER;
-use super::membership::Stage;
+use super::membership::{CREATE_SUBGROUP_AFTER, Stage};
 use super::message::{JoinSubgroup, MemberList, Statement, SubgroupMessage, Suspect};
 use super::{Place, SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
 use crate::codec::{Blob, List, Shared};
