@@ -19,7 +19,8 @@ Examples:
   neblo remove               list your codes, with numbers
   neblo remove 3
   neblo remove Ada           the codes from `neblo invite --for Ada`
-This works in networks that were founded with `neblo new`. To stop sharing a file, use `neblo unpublish`.")]
+This works in networks that were founded with `neblo new`.
+To stop sharing a file, use `neblo unpublish`.")]
 pub(super) struct Remove {
     /// Number or name of the code, or the code itself
     #[arg(value_name = "CODE")]
