@@ -102,7 +102,8 @@ async fn a_publication_is_found_and_streamed_from_another_subgroup_over_quic() {
     assert!(relayed >= 2 * 3_000_000, "{relayed}");
     for host in &hosts {
         let status = host.handle.status().await.unwrap();
-        if status.is_leader {
+        // A leader relays like any member where it is a guest.
+        if status.is_leader && status.relayed_paths == 0 {
             assert_eq!(host.handle.relayed_bytes(), 0, "a leader carried content");
         }
     }

@@ -74,10 +74,12 @@ async fn forwarders_change_suppress_and_answer_messages() {
     }
     ring.sort_by_key(|(address, _)| *address);
     let (to, owner) = ring[10];
-    // Data of its range may still be in transit.
+    // Data of its range may still be in transit, from any other member.
     let settled = async {
-        while owner.handle.owns(to).await == Ok(Ownership::Changing) {
-            tokio::task::yield_now().await;
+        for host in [owner, ring[0].1] {
+            while host.handle.owns(to).await == Ok(Ownership::Changing) {
+                tokio::task::yield_now().await;
+            }
         }
     };
     in_time(settled).await;
