@@ -56,6 +56,16 @@ pub(crate) async fn members_with_paths(hosts: &[Host]) -> Vec<(usize, Option<Ove
     members
 }
 
+/// Lists the leaders that relay no path. A leader relays where it is a guest, and a relay can become a leader at any time.
+async fn list_pure_leaders(hosts: &[Host]) -> Vec<usize> {
+    let mut leaders = Vec::new();
+    for (at, host) in hosts.iter().enumerate() {
+        let status = host.handle.status().await.unwrap();
+        leaders.extend((status.is_leader && status.relayed_paths == 0).then_some(at));
+    }
+    leaders
+}
+
 /// The other tests of anonymous streams use TCP.
 #[tokio::test]
 async fn a_publication_is_found_and_streamed_from_another_subgroup_over_quic() {
@@ -80,6 +90,7 @@ async fn a_publication_is_found_and_streamed_from_another_subgroup_over_quic() {
     assert!(find(&hosts[requester].handle, b"zebra").await.is_empty());
 
     let content: Vec<u8> = (0..3_000_000u32).map(|at| (at % 251) as u8).collect();
+    let leaders = list_pure_leaders(&hosts).await;
     let mut incoming = hosts[publisher].handle.incoming();
     let sent = content.clone();
     let server = tokio::spawn(async move {
@@ -100,12 +111,8 @@ async fn a_publication_is_found_and_streamed_from_another_subgroup_over_quic() {
 
     let relayed: u64 = hosts.iter().map(|host| host.handle.relayed_bytes()).sum();
     assert!(relayed >= 2 * 3_000_000, "{relayed}");
-    for host in &hosts {
-        let status = host.handle.status().await.unwrap();
-        // A leader relays like any member where it is a guest.
-        if status.is_leader && status.relayed_paths == 0 {
-            assert_eq!(host.handle.relayed_bytes(), 0, "a leader carried content");
-        }
+    for at in list_pure_leaders(&hosts).await.into_iter().filter(|at| leaders.contains(at)) {
+        assert_eq!(hosts[at].handle.relayed_bytes(), 0, "a leader carried content");
     }
 
     in_time(hosts[publisher].handle.withdraw(publication)).await.unwrap();
