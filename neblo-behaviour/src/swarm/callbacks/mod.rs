@@ -61,7 +61,7 @@ impl Drop for Route {
 /// The handlers of all ports and ranges.
 pub(super) struct Callbacks {
     routes: BTreeMap<Slot, Route>,
-    /// The threads by port. That of ranges has none.
+    /// The threads by port. The thread for ranges has no port.
     workers: HashMap<Option<u16>, Worker>,
     handle: Handle,
     shared: Arc<Shared>,
