@@ -68,7 +68,8 @@ pub enum ReturnWay {
 
 /// Resources that a member claims (paths paper §2).
 ///
-/// They help it to become leader, but only under the paper's policy ([`PathPolicy::paper`]).
+/// Under the paper's policy ([`PathPolicy::paper`]), they help it to become leader. Otherwise, only the bandwidth counts: paths avoid
+/// slow relays, and relaying takes a part of it at most. A node that claims none measures its line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Resources {
     /// Number of processors.

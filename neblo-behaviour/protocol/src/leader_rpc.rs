@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use rand::Rng;
+
 use super::codec::{Blob, List, choice, record, standalone};
 use super::context::Peer;
 use super::interface::{Hit, MAX_PUBLICATION};
@@ -125,6 +127,47 @@ impl Resolve {
     }
 }
 
+/// A row's number and the requester's nonce, sealed to the publisher's leader.
+pub type SealedTarget = Blob<{ 8 + 16 + SEAL_OVERHEAD }>;
+
+record! {
+    /// Requests a stream like [`Resolve`], but hides the row from the requester's own leader.
+    pub struct SealedResolve {
+        1 => request: u64,
+        2 => subgroup: OverlayAddr,
+        3 => target: SealedTarget,
+        /// The ticket on the requester's path.
+        4 => ticket: [u8; 16],
+        /// The publisher's ticket that the requester expects. The leader cannot compute it.
+        5 => publisher_ticket: [u8; 16],
+    }
+}
+
+impl SealedResolve {
+    /// Seals a request to the key of the publisher's leader. Returns `None` if it has no nonce.
+    pub fn new<P: Peer>(
+        keys: &dyn Keys<P>,
+        rng: &mut dyn Rng,
+        leader_key: &[u8; 32],
+        resolve: &Resolve,
+    ) -> Option<Self> {
+        let Resolve { request, subgroup, row, ticket, nonce } = *resolve;
+        let target = Blob::new(keys.seal(rng, leader_key, &[&row.to_be_bytes()[..], &nonce?].concat()))?;
+        Some(Self { request, subgroup, target, ticket, publisher_ticket: resolve.publisher_ticket()? })
+    }
+}
+
+/// Opens a target with the leader's secret. Returns the row's number and the requester's nonce.
+pub(crate) fn open_target<P: Peer>(
+    keys: &dyn Keys<P>,
+    secret: &[u8; 32],
+    target: &SealedTarget,
+) -> Option<(u64, [u8; 16])> {
+    let plain = keys.open(secret, target)?;
+    let (row, nonce) = plain.split_first_chunk()?;
+    Some((u64::from_be_bytes(*row), nonce.try_into().ok()?))
+}
+
 /// Computes the ticket by which a publisher knows a stream.
 ///
 /// Last relays see the ticket, but cannot use it for another publication. It is a hash of the publication and of the nonce, which only
@@ -165,6 +208,7 @@ choice! {
         4 => Vouch(Vouch),
         5 => Resume(Resume),
         6 => Renew(Renew),
+        7 => SealedResolve(SealedResolve),
     }
 }
 

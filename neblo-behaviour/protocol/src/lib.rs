@@ -14,6 +14,8 @@
 //! | [`path`] | sets up paths, and relays those of others |
 //! | [`directory`] | as a leader: keeps what members publish, searches in it, and prepares downloads |
 //! | [`client`] | publishes, searches and requests downloads over this node's paths |
+//! | [`catalogue`] | keeps a copy of all leaders' rows, so that a search needs nobody else |
+//! | [`line`](mod@line) | measures how fast this node sends, and limits its relaying |
 //! | [`link`] | notices when a neighbour dies |
 //! | [`paper`] | replaces `path`, `directory` and `client` under the paper's policy |
 //!
@@ -24,6 +26,7 @@
 //! | [`interface`] | the types that programs use too: commands, events, publications |
 //! | [`context`] | time, randomness and outputs for a part, and contacts of peers |
 //! | [`leader_rpc`] | requests to a leader over a path, and its replies |
+//! | [`catalogue_rpc`], [`line_rpc`] | messages of these two parts, which travel in the frames of others |
 //! | [`address`] | addresses on the ring |
 //! | [`config`], [`policy`] | settings |
 //! | [`circle`] | who invited whom in a closed network, and which nodes count as one person |
@@ -45,6 +48,8 @@ mod released;
 
 pub mod address;
 pub mod backoff;
+pub mod catalogue;
+pub mod catalogue_rpc;
 pub mod circle;
 pub mod client;
 #[doc(hidden)]
@@ -56,6 +61,8 @@ pub mod directory;
 mod hashing;
 pub mod interface;
 pub mod leader_rpc;
+pub mod line;
+pub mod line_rpc;
 pub mod link;
 pub mod messaging;
 pub mod node;

@@ -16,6 +16,7 @@
 //! | `handle` | passes a program's calls to the behaviour, and results back |
 //! | `callbacks` | passes messages and requests to a program's streams and closures |
 //! | `offers` | keeps publications announced |
+//! | `catalogue` | holds all publications of the network for the program |
 //! | `behaviour` | runs the node, and carries out its decisions |
 //! | `connection` | reads and writes frames on one connection, and starts its streams |
 //! | `stream` | encrypts, relays and decrypts the bytes of streams |
@@ -27,6 +28,7 @@
 pub mod address;
 mod behaviour;
 mod callbacks;
+mod catalogue;
 pub mod circle;
 mod connection;
 mod counters;
@@ -45,18 +47,19 @@ mod tests;
 mod timeout;
 
 pub use crate::protocol::interface::{
-    Announcement, Hit, Migration, Ownership, Passage, Passing, PublicationId, Purpose, Recipients, Refusal,
-    Regeneration, Role, Status,
+    Announcement, CatalogueState, Hit, Migration, Ownership, Passage, Passing, PublicationId, Purpose, Recipients,
+    Refusal, Regeneration, Role, ShelfRow, Status,
 };
 pub use behaviour::{Behaviour, SwarmConfig};
 pub use callbacks::{
     Ask, Delivery, Forwarder, MessageReceiver, MigrationHandler, RegenerationHandler, RequestReceiver, Responder,
     Transit,
 };
+pub use catalogue::CatalogueEvent;
 pub use event::{Event, LookupEvent};
 pub use handle::{
-    Directory, DirectoryEvent, ExactIndex, Finder, Found, Handle, Incoming, IncomingStream, Lookup, Messages, Offer,
-    Race, Requests, ResponseHandle, Service,
+    Catalogue, Directory, DirectoryEvent, ExactIndex, Finder, Found, Handle, Incoming, IncomingStream, Lookup,
+    Messages, Offer, Race, Requests, ResponseHandle, Service,
 };
 pub use offers::OfferState;
 pub use quic::QuicWindows;

@@ -7,8 +7,10 @@ use std::time::Instant;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
+use crate::address::OverlayAddr;
 use crate::protocol::context::Time;
-use crate::protocol::interface::{Failure, Passage, Refusal, Token};
+use crate::protocol::interface::{Failure, Passage, Refusal, ShelfRow, Token};
+use crate::swarm::catalogue::CatalogueCopy;
 use crate::swarm::counters::Counters;
 use crate::swarm::offers::Offers;
 use crate::swarm::rate_limit::RateLimiter;
@@ -39,13 +41,16 @@ pub(crate) struct Notes {
     pub(crate) unregistered: Vec<u64>,
     /// A new listener needs all rows of the directory.
     pub(crate) replay_rows: bool,
+    /// The program wants the catalogue, and has these shelves of an earlier run.
+    pub(crate) follow_catalogue: Option<Vec<(OverlayAddr, Vec<ShelfRow>)>>,
 }
 
 /// State shared by the behaviour, its handlers and its handles.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) counters: Counters,
-    pub(crate) limiter: Option<RateLimiter>,
+    pub(crate) limiter: RateLimiter,
+    pub(crate) catalogue: Mutex<CatalogueCopy>,
     /// When the node's clock read 0.
     pub(crate) start: Instant,
     /// Seconds that the network is ahead of this computer's clock.
@@ -64,7 +69,8 @@ impl Shared {
     pub(crate) fn new(relay_rate: Option<u64>) -> Self {
         Self {
             counters: Counters::default(),
-            limiter: relay_rate.map(RateLimiter::new),
+            limiter: RateLimiter::new(relay_rate),
+            catalogue: Mutex::default(),
             start: Instant::now(),
             clock_ahead: AtomicI64::new(0),
             offers: Mutex::default(),
@@ -105,6 +111,7 @@ impl Shared {
         let left = self.notes.lock().take();
         drop(left);
         self.offers.lock().close();
+        self.catalogue.lock().close();
     }
 }
 

@@ -19,6 +19,7 @@ use super::context::{Part, Peer, Time};
 use super::interface::{Answer, Failure, PublicationId, Purpose, Token};
 use super::leader_rpc::{LeaderReply, LeaderRequest};
 use super::path::PathUserCtx;
+use crate::address::OverlayAddr;
 
 former_names!(client);
 
@@ -83,6 +84,9 @@ impl AnonymitySet {
 pub struct Client<P> {
     /// The leader of the subgroup in which this peer has its paths.
     leader: Option<P>,
+
+    /// Each leader in the catalogue, and its key for sealed requests.
+    sealing: BTreeMap<OverlayAddr, (P, [u8; 32])>,
 
     // As a publisher:
     publications: Publications,
@@ -153,6 +157,7 @@ impl<P: Peer> Client<P> {
             next_check: None,
             last_day: 0,
             leader: None,
+            sealing: BTreeMap::new(),
         }
     }
 

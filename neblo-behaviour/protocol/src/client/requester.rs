@@ -9,14 +9,16 @@
 //!    └──── Resting ◀─────┴─────────────────────────┘
 //! ```
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer, open_path, report_unanswered, send_request};
+use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
 use crate::codec::Blob;
 use crate::context::{Peer, Time, draw};
 use crate::interface::{Answer, Failure, Hit, MAX_PUBLICATION, Purpose, Refusal, Search, Token, day_at};
-use crate::leader_rpc::{Hits, LONGEST_WINDOW, LeaderRequest, Lookup, Resolve, Resolved};
+use crate::leader_rpc::{Hits, LONGEST_WINDOW, LeaderRequest, Lookup, Resolve, Resolved, SealedResolve};
 
 /// Most open lookups, and most requested streams.
 const MAX_OPEN_REQUESTS: usize = 1_024;
@@ -272,6 +274,14 @@ impl<P: Peer> Client<P> {
         Ok(())
     }
 
+    /// Records the leader of a subgroup with its key for sealed requests, or forgets it.
+    pub fn set_sealing(&mut self, subgroup: OverlayAddr, leader: Option<(P, [u8; 32])>) {
+        match leader {
+            Some(leader) => self.sealing.insert(subgroup, leader),
+            None => self.sealing.remove(&subgroup),
+        };
+    }
+
     /// Requests the streams that wait for it, and opens them.
     ///
     /// The last relay holds a stream until the leader answers. This saves three round trips of a link.
@@ -279,7 +289,8 @@ impl<P: Peer> Client<P> {
         let is_due = |stream: &&mut PendingStream| stream.stage == Stage::Waiting && stream.may_send;
         for stream in self.streams.values_mut().filter(is_due) {
             let (request, ticket) = (stream.resolve.request, stream.resolve.ticket);
-            if send_request(ctx, Purpose::Downloading, LeaderRequest::Resolve(stream.resolve.clone())) {
+            let resolve = hide_row(ctx, &self.sealing, &stream.resolve);
+            if send_request(ctx, Purpose::Downloading, resolve) {
                 (stream.stage, stream.sent_at) = (Stage::Asking, ctx.now);
                 stream.early = open_stream(ctx, stream.token, ticket, true);
                 ctx.arm(RESEND_AFTER, ClientTimer::Resend(request));
@@ -412,6 +423,21 @@ impl<P: Peer> Client<P> {
             ctx.emit(ClientEvent::Answer(stream.token, Answer::Failed(failure)));
         }
     }
+}
+
+/// Hides a row in another subgroup from this peer's own leader. Both leaders must have a shelf: those of earlier releases have none,
+/// and know no sealed requests.
+fn hide_row<P: Peer>(
+    ctx: &mut ClientCtx<'_, P>,
+    sealing: &BTreeMap<OverlayAddr, (P, [u8; 32])>,
+    resolve: &Resolve,
+) -> LeaderRequest {
+    let has_shelf = |subgroup, leader| sealing.get(&subgroup).is_some_and(|(signer, _)| *signer == leader);
+    let own = ctx.paths.find_leader(Purpose::Downloading);
+    let may_seal = own.is_some_and(|(subgroup, leader)| subgroup != resolve.subgroup && has_shelf(subgroup, leader));
+    let key = sealing.get(&resolve.subgroup).filter(|_| may_seal);
+    let sealed = key.and_then(|(_, key)| SealedResolve::new(ctx.keys, ctx.rng, key, resolve));
+    sealed.map_or_else(|| LeaderRequest::Resolve(resolve.clone()), LeaderRequest::SealedResolve)
 }
 
 /// Opens a stream over the downloading path. Returns false if the path is not ready.

@@ -143,6 +143,9 @@ impl<P: Peer> Directory<P> {
 
     /// Marks a row or path as changed.
     pub(super) fn mark_changed(&mut self, ctx: &mut DirectoryCtx<'_, P>, key: TablePart<P>) {
+        if let TablePart::Row(number) = key {
+            self.mark_for_shelf(ctx, number);
+        }
         if self.copies.followers.is_empty() {
             return;
         }

@@ -1,10 +1,11 @@
 //! Messages between leaders, and between a leader and its candidates.
 
 use crate::address::OverlayAddr;
+use crate::catalogue_rpc::CatalogueMessage;
 use crate::codec::{Blob, List, choice, record, standalone};
 use crate::context::{Contact, Peer};
 use crate::interface::{Hit, MAX_PUBLICATION};
-use crate::leader_rpc::MAX_CHECKS;
+use crate::leader_rpc::{MAX_CHECKS, SealedTarget};
 use crate::seal::{Keys, LAYER, signed};
 
 /// Most rows, and most paths, in one piece of a copy.
@@ -56,6 +57,15 @@ record! {
         2 => registration: u64,
         /// The hit's subgroup. A peer that does not lead it answers `elsewhere`.
         3 => subgroup: Option<OverlayAddr>,
+    }
+}
+
+record! {
+    /// Asks the publisher's leader to prepare a stream, without knowing to which row.
+    pub struct SealedAsk {
+        1 => nonce: [u8; 16],
+        2 => subgroup: OverlayAddr,
+        3 => target: SealedTarget,
     }
 }
 
@@ -151,5 +161,8 @@ choice! {
         6 => AskTableKey(AskTableKey),
         /// A lookup for a leader that may have missed the multicast.
         7 => Lookup(LeaderLookup<P>),
+        8 => SealedAsk(SealedAsk),
+        /// A message for the part `catalogue`.
+        9 => Catalogue(CatalogueMessage<P>),
     }
 }

@@ -14,6 +14,7 @@
 //! |---|---|
 //! | keeps what its members publish, as rows | `rows`, `room` |
 //! | sends its members' lookups to all leaders | `lookups` |
+//! | tells the catalogue which rows have changed | `shelf` |
 //! | answers lookups from its index | `searches` |
 //! | joins the paths of requester and publisher | `resolve` |
 //! | lets relays repair a path | `repairable` |
@@ -28,6 +29,7 @@ mod resolve;
 mod room;
 mod rows;
 mod searches;
+mod shelf;
 mod table_key;
 #[cfg(test)]
 mod testing;
@@ -74,6 +76,8 @@ pub enum DirectoryTimer {
     ResendPieces(u64),
     /// Ask the members for the key of the copy again.
     AskForTableKey(u64),
+    /// Take rows off the shelf whose paths nobody has repaired.
+    HideUnreachable,
 }
 
 /// Events of the directory.
@@ -88,6 +92,8 @@ pub enum DirectoryEvent<P> {
         /// A former leader, which does not count.
         except: Option<P>,
     },
+    /// Rows have changed. [`Directory::take_changed_rows`] returns them.
+    RowsChanged,
     /// A candidate has received the whole table, as requested.
     TableCopied(P),
     /// A candidate received the table at this speed.
@@ -151,6 +157,10 @@ pub struct Directory<P> {
     leads: Option<Leadership>,
     leads_since: Time,
     rows: Rows<P>,
+    /// Rows that have changed since the catalogue last took them.
+    changed_rows: BTreeSet<u64>,
+    /// Whether the timer for unreachable rows is running.
+    checks_broken: bool,
     repairable: RepairablePaths<P>,
     /// Lookups of members, until all leaders have answered.
     lookups: MemberLookups<P>,
@@ -204,6 +214,8 @@ impl<P: Peer> Directory<P> {
             members: Vec::new(),
             guests: BTreeSet::new(),
             rows: Rows::default(),
+            changed_rows: BTreeSet::new(),
+            checks_broken: false,
             repairable: RepairablePaths::default(),
             lookups: MemberLookups::default(),
             searches: IndexSearches::default(),
@@ -238,6 +250,8 @@ impl<P: Peer> Directory<P> {
             DirectoryMessage::TableKey(key) => self.on_table_key(ctx, from, key),
             DirectoryMessage::AskTableKey(ask) => self.on_ask_table_key(ctx, from, &ask),
             DirectoryMessage::Lookup(lookup) => self.on_direct_lookup(ctx, is_leader, from, lookup),
+            // These need more than the directory has.
+            DirectoryMessage::SealedAsk(_) | DirectoryMessage::Catalogue(_) => {}
         }
     }
 
@@ -262,6 +276,7 @@ impl<P: Peer> Directory<P> {
             LeaderRequest::Withdraw(withdraw) => self.on_withdraw(ctx, &withdraw),
             LeaderRequest::Lookup(lookup) => self.on_lookup(ctx, others(), from, lookup),
             LeaderRequest::Resolve(resolve) => self.on_resolve(ctx, others, from, &resolve),
+            LeaderRequest::SealedResolve(resolve) => self.on_sealed_resolve(ctx, others, from, resolve),
             LeaderRequest::Vouch(vouch) => self.on_vouch(ctx, end, vouch),
             LeaderRequest::Resume(resume) => self.on_resume(ctx, end, &resume),
         }
@@ -284,6 +299,7 @@ impl<P: Peer> Directory<P> {
             DirectoryTimer::ResendPieces(generation) => self.resend_pieces(ctx, generation),
             DirectoryTimer::AskForTableKey(asked) => self.ask_for_table_key(ctx, asked),
             DirectoryTimer::AbandonStream(id) => self.abandon_stream(ctx, id),
+            DirectoryTimer::HideUnreachable => self.hide_unreachable(ctx),
         }
     }
 
@@ -313,6 +329,7 @@ impl<P: Peer> Directory<P> {
             ctx.emit(DirectoryEvent::Application(Event::RowsCleared));
         }
         self.rows = Rows::default();
+        self.changed_rows.clear();
         self.repairable = RepairablePaths::default();
         self.lookups.clear();
         self.searches.clear();

@@ -212,6 +212,7 @@ impl<P: Peer> Directory<P> {
                 None => drop(self.sealed.insert(number, sealed)),
             }
         }
+        self.check_broken_later(ctx);
     }
 }
 

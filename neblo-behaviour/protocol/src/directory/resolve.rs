@@ -9,12 +9,14 @@ use std::time::Duration;
 use super::rows::Row;
 use super::{
     Directory, DirectoryCtx, DirectoryEvent, DirectoryMessage, DirectoryTimer, OtherLeaders, ResolveAnswer, ResolveAsk,
-    ReturnPath, send_reply,
+    ReturnPath, SealedAsk, send_reply,
 };
 use crate::address::OverlayAddr;
 use crate::circle::Party;
 use crate::context::{Contact, Peer, Time, draw};
-use crate::leader_rpc::{Incoming, LeaderReply, PathEnd, Resolve, Resolved, publisher_ticket};
+use crate::leader_rpc::{
+    Incoming, LeaderReply, PathEnd, Resolve, Resolved, SealedResolve, SealedTarget, open_target, publisher_ticket,
+};
 use crate::path::Bind;
 use crate::rate::{Limit, Rates};
 
@@ -52,7 +54,7 @@ enum StreamRequest<P> {
         expected_ticket: Option<[u8; 16]>,
         leader: Option<P>,
         subgroup: OverlayAddr,
-        row: u64,
+        target: Target,
     },
     /// To an own member, for the requester's leader.
     ///
@@ -61,12 +63,22 @@ enum StreamRequest<P> {
     Publisher { asker: AskingLeader<P>, row: u64, end: Option<PathEnd<P>>, attempts: u8 },
 }
 
+/// The row that a member wants a stream to.
+#[derive(Debug)]
+enum Target {
+    Row(u64),
+    /// Only the publisher's leader can open it.
+    Sealed(SealedTarget),
+}
+
 /// The leader that asks for a stream, and its nonce for the request.
 #[derive(Clone, Copy, Debug)]
 struct AskingLeader<P> {
     /// `None` for this leader.
     peer: Option<P>,
     nonce: [u8; 16],
+    /// The requester's nonce, from which the publisher's ticket follows. It is another one if the row was sealed.
+    requester_nonce: [u8; 16],
 }
 
 #[derive(Debug)]
@@ -96,19 +108,24 @@ impl<P: Peer> StreamRequests<P> {
     }
 
     /// Counts a request from a leader or last relay. Returns false if it is one too many.
-    fn admit(&mut self, now: Time, from: Party<P>, row: u64) -> bool {
-        self.open.len() < MAX_STREAMS && self.rate.take(now, from, 1) && self.row_rate.take(now, (from, row), 1)
+    fn admit(&mut self, now: Time, from: Party<P>, row: Option<u64>) -> bool {
+        self.open.len() < MAX_STREAMS
+            && self.rate.take(now, from, 1)
+            && row.is_none_or(|row| self.admit_row(now, from, row))
+    }
+
+    /// Counts the same request for its publication.
+    fn admit_row(&mut self, now: Time, from: Party<P>, row: u64) -> bool {
+        self.row_rate.take(now, (from, row), 1)
     }
 
     /// Returns whether a requester may use this nonce: it is free, or the requester repeats its request.
     ///
     /// The first answer then counts for both requests. With two nonces, two streams would get one ticket.
-    fn may_use(&self, nonce: &[u8; 16], resolve: &Resolve) -> bool {
+    fn may_use(&self, nonce: &[u8; 16], repeated: (u64, [u8; 16])) -> bool {
         match self.open.get(nonce) {
             None => true,
-            Some(StreamRequest::Member { request, ticket, .. }) => {
-                (*request, *ticket) == (resolve.request, resolve.ticket)
-            }
+            Some(StreamRequest::Member { request, ticket, .. }) => (*request, *ticket) == repeated,
             Some(StreamRequest::Publisher { .. }) => false,
         }
     }
@@ -134,46 +151,113 @@ impl<P: Peer> Directory<P> {
         resolve: &Resolve,
     ) {
         let Resolve { request, subgroup, row, ticket, nonce } = *resolve;
-        let is_admitted = self.streams.admit(ctx.now, ctx.paths.people().party(from.end.last_relay), row);
-        if self.leads.is_none() || !is_admitted {
-            return send_resolved(ctx, from, request, None);
-        }
-        let nonce = nonce.filter(|nonce| self.streams.may_use(nonce, resolve)).unwrap_or_else(|| draw(ctx.rng));
+        let (expected_ticket, target) = (resolve.publisher_ticket(), Target::Row(row));
+        let stream =
+            StreamRequest::Member { requester: from, request, ticket, expected_ticket, leader: None, subgroup, target };
+        self.ask_for_stream(ctx, others, stream, nonce);
+    }
+
+    /// Does the same without learning the row.
+    pub(super) fn on_sealed_resolve(
+        &mut self,
+        ctx: &mut DirectoryCtx<'_, P>,
+        others: &dyn Fn() -> OtherLeaders<P>,
+        from: ReturnPath<P>,
+        resolve: SealedResolve,
+    ) {
+        let SealedResolve { request, subgroup, target, ticket, publisher_ticket } = resolve;
+        let (expected_ticket, target) = (Some(publisher_ticket), Target::Sealed(target));
+        let stream =
+            StreamRequest::Member { requester: from, request, ticket, expected_ticket, leader: None, subgroup, target };
+        // A repeated request gets the same nonce.
+        self.ask_for_stream(ctx, others, stream, Some(publisher_ticket));
+    }
+
+    /// Sends a member's request to the publisher's leader, under the nonce that the member suggests.
+    fn ask_for_stream(
+        &mut self,
+        ctx: &mut DirectoryCtx<'_, P>,
+        others: &dyn Fn() -> OtherLeaders<P>,
+        mut stream: StreamRequest<P>,
+        nonce: Option<[u8; 16]>,
+    ) {
+        let StreamRequest::Member { requester, request, ticket, leader, subgroup, target, .. } = &mut stream else {
+            return;
+        };
+        let subgroup = *subgroup;
+        let row = if let Target::Row(row) = target { Some(*row) } else { None };
         let is_own = self.leads.is_some_and(|leads| leads.subgroup == subgroup);
-        let leader = if is_own {
-            Some(self.me.clone())
-        } else {
-            others().leaders.into_iter().find(|other| other.subgroup == subgroup).map(|other| other.contact)
-        };
-        let stream = StreamRequest::Member {
-            requester: from,
-            request,
-            ticket,
-            expected_ticket: resolve.publisher_ticket(),
-            leader: leader.as_ref().map(|leader| leader.peer),
-            subgroup,
-            row,
-        };
-        self.streams.open.insert(nonce, stream);
+        let is_admitted = self.streams.admit(ctx.now, ctx.paths.people().party(requester.end.last_relay), row);
+        if self.leads.is_none() || !is_admitted || is_own && row.is_none() {
+            return send_resolved(ctx, *requester, *request, None);
+        }
+        let nonce = nonce.filter(|nonce| self.streams.may_use(nonce, (*request, *ticket)));
+        let nonce = nonce.unwrap_or_else(|| draw(ctx.rng));
         ctx.arm(PREPARED_WITHIN, DirectoryTimer::AbandonStream(nonce));
-        match leader {
-            Some(_) if is_own => self.prepare(ctx, AskingLeader { peer: None, nonce }, row, 0),
-            Some(leader) => send_resolve_ask(ctx, &leader, nonce, row, subgroup),
-            None => ctx.emit(DirectoryEvent::SeekLeader { subgroup, except: None }),
+        if is_own {
+            *leader = Some(self.me.peer);
+        } else if let Some(other) = others().leaders.into_iter().find(|other| other.subgroup == subgroup) {
+            *leader = Some(other.contact.peer);
+            send_resolve_ask(ctx, &other.contact, nonce, target, subgroup);
+        } else {
+            ctx.emit(DirectoryEvent::SeekLeader { subgroup, except: None });
+        }
+        self.streams.open.insert(nonce, stream);
+        if let Some(row) = row.filter(|_| is_own) {
+            self.prepare(ctx, AskingLeader { peer: None, nonce, requester_nonce: nonce }, row, 0);
         }
     }
 
     /// Prepares a stream to an own member, for another leader. `is_known` tells whether this peer knows it as a leader.
     pub fn on_resolve_ask(&mut self, ctx: &mut DirectoryCtx<'_, P>, from: P, is_known: bool, ask: &ResolveAsk) {
+        let ResolveAsk { nonce, registration: row, subgroup } = *ask;
+        if self.admit_ask(ctx, from, is_known, nonce, subgroup)
+            && self.streams.admit_row(ctx.now, Party::Node(from), row)
+        {
+            self.prepare(ctx, AskingLeader { peer: Some(from), nonce, requester_nonce: nonce }, row, 0);
+        }
+    }
+
+    /// Does the same for a sealed row. `sealing` is this leader's secret key for requests.
+    pub fn on_sealed_ask(
+        &mut self,
+        ctx: &mut DirectoryCtx<'_, P>,
+        sealing: &[u8; 32],
+        from: P,
+        is_known: bool,
+        ask: &SealedAsk,
+    ) {
+        if !self.admit_ask(ctx, from, is_known, ask.nonce, Some(ask.subgroup)) {
+            return;
+        }
+        let asker = |requester_nonce| AskingLeader { peer: Some(from), nonce: ask.nonce, requester_nonce };
+        match open_target(ctx.keys, sealing, &ask.target) {
+            Some((row, nonce)) if self.streams.admit_row(ctx.now, Party::Node(from), row) => {
+                self.prepare(ctx, asker(nonce), row, 0)
+            }
+            Some(_) => {}
+            // The requester has sealed it to the leader before this one, and asks again.
+            None => self.send_resolve_answer(ctx, asker([0; 16]), None, [0; 16]),
+        }
+    }
+
+    /// Counts a request of another leader. Returns false if it is one too many, or if this peer does not lead that subgroup.
+    fn admit_ask(
+        &mut self,
+        ctx: &mut DirectoryCtx<'_, P>,
+        from: P,
+        is_known: bool,
+        nonce: [u8; 16],
+        subgroup: Option<OverlayAddr>,
+    ) -> bool {
         let led = self.leads.map(|leads| leads.subgroup);
-        if led.is_none() || ask.subgroup.is_some_and(|subgroup| led != Some(subgroup)) {
-            let answer = ResolveAnswer { nonce: ask.nonce, next: None, ticket: [0; 16], elsewhere: true };
-            return ctx.send(&Contact::bare(from), DirectoryMessage::ResolveAnswer(answer));
+        if led.is_none() || subgroup.is_some_and(|subgroup| led != Some(subgroup)) {
+            let answer = ResolveAnswer { nonce, next: None, ticket: [0; 16], elsewhere: true };
+            ctx.send(&Contact::bare(from), DirectoryMessage::ResolveAnswer(answer));
+            return false;
         }
-        let may_ask = is_known || self.streams.unknown_rate.take(ctx.now, (), 1);
-        if may_ask && self.streams.admit(ctx.now, Party::Node(from), ask.registration) {
-            self.prepare(ctx, AskingLeader { peer: Some(from), nonce: ask.nonce }, ask.registration, 0);
-        }
+        (is_known || self.streams.unknown_rate.take(ctx.now, (), 1))
+            && self.streams.admit(ctx.now, Party::Node(from), None)
     }
 
     /// Looks for the successor of a dead leader, which then gets the open requests.
@@ -198,12 +282,12 @@ impl<P: Peer> Directory<P> {
     pub fn on_leader_found(&mut self, ctx: &mut DirectoryCtx<'_, P>, found: OverlayAddr, contact: &Contact<P>) {
         self.ask_found_leader(ctx, found, contact);
         for (nonce, stream) in &mut self.streams.open {
-            if let StreamRequest::Member { leader, subgroup, row, .. } = stream
+            if let StreamRequest::Member { leader, subgroup, target, .. } = stream
                 && leader.is_none()
                 && *subgroup == found
             {
                 *leader = Some(contact.peer);
-                send_resolve_ask(ctx, contact, *nonce, *row, found);
+                send_resolve_ask(ctx, contact, *nonce, target, found);
             }
         }
     }
@@ -218,7 +302,8 @@ impl<P: Peer> Directory<P> {
         let path = row.and_then(|row| Some((row.next_path()?, row.registration)));
         // The requester expects the ticket of the first attempt.
         let first_attempt = self.leads.filter(|_| attempts == 0);
-        let expected_ticket = first_attempt.map(|leads| publisher_ticket(&asker.nonce, leads.subgroup, number));
+        let expected_ticket =
+            first_attempt.map(|leads| publisher_ticket(&asker.requester_nonce, leads.subgroup, number));
         let ticket = expected_ticket.filter(|it| !self.streams.open.contains_key(it)).unwrap_or_else(|| draw(ctx.rng));
         let end = path.map(|(publisher, _)| publisher.end);
         let stream = StreamRequest::Publisher { asker, row: number, end, attempts: attempts + 1 };
@@ -335,11 +420,16 @@ fn send_resolve_ask<P: Peer>(
     ctx: &mut DirectoryCtx<'_, P>,
     leader: &Contact<P>,
     nonce: [u8; 16],
-    row: u64,
+    target: &Target,
     subgroup: OverlayAddr,
 ) {
-    let ask = ResolveAsk { nonce, registration: row, subgroup: Some(subgroup) };
-    ctx.send(leader, DirectoryMessage::ResolveAsk(ask));
+    let ask = match target {
+        Target::Row(row) => {
+            DirectoryMessage::ResolveAsk(ResolveAsk { nonce, registration: *row, subgroup: Some(subgroup) })
+        }
+        Target::Sealed(target) => DirectoryMessage::SealedAsk(SealedAsk { nonce, subgroup, target: target.clone() }),
+    };
+    ctx.send(leader, ask);
 }
 
 /// Tells a member whether its stream is ready. If so, `publisher_ticket` is the publisher's ticket.

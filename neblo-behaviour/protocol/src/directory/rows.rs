@@ -14,7 +14,7 @@ use crate::circle::Party;
 use crate::codec::{Blob, List};
 use crate::context::{Contact, Peer, Time, below};
 use crate::hashing::{finish, hasher};
-use crate::interface::{Event, Hit, MAX_PUBLICATION, day_at};
+use crate::interface::{Event, Hit, MAX_PUBLICATION, ShelfRow, day_at};
 use crate::leader_rpc::{Announce, Announced, Declined, LeaderReply, PathEnd, Renew, Renewed, Withdraw};
 use crate::seal::{Keys, LAYER, LAYER_PLAIN};
 
@@ -155,13 +155,16 @@ impl<P: Peer> Row<P> {
         self.paths().all(|path| path.broken.is_some_and(|broken| broken + BROKEN_FOR <= now))
     }
 
-    /// Returns the row as a hit, while its publisher is reachable or the row lingers.
+    /// Returns the row as members see it, while its publisher is reachable or the row lingers.
+    pub(super) fn to_shelf_row(&self, now: Time, number: u64) -> Option<ShelfRow> {
+        let Self { key, expiry_day, is_owned, .. } = *self;
+        let is_listed = self.lingers || self.is_reachable(now);
+        is_listed.then(|| ShelfRow { number, key, expiry_day, payload: self.payload.clone(), is_owned })
+    }
+
+    /// Returns the same as a hit.
     pub(super) fn to_hit(&self, now: Time, subgroup: OverlayAddr, number: u64) -> Option<Hit> {
-        if !self.lingers && !self.is_reachable(now) {
-            return None;
-        }
-        let (key, expiry_day, payload) = (self.key, self.expiry_day, self.payload.clone());
-        Some(Hit { key, expiry_day, payload, subgroup, registration: number, reference: None })
+        self.to_shelf_row(now, number).map(|row| row.to_hit(subgroup))
     }
 
     pub(super) fn payload_len(&self) -> usize {
@@ -390,9 +393,11 @@ impl<P: Peer> Directory<P> {
     /// Removes a publication. Only its publisher knows the registration.
     pub(super) fn on_withdraw(&mut self, ctx: &mut DirectoryCtx<'_, P>, withdraw: &Withdraw) {
         let number = row_number(&withdraw.registration);
-        self.sealed.remove(&number);
         if self.rows.get(number).is_some_and(|row| row.registration == withdraw.registration) {
             self.remove_row(ctx, number);
+        }
+        if self.sealed.remove(&number).is_some() {
+            self.mark_for_shelf(ctx, number);
         }
     }
 
@@ -428,6 +433,7 @@ impl<P: Peer> Directory<P> {
             row.mark_broken(ctx.now, end);
         }
         self.repairable.mark_broken(ctx.now, end);
+        self.check_broken_later(ctx);
         self.retry_over_other_path(ctx, end);
     }
 }

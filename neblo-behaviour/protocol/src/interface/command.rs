@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, Token};
+use super::{Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, ShelfRow, Token};
 use crate::address::OverlayAddr;
 use crate::circle::CodeKey;
 use crate::context::Contact;
@@ -162,6 +162,13 @@ pub enum Command<P> {
     /// The node emits [`Event::RowsCleared`](super::Event::RowsCleared), then [`Event::RowAdded`](super::Event::RowAdded) for each
     /// row.
     ReplayRows,
+    /// Keep a copy of all leaders' rows from now on. No answer follows.
+    ///
+    /// The node emits [`Event::ShelfChanged`](super::Event::ShelfChanged) and [`Event::CatalogueState`](super::Event::CatalogueState).
+    FollowCatalogue {
+        /// The rows of an earlier run, by subgroup. The node loads only what differs.
+        saved: Vec<(OverlayAddr, Vec<ShelfRow>)>,
+    },
     /// Request a snapshot for people and monitoring. Ends with `Status`.
     Status { token: Token },
     /// Prefer these first relays. An earlier run saved them from [`Event::FirstRelays`](super::Event::FirstRelays).

@@ -1,6 +1,6 @@
 //! Events for the application.
 
-use super::{Passing, PublicationId, RangeWork};
+use super::{CatalogueState, Passing, PublicationId, RangeWork, ShelfRow};
 use crate::address::{AddrRange, OverlayAddr};
 use crate::context::Contact;
 
@@ -122,6 +122,19 @@ pub enum Event<P> {
     RowRemoved { row: u64 },
     /// This node no longer leads, so all rows are gone.
     RowsCleared,
+    /// Rows of the catalogue have come, changed or gone.
+    ShelfChanged {
+        /// The subgroup whose leader holds them.
+        subgroup: OverlayAddr,
+        /// New rows. Each replaces the one with its number.
+        added: Vec<ShelfRow>,
+        /// The numbers of removed rows.
+        removed: Vec<u64>,
+    },
+    /// The catalogue covers more or less of the network now.
+    CatalogueState(CatalogueState),
+    /// Relay at most so many bytes of streams in a second, so that the line stays usable. `None` means no limit.
+    RelayRate(Option<u64>),
     /// A search for this leader's index. Answer with [`Command::DirectoryAnswer`](super::Command::DirectoryAnswer) within a second.
     DirectoryAsked {
         /// Identifies the search in the answer.

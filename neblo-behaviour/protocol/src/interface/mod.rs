@@ -1,6 +1,7 @@
 //! Types that programs and the parts of the protocol share: commands, events, and what they carry.
 
 mod answer;
+mod catalogue;
 mod command;
 mod copies;
 mod event;
@@ -9,6 +10,7 @@ mod publication;
 mod stream;
 
 pub use answer::{Answer, Failure};
+pub use catalogue::{CatalogueState, ShelfRow};
 pub use command::{Command, Search};
 pub use copies::{MAX_COPIES, originals, placement};
 pub(crate) use copies::{lost_copy, shift_range};
@@ -40,7 +42,7 @@ pub type Token = u64;
 pub enum Lane {
     /// Ring, subgroups, paths and probes.
     Urgent,
-    /// Application messages to overlay addresses.
+    /// Application messages to overlay addresses, the catalogue, and bursts that time a line.
     App,
 }
 

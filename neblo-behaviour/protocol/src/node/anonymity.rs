@@ -1,10 +1,11 @@
 //! Hides this peer's user. The rest of the node never asks how.
 
 use super::{Frame, Node, Step, members::is_leader_of, part};
+use crate::catalogue_rpc::is_catalogue_news;
 use crate::client::AnonymitySet;
 use crate::context::Peer;
 use crate::directory::DirectoryMessage;
-use crate::interface::{Answer, Command, Purpose, Search, Status, StreamHeader, Verdict};
+use crate::interface::{Answer, CatalogueState, Command, Event, Purpose, Search, Status, StreamHeader, Verdict};
 use crate::path::PathMessage;
 
 /// A mechanism that hides this peer's user. By default, its methods use the parts `path`, `client` and `directory`.
@@ -20,15 +21,23 @@ pub(super) trait Anonymity<P: Peer> {
                 }
             }
             // A circle has no other leaders.
-            Frame::Directory(DirectoryMessage::Lookup(_) | DirectoryMessage::ResolveAsk(_))
-                if node.config.circle.is_some() => {}
+            Frame::Directory(
+                DirectoryMessage::Lookup(_) | DirectoryMessage::ResolveAsk(_) | DirectoryMessage::SealedAsk(_),
+            ) if node.config.circle.is_some() => {}
+            Frame::Directory(DirectoryMessage::Catalogue(message)) => {
+                part!(node, step, |ctx| node.catalogue.on_message(ctx, from, message));
+            }
+            Frame::Directory(DirectoryMessage::ResolveAsk(ask)) => {
+                let leads = node.knows_leader(from);
+                part!(node, step, over_paths | ctx | node.directory.on_resolve_ask(ctx, from, leads, &ask));
+            }
+            Frame::Directory(DirectoryMessage::SealedAsk(ask)) => {
+                let (leads, secret) = (node.knows_leader(from), &node.leader_secret);
+                part!(node, step, over_paths | ctx | node.directory.on_sealed_ask(ctx, secret, from, leads, &ask));
+            }
             Frame::Directory(message) => {
                 if matches!(message, DirectoryMessage::Lookup(_)) {
                     part!(node, step, |ctx| node.subgroups.refuse_to_lead(ctx, from));
-                }
-                if let DirectoryMessage::ResolveAsk(ask) = &message {
-                    let leads = node.subgroups.leaders().any(|row| row.statement.contact.peer == from);
-                    return part!(node, step, over_paths | ctx | node.directory.on_resolve_ask(ctx, from, leads, ask));
                 }
                 let is_leader = |peer, subgroup| is_leader_of(&node.subgroups, peer, subgroup);
                 part!(node, step, over_paths | ctx | node.directory.on_message(ctx, is_leader, from, message));
@@ -40,6 +49,9 @@ pub(super) trait Anonymity<P: Peer> {
 
     /// Handles a multicast message. Returns whether to forward it.
     fn on_multicast(&self, node: &mut Node<P>, step: &mut Step<'_, P>, bytes: &[u8]) -> Verdict {
+        if is_catalogue_news(bytes) {
+            return part!(node, step, |ctx| node.catalogue.on_multicast(ctx, bytes));
+        }
         let is_leader = |peer, subgroup| is_leader_of(&node.subgroups, peer, subgroup);
         part!(node, step, over_paths | ctx | node.directory.on_multicast(ctx, is_leader, bytes))
     }
@@ -101,6 +113,11 @@ pub(super) trait Anonymity<P: Peer> {
             Command::DirectoryAnswer { ask, rows } => {
                 part!(node, step, over_paths | ctx | node.directory.answer(ctx, ask, &rows));
             }
+            Command::FollowCatalogue { saved } if node.config.subgroups => {
+                part!(node, step, |ctx| node.catalogue.follow(ctx, saved));
+                node.update_catalogue(step);
+            }
+            Command::FollowCatalogue { .. } => Node::emit(step, Event::CatalogueState(CatalogueState::Partial)),
             Command::ReplayRows => part!(node, step, over_paths | ctx | node.directory.replay(ctx)),
             _ => {}
         }
@@ -126,6 +143,11 @@ impl<P: Peer> Node<P> {
     /// Returns whether a path for this purpose is ready.
     pub fn is_ready(&self, purpose: Purpose) -> bool {
         self.mechanism().is_ready(self, purpose)
+    }
+
+    /// Returns whether this leader knows a peer as the leader of another subgroup.
+    fn knows_leader(&self, peer: P) -> bool {
+        self.subgroups.leaders().any(|row| row.statement.contact.peer == peer)
     }
 
     /// Returns the anonymity set of this peer's paths. A leader, or a member of a tiny subgroup, also starts to look for a guest

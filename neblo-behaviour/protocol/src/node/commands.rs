@@ -57,6 +57,7 @@ impl<P: Peer> Node<P> {
             | Command::Lookup { .. }
             | Command::Connect { .. }
             | Command::DirectoryAnswer { .. }
+            | Command::FollowCatalogue { .. }
             | Command::ReplayRows => self.mechanism().on_command(self, step, command),
             Command::Status { token } => {
                 let status = self.status();

@@ -25,6 +25,8 @@ impl<P: Peer> Node<P> {
                 PartEvent::Path(event) => self.on_path_event(step, event),
                 PartEvent::Directory(event) => self.on_directory_event(step, event),
                 PartEvent::Client(event) => self.on_client_event(step, event),
+                PartEvent::Catalogue(event) => self.on_catalogue_event(step, event),
+                PartEvent::Line(event) => self.on_line_event(step, event),
                 PartEvent::Paper(event) => self.on_paper_event(step, event),
                 PartEvent::ToSelf(message) => {
                     self.mechanism().on_frame(self, step, self.me.peer, Frame::Path(message));
@@ -148,6 +150,9 @@ impl<P: Peer> Node<P> {
             }
             PathEvent::ForwardStream { stream, next, header } => {
                 step.out.push(Output::StreamGranted { stream, next, header });
+                if self.line.is_unwatched() {
+                    self.watch_line(step);
+                }
                 self.refresh_soon(step);
             }
             PathEvent::RefuseStream { stream, reason } => step.out.push(Output::StreamRefused { stream, reason }),
@@ -170,6 +175,7 @@ impl<P: Peer> Node<P> {
             DirectoryEvent::SeekLeader { subgroup, except } => {
                 part!(self, step, |ctx| self.subgroups.seek_leader(ctx, subgroup, except));
             }
+            DirectoryEvent::RowsChanged => part!(self, step, |ctx| self.catalogue.on_rows_changed(ctx)),
             DirectoryEvent::TableCopied(peer) => part!(self, step, |ctx| self.subgroups.on_table_copied(ctx, peer)),
             DirectoryEvent::BandwidthMeasured { peer, rate } => self.subgroups.record_bandwidth(peer, rate),
             DirectoryEvent::Application(event) => Self::emit(step, event),

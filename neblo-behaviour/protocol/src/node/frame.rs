@@ -94,7 +94,9 @@ impl<P: Peer> Frame<P> {
     /// Returns the lane that carries the frame.
     pub fn lane(&self) -> Lane {
         match self {
-            Self::Messaging(_) => Lane::App,
+            Self::Messaging(_)
+            | Self::Directory(DirectoryMessage::Catalogue(_))
+            | Self::Subgroup(SubgroupMessage::Line(_)) => Lane::App,
             _ => Lane::Urgent,
         }
     }
@@ -106,8 +108,10 @@ impl<P: Peer> Frame<P> {
             Self::Link(_) => "link",
             Self::Ring(_) => "ring",
             Self::Messaging(_) => "messaging",
+            Self::Subgroup(SubgroupMessage::Line(_)) => "line",
             Self::Subgroup(_) => "subgroup",
             Self::Path(_) => "path",
+            Self::Directory(DirectoryMessage::Catalogue(_)) => "catalogue",
             Self::Directory(_) => "directory",
             Self::Paper(_) => "paper",
         }

@@ -32,7 +32,9 @@ impl<P: Peer> Node<P> {
             PartEvent::Client(ClientEvent::Stored(_)) => log!("a leader holds a publication"),
             PartEvent::Client(ClientEvent::AcceptStream { .. }) => log!("accepted a stream"),
             PartEvent::Paper(event) => log_paper(event),
-            PartEvent::Client(_)
+            PartEvent::Catalogue(_)
+            | PartEvent::Line(_)
+            | PartEvent::Client(_)
             | PartEvent::Directory(_)
             | PartEvent::Link(_)
             | PartEvent::Messaging(_)

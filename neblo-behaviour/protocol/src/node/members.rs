@@ -52,6 +52,8 @@ impl<P: Peer> Node<P> {
         let path_subgroup = self.path_subgroup();
         self.paths.set_people(self.subgroups.people());
         self.update_directory(step);
+        self.update_catalogue(step);
+        self.measure_line(step);
         self.update_views(step, path_subgroup);
         self.update_guest_place(step, path_subgroup);
         self.keep_all_paths(step, path_subgroup);
@@ -113,6 +115,8 @@ impl<P: Peer> Node<P> {
             self.client.set_leader(step.now, view.leader.peer);
         }
         let led_subgroup = self.subgroups.led_subgroup().map(Membership::subgroup);
+        let members = self.subgroups.memberships().flat_map(|membership| membership.list.members.iter());
+        self.paths.set_speeds(members.filter_map(|member| Some((member.contact.peer, member.bandwidth?))).collect());
         part!(self, step, |ctx| self.paths.set_views(ctx, views, path_subgroup, led_subgroup));
         let anonymity_set = self.anonymity_set();
         part!(self, step, over_paths | ctx | self.client.on_anonymity_set_changed(ctx, anonymity_set));
@@ -168,8 +172,9 @@ impl<P: Peer> Node<P> {
 pub(super) fn subgroup_config(config: &Config) -> SubgroupConfig {
     let mut subgroups = SubgroupConfig::new(config.network.clone(), config.subgroup_size);
     subgroups.cost = JoinCost::new(config.network.clone(), config.join_cost);
+    subgroups.resources = config.resources;
     if config.path_policy.is_paper() {
-        (subgroups.policy, subgroups.resources) = (LeaderPolicy::Claimed, config.resources);
+        subgroups.policy = LeaderPolicy::Claimed;
         // Leaders move only when they publish or search (paths paper §2).
         subgroups.idle_guests = false;
     }

@@ -27,17 +27,21 @@
 //! | sends requests, and answers them | `ports`, `ring_port` |
 //! | learns who is in its subgroups | `members` |
 //! | hides its user | `anonymity`, `mechanism`; under the paper's policy, `paper` |
+//! | keeps the catalogue | `catalogue` |
+//! | measures its line | `line` |
 //! | holds connections, and handles lost ones | `connections` |
 //! | shows its state | `status`, `log` |
 
 mod admission;
 mod anonymity;
+mod catalogue;
 mod commands;
 mod connections;
 mod events;
 mod frame;
 mod input;
 mod known_peers;
+mod line;
 mod log;
 mod mechanism;
 mod members;
@@ -52,16 +56,18 @@ mod status;
 mod subscription;
 mod upkeep;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rand::Rng;
 
+use super::catalogue::Catalogue;
 use super::client::Client;
 use super::config::Config;
 use super::context::{Contact, Peer, Time};
 use super::directory::Directory;
 use super::interface::Event;
+use super::line::Line;
 use super::link::{DialFailure, Links};
 use super::messaging::Messaging;
 use super::paper::Paper;
@@ -70,7 +76,7 @@ use super::policy::PathPolicy;
 use super::rate::{Limit, Rates};
 use super::ring::{Fingers, Ring};
 use super::seal::Keys;
-use super::subgroup::Subgroups;
+use super::subgroup::{SubgroupMessage, Subgroups};
 use crate::address::OverlayAddr;
 use admission::HeldFrames;
 use connections::Connections;
@@ -206,6 +212,8 @@ pub struct Node<P: Peer> {
     paths: Paths<P>,
     directory: Directory<P>,
     client: Client<P>,
+    catalogue: Catalogue<P>,
+    line: Line<P>,
     /// Replaces paths, directory and client under the paper's policy.
     paper: Paper<P>,
     /// Events of the parts that no other part has received yet.
@@ -228,6 +236,10 @@ pub struct Node<P: Peer> {
     /// All members of this peer's subgroups, in order.
     fellow_members: Vec<P>,
     held_frames: HeldFrames<P>,
+    /// When the catalogue last heard of a change among the leaders.
+    leaders_changed_at: Time,
+    /// Peers with a direct connection at a public address.
+    distant_peers: BTreeSet<P>,
 
     /// The connections that the parts need.
     connections: Connections<P>,
@@ -280,6 +292,8 @@ impl<P: Peer> Node<P> {
             paths,
             directory: Directory::new(contact.clone(), acknowledged_within),
             client: Client::new(acknowledged_within, second_path),
+            catalogue: Catalogue::new(me, public),
+            line: Line::new(config.resources.bandwidth.filter(|_| !config.path_policy.is_paper())),
             paper: paper::create_paper(config.path_policy, contact.clone()),
             queue: VecDeque::new(),
 
@@ -294,6 +308,8 @@ impl<P: Peer> Node<P> {
             allows_weak: false,
             fellow_members: Vec::new(),
             held_frames: HeldFrames::default(),
+            leaders_changed_at: Time(0),
+            distant_peers: BTreeSet::new(),
 
             connections: Connections::default(),
             handlers: Handlers::default(),
@@ -322,19 +338,27 @@ impl<P: Peer> Node<P> {
                 self.fingers.end_back_offs(step.now, Some(peer));
                 self.links.on_connected(step.now, peer);
                 self.on_reconnected(step, peer);
+                self.resume_catalogue(step, peer);
             }
             Input::Remote { peer, address } => {
                 self.paths.record_connection(&address);
                 self.subgroups.record_origin(peer, &address);
+                self.distant_peers.insert(peer);
+                self.measure_line(step);
             }
             Input::Disconnected(peer) => {
                 self.subgroups.forget_origin(peer);
+                self.distant_peers.remove(&peer);
                 self.on_disconnected(step, peer);
             }
-            Input::Restarted(peer) => self.on_peer_gone(step, peer),
+            Input::Restarted(peer) => {
+                self.on_peer_gone(step, peer);
+                self.resume_catalogue(step, peer);
+            }
             Input::ConnectionLost(peer) => {
                 part!(self, step, keyless | ctx | self.links.suspect(ctx, peer));
                 self.resend_requests(step, peer);
+                self.resume_catalogue(step, peer);
             }
             Input::Unreachable(peer) => self.on_unreachable(step, peer, DialFailure::Unreachable),
             Input::NoRoom(peer) => self.on_unreachable(step, peer, DialFailure::NoRoom),
@@ -360,6 +384,7 @@ impl<P: Peer> Node<P> {
             Input::Command(command) => self.on_command(step, command),
         }
         self.pass_events(step);
+        self.watch_leaders(step);
     }
 
     fn on_frame(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) {
@@ -372,6 +397,9 @@ impl<P: Peer> Node<P> {
             Frame::Link(message) => self.on_link_message(step, from, message),
             Frame::Ring(message) => self.on_ring_message(step, from, message),
             Frame::Messaging(message) => self.on_messaging_message(step, from, message),
+            Frame::Subgroup(SubgroupMessage::Line(message)) => {
+                part!(self, step, keyless | ctx | self.line.on_message(ctx, from, &message));
+            }
             Frame::Subgroup(message) => {
                 part!(self, step, |ctx| self.subgroups.on_message(ctx, from, message));
             }
@@ -422,6 +450,8 @@ impl<P: Peer> Node<P> {
                 part!(self, step, over_paths | ctx | self.directory.on_timer(ctx, &others, timer));
             }
             Timer::Client(timer) => part!(self, step, over_paths | ctx | self.client.on_timer(ctx, timer)),
+            Timer::Catalogue(timer) => part!(self, step, |ctx| self.catalogue.on_timer(ctx, timer)),
+            Timer::Line(timer) => self.on_line_timer(step, timer),
             Timer::Paper(timer) => part!(self, step, |ctx| self.paper.on_timer(ctx, timer)),
             Timer::RunUpkeep(generation) => self.run_upkeep(step, generation),
             Timer::RefreshConnections => self.refresh_connections(step),

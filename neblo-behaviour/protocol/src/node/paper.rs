@@ -3,7 +3,7 @@
 use super::{Frame, Node, Output, Step, anonymity::Anonymity, part};
 use crate::client::AnonymitySet;
 use crate::context::{Contact, Peer};
-use crate::interface::{Answer, Command, Event, Purpose, Search, Status, StreamHeader, Verdict};
+use crate::interface::{Answer, CatalogueState, Command, Event, Purpose, Search, Status, StreamHeader, Verdict};
 use crate::paper::{Members, Paper, PaperConfig, PaperEvent};
 use crate::policy::PathPolicy;
 
@@ -78,6 +78,7 @@ impl<P: Peer> Anonymity<P> for PaperPaths {
             }
             Command::Cancel { token } => node.paper.cancel(token),
             Command::DirectoryAnswer { ask, rows } => part!(node, step, |ctx| node.paper.answer(ctx, ask, &rows)),
+            Command::FollowCatalogue { .. } => Node::emit(step, Event::CatalogueState(CatalogueState::Partial)),
             Command::ReplayRows => part!(node, step, |ctx| node.paper.replay(ctx)),
             _ => {}
         }

@@ -4,15 +4,17 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::{Frame, Output};
+use crate::catalogue::{Catalogue, CatalogueEvent, CatalogueTimer};
 use crate::client::{Client, ClientEvent, ClientTimer};
 use crate::context::{Contact, Part, Peer, Sink};
-use crate::directory::{Directory, DirectoryEvent, DirectoryTimer};
+use crate::directory::{Directory, DirectoryEvent, DirectoryMessage, DirectoryTimer};
+use crate::line::{Line, LineEvent, LineTimer};
 use crate::link::{LinkEvent, LinkTimer, Links};
 use crate::messaging::{Messaging, MessagingEvent, MessagingTimer};
 use crate::paper::{Paper, PaperEvent, PaperTimer};
 use crate::path::{PathEvent, PathMessage, PathTimer, Paths};
 use crate::ring::{Ring, RingEvent, RingTimer};
-use crate::subgroup::{SubgroupEvent, SubgroupTimer, Subgroups};
+use crate::subgroup::{SubgroupEvent, SubgroupMessage, SubgroupTimer, Subgroups};
 
 /// A timer of a node. It comes with [`Output::Arm`], and returns with [`Input::Expired`](super::Input::Expired). Callers need not know
 /// its content.
@@ -42,6 +44,10 @@ pub enum Timer<P> {
     RefreshConnections,
     /// Answer the `Leave` commands.
     AnswerLeave,
+    /// A timer of the catalogue.
+    Catalogue(CatalogueTimer),
+    /// A timer of the line.
+    Line(LineTimer),
 }
 
 /// An event of a part that `Node` has not handled yet.
@@ -53,6 +59,8 @@ pub(super) enum PartEvent<P> {
     Path(PathEvent<P>),
     Directory(DirectoryEvent<P>),
     Client(ClientEvent),
+    Catalogue(CatalogueEvent<P>),
+    Line(LineEvent),
     Paper(PaperEvent<P>),
     /// This node has sent itself a message, as the only relay of its own path.
     ToSelf(PathMessage<P>),
@@ -109,5 +117,7 @@ sinks! {
     Paths: Path, Frame::Path, JITTER_STEPS;
     Directory: Directory, Frame::Directory, JITTER_STEPS;
     Client: Client, |never| void::unreachable(never), JITTER_STEPS;
+    Catalogue: Catalogue, |message| Frame::Directory(DirectoryMessage::Catalogue(message)), JITTER_STEPS;
+    Line: Line, |message| Frame::Subgroup(SubgroupMessage::Line(message)), NO_JITTER;
     Paper: Paper, Frame::Paper, JITTER_STEPS;
 }

@@ -78,14 +78,26 @@ pub(super) struct Candidates<'a, P> {
     owner: Option<Reach>,
     /// Whether the owner can do without the other nodes of the leader's user. Together, leader and first relay know everything.
     avoids_leader: bool,
+    /// Relays that are too slow.
+    slow: &'a [P],
 }
 
 impl<'a, P: Peer> Candidates<'a, P> {
     pub(super) fn new(view: &'a View<P>, backed_off: &'a BackedOff<P>, people: &'a People<P>, owner: Reach) -> Self {
         let fitting = view.relays.iter().filter(|relay| owner.can_connect(Reach::of(relay))).count();
         let owner = Some(owner).filter(|_| fitting > 0 && fitting < view.relays.len());
-        let strict = Self { view, backed_off, people, owner, avoids_leader: true };
+        let strict = Self { view, backed_off, people, owner, avoids_leader: true, slow: &[] };
         Self { avoids_leader: people.is_circle() && view.relays.iter().any(|relay| strict.fits(relay)), ..strict }
+    }
+
+    /// Leaves out slow relays.
+    pub(super) fn without(self, slow: &'a [P]) -> Self {
+        Self { slow, ..self }
+    }
+
+    /// Returns the relays that the owner can use.
+    pub(super) fn list(&self) -> impl Iterator<Item = &'a Contact<P>> {
+        self.view.relays.iter().filter(|relay| self.fits(relay))
     }
 
     /// Returns whether streams can pass between the owner and this relay.
@@ -95,7 +107,8 @@ impl<'a, P: Peer> Candidates<'a, P> {
 
     /// Returns whether the owner can use this relay.
     fn fits(&self, relay: &Contact<P>) -> bool {
-        self.can_reach(relay) && !(self.avoids_leader && self.people.is_same(relay.peer, self.view.leader.peer))
+        let is_leaders = self.avoids_leader && self.people.is_same(relay.peer, self.view.leader.peer);
+        self.can_reach(relay) && !is_leaders && !self.slow.contains(&relay.peer)
     }
 
     /// Returns whether a circle has too few people to draw a first relay for good.
@@ -194,6 +207,9 @@ impl<P: Peer> FirstRelays<P> {
             }
         }
         let chosen = self.find_sound(&candidates, second).or_else(|| self.retry_doubted(&candidates));
+        if chosen.is_none() && !candidates.slow.is_empty() {
+            return self.choose(rng, now, candidates.without(&[]), second);
+        }
         if chosen.is_none() && (candidates.owner.is_some() || candidates.avoids_leader) {
             // No fitting member is alive. A path over others carries everything except streams.
             return self.choose(rng, now, Candidates { owner: None, avoids_leader: false, ..candidates }, second);
@@ -258,7 +274,9 @@ impl<P: Peer> FirstRelays<P> {
         let listed =
             || self.relays.iter().filter(|relay| relay.subgroup == candidates.view.subgroup && relay.missing.is_none());
         let chosen = listed().find(|relay| relay.is_usable(candidates));
-        let chosen = chosen.or_else(|| listed().filter(|_| candidates.owner.is_none()).min_by_key(|relay| relay.died));
+        let chosen = chosen.or_else(|| {
+            listed().filter(|_| candidates.owner.is_none() && candidates.slow.is_empty()).min_by_key(|relay| relay.died)
+        });
         chosen.and_then(|relay| relay.contact.clone())
     }
 }

@@ -10,6 +10,7 @@ use super::relay_table::{PathKey, RelayState};
 use super::{
     Broken, Down, PathCtx, PathEvent, PathMessage, Paths, Sealed, Up, send_broken_to_leader, send_broken_to_owner,
 };
+use crate::address::OverlayAddr;
 use crate::codec::{Wire, from_bytes, to_bytes};
 use crate::context::{Contact, Peer, Time};
 use crate::interface::Purpose;
@@ -108,6 +109,11 @@ impl<P: Peer> Paths<P> {
     /// Returns the key that seals requests over this path, if it is ready.
     pub fn leader_key(&self, purpose: Purpose) -> Option<[u8; 32]> {
         self.own.get(purpose).filter(|path| path.is_ready()).map(|path| path.leader_key)
+    }
+
+    /// Returns the subgroup and the leader at the end of this path, if it is ready.
+    pub fn find_leader(&self, purpose: Purpose) -> Option<(OverlayAddr, P)> {
+        self.own.get(purpose).filter(|path| path.is_ready()).map(|path| (path.subgroup, path.leader))
     }
 
     /// Sends a request to the leader. Returns false if the path is not ready or the request is too long.

@@ -1,6 +1,8 @@
 //! Read access to the paths of a peer.
 
+use super::first_relays::Candidates;
 use super::own_paths::OwnPath;
+use super::speeds::FIRST_RELAYS_REMAIN;
 use super::{FirstRelays, Paths};
 use crate::context::Peer;
 use crate::interface::{Purpose, Status};
@@ -75,6 +77,11 @@ impl<P: Peer> Paths<P> {
         self.streams.relayed()
     }
 
+    /// Returns the neighbours on the streams that this peer relays. One may appear several times.
+    pub fn list_relayed_neighbours(&self) -> Vec<P> {
+        self.streams.list_relayed_neighbours()
+    }
+
     /// Returns the number of people in the subgroup for this peer's paths, including the leader and this peer.
     ///
     /// The leader of the only subgroup is both.
@@ -84,10 +91,16 @@ impl<P: Peer> Paths<P> {
         self.people.count(view.relays.iter().map(|relay| relay.peer).chain(leader).chain([self.me]))
     }
 
-    /// Returns the number of people that can relay this peer's paths. Its own user and the leader's do not count.
+    /// Returns the number of people that can relay this peer's paths. Its own user, the leader's and those with slow lines do not
+    /// count.
     pub fn carriers(&self) -> usize {
         let Some(view) = &self.own_view else { return 0 };
-        self.anonymity_set().saturating_sub(if self.people.is_same(view.leader.peer, self.me) { 1 } else { 2 })
+        let candidates = Candidates::new(view, &self.backed_off, &self.people, self.reach);
+        let slow = self.speeds.find_slow(candidates.list(), &self.people, FIRST_RELAYS_REMAIN);
+        let fast = view.relays.iter().map(|relay| relay.peer).filter(|peer| !slow.contains(peer));
+        let leader = Some(view.leader.peer).filter(|leader| *leader != self.me);
+        let people = self.people.count(fast.chain(leader).chain([self.me]));
+        people.saturating_sub(if self.people.is_same(view.leader.peer, self.me) { 1 } else { 2 })
     }
 
     /// Returns whether this peer has a subgroup for its paths.

@@ -19,6 +19,7 @@
 //! | sends and forwards messages over paths | `forwarding` |
 //! | finds the next hop of a stream | `streams`, `tickets` |
 //! | picks relays that can connect to it | `reach` |
+//! | avoids slow relays | `speeds` |
 //! | lets client and directory use its paths | `user` |
 
 mod backed_off;
@@ -35,6 +36,7 @@ mod relay;
 mod relay_table;
 mod renewal;
 mod repair;
+mod speeds;
 mod streams;
 #[cfg(test)]
 mod tests;
@@ -55,6 +57,7 @@ pub use message::*;
 use own_paths::{BrokenBy, OwnPaths, Role};
 use reach::Reach;
 use relay_table::RelayTable;
+use speeds::Speeds;
 use streams::Streams;
 pub use user::{PathUserCtx, PathUserSink};
 
@@ -198,6 +201,7 @@ pub struct Paths<P> {
     ip_versions: Vec<IpVersion>,
     /// Which nodes belong to one person.
     people: People<P>,
+    speeds: Speeds<P>,
     /// All subgroups of this peer.
     views: Vec<Arc<View<P>>>,
     /// The subgroup for this peer's paths.
@@ -259,6 +263,7 @@ impl<P: Peer> Paths<P> {
             reach: Reach::default(),
             ip_versions: Vec::new(),
             people: People::default(),
+            speeds: Speeds::default(),
             views: Vec::new(),
             own_view: None,
             leads: None,
@@ -347,6 +352,7 @@ impl<P: Peer> Paths<P> {
             self.close_all_ends(ctx);
         }
         self.check_relayed(ctx);
+        self.check_speeds(ctx);
         self.check_own(ctx);
     }
 

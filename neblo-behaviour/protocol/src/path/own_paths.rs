@@ -19,6 +19,7 @@ use super::breaks::DOUBTED_AFTER;
 use super::first_relays::Candidates;
 use super::reach::Reach;
 use super::relay_table::LinkEnd;
+use super::speeds::FIRST_RELAYS_REMAIN;
 use super::{Open, PathCtx, PathEvent, PathMessage, PathTimer, Paths, RELAYS, View, send_broken_to_leader};
 use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
@@ -88,10 +89,11 @@ pub(super) struct OwnPath<P> {
     pub(super) role: Role,
     state: State<P>,
     pub(super) subgroup: OverlayAddr,
-    leader: P,
+    pub(super) leader: P,
     pub(super) leader_key: [u8; 32],
     /// Number of possible relays at path setup. The owner replaces the path once there are twice as many.
     relays_at_setup: usize,
+    set_up_at: Time,
     /// The repair secret of the first relay (design D11).
     repair_secret: [u8; 16],
     /// The X25519 key pair to which the leader seals its replies.
@@ -271,6 +273,8 @@ impl<P: Peer> Paths<P> {
     ) -> Option<OwnPath<P>> {
         let view = self.own_view.clone()?;
         let candidates = Candidates::new(&view, &self.backed_off, &self.people, self.reach);
+        let slow = self.speeds.find_slow(candidates.list(), &self.people, FIRST_RELAYS_REMAIN);
+        let candidates = candidates.without(&slow);
         let order = self.first_relays.all();
         let first = self.first_relays.choose(ctx.rng, ctx.now, candidates, purpose == Purpose::PublishingAgain);
         // With nobody between this peer and the leader, it relays for itself. Both know each other anyway (design D18).
@@ -299,6 +303,7 @@ impl<P: Peer> Paths<P> {
             leader: view.leader.peer,
             leader_key: view.leader_key,
             relays_at_setup: view.relays.len(),
+            set_up_at: ctx.now,
             repair_secret,
             secret,
             public,
@@ -455,11 +460,11 @@ impl<P: Peer> Paths<P> {
         }
     }
 
-    /// Returns whether a path is outdated. The subgroup has outgrown it, or streams cannot reach its first relay, because neither
-    /// side can dial the other.
+    /// Returns whether a path is outdated. The subgroup has outgrown it, it may have a slow relay, or streams cannot reach its first
+    /// relay, because neither side can dial the other.
     fn is_outdated(&self, now: Time, path: &OwnPath<P>) -> bool {
         let Some((view, first)) = self.own_view.as_ref().zip(path.first()) else { return false };
-        if path.is_outgrown(view.relays.len()) {
+        if path.is_outgrown(view.relays.len()) || self.speeds.slowed_at.is_some_and(|at| path.set_up_at < at) {
             return true;
         }
         // The member list has its latest addresses.

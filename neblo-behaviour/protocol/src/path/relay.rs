@@ -9,9 +9,12 @@
 //!                 └──────────── Opened ──────────┘
 //! ```
 
+use std::cell::LazyCell;
+
 use super::reach::Reach;
 use super::relay_table::{MAX_RELAYED, PathKey, RelayState, RelayedPath};
 use super::repair::next_secret;
+use super::speeds::LATER_RELAYS_REMAIN;
 use super::{
     Open, Opened, PathCtx, PathEvent, PathMessage, Paths, RELAYS, View, send_broken_to_leader, send_broken_to_owner,
 };
@@ -87,7 +90,8 @@ impl<P: Peer> Paths<P> {
     /// It picks one that can connect to this peer, if there is any. Last relays should also reach those of other paths. So it prefers
     /// public nodes with IPv4 for them, then other public nodes.
     ///
-    /// Among those, it avoids the previous hop, and all nodes of that person or its own. So first and last relay differ.
+    /// Among those, it avoids the previous hop, and all nodes of that person or its own. So first and last relay differ. Last, it
+    /// avoids slow relays.
     fn choose_relay<'a>(
         &self,
         ctx: &mut PathCtx<'_, P>,
@@ -96,10 +100,16 @@ impl<P: Peer> Paths<P> {
         left: Option<u8>,
     ) -> Option<&'a Contact<P>> {
         let is_last = left == Some(2);
+        let rank_reach = |relay: &Contact<P>| {
+            let relay = Reach::of(relay);
+            (self.reach.can_connect(relay), is_last && relay.is_dialable, is_last && relay.can_be_last())
+        };
+        let best = LazyCell::new(|| relays.iter().map(rank_reach).max());
+        let reachable = relays.iter().filter(|relay| Some(rank_reach(relay)) == *best);
+        let slow = self.speeds.find_slow(reachable, &self.people, LATER_RELAYS_REMAIN);
         self.backed_off.choose_best(ctx.rng, ctx.now, relays, &self.people, |relay| {
             let is_other = [previous, self.me].map(|peer| !self.people.is_same(peer, relay.peer));
-            let relay = Reach::of(relay);
-            (self.reach.can_connect(relay), is_last && relay.is_dialable, is_last && relay.can_be_last(), is_other)
+            (rank_reach(relay), is_other, !slow.contains(&relay.peer))
         })
     }
 

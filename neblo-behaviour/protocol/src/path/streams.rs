@@ -104,6 +104,11 @@ impl<P: Peer> Streams<P> {
         self.open.values().flatten().flatten().copied()
     }
 
+    /// Returns the neighbours on the streams that pass through this peer.
+    pub(super) fn list_relayed_neighbours(&self) -> Vec<P> {
+        self.open.values().filter_map(|[one, other]| Some([(*one)?, (*other)?])).flatten().collect()
+    }
+
     fn count_with(&self, peer: P) -> usize {
         self.open.values().filter(|neighbours| neighbours.contains(&Some(peer))).count()
     }

@@ -221,7 +221,14 @@ impl<P: Peer> Subgroups<P> {
         ctx.out.emit(SubgroupEvent::Changed { guest: place == Place::Guest, leader: has_new_leader });
     }
 
-    /// Renews this peer's statements when half of their time has passed, or at once when its addresses change.
+    /// States this peer's speed in its subgroups, in KiB a second.
+    pub fn state_bandwidth(&mut self, ctx: &mut SubgroupCtx<'_, P>, speed: u32) {
+        if self.config.resources.bandwidth.replace(speed) != Some(speed) {
+            self.renew_statements(ctx);
+        }
+    }
+
+    /// Renews this peer's statements when half of their time has passed, or at once when its addresses or its speed change.
     ///
     /// Also corrects the list if an earlier statement, as a guest or a member, has overtaken the last one.
     pub(super) fn renew_statements(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
@@ -231,7 +238,10 @@ impl<P: Peer> Subgroups<P> {
         for place in Place::BOTH {
             let Some(membership) = &self.state(place).membership else { continue };
             let own = membership.list.member(self.me.peer);
-            let is_right = |own: &Statement<P>| own.guest == (place == Place::Guest) && !self.has_new_addresses(own);
+            let is_right = |own: &Statement<P>| {
+                let has_new_speed = self.config.resources.bandwidth.is_some_and(|speed| own.bandwidth != Some(speed));
+                own.guest == (place == Place::Guest) && !self.has_new_addresses(own) && !has_new_speed
+            };
             if own.is_none_or(|own| own.expires > due && is_right(own)) {
                 continue;
             }

@@ -7,6 +7,7 @@ pub use crate::config::Resources;
 use crate::context::{Contact, Peer};
 use crate::cost::{JoinCost, STATEMENT_LASTS, week_of};
 use crate::hashing::{finish, hasher};
+use crate::line_rpc::LineMessage;
 use crate::seal::{Keys, signed};
 
 /// Most members in a list: the largest full subgroup (150) and the most guests (64).
@@ -40,7 +41,7 @@ record! {
         7 => signature: Blob<96>,
         /// Number of processors that it claims (paths paper §2: "notifies its resources of bandwidth and CPU").
         8 => cpu: Option<u32>,
-        /// Bandwidth that it claims, in KiB a second.
+        /// Bandwidth that it claims, in KiB a second. Paths avoid slow members (design D33).
         9 => bandwidth: Option<u32>,
         /// Proof of work for its identity and the week of `expires` ([`JoinCost`]).
         10 => paid: u64,
@@ -417,6 +418,8 @@ choice! {
         19 => CompareRemovals(CompareRemovals),
         20 => Removals(Removals),
         21 => Vote(Vote<P>),
+        /// A message for the part `line`.
+        22 => Line(LineMessage),
     }
 }
 

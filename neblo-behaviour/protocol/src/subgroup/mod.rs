@@ -288,6 +288,7 @@ impl<P: Peer> Subgroups<P> {
             SubgroupMessage::CompareRemovals(compare) => self.on_compare_removals(ctx, from, &compare),
             SubgroupMessage::Removals(removals) => self.on_removals(ctx, from, removals.removals.into_inner()),
             SubgroupMessage::Vote(vote) => self.on_vote(ctx, from, vote),
+            SubgroupMessage::Line(_) => {}
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod beginnings;
 mod blind;
+mod catalogue;
 mod churn;
 mod circle;
 mod coming_back;
@@ -34,6 +35,7 @@ mod renewals;
 mod restoration;
 mod ring;
 mod secrets;
+mod speeds;
 mod story;
 mod subgroups;
 mod unreachable;

@@ -110,6 +110,9 @@ impl Behaviour {
             self.push_command(Command::DirectoryAnswer { ask, rows });
         }
         self.inputs.extend(self.shared.offers.lock().take_commands(cx).into_iter().map(Input::Command));
+        if let Some(saved) = notes.follow_catalogue {
+            self.push_command(Command::FollowCatalogue { saved });
+        }
         if notes.replay_rows {
             self.push_command(Command::ReplayRows);
         }
@@ -166,6 +169,11 @@ impl Behaviour {
                 }
                 return;
             }
+            NodeEvent::ShelfChanged { subgroup, added, removed } => {
+                return self.shared.catalogue.lock().change(subgroup, added, removed);
+            }
+            NodeEvent::CatalogueState(state) => return self.shared.catalogue.lock().set_state(state),
+            NodeEvent::RelayRate(rate) => return self.shared.limiter.set_line_rate(rate),
             NodeEvent::Subscribed { address, range } => Event::Subscribed { address, range },
             NodeEvent::Isolated => Event::Isolated,
             NodeEvent::RangeChanged { range, epoch } => Event::RangeChanged { range, epoch },

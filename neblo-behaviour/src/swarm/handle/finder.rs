@@ -2,14 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, MaybeDone, maybe_done, pending, select};
 use futures::{FutureExt, StreamExt};
 
+use super::catalogue::RowFilter;
+use super::lookup::HomeSearch;
 use super::{Handle, Lookup, Race};
 use crate::address::OverlayAddr;
-use crate::protocol::interface::{Failure, Hit, PublicationId, in_turn};
+use crate::protocol::interface::{Failure, Hit, PublicationId, ShelfRow, in_turn};
 use crate::swarm::event::LookupEvent;
 use crate::swarm::stream::AnonymousStream;
 use crate::swarm::timeout::timeout;
@@ -28,7 +31,7 @@ impl Handle {
     /// Returns a [`Finder`] for the publishers of something. Each leader returns at most `limit` hits for `query`. A leader may send any
     /// hit, so `fits` selects the right ones.
     pub fn find(&self, query: Vec<u8>, limit: u16, fits: impl Fn(&Hit) -> bool + Send + 'static) -> Finder {
-        let (queries, fits, excluded) = (vec![query], Box::new(fits), BTreeSet::new());
+        let (queries, fits, excluded) = (vec![(query, None)], Box::new(fits), BTreeSet::new());
         let search = Search { handle: self.clone(), queries, limit, fits, excluded, round: Round::default() };
         Finder { search, race: Race::default(), again: None, last: None, ahead: None, misses: 0 }
     }
@@ -94,7 +97,18 @@ impl fmt::Debug for Finder {
 impl Finder {
     /// Adds a query for the case that the earlier ones find nothing.
     pub(super) fn or_query(mut self, query: Vec<u8>) -> Self {
-        self.search.queries.push(query);
+        self.search.queries.push((query, None));
+        self
+    }
+
+    /// Looks in the [catalogue](Handle::catalogue) first, for the rows that `matches` selects. No leader then learns the query.
+    ///
+    /// The finder still asks leaders if the node keeps no catalogue, or if a partial one has no publisher that answers.
+    #[must_use]
+    pub fn with_catalogue(mut self, matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static) -> Self {
+        if let Some((_, rows)) = self.search.queries.last_mut() {
+            *rows = Some(Arc::new(matches));
+        }
         self
     }
 
@@ -118,7 +132,8 @@ impl Finder {
     ///
     /// The failure of [`Handle::lookup`].
     pub async fn look_up(&mut self, window: Duration) -> Result<(), Failure> {
-        self.search.round = Round { window, ..Round::default() };
+        let Round { tried, was_in_vain, .. } = &self.search.round;
+        self.search.round = Round { window, was_in_vain: *was_in_vain || !tried.is_empty(), ..Round::default() };
         self.search.ask_next_query();
         (self.again, self.ahead) = (self.last.clone(), None);
         while self.found().hits.is_empty() && self.search.read_event().await? {}
@@ -207,7 +222,8 @@ fn open(handle: &Handle, hit: Hit, early: &[u8]) -> BoxFuture<'static, Opened> {
 /// Asks leaders for hits, and hands them out in a fair order.
 struct Search {
     handle: Handle,
-    queries: Vec<Vec<u8>>,
+    /// Each query, with the rows of the catalogue that answer it.
+    queries: Vec<(Vec<u8>, Option<RowFilter>)>,
     limit: u16,
     fits: Box<dyn Fn(&Hit) -> bool + Send>,
     excluded: BTreeSet<PublicationId>,
@@ -226,13 +242,18 @@ struct Round {
     seen: BTreeSet<(OverlayAddr, u64)>,
     /// The subgroup of each hit that was tried.
     tried: Vec<OverlayAddr>,
+    /// Whether the hits of an earlier round have led nowhere.
+    was_in_vain: bool,
 }
 
 impl Search {
     fn ask_next_query(&mut self) {
         let Self { handle, round, .. } = self;
         let query = self.queries.get(round.sent).cloned();
-        round.lookup = query.map(|query| handle.lookup(query, self.limit, round.window, handle.allow_weak));
+        round.lookup = query.map(|(query, rows)| {
+            let home = rows.map(|filter| HomeSearch { filter, is_enough: !round.was_in_vain });
+            handle.start_lookup(query, self.limit, round.window, handle.allow_weak, home)
+        });
         round.sent += 1;
     }
 

@@ -1,6 +1,7 @@
 //! Sends a query to all leaders, and returns their hits.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -10,8 +11,9 @@ use futures::{FutureExt, Stream, StreamExt};
 use futures_timer::Delay;
 
 use super::Handle;
+use super::catalogue::RowFilter;
 use super::commands::{CancelGuard, Pending, Request};
-use crate::protocol::interface::{Command, Failure};
+use crate::protocol::interface::{CatalogueState, Command, Failure, ShelfRow};
 use crate::protocol::leader_rpc::LONGEST_WINDOW;
 use crate::swarm::event::LookupEvent;
 use crate::swarm::timeout::create_delay;
@@ -19,19 +21,68 @@ use crate::swarm::timeout::create_delay;
 /// Events of a lookup that wait for the application. Further hits are dropped.
 const MAX_EVENTS: usize = 64;
 
+/// A search in the catalogue, before any leader is asked.
+pub(super) struct HomeSearch {
+    pub(super) filter: RowFilter,
+    /// Whether one hit is enough, even if the catalogue is partial.
+    pub(super) is_enough: bool,
+}
+
 impl Handle {
     /// Sends a query to all leaders, anonymously. Returns a stream of their hits, which ends after `window`.
     ///
     /// Each leader returns at most `limit` hits. The last event of the stream reports a failure, if there is one.
     pub fn lookup(&self, query: Vec<u8>, limit: u16, window: Duration, allow_weak: bool) -> Lookup {
+        self.start_lookup(query, limit, window, allow_weak, None)
+    }
+
+    /// Finds publications in the [catalogue](Self::catalogue), and returns them like [`lookup`](Self::lookup). `matches` gets each
+    /// row, so it should be quick.
+    ///
+    /// Leaders get the query only if the catalogue is [partial](CatalogueState::Partial), or if the node keeps none. They may send hits
+    /// that do not match.
+    pub fn search(
+        &self,
+        query: Vec<u8>,
+        limit: u16,
+        window: Duration,
+        matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static,
+    ) -> Lookup {
+        let home = HomeSearch { filter: Arc::new(matches), is_enough: false };
+        self.start_lookup(query, limit, window, self.allow_weak, Some(home))
+    }
+
+    pub(super) fn start_lookup(
+        &self,
+        query: Vec<u8>,
+        limit: u16,
+        window: Duration,
+        allow_weak: bool,
+        home: Option<HomeSearch>,
+    ) -> Lookup {
         let guard = self.create_guard();
         let token = guard.token;
-        let (hits, events) = mpsc::channel(MAX_EVENTS);
+        let (mut sender, events) = mpsc::channel(MAX_EVENTS);
         let within = window.min(LONGEST_WINDOW) + self.polled_within;
         let command = Command::Lookup { token, query, limit, window, allow_weak };
         let this = self.clone();
-        let request = Request::Run { token, command, pending: Pending::Lookup(hits) };
-        let sent = Some(async move { this.submit(request).await }.boxed());
+        let sending = async move {
+            if let Some(HomeSearch { filter, is_enough }) = home {
+                let (hits, state) = this.search_catalogue(&filter, window).await;
+                let is_over = state != CatalogueState::Partial || is_enough && !hits.is_empty();
+                // The catalogue counts as one leader. The channel is empty, so both events fit.
+                let (answered, asked) = (u32::from(state == CatalogueState::Whole), 1);
+                if !hits.is_empty() {
+                    let _ = sender.try_send(LookupEvent::Hits { hits, answered, asked });
+                }
+                if is_over {
+                    let _ = sender.try_send(LookupEvent::Ended { answered, asked });
+                    return Ok(());
+                }
+            }
+            this.submit(Request::Run { token, command, pending: Pending::Lookup(sender) }).await
+        };
+        let sent = Some(sending.boxed());
         Lookup { sent, events, guard, within, time_limit: None, ended: false }
     }
 }

@@ -7,6 +7,7 @@
 //! | finds a publisher that answers | `finder`, `race` |
 //! | sends messages, and answers them | `questions`, `messages`, `response`, `receivers`, `handlers` |
 //! | announces, searches and connects | `publications`, `offer`, `lookup`, `incoming` |
+//! | lists all publications | `catalogue` |
 //! | keeps an index, in case its node leads | `directory`, `exact_index` |
 //! | reads the node's state | `status` |
 //! | takes back invitations to its circle | `circle` |
@@ -34,6 +35,8 @@ mod publications;
 
 mod offer;
 
+mod catalogue;
+
 mod lookup;
 
 mod finder;
@@ -58,6 +61,7 @@ use std::time::Duration;
 
 use futures::channel::mpsc;
 
+pub use self::catalogue::Catalogue;
 pub use self::directory::{Directory, DirectoryEvent};
 pub use self::exact_index::ExactIndex;
 pub use self::finder::{Finder, Found};
@@ -95,7 +99,8 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// 3. [`ask`](Self::ask) sends a question to an overlay address, and [`answer`](Self::answer) answers it.
 /// 4. [`send`](Self::send) and [`request`](Self::request) send messages to several nodes at once.
 /// 5. [Handlers](Self::set_message_receiver) receive messages, or change them on their way.
-/// 6. [`offer`](Self::offer), [`lookup`](Self::lookup) and [`find`](Self::find) are for programs with a search of their own.
+/// 6. [`offer`](Self::offer), [`catalogue`](Self::catalogue), [`lookup`](Self::lookup) and [`find`](Self::find) are for programs with a
+///    search of their own.
 ///
 /// Dropping a future or a stream from this page cancels its work. When the behaviour is gone, all calls return
 /// [`Failure::Closed`](crate::Failure::Closed).

@@ -110,10 +110,15 @@ impl Handle {
     fn find_service(&self, target: &Target) -> Finder {
         let wanted = target.clone();
         let fits = move |hit: &Hit| wanted.matches(hit);
-        match &target.key {
-            // Leaders of release 0.1 know only names.
-            Some(key) => self.find(key_query(key), LIMIT_FOR_A_LINK, fits).or_query(target.query.clone()),
-            None => self.find(target.query.clone(), LIMIT, fits),
+        let query = target.query.clone();
+        match target.key {
+            Some(key) => {
+                let owned = self.find(key_query(&key), LIMIT_FOR_A_LINK, fits);
+                let owned = owned.with_catalogue(move |row| row.key == key && row.is_owned);
+                // Leaders of release 0.1 know only names, and its publishers prove nothing.
+                owned.or_query(query).with_catalogue(move |row| row.key == key)
+            }
+            None => self.find(query.clone(), LIMIT, fits).with_catalogue(move |row| row.payload == query),
         }
     }
 }

@@ -61,6 +61,12 @@ impl Handle {
         self.shared.clock_ahead.load(Ordering::Relaxed)
     }
 
+    /// Returns how many bytes a second this node relays at most now, or `None` without a limit. The node measures its line, and gives
+    /// relaying a part of it.
+    pub fn relay_rate(&self) -> Option<u64> {
+        self.shared.limiter.rate()
+    }
+
     /// Returns how many bytes of other nodes' streams this node has relayed, in both directions together.
     pub fn relayed_bytes(&self) -> u64 {
         self.shared.counters.relayed_bytes.load(Ordering::Relaxed)

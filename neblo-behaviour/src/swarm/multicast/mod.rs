@@ -20,6 +20,7 @@ use self::gate::InnerOut;
 pub(crate) use self::gate::{Gate, GateIn};
 use super::counters::count;
 use super::shared::Shared;
+use crate::protocol::catalogue_rpc::is_catalogue_news;
 use crate::protocol::interface::Verdict;
 
 /// Largest message: twice the size of an envelope around a sealed 16 KiB record.
@@ -39,6 +40,8 @@ struct GateState {
 pub(crate) struct Multicast {
     inner: gossipsub::Behaviour,
     topic: gossipsub::IdentTopic,
+    /// Carries the news of the catalogue. Leaders of earlier releases do not subscribe to it.
+    news: gossipsub::IdentTopic,
     gates: HashMap<PeerId, BTreeMap<ConnectionId, GateState>>,
     leaders: HashSet<PeerId>,
     /// Messages that wait for the node's verdict.
@@ -72,12 +75,13 @@ pub(super) fn settings(network_hash: &str) -> Result<gossipsub::Config, String> 
 impl Multicast {
     pub(crate) fn new(network_hash: &str) -> Result<Self, String> {
         let config = settings(network_hash)?;
-        let topic = gossipsub::IdentTopic::new("leaders");
+        let (topic, news) = (gossipsub::IdentTopic::new("leaders"), gossipsub::IdentTopic::new("shelves"));
         let mut inner = gossipsub::Behaviour::new(gossipsub::MessageAuthenticity::Anonymous, config)?;
-        inner.with_peer_score(scores::params(&topic), scores::thresholds())?;
+        inner.with_peer_score(scores::params([&topic, &news]), scores::thresholds())?;
         Ok(Self {
             inner,
             topic,
+            news,
             gates: HashMap::new(),
             leaders: HashSet::new(),
             undecided: BTreeMap::new(),
@@ -100,17 +104,21 @@ impl Multicast {
     /// Joins the multicast, or leaves it and closes all gates.
     pub(crate) fn set_member(&mut self, on: bool) {
         if on {
-            let _ = self.inner.subscribe(&self.topic);
+            let _ = [&self.topic, &self.news].map(|topic| self.inner.subscribe(topic));
         } else {
-            let _ = self.inner.unsubscribe(&self.topic);
+            let _ = [&self.topic, &self.news].map(|topic| self.inner.unsubscribe(topic));
             for peer in self.leaders.iter().copied().collect::<Vec<_>>() {
                 self.set_link(peer, false);
             }
         }
     }
 
+    fn choose_topic(&self, bytes: &[u8]) -> gossipsub::TopicHash {
+        if is_catalogue_news(bytes) { self.news.hash() } else { self.topic.hash() }
+    }
+
     pub(crate) fn publish(&mut self, bytes: Vec<u8>, shared: &Shared) {
-        match self.inner.publish(self.topic.clone(), bytes) {
+        match self.inner.publish(self.choose_topic(&bytes), bytes) {
             // Neither a lack of peers nor a duplicate is a fault.
             Ok(_) | Err(gossipsub::PublishError::NoPeersSubscribedToTopic | gossipsub::PublishError::Duplicate) => {}
             Err(error) => {
@@ -221,6 +229,11 @@ impl Multicast {
         while let Poll::Ready(event) = self.inner.poll(cx) {
             match event {
                 ToSwarm::GenerateEvent(gossipsub::Event::Message { propagation_source, message_id, message }) => {
+                    if message.topic != self.choose_topic(&message.data) {
+                        let reject = gossipsub::MessageAcceptance::Reject;
+                        self.inner.report_message_validation_result(&message_id, &propagation_source, reject);
+                        continue;
+                    }
                     while self.undecided.len() >= MAX_UNDECIDED
                         && let Some((_, (id, from))) = self.undecided.pop_first()
                     {

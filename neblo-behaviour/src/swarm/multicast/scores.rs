@@ -20,7 +20,7 @@ const UNRULY: f64 = 6.0;
 const RETAINED: Duration = Duration::from_secs(600);
 
 /// Weights of the scores.
-pub(super) fn params(topic: &IdentTopic) -> PeerScoreParams {
+pub(super) fn params(topics: [&IdentTopic; 2]) -> PeerScoreParams {
     let messages = TopicScoreParams {
         topic_weight: 1.0,
         time_in_mesh_weight: 0.0,
@@ -32,7 +32,7 @@ pub(super) fn params(topic: &IdentTopic) -> PeerScoreParams {
         ..TopicScoreParams::default()
     };
     PeerScoreParams {
-        topics: [(topic.hash(), messages)].into(),
+        topics: topics.map(|topic| (topic.hash(), messages.clone())).into(),
         ip_colocation_factor_weight: 0.0,
         behaviour_penalty_threshold: UNRULY,
         retain_score: RETAINED,

@@ -105,7 +105,7 @@ impl Direction {
                 self.buffer.resize((self.end * 4).min(BUFFER), 0);
             }
             let wanted = self.buffer.len();
-            let granted = shared.limiter.as_ref().map_or(wanted, |limiter| limiter.take(wanted));
+            let granted = shared.limiter.take(wanted);
             if granted == 0 {
                 return Ok(Step::Limited);
             }
@@ -114,9 +114,7 @@ impl Direction {
                 Poll::Ready(Ok(len)) => *len,
                 _ => 0,
             };
-            if let Some(limiter) = &shared.limiter {
-                limiter.give_back(granted - len);
-            }
+            shared.limiter.give_back(granted - len);
             match read {
                 Poll::Ready(Err(error)) => return Err(error),
                 Poll::Ready(Ok(0)) => (self.start, self.end, self.ended) = (0, 0, true),

@@ -1,0 +1,104 @@
+//! A member gets the heads of all shelves from its leader.
+
+use std::time::Duration;
+
+use super::{Catalogue, CatalogueCtx, CatalogueTimer, Home};
+use crate::address::OverlayAddr;
+use crate::backoff::Backoff;
+use crate::catalogue_rpc::{CatalogueMessage, Digest, Follow, Overview, ShelfHead};
+use crate::context::{Contact, Peer, Time};
+use crate::hashing::{finish, hasher};
+
+/// Pauses between requests that the leader does not answer. The longest one is also the interval at which a member compares its heads.
+const ASK_AGAIN: Backoff = Backoff { first: Duration::from_millis(400), longest: Duration::from_secs(900) };
+/// A leader that has never answered counts as one of an earlier release after this time. It has had four requests by then.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
+
+/// A member's state towards its leader.
+#[derive(Debug)]
+pub(super) struct Following<P> {
+    subgroup: OverlayAddr,
+    pub(super) leader: Contact<P>,
+    since: Time,
+    has_answered: bool,
+    /// Requests since the last answer.
+    unanswered: u32,
+}
+
+impl<P> Following<P> {
+    /// Returns whether the leader has no catalogue. A leader that falls silent later is dead, and its shelves stay good.
+    pub(super) fn has_old_leader(&self, now: Time) -> bool {
+        !self.has_answered && now.since(self.since) >= ANSWERS_WITHIN
+    }
+}
+
+/// Computes the hash by which a member and its leader compare their heads.
+pub(super) fn hash_heads<'a, P: Peer>(heads: impl Iterator<Item = &'a ShelfHead<P>>) -> Digest {
+    let mut hasher = hasher!("neblo 1 shelf heads");
+    for head in heads {
+        hasher.update(&head.subgroup.to_bytes()).update(&head.sealing).update(&head.root);
+    }
+    finish(&hasher)
+}
+
+impl<P: Peer> Catalogue<P> {
+    /// Follows the leader of this subgroup from now on, or nobody.
+    pub(super) fn set_leader(&mut self, ctx: &mut CatalogueCtx<'_, P>, home: Option<Home<'_, P>>) {
+        let before = self.following.as_ref().map(|following| (following.subgroup, following.leader.peer));
+        if before == home.as_ref().map(|home| (home.subgroup, home.leader.peer)) {
+            return;
+        }
+        self.requests.clear();
+        self.following = home.map(|Home { subgroup, leader, .. }| Following {
+            subgroup,
+            leader: leader.clone(),
+            since: ctx.now,
+            has_answered: false,
+            unanswered: 0,
+        });
+        self.ask_for_heads(ctx);
+    }
+
+    /// Asks the leader for its heads at once, if it is this peer. News may have been lost with a connection to it.
+    pub fn on_reconnected(&mut self, ctx: &mut CatalogueCtx<'_, P>, peer: P) {
+        if let Some(following) = self.following.as_mut().filter(|following| following.leader.peer == peer) {
+            following.unanswered = 0;
+            self.ask_for_heads(ctx);
+        }
+    }
+
+    /// Returns whether this member gets its heads from that peer.
+    pub fn is_led_by(&self, peer: P) -> bool {
+        self.following.as_ref().is_some_and(|following| following.leader.peer == peer)
+    }
+
+    pub(super) fn ask_for_heads(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
+        let Some(following) = &mut self.following else { return };
+        let heads = hash_heads(self.shelves.values().filter_map(|shelf| shelf.head.as_ref()));
+        ctx.out.send(&following.leader, CatalogueMessage::Follow(Follow { heads }));
+        self.timers.set(ctx, ASK_AGAIN.after(following.unanswered), CatalogueTimer::Follow);
+        following.unanswered += 1;
+        if following.has_old_leader(ctx.now) {
+            // Nobody would correct these rows.
+            self.overview = None;
+            self.retain_shelves(ctx, |_, _| false);
+        }
+    }
+
+    pub(super) fn on_overview(&mut self, ctx: &mut CatalogueCtx<'_, P>, from: P, overview: Overview) {
+        let Some(following) = self.following.as_mut().filter(|following| following.leader.peer == from) else { return };
+        let has_head = |subgroup| self.shelves.get(subgroup).is_some_and(|shelf| shelf.head.is_some());
+        following.has_answered = true;
+        if overview.subgroups.iter().all(has_head) {
+            following.unanswered = 0;
+            self.timers.set(ctx, ASK_AGAIN.longest, CatalogueTimer::Follow);
+        } else {
+            self.timers.set(ctx, ASK_AGAIN.after(following.unanswered), CatalogueTimer::Follow);
+        }
+        // A new leader may still load shelves that this member has already.
+        if !overview.is_loading {
+            self.retain_shelves(ctx, |subgroup, _| overview.subgroups.contains(&subgroup));
+        }
+        self.overview = Some(overview);
+    }
+}

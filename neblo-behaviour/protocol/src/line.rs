@@ -1,0 +1,312 @@
+//! This node's line: how fast it sends, and how much of that it gives to the streams of others (design D33, D34).
+//!
+//! The node sends ever larger bursts to a fellow member, until one takes long enough to tell the speed. It states a rounded speed in the
+//! member list, so that paths can avoid slow relays.
+//!
+//! While it relays, it times echoes of its neighbours on the streams. If all of them come late, its own line is busy, and it relays less.
+
+use std::time::Duration;
+
+use crate::codec::Blob;
+use crate::context::{Contact, Ctx, Part, Peer, Time};
+use crate::line_rpc::{Burst, Echo, LineMessage, MAX_PADDING};
+use crate::rate::{Limit, Rates};
+
+/// Frames in the first and in the largest burst: 64 KiB and 2 MiB.
+const FIRST_BURST: u32 = 2;
+const LARGEST_BURST: u32 = 64;
+/// A burst tells the speed if it takes this much longer than an empty one. Shorter times drown in the delays of the machines.
+const LONG_ENOUGH: Duration = Duration::from_millis(250);
+/// Time for an echo. A peer of an earlier release sends none.
+const ECHOED_WITHIN: Duration = Duration::from_secs(3);
+/// Pauses after the first measurement, which may have met a busy line, and after later ones.
+const MEASURE_AGAIN_AFTER: Duration = Duration::from_secs(600);
+const MEASURE_EVERY: Duration = Duration::from_secs(3 * 86_400);
+/// Pause after a peer has sent no echo.
+const RETRY_AFTER: Duration = Duration::from_secs(20);
+/// Measurements of which the fastest counts. A busy line or a lying peer only makes one slower.
+const KEPT_MEASUREMENTS: usize = 3;
+/// The speeds that a node states, in KiB a second: 1.75 to 56 Mbit/s. Usual lines of 5, 10, 20, 40 and 50 Mbit/s lie well between two.
+const STATED_SPEEDS: [u32; 6] = [214, 427, 854, 1_709, 3_418, 6_836];
+/// The largest and the smallest part of the line that relaying takes, in percent.
+pub const RELAY_SHARE: u64 = 90;
+const LEAST_SHARE: u64 = 20;
+/// Percent that the share grows by with each timely echo. A late one takes a third of it.
+const SHARE_GROWS_BY: u64 = 5;
+/// Interval of echoes while this node relays.
+const WATCH_EVERY: Duration = Duration::from_millis(500);
+/// An echo counts as late if it takes this much longer than the fastest one. LEDBAT (RFC 6817) allows the same delay.
+const BUSY_DELAY: Duration = Duration::from_millis(100);
+/// Most neighbours whose echoes count.
+const MAX_WATCHED: usize = 4;
+/// Echoes for one peer.
+const ECHOES_PER_PEER: Limit = Limit { per_second: 4, burst: 16 };
+
+/// Timers of the line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum LineTimer {
+    /// Begin a measurement, or give up one whose echo has not come.
+    Measure,
+    /// Judge the last echoes, and ask for new ones.
+    Watch,
+}
+
+/// Events of the line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LineEvent {
+    /// State this speed, in KiB a second.
+    Speed(u32),
+    /// Relay at most so many bytes a second. `None` for a line that is faster than this node can measure.
+    RelayRate(Option<u64>),
+}
+
+/// A measurement in progress.
+#[derive(Debug)]
+struct Measurement<P> {
+    peer: P,
+    id: u64,
+    /// Frames of the last burst. The first one has none, and gives the round trip.
+    frames: u32,
+    sent: Time,
+    round_trip: Duration,
+}
+
+/// A neighbour on a relayed stream.
+#[derive(Debug)]
+struct Watched<P> {
+    peer: P,
+    /// Its fastest echo.
+    fastest: Option<Duration>,
+    /// Whether its last echo has come in time.
+    is_timely: bool,
+}
+
+/// The line of one node.
+#[derive(Debug)]
+pub struct Line<P> {
+    measurement: Option<Measurement<P>>,
+    /// When the measurement fails, or the next one is due.
+    due: Time,
+    /// The last speeds in bytes a second, each with whether the line may be faster than that.
+    speeds: Vec<(u64, bool)>,
+    /// Percent of the line for relaying.
+    share: u64,
+    watched: Vec<Watched<P>>,
+    /// Id and time of the last request for echoes, while this node relays.
+    watch: Option<(u64, Time)>,
+    echoes: Rates<P>,
+}
+
+impl<P: Peer> Part<P> for Line<P> {
+    type Message = LineMessage;
+    type Timer = LineTimer;
+    type Event = LineEvent;
+}
+
+type LineCtx<'a, P> = Ctx<'a, P, Line<P>>;
+
+impl<P: Peer> Line<P> {
+    /// Creates a line. With a `known` speed in KiB a second, the node measures nothing.
+    pub fn new(known: Option<u32>) -> Self {
+        Self {
+            measurement: None,
+            due: Time(known.map_or(0, |_| u64::MAX)),
+            speeds: known.map(|speed| (u64::from(speed) * 1024, false)).into_iter().collect(),
+            share: RELAY_SHARE,
+            watched: Vec::new(),
+            watch: None,
+            echoes: Rates::new(ECHOES_PER_PEER),
+        }
+    }
+
+    /// Returns the speed in bytes a second, once it is known.
+    pub fn speed(&self) -> Option<u64> {
+        self.speeds.iter().max().map(|(speed, _)| *speed)
+    }
+
+    /// Returns whether it is time for [`measure`](Self::measure).
+    pub fn is_due(&self, now: Time) -> bool {
+        self.due <= now
+    }
+
+    /// Begins to measure the line to a peer outside this node's home. Gives up the last measurement instead, if it is unfinished.
+    pub fn measure(&mut self, ctx: &mut LineCtx<'_, P>, peer: P) {
+        if self.measurement.take().is_some() {
+            return self.schedule(ctx, RETRY_AFTER);
+        }
+        self.send_burst(ctx, peer, 0, Duration::ZERO);
+    }
+
+    fn schedule(&mut self, ctx: &mut LineCtx<'_, P>, after: Duration) {
+        self.due = ctx.now + after;
+        ctx.out.arm(after, LineTimer::Measure);
+    }
+
+    fn send_burst(&mut self, ctx: &mut LineCtx<'_, P>, peer: P, frames: u32, round_trip: Duration) {
+        let (to, id) = (Contact::bare(peer), ctx.rng.next_u64());
+        let padding = Blob::new(vec![0; MAX_PADDING]).unwrap_or_default();
+        for _ in 0..frames {
+            ctx.out.send(&to, LineMessage::Burst(Burst { id: None, padding: padding.clone() }));
+        }
+        ctx.out.send(&to, LineMessage::Burst(Burst { id: Some(id), padding: Blob::default() }));
+        self.measurement = Some(Measurement { peer, id, frames, sent: ctx.now, round_trip });
+        self.schedule(ctx, ECHOED_WITHIN);
+    }
+
+    /// Handles a message.
+    pub fn on_message(&mut self, ctx: &mut LineCtx<'_, P>, from: P, message: &LineMessage) {
+        match message {
+            LineMessage::Burst(burst) => self.on_burst(ctx, from, burst),
+            LineMessage::Echo(echo) => self.on_echo(ctx, from, echo),
+        }
+    }
+
+    fn on_burst(&mut self, ctx: &mut LineCtx<'_, P>, from: P, burst: &Burst) {
+        if let Some(id) = burst.id.filter(|_| self.echoes.take(ctx.now, from, 1)) {
+            ctx.out.send(&Contact::bare(from), LineMessage::Echo(Echo { id }));
+        }
+    }
+
+    fn on_echo(&mut self, ctx: &mut LineCtx<'_, P>, from: P, echo: &Echo) {
+        let Some(last) = self.measurement.take_if(|it| it.peer == from && it.id == echo.id) else {
+            return self.on_watched_echo(ctx.now, from, echo.id);
+        };
+        let took = ctx.now.since(last.sent);
+        if last.frames == 0 {
+            return self.send_burst(ctx, from, FIRST_BURST, took);
+        }
+        // The empty burst may have waited for its substream, or behind other frames.
+        let round_trip = last.round_trip.min(took);
+        let sending = took - round_trip;
+        if sending < LONG_ENOUGH && last.frames < LARGEST_BURST {
+            return self.send_burst(ctx, from, last.frames * 2, round_trip);
+        }
+        let bytes = u128::from(last.frames) * MAX_PADDING as u128;
+        let speed = u64::try_from(bytes * 1_000_000 / sending.as_micros().max(1)).unwrap_or(u64::MAX);
+        self.record_speed(ctx, speed, sending < LONG_ENOUGH);
+    }
+
+    fn record_speed(&mut self, ctx: &mut LineCtx<'_, P>, speed: u64, may_be_faster: bool) {
+        let is_settled = may_be_faster || !self.speeds.is_empty();
+        self.schedule(ctx, if is_settled { MEASURE_EVERY } else { MEASURE_AGAIN_AFTER });
+        self.speeds.insert(0, (speed, may_be_faster));
+        self.speeds.truncate(KEPT_MEASUREMENTS);
+        let fastest = self.speed().unwrap_or(speed) / 1024;
+        let stated = STATED_SPEEDS.into_iter().rfind(|stated| u64::from(*stated) <= fastest);
+        ctx.out.emit(LineEvent::Speed(stated.unwrap_or(1)));
+        self.report_rate(ctx);
+    }
+
+    fn report_rate(&self, ctx: &mut LineCtx<'_, P>) {
+        let limited = self.speeds.iter().max().filter(|(_, may_be_faster)| !may_be_faster || self.share < RELAY_SHARE);
+        ctx.out.emit(LineEvent::RelayRate(limited.map(|(speed, _)| speed / 100 * self.share)));
+    }
+
+    /// Returns whether this node should call [`watch`](Self::watch) when it begins to relay.
+    pub fn is_unwatched(&self) -> bool {
+        self.watch.is_none() && !self.speeds.is_empty()
+    }
+
+    /// Adjusts the share by the last echoes, and asks for new ones. `neighbours` are those on the streams that this node relays.
+    pub fn watch(&mut self, ctx: &mut LineCtx<'_, P>, mut neighbours: Vec<P>) {
+        // One late echo may be the fault of that neighbour's line.
+        let answering = || self.watched.iter().filter(|watched| watched.fastest.is_some());
+        let is_busy = answering().count() > 1 && answering().all(|watched| !watched.is_timely);
+        self.share = match is_busy {
+            _ if neighbours.is_empty() => RELAY_SHARE,
+            true => (self.share * 2 / 3).max(LEAST_SHARE),
+            false => (self.share + SHARE_GROWS_BY).min(RELAY_SHARE),
+        };
+        self.report_rate(ctx);
+        neighbours.sort_unstable();
+        neighbours.dedup();
+        let fastest =
+            |peer| self.watched.iter().find(|watched| watched.peer == peer).and_then(|watched| watched.fastest);
+        let watched = neighbours.into_iter().take(MAX_WATCHED);
+        self.watched = watched.map(|peer| Watched { peer, fastest: fastest(peer), is_timely: false }).collect();
+        self.watch = (!self.watched.is_empty()).then(|| (ctx.rng.next_u64(), ctx.now));
+        let Some((id, _)) = self.watch else { return };
+        for Watched { peer, .. } in &self.watched {
+            ctx.out.send(&Contact::bare(*peer), LineMessage::Burst(Burst { id: Some(id), padding: Blob::default() }));
+        }
+        ctx.out.arm(WATCH_EVERY, LineTimer::Watch);
+    }
+
+    fn on_watched_echo(&mut self, now: Time, from: P, id: u64) {
+        let Some((_, sent)) = self.watch.filter(|(asked, _)| *asked == id) else { return };
+        let Some(watched) = self.watched.iter_mut().find(|watched| watched.peer == from) else { return };
+        let took = now.since(sent);
+        let fastest = *watched.fastest.insert(watched.fastest.map_or(took, |fastest| fastest.min(took)));
+        watched.is_timely = took < fastest + BUSY_DELAY;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{SeedableRng, rngs::StdRng};
+
+    use super::*;
+    use crate::context::Outputs;
+
+    const ROUND_TRIP: Duration = Duration::from_millis(30);
+
+    fn run(
+        line: &mut Line<u32>,
+        now: Time,
+        act: impl FnOnce(&mut Line<u32>, &mut LineCtx<'_, u32>),
+    ) -> Outputs<u32, Line<u32>> {
+        let mut out = Outputs::default();
+        act(line, &mut Ctx { now, unix: 0, rng: &mut StdRng::seed_from_u64(now.0), out: &mut out });
+        out
+    }
+
+    fn find_id(sent: &[(u32, LineMessage)]) -> Option<u64> {
+        sent.iter().find_map(|(_, message)| if let LineMessage::Burst(burst) = message { burst.id } else { None })
+    }
+
+    /// Measures a line of so many Mbit/s. Returns the events, and the bytes that it has sent.
+    fn measure(mbits: u64) -> (Vec<LineEvent>, usize) {
+        let (mut line, mut now, mut sent) = (Line::new(None), Time(1), 0);
+        let mut out = run(&mut line, now, |line, ctx| line.measure(ctx, 9));
+        while let Some(id) = find_id(&out.sent) {
+            let bytes = (out.sent.len() - 1) * MAX_PADDING;
+            sent += bytes;
+            now = now + ROUND_TRIP + Duration::from_micros(bytes as u64 * 8 / mbits);
+            out = run(&mut line, now, |line, ctx| line.on_message(ctx, 9, &LineMessage::Echo(Echo { id })));
+        }
+        (out.events, sent)
+    }
+
+    #[test]
+    fn a_node_states_a_rounded_speed_and_relays_nine_tenths() {
+        for (mbits, stated) in [(1, 1), (5, 427), (10, 854), (20, 1_709), (40, 3_418), (50, 3_418)] {
+            let (events, sent) = measure(mbits);
+            let [LineEvent::Speed(speed), LineEvent::RelayRate(Some(rate))] = events[..] else { panic!("{events:?}") };
+            assert_eq!((speed, (rate * 8 + 50_000) / 100_000), (stated, mbits * 9));
+            assert!(sent as u64 <= mbits * 125_000, "more than a second of the line: {sent}");
+        }
+        assert_eq!(measure(1_000).0, [LineEvent::Speed(6_836), LineEvent::RelayRate(None)]);
+    }
+
+    #[test]
+    fn a_relay_yields_while_all_its_echoes_are_late() {
+        let (mut line, mut now) = (Line::new(Some(1_000)), Time(1));
+        let mut relay = |delays: [u64; 2], rounds: usize| {
+            let mut percent = 0;
+            for _ in 0..rounds {
+                let out = run(&mut line, now, |line, ctx| line.watch(ctx, vec![1, 2]));
+                let [LineEvent::RelayRate(Some(rate))] = out.events[..] else { panic!("{:?}", out.events) };
+                let echo = LineMessage::Echo(Echo { id: find_id(&out.sent).unwrap() });
+                for (peer, delay) in (1..).zip(delays) {
+                    run(&mut line, now + Duration::from_millis(delay), |line, ctx| line.on_message(ctx, peer, &echo));
+                }
+                (now, percent) = (now + WATCH_EVERY, rate / 10_240);
+            }
+            percent
+        };
+        assert_eq!(relay([30, 50], 4), RELAY_SHARE);
+        assert_eq!(relay([400, 60], 4), RELAY_SHARE, "one slow neighbour is not this line's fault");
+        assert_eq!(relay([230, 250], 5), LEAST_SHARE);
+        assert_eq!(relay([30, 50], 15), RELAY_SHARE);
+    }
+}

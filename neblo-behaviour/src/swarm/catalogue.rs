@@ -1,0 +1,148 @@
+//! The node's catalogue, where handles can read it without waiting for the behaviour.
+
+use std::collections::BTreeMap;
+use std::task::{Context, Poll, Waker};
+
+use crate::address::OverlayAddr;
+use crate::protocol::interface::{CatalogueState, Hit, ShelfRow};
+
+/// A change of the [`Catalogue`](super::Catalogue).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CatalogueEvent {
+    /// A publication has appeared. Anybody can announce anything, so its payload may be a lie.
+    Added(Hit),
+    /// Another publication has taken the place of the one with this subgroup and registration.
+    Changed(Hit),
+    /// A publication has gone.
+    Removed {
+        /// The subgroup of its hit.
+        subgroup: OverlayAddr,
+        /// The registration of its hit.
+        registration: u64,
+    },
+    /// The catalogue covers more or less of the network now. All rows that came before this event have been reported.
+    State(CatalogueState),
+}
+
+/// Names a row by its subgroup and number.
+type Place = (OverlayAddr, u64);
+
+/// One reader of changes.
+#[derive(Debug, Default)]
+struct Listener {
+    /// Changed rows, each with whether the reader has an earlier version. So a slow reader holds at most one entry for each row.
+    changed: BTreeMap<Place, bool>,
+    state: CatalogueState,
+    waker: Option<Waker>,
+}
+
+/// A copy of the rows. It shares their payloads with the node.
+#[derive(Debug, Default)]
+pub(crate) struct CatalogueCopy {
+    pub(crate) is_followed: bool,
+    pub(crate) state: CatalogueState,
+    pub(crate) rows: BTreeMap<Place, ShelfRow>,
+    /// Counts changes of the rows.
+    pub(crate) version: u64,
+    listeners: BTreeMap<u64, Listener>,
+    is_closed: bool,
+}
+
+impl CatalogueCopy {
+    pub(crate) fn change(&mut self, subgroup: OverlayAddr, added: Vec<ShelfRow>, removed: Vec<u64>) {
+        self.version += 1;
+        let removed = removed.into_iter().map(|number| (number, None));
+        for (number, row) in removed.chain(added.into_iter().map(|row| (row.number, Some(row)))) {
+            let (place, stays) = ((subgroup, number), row.is_some());
+            let before = match row {
+                Some(row) => self.rows.insert(place, row),
+                None => self.rows.remove(&place),
+            };
+            for listener in self.listeners.values_mut() {
+                if !*listener.changed.entry(place).or_insert(before.is_some()) && !stays {
+                    listener.changed.remove(&place);
+                }
+            }
+        }
+        self.wake();
+    }
+
+    pub(crate) fn set_state(&mut self, state: CatalogueState) {
+        self.state = state;
+        self.wake();
+    }
+
+    /// Ends all listeners, also future ones.
+    pub(crate) fn close(&mut self) {
+        self.is_closed = true;
+        self.wake();
+    }
+
+    fn wake(&mut self) {
+        self.listeners.values_mut().filter_map(|listener| listener.waker.take()).for_each(Waker::wake);
+    }
+
+    /// Adds a reader, to whom all rows are new.
+    pub(crate) fn add_listener(&mut self, id: u64) {
+        let changed = self.rows.keys().map(|place| (*place, false)).collect();
+        self.listeners.insert(id, Listener { changed, ..Listener::default() });
+    }
+
+    pub(crate) fn remove_listener(&mut self, id: u64) {
+        self.listeners.remove(&id);
+    }
+
+    /// Takes a reader's next event.
+    pub(crate) fn take_event(&mut self, id: u64) -> Option<CatalogueEvent> {
+        let listener = self.listeners.get_mut(&id)?;
+        let Some(((subgroup, registration), is_known)) = listener.changed.pop_first() else {
+            let is_new = std::mem::replace(&mut listener.state, self.state) != self.state;
+            return is_new.then_some(CatalogueEvent::State(self.state));
+        };
+        Some(match self.rows.get(&(subgroup, registration)) {
+            Some(row) if is_known => CatalogueEvent::Changed(row.to_hit(subgroup)),
+            Some(row) => CatalogueEvent::Added(row.to_hit(subgroup)),
+            None => CatalogueEvent::Removed { subgroup, registration },
+        })
+    }
+
+    pub(crate) fn poll_event(&mut self, id: u64, cx: &Context<'_>) -> Poll<Option<CatalogueEvent>> {
+        match (self.take_event(id), self.listeners.get_mut(&id)) {
+            (None, Some(listener)) if !self.is_closed => {
+                listener.waker = Some(cx.waker().clone());
+                Poll::Pending
+            }
+            (event, _) => Poll::Ready(event),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::Blob;
+
+    const SUBGROUP: OverlayAddr = OverlayAddr(1);
+
+    fn row(number: u64, expiry_day: u32) -> ShelfRow {
+        ShelfRow { number, key: [0; 32], expiry_day, payload: Blob::default(), is_owned: false }
+    }
+
+    #[test]
+    fn a_slow_reader_gets_only_the_net_change() {
+        let mut copy = CatalogueCopy::default();
+        copy.change(SUBGROUP, vec![row(1, 0), row(2, 0)], Vec::new());
+        copy.add_listener(7);
+        let read = |copy: &mut CatalogueCopy| std::iter::from_fn(|| copy.take_event(7)).collect::<Vec<_>>();
+        assert_eq!(read(&mut copy), [1, 2].map(|number| CatalogueEvent::Added(row(number, 0).to_hit(SUBGROUP))));
+        for round in 1..=1_000 {
+            copy.change(SUBGROUP, vec![row(1, round), row(10 + u64::from(round), 0)], Vec::new());
+            copy.change(SUBGROUP, Vec::new(), vec![2, 10 + u64::from(round)]);
+        }
+        copy.set_state(CatalogueState::Whole);
+        let changed = CatalogueEvent::Changed(row(1, 1_000).to_hit(SUBGROUP));
+        let removed = CatalogueEvent::Removed { subgroup: SUBGROUP, registration: 2 };
+        assert_eq!(read(&mut copy), [changed, removed, CatalogueEvent::State(CatalogueState::Whole)]);
+    }
+}

@@ -1,0 +1,144 @@
+//! Lists all publications of the network, without asking anybody.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use futures::Stream;
+use futures_timer::Delay;
+
+use super::Handle;
+use crate::protocol::catalogue_rpc::SavedCatalogue;
+use crate::protocol::interface::{CatalogueState, Hit, ShelfRow};
+use crate::swarm::catalogue::CatalogueEvent;
+use crate::swarm::shared::Shared;
+
+/// Time for which a search without hits waits for them. A friend may have sent the link a moment after publishing.
+const NEWS_ARRIVE_WITHIN: Duration = Duration::from_millis(300);
+/// Interval at which a waiting search looks for changes.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// Selects rows of the catalogue.
+pub(super) type RowFilter = Arc<dyn Fn(&ShelfRow) -> bool + Send + Sync>;
+
+/// # The catalogue
+///
+/// Every node can keep a copy of all publications. Nobody then learns what its user looks for.
+///
+/// ```no_run
+/// # async fn example(neblo: neblo_behaviour::Handle) {
+/// use futures::StreamExt;
+/// use neblo_behaviour::swarm::CatalogueEvent;
+///
+/// let mut catalogue = neblo.catalogue();
+/// while let Some(event) = catalogue.next().await {
+///     if let CatalogueEvent::Added(hit) = event {
+///         println!("somebody offers {} bytes", hit.payload.len());
+///     }
+/// }
+/// # }
+/// ```
+impl Handle {
+    /// Returns a live list of all publications in the network. It begins with those that the node has already.
+    ///
+    /// The node keeps the catalogue from the first call on, and [`open`](Self::open) then finds services in it. It holds about 100,000
+    /// publications, in 40 MB of payloads at most. If some are missing, its state is [`Partial`](CatalogueState::Partial).
+    pub fn catalogue(&self) -> Catalogue {
+        self.resume_catalogue(&[])
+    }
+
+    /// Does the same with the bytes of [`Catalogue::save`] from an earlier run. The node then loads only what has changed.
+    ///
+    /// It ignores damaged bytes, and all bytes once it keeps a catalogue.
+    pub fn resume_catalogue(&self, saved: &[u8]) -> Catalogue {
+        let id = self.shared.next_number();
+        let mut copy = self.shared.catalogue.lock();
+        copy.add_listener(id);
+        let is_first = !std::mem::replace(&mut copy.is_followed, true);
+        drop(copy);
+        if is_first {
+            let saved = SavedCatalogue::from_bytes(saved).map(SavedCatalogue::into_shelves).unwrap_or_default();
+            self.shared.note(|notes| notes.follow_catalogue = Some(saved));
+        }
+        Catalogue { shared: self.shared.clone(), id }
+    }
+
+    /// Finds rows in the catalogue. Without any, it waits a moment, or up to `window` while the catalogue loads.
+    ///
+    /// A node that keeps no catalogue finds nothing at once.
+    pub(super) async fn search_catalogue(&self, filter: &RowFilter, window: Duration) -> (Vec<Hit>, CatalogueState) {
+        let (began, mut searched) = (Instant::now(), None);
+        loop {
+            let (hits, state) = {
+                let copy = self.shared.catalogue.lock();
+                let is_new = searched.replace(copy.version) != Some(copy.version);
+                let rows = copy.rows.iter().take_while(|_| is_new).filter(|(_, row)| filter(row));
+                let hits: Vec<_> = rows.map(|((subgroup, _), row)| row.to_hit(*subgroup)).collect();
+                (hits, if copy.is_followed { copy.state } else { CatalogueState::Partial })
+            };
+            let patience = match state {
+                CatalogueState::Loading => window,
+                CatalogueState::Whole => NEWS_ARRIVE_WITHIN.min(window),
+                _ => Duration::ZERO,
+            };
+            if !hits.is_empty() || began.elapsed() >= patience {
+                return (hits, state);
+            }
+            Delay::new(LOOK_EVERY).await;
+        }
+    }
+}
+
+/// A live list of all publications: a stream of [`CatalogueEvent`]s. [`Handle::catalogue`] returns it.
+///
+/// A slow reader misses no change, but may see several as one. The stream ends when the node shuts down.
+pub struct Catalogue {
+    shared: Arc<Shared>,
+    id: u64,
+}
+
+impl Catalogue {
+    /// Returns the next event, if there is one already.
+    pub fn try_next_event(&mut self) -> Option<CatalogueEvent> {
+        self.shared.catalogue.lock().take_event(self.id)
+    }
+
+    /// Returns how much of the network the catalogue covers now.
+    pub fn state(&self) -> CatalogueState {
+        self.shared.catalogue.lock().state
+    }
+
+    /// Returns all publications that the catalogue has now.
+    pub fn list(&self) -> Vec<Hit> {
+        self.shared.catalogue.lock().rows.iter().map(|((subgroup, _), row)| row.to_hit(*subgroup)).collect()
+    }
+
+    /// Encodes all publications for [`Handle::resume_catalogue`]. All members have the same, so the bytes say nothing about the user.
+    pub fn save(&self) -> Vec<u8> {
+        let copy = self.shared.catalogue.lock();
+        let saved = SavedCatalogue::new(copy.rows.iter().map(|((subgroup, _), row)| (*subgroup, row.clone())));
+        drop(copy);
+        saved.to_bytes()
+    }
+}
+
+impl std::fmt::Debug for Catalogue {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Catalogue").finish_non_exhaustive()
+    }
+}
+
+impl Stream for Catalogue {
+    type Item = CatalogueEvent;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<CatalogueEvent>> {
+        self.shared.catalogue.lock().poll_event(self.id, cx)
+    }
+}
+
+impl Drop for Catalogue {
+    fn drop(&mut self) {
+        self.shared.catalogue.lock().remove_listener(self.id);
+    }
+}
