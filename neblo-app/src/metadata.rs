@@ -1,6 +1,8 @@
 //! The metadata that publishers announce and leaders index.
 
+pub(crate) mod inside;
 pub(crate) mod signed;
+pub(crate) mod unlisted;
 pub(crate) mod versions;
 
 use std::collections::BTreeMap;
@@ -31,6 +33,9 @@ const SINCE: &str = "d";
 
 /// Media type of a folder.
 const DIRECTORY: &str = "inode/directory";
+
+/// Media type of an exposed port.
+pub(crate) const SERVICE: &str = "application/vnd.neblo.service";
 
 /// Metadata of one publication.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -155,6 +160,11 @@ impl Metadata {
         let metadata: Metadata = cbor::decode(bytes, MAX_ENCODED)?;
         metadata.check()?;
         Ok(metadata)
+    }
+
+    /// Whether searches show it: it is neither an exposed port nor the notice of a change.
+    pub(crate) fn is_listed(&self) -> bool {
+        self.media_type != SERVICE && !self.is_changed()
     }
 
     /// The link to this content in `network`.

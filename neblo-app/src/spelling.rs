@@ -86,12 +86,6 @@ pub(crate) fn split_joined_words(text: &str) -> Option<String> {
     (split != text).then_some(split)
 }
 
-/// The emoji and other symbols of a text, each as a word of letters and digits. The index ignores them otherwise.
-pub(crate) fn fold_symbols(text: &str) -> String {
-    let words: Vec<_> = text.chars().filter(|c| is_symbol(*c)).map(|c| format!("u{:x}", u32::from(c))).collect();
-    words.join(" ")
-}
-
 /// Whether searches find the character although it is not a letter or digit: emoji, currencies, arrows and signs such as `÷`.
 pub(crate) fn is_symbol(c: char) -> bool {
     let is_skin = matches!(c, '\u{1f3fb}'..='\u{1f3ff}');
@@ -224,8 +218,9 @@ mod tests {
 
     #[test]
     fn an_emoji_is_one_word_in_each_skin() {
-        assert_eq!(fold_symbols("a \u{1f44d}\u{1f3fd} b\u{2764}\u{fe0f}."), "u1f44d u2764");
-        assert_eq!(fold_symbols("Tom & Jerry \u{2013} (1) \u{1f3fd}"), "");
+        let find_symbols = |text: &str| text.chars().filter(|c| is_symbol(*c)).collect::<String>();
+        assert_eq!(find_symbols("a \u{1f44d}\u{1f3fd} b\u{2764}\u{fe0f}."), "\u{1f44d}\u{2764}");
+        assert_eq!(find_symbols("Tom & Jerry \u{2013} (1) \u{1f3fd}"), "");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use libp2p::PeerId;
 use neblo_behaviour::protocol::directory::LeaderLookup;
 use neblo_behaviour::protocol::leader_rpc::{
     Announce, Announced, Declined, Envelope, Hits, Incoming, LeaderReply, LeaderRequest, Lookup, Renew, Renewed,
-    Resolve, Resolved, Resume, Vouch, Withdraw,
+    Resolve, Resolved, Resume, SealedResolve, Vouch, Withdraw,
 };
 use neblo_behaviour::protocol::node::{FingerAsk, Locate, RegenerateAsk, RingRequest};
 use neblo_behaviour::protocol::paper::PaperCast;
@@ -107,6 +107,13 @@ pub(crate) fn envelopes() -> Vec<(String, Envelope)> {
         LeaderRequest::Withdraw(Withdraw { registration: [4; 16] }),
         LeaderRequest::Lookup(Lookup { request: 2, query: blob(b"what is looked for"), limit: 50, window: 3_000 }),
         LeaderRequest::Resolve(resolve()),
+        LeaderRequest::SealedResolve(SealedResolve {
+            request: 3,
+            subgroup: place(0xaa),
+            target: blob(&[2; 72]),
+            ticket: [9; 16],
+            publisher_ticket: [10; 16],
+        }),
         LeaderRequest::Vouch(Vouch { checks: list(vec![[12; 8], [13; 8]]) }),
         LeaderRequest::Resume(Resume { value: [14; 16] }),
         LeaderRequest::Renew(Renew { request: 4, registrations: list(vec![[4; 16], [5; 16]]), second: true }),
@@ -116,6 +123,7 @@ pub(crate) fn envelopes() -> Vec<(String, Envelope)> {
         LeaderRequest::Withdraw(_) => "withdraw",
         LeaderRequest::Lookup(_) => "lookup",
         LeaderRequest::Resolve(_) => "resolve",
+        LeaderRequest::SealedResolve(_) => "sealed-resolve",
         LeaderRequest::Vouch(_) => "vouch",
         LeaderRequest::Resume(_) => "resume",
         LeaderRequest::Renew(_) => "renew",

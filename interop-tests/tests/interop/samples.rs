@@ -3,14 +3,18 @@
 use std::collections::BTreeMap;
 
 use libp2p::{PeerId, identity::Keypair};
+use neblo_behaviour::protocol::catalogue_rpc::{
+    AskPage, AskPages, CatalogueMessage, Difference, Follow, Overview, Page, PageName, ShelfHead, ShelfNews,
+};
 use neblo_behaviour::protocol::circle::{Chain, Pass, Removal};
 use neblo_behaviour::protocol::context::Contact;
 use neblo_behaviour::protocol::cost::{JoinCost, week_of};
 use neblo_behaviour::protocol::directory::{
-    AskTableKey, CopiedPath, CopiedRow, DirectoryMessage, GonePath, LeaderHits, ResolveAnswer, ResolveAsk, TableCopied,
-    TableCopy, TableKey,
+    AskTableKey, CopiedPath, CopiedRow, DirectoryMessage, GonePath, LeaderHits, ResolveAnswer, ResolveAsk, SealedAsk,
+    TableCopied, TableCopy, TableKey,
 };
-use neblo_behaviour::protocol::interface::{Hit, StreamHeader};
+use neblo_behaviour::protocol::interface::{Hit, ShelfRow, StreamHeader};
+use neblo_behaviour::protocol::line_rpc::{Burst, Echo, LineMessage};
 use neblo_behaviour::protocol::link::LinkMessage;
 use neblo_behaviour::protocol::messaging::{Message, MessagingMessage, NoResponse, Request, Response};
 use neblo_behaviour::protocol::node::{Frame, Hello};
@@ -344,6 +348,8 @@ fn subgroup() -> Vec<SubgroupMessage<PeerId>> {
             ]),
         }),
         SubgroupMessage::Vote(Vote { subgroup: Some(subgroup), leader: Some(contact(1)), asks: true }),
+        SubgroupMessage::Line(LineMessage::Burst(Burst { id: Some(42), padding: blob(&[0; 8]) })),
+        SubgroupMessage::Line(LineMessage::Echo(Echo { id: 42 })),
     ]
 }
 
@@ -372,11 +378,38 @@ fn path() -> Vec<PathMessage<PeerId>> {
     ]
 }
 
+fn catalogue() -> Vec<CatalogueMessage<PeerId>> {
+    let (subgroup, name) = (place(0xaa), PageName { last: u64::MAX, digest: [6; 16] });
+    let row =
+        ShelfRow { number: 5, key: [7; 32], expiry_day: 20_900, payload: blob(b"what is announced"), is_owned: true };
+    let difference = Some(Difference { added: list(vec![row]), removed: list(vec![0x0102_0304_0506_0708]) });
+    let head = ShelfHead {
+        leader: Contact::bare(contact(1).peer),
+        identity: blob(&Keys::<PeerId>::identity(&keys(1))),
+        subgroup,
+        version: NOW << 16,
+        sealing: [8; 32],
+        root: [5; 16],
+        size: 320,
+        signature: blob(b""),
+    };
+    let news = ShelfNews { head: head.sign(&keys(1)), difference: difference.clone(), pages: list(vec![name.clone()]) };
+    vec![
+        CatalogueMessage::News(Box::new(news)),
+        CatalogueMessage::Follow(Follow { heads: [4; 16] }),
+        CatalogueMessage::Overview(Overview { subgroups: list(vec![subgroup]), is_loading: true, is_partial: true }),
+        CatalogueMessage::AskPages(AskPages { subgroup }),
+        CatalogueMessage::AskPage(AskPage { subgroup, first: 0, name: name.clone(), held: list(vec![9]) }),
+        CatalogueMessage::Page(Page { subgroup, name, difference }),
+    ]
+}
+
 fn directory() -> Vec<DirectoryMessage<PeerId>> {
     let nonce = [3; 16];
     vec![
         DirectoryMessage::Hits(LeaderHits { nonce, subgroup: place(0xaa), hits: list(vec![hit()]), last: true }),
         DirectoryMessage::ResolveAsk(ResolveAsk { nonce, registration: 5, subgroup: Some(place(0xaa)) }),
+        DirectoryMessage::SealedAsk(SealedAsk { nonce, subgroup: place(0xaa), target: blob(&[2; 72]) }),
         DirectoryMessage::ResolveAnswer(ResolveAnswer {
             nonce,
             next: Some(contact(4)),
@@ -466,6 +499,7 @@ pub(crate) fn frames() -> BTreeMap<String, Frame<PeerId>> {
     frames.extend(subgroup().into_iter().map(Frame::Subgroup));
     frames.extend(path().into_iter().map(Frame::Path));
     frames.extend(directory().into_iter().map(Frame::Directory));
+    frames.extend(catalogue().into_iter().map(DirectoryMessage::Catalogue).map(Frame::Directory));
     frames.extend(paper().into_iter().map(Frame::Paper));
     frames.into_iter().map(|frame| (name(&frame), frame)).collect()
 }
@@ -522,6 +556,8 @@ fn name(frame: &Frame<PeerId>) -> String {
             SubgroupMessage::CompareRemovals(_) => "compare-removals",
             SubgroupMessage::Removals(_) => "removals",
             SubgroupMessage::Vote(_) => "vote",
+            SubgroupMessage::Line(LineMessage::Burst(_)) => "burst",
+            SubgroupMessage::Line(LineMessage::Echo(_)) => "echo",
         },
         Frame::Path(message) => match message {
             PathMessage::Open(_) => "open",
@@ -543,6 +579,15 @@ fn name(frame: &Frame<PeerId>) -> String {
             DirectoryMessage::TableKey(_) => "table-key",
             DirectoryMessage::AskTableKey(_) => "ask-table-key",
             DirectoryMessage::Lookup(_) => "lookup",
+            DirectoryMessage::SealedAsk(_) => "sealed-ask",
+            DirectoryMessage::Catalogue(message) => match message {
+                CatalogueMessage::News(_) => "news",
+                CatalogueMessage::Follow(_) => "follow",
+                CatalogueMessage::Overview(_) => "overview",
+                CatalogueMessage::AskPages(_) => "ask-pages",
+                CatalogueMessage::AskPage(_) => "ask-page",
+                CatalogueMessage::Page(_) => "page",
+            },
         },
         Frame::Paper(message) => match message {
             PaperMessage::Publish(_) => "publish",

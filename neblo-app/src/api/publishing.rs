@@ -144,6 +144,9 @@ pub(crate) struct ListedPublication {
     /// Whether the node publishes each new version.
     #[serde(default)]
     pub(crate) follow: bool,
+    /// Whether only those find it who have the link.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) unlisted: bool,
     /// The link to give to people. If the node publishes each new version, it leads to the latest one. Empty from older nodes.
     #[serde(default)]
     pub(crate) share_link: String,

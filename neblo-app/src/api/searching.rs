@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::problem::Problem;
+use crate::{index::Order, problem::Problem};
 
 /// `neblo search`: the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -11,7 +11,7 @@ pub struct SearchRequest {
     pub query: String,
     /// Maximum number of hits.
     pub limit: usize,
-    /// Time to wait for leaders, in milliseconds.
+    /// Time to wait for the catalogue or for leaders, in milliseconds.
     pub timeout_ms: u64,
     /// Continue with fewer than four subgroup members.
     #[serde(default)]
@@ -27,11 +27,22 @@ pub(crate) struct CommandSearchRequest {
     /// Whether the command numbers the hits. The node then remembers them for `neblo get NUMBER`.
     #[serde(default)]
     pub(crate) numbered: bool,
+    #[serde(default)]
+    pub(crate) order: Order,
+    /// Whether files inside folders are hits too.
+    #[serde(default)]
+    pub(crate) looks_inside: bool,
+    /// Files to name with each folder.
+    #[serde(default)]
+    pub(crate) preview: usize,
+    /// Whether the user is still typing. The node then answers at once, and asks no leader.
+    #[serde(default)]
+    pub(crate) is_typing: bool,
 }
 
 impl From<SearchRequest> for CommandSearchRequest {
     fn from(request: SearchRequest) -> Self {
-        Self { request, numbered: false }
+        Self { request, numbered: false, order: Order::default(), looks_inside: false, preview: 0, is_typing: false }
     }
 }
 
@@ -47,11 +58,30 @@ pub(crate) struct CommandSearchEvent {
     /// For a hit: whether another one says that it is a newer version.
     #[serde(default)]
     pub(crate) is_outdated: bool,
+    /// For a file inside a folder: the folder's name, and the subfolders after it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) inside: Option<String>,
+    /// For a folder: path and size of its first files, and how many the catalogue has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) first_files: Vec<(String, u64)>,
+    #[serde(default)]
+    pub(crate) files: usize,
+    /// For the last line: whether the catalogue answers alone.
+    #[serde(default)]
+    pub(crate) is_at_home: bool,
 }
 
 impl From<SearchEvent> for CommandSearchEvent {
     fn from(event: SearchEvent) -> Self {
-        Self { event, since_day: None, is_outdated: false }
+        Self {
+            event,
+            since_day: None,
+            is_outdated: false,
+            inside: None,
+            first_files: Vec::new(),
+            files: 0,
+            is_at_home: false,
+        }
     }
 }
 
@@ -80,7 +110,7 @@ pub enum SearchEvent {
         /// Whether leaders have more hits than the limit.
         #[serde(default)]
         more: bool,
-        /// Leaders that answered.
+        /// Leaders that answered. The catalogue counts as one.
         answered: u32,
         /// Leaders that were asked.
         asked: u32,

@@ -144,6 +144,10 @@ pub(crate) fn build_router(service: Service) -> Router {
         .route("/v1/connect", post(connect))
         .route("/v1/search", post(search))
         .route("/v1/search/hit", post(hit))
+        .route(
+            "/v1/catalogue/whole",
+            get(async |State(service): State<Service>| Json(service.has_whole_catalogue().await)),
+        )
         .route("/v1/latest", post(latest))
         .route("/v1/folder", post(folder))
         .route("/v1/get", post(download))
@@ -280,7 +284,7 @@ async fn search(State(service): State<Service>, Json(request): Json<CommandSearc
 }
 
 async fn hit(State(service): State<Service>, Json(request): Json<HitNumber>) -> Result<Json<String>, ErrorResponse> {
-    Ok(Json(service.find_hit(request.number)?.to_string()))
+    Ok(Json(service.find_hit(request.number)?))
 }
 
 async fn latest(

@@ -60,7 +60,7 @@ struct FileInFolder {
 }
 
 /// Lists the files in a folder, before any of them is fetched.
-async fn list_folder(env: &Env, text: &str, allow_weak: bool) -> Result<(), Problem> {
+pub(super) async fn list_folder(env: &Env, text: &str, allow_weak: bool) -> Result<(), Problem> {
     let wanted = read_wanted(env, text, allow_weak).await?;
     let client = match wanted.publication() {
         Target::Link(link) => env.client_for(&link.network)?,
@@ -112,7 +112,7 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
     exposed.iter().for_each(|exposed| env.out.data(exposed, expose::describe));
     let changed = publications.iter().filter(|it| has_changed(it) && !it.follow).count();
     for publication in &publications {
-        env.out.data(publication, |ListedPublication { publication: it, follow, .. }| {
+        env.out.data(publication, |ListedPublication { publication: it, follow, unlisted, .. }| {
             let state = match it.state {
                 PublicationState::Offered => "offered",
                 PublicationState::Announcing => "announcing",
@@ -128,7 +128,13 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                 "{state:<10} {:>10}  {}{}\n  {}\n  {}{}",
                 human(it.size),
                 it.name,
-                if *follow { "  (new versions too)" } else { "" },
+                if *follow {
+                    "  (new versions too)"
+                } else if *unlisted {
+                    "  (unlisted)"
+                } else {
+                    ""
+                },
                 it.path,
                 publication.write_link(),
                 reason.unwrap_or_default()

@@ -3,6 +3,7 @@
 mod ask;
 mod background;
 mod batch;
+mod browse;
 mod connect;
 mod data_dir;
 mod demo;
@@ -77,6 +78,7 @@ Examples:
   neblo invite                         print a code for a friend
   neblo join neblo-join:aeah4...       join a friend's network
   neblo publish holiday.mp4 --tag year=2026
+  neblo browse                         see what your friends share
   neblo search 'holiday type:mp4'
   neblo get neblo:5f1c.../neblo/1048576-zs7/holiday.mp4 -o videos/
   neblo expose 8080                    print a link to your web server
@@ -100,6 +102,7 @@ enum Command {
     Publish(publish::Publish),
     List(list::List),
     Unpublish(unpublish::Unpublish),
+    Browse(browse::Browse),
     Search(search::Search),
     Get(get::Get),
     Expose(expose::Expose),
@@ -264,6 +267,7 @@ fn run(cli: Cli, out: Output) -> anyhow::Result<()> {
             Command::Publish(command) => interruptible(command.run(&env)).await,
             Command::List(command) => interruptible(command.run(&env)).await,
             Command::Unpublish(command) => interruptible(command.run(&env)).await,
+            Command::Browse(command) => command.run(&env).await,
             Command::Search(command) => interruptible(command.run(&env)).await,
             // On Ctrl-C, it also stops the download in the node.
             Command::Get(command) => command.run(&env).await,

@@ -26,9 +26,9 @@ use crate::{
     },
     codes::link::to_short,
     content::Extras,
-    metadata::check_tag,
+    metadata::{check_tag, unlisted::UNLISTED_TAG},
     names::is_process_path,
-    problem::Problem,
+    problem::{Code, Problem},
     progress_bar::create_bar,
 };
 
@@ -44,6 +44,7 @@ Examples:
   neblo publish photos/ notes.txt --json
   neblo publish photos/ --follow       share new photos and changes too
   neblo publish photos/ --clean        without places and names of authors
+  neblo publish letter.pdf --unlisted  only for those who get the link
   neblo publish --changed              share everything as it is now
   tar c notes | neblo publish - --name notes.tar
 
@@ -66,8 +67,12 @@ pub(super) struct Publish {
     /// Share each new version too, within minutes, and print one link that always leads to the latest
     #[arg(long)]
     follow: bool,
+    /// Let only those find it who have the link; neither searches nor other computers see its name
+    #[arg(long, conflicts_with_all = ["follow", "tags"])]
+    unlisted: bool,
+
     /// Share the new versions of everything that you share and that has changed
-    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates"])]
+    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted"])]
     changed: bool,
     /// Publish a copy without places in photos, names of authors, and dates of files; your files stay as they are
     #[arg(long, conflicts_with = "follow")]
@@ -112,6 +117,10 @@ impl Publish {
             std::fs::symlink_metadata(path).map_err(|error| explain_unreadable(path, &error))?;
         }
         let client = env.client_to_share(self.allow_weak).await?;
+        if self.unlisted {
+            check_unlisted(&client).await?;
+            self.tags.push((UNLISTED_TAG.0.to_owned(), UNLISTED_TAG.1.to_owned()));
+        }
         let mut warned = BTreeSet::new();
         if self.changed {
             return self.publish_changed(env, &client, &mut warned).await;
@@ -208,6 +217,22 @@ impl Publish {
             None => print(env, &publication),
         }
         Ok(())
+    }
+}
+
+/// Refuses an unlisted publication that the node would list, or that friends would ask leaders for.
+async fn check_unlisted(client: &Client) -> Result<(), Problem> {
+    match client.get("/v1/catalogue/whole").await {
+        Ok(true) => Ok(()),
+        Ok(false) => {
+            Err(Problem::failed("cannot publish it unlisted: in this network, computers must ask others for a link")
+                .hint("some run an older version of NEBLO, or too much is shared; ask your friends to update"))
+        }
+        Err(problem) if problem.code == Code::NotFound => {
+            Err(Problem::failed("the running node is too old for --unlisted")
+                .hint("restart it: neblo stop, then neblo up"))
+        }
+        Err(problem) => Err(problem),
     }
 }
 

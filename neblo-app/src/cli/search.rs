@@ -10,6 +10,7 @@ use super::{Env, input::read_input};
 use crate::{
     api::{CommandSearchEvent, CommandSearchRequest, SearchEvent, SearchHit, SearchRequest, cut_off},
     codes::link::to_short,
+    index::Order,
     metadata::extension_of,
     problem::{Code, Problem},
     query,
@@ -18,13 +19,17 @@ use crate::{
 
 /// Highest value of `--limit`.
 const MAX_LIMIT: u16 = 1000;
+/// Default of `--timeout`, in seconds.
+const TIMEOUT: f64 = 7.0;
+/// Files that `neblo browse` names in each folder.
+const PREVIEW: usize = 3;
 
-/// Search for published files
+/// Search for shared files, also inside folders
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   neblo search                                      everything
-  neblo search holiday                              a word or its beginning
+  neblo search holiday                              a word or a part of one
   neblo search 'holiday coast'                      both words
   neblo search '\"summer holiday\" OR hol*'           a phrase, or a prefix
   neblo search 'holiday NOT draft size:>1MB type:mp4 tag:year=2026'
@@ -33,8 +38,9 @@ Examples:
 In a terminal, each hit has a number: `neblo get 3` downloads it, and
 `neblo list 3` shows what is in a folder. Other programs get links.
 
+Your node searches at home. It warns you if it must ask others.
 Other users of this machine can see your commands, but not standard input.
-The exit code is 4 if nothing matches, and 5 if no leader answers.")]
+The exit code is 4 if nothing matches, and 5 if nobody answers.")]
 pub(super) struct Search {
     /// Words, "phrases", prefix*, AND/OR/NOT, size:>1MB, type:pdf, tag:k=v
     #[arg(value_name = "QUERY")]
@@ -45,12 +51,16 @@ pub(super) struct Search {
     /// Maximum number of hits
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_LIMIT)))]
     limit: u16,
-    /// Seconds to wait for leaders
-    #[arg(long, value_name = "S", default_value_t = 7.0, value_parser = parse_seconds)]
+    /// Seconds to wait for others
+    #[arg(long, value_name = "S", default_value_t = TIMEOUT, value_parser = parse_seconds)]
     timeout: f64,
     /// Continue even if the subgroup has fewer than 4 members, which hides little
     #[arg(long)]
     allow_weak: bool,
+
+    /// The order of `neblo browse`.
+    #[arg(skip)]
+    browsing: Option<Order>,
 }
 
 /// Parses a number of seconds, or a time such as `5m`.
@@ -65,6 +75,12 @@ pub(super) fn parse_seconds(text: &str) -> Result<f64, String> {
 }
 
 impl Search {
+    /// Creates the search for everything, or for one kind.
+    pub(super) fn for_browsing(kind: Option<String>, order: Order, limit: u16, allow_weak: bool) -> Self {
+        let query = kind.map(|kind| format!("type:{kind}")).into_iter().collect();
+        Self { query, links: false, limit, timeout: TIMEOUT, allow_weak, browsing: Some(order) }
+    }
+
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let query = if self.query == ["-"] {
             read_input(env.out, "type the query and press Enter", 1).await?.concat()
@@ -84,23 +100,32 @@ impl Search {
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             allow_weak: self.allow_weak,
         };
-        let request = CommandSearchRequest { request, numbered };
+        let preview = if self.browsing.is_some() || is_everything && numbered { PREVIEW } else { 0 };
+        let order = self.browsing.unwrap_or_default();
+        let request = CommandSearchRequest { numbered, order, looks_inside: !is_everything, preview, ..request.into() };
         let client = env.client()?;
         env.ask_about_small_circle(&client, self.allow_weak).await?;
         env.ask_about_new_versions(&client).await?;
         let mut events = client.lines::<CommandSearchEvent>("/v1/search", &request).await?;
         let (mut number, today) = (0_usize, find_today());
-        while let Some(CommandSearchEvent { event, since_day, is_outdated }) = events.next().await? {
+        while let Some(CommandSearchEvent { event, since_day, is_outdated, inside, first_files, files, is_at_home }) =
+            events.next().await?
+        {
             match event {
                 SearchEvent::Warning { message } => env.out.say(format_args!("warning: {message}")),
                 SearchEvent::Hit(hit) => {
                     number = number.saturating_add(1);
-                    env.out.data(&DatedHit { hit: &hit, since_day }, |_| {
+                    let shown = ShownHit { hit: &hit, since_day, inside, first_files };
+                    env.out.data(&shown, |shown| {
                         if !numbered {
-                            return describe(&hit);
+                            return describe(shown) + &describe_contents(shown, files, "  ", "");
                         }
-                        let line = describe_in_line(number, &hit, since_day, today);
-                        if is_outdated { format!("{line}  (older version)") } else { line }
+                        let line = describe_in_line(number, shown, today);
+                        let (mark, more) = (
+                            if is_outdated { "  (older version)" } else { "" },
+                            env.write_command(&format!("browse {number}")),
+                        );
+                        format!("{line}{mark}{}", describe_contents(shown, files, "     ", &format!(": {more}")))
                     });
                     if env.out.is_closed() {
                         return Ok(());
@@ -117,13 +142,16 @@ impl Search {
                     } else if answered == asked {
                         // Under the paper's policy, both numbers are 0.
                         format!("{found} in {seconds:.2} s")
+                    } else if is_at_home {
+                        format!("{found} in {seconds:.2} s; some may be missing, because the list is still loading")
                     } else {
                         format!(
                             "{found} in {seconds:.2} s; some may be missing, because {answered} of {asked} parts of the network answered"
                         )
                     });
                     if more {
-                        env.out.say(format_args!("there are more; to see them, {}", advise_more(self.limit)));
+                        let narrow = if self.browsing.is_some() { "use neblo search" } else { "add a word" };
+                        env.out.say(format_args!("there are more; to see them, {}", advise_more(narrow, self.limit)));
                     }
                     return check_hits(hits, answered, asked).map_err(|problem| match problem.code {
                         Code::NotFound if is_everything => Problem::new(Code::NotFound, "nobody shares anything now")
@@ -144,13 +172,33 @@ impl Search {
 /// The query that finds everything.
 const EVERYTHING: &str = "*";
 
-/// A hit with the day from which on it is shared, as `--json` prints it.
+/// A hit as `--json` prints it.
 #[derive(Serialize)]
-struct DatedHit<'a> {
+struct ShownHit<'a> {
     #[serde(flatten)]
     hit: &'a SearchHit,
     #[serde(skip_serializing_if = "Option::is_none")]
     since_day: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    inside: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    first_files: Vec<(String, u64)>,
+}
+
+impl ShownHit<'_> {
+    /// Writes its name, after the folder that it is in.
+    fn write_name(&self) -> String {
+        let above = self.inside.as_ref().map(|inside| format!("{inside}/")).unwrap_or_default();
+        format!("{above}{}{}", self.hit.name, if self.hit.collection { "/" } else { "" })
+    }
+}
+
+/// Lists the first of a folder's `files`, each on a new line. `more` tells how to see the others.
+fn describe_contents(folder: &ShownHit<'_>, files: usize, indent: &str, more: &str) -> String {
+    let lines = folder.first_files.iter().map(|(path, size)| format!("{:>10}    {path}", human(*size)));
+    let others = files.saturating_sub(folder.first_files.len());
+    let others = (others > 0).then(|| format!("{:>10}    and {others} more{more}", ""));
+    lines.chain(others).map(|line| format!("\n{indent}{line}")).collect()
 }
 
 /// Days since 1970.
@@ -160,10 +208,10 @@ fn find_today() -> u32 {
 }
 
 /// Describes a hit in a short line.
-fn describe_in_line(number: usize, hit: &SearchHit, since_day: Option<u32>, today: u32) -> String {
-    let age = since_day.map(|day| describe_age(today.saturating_sub(day))).unwrap_or_default();
-    let (name, size, kind) = (&hit.name, human(hit.size), name_kind(hit));
-    format!("{number:>3}  {size:>10}  {age:<12}  {kind:<6}  {name}{}", if hit.collection { "/" } else { "" })
+fn describe_in_line(number: usize, shown: &ShownHit<'_>, today: u32) -> String {
+    let age = shown.since_day.map(|day| describe_age(today.saturating_sub(day))).unwrap_or_default();
+    let (size, kind) = (human(shown.hit.size), name_kind(shown.hit));
+    format!("{number:>3}  {size:>10}  {age:<12}  {kind:<6}  {}", shown.write_name())
 }
 
 fn describe_age(days: u32) -> String {
@@ -186,16 +234,12 @@ fn name_kind(hit: &SearchHit) -> String {
     }
 }
 
-fn describe(hit: &SearchHit) -> String {
-    let folder = if hit.collection { "/" } else { "" };
-    let mut text = format!(
-        "{}{folder}  {}  {}\n  root {}\n  {}",
-        hit.name,
-        human(hit.size),
-        hit.media_type,
-        hit.root,
-        to_short(&hit.link)
-    );
+fn describe(shown: &ShownHit<'_>) -> String {
+    let hit = shown.hit;
+    // The root of a file inside a folder is the folder's.
+    let root = if shown.inside.is_none() { format!("\n  root {}", hit.root) } else { String::new() };
+    let mut text =
+        format!("{}  {}  {}{root}\n  {}", shown.write_name(), human(hit.size), hit.media_type, to_short(&hit.link));
     for (key, value) in &hit.tags {
         text.push_str(&format!("\n  {key}={value}"));
     }
@@ -208,10 +252,10 @@ fn has_pattern(query: &str) -> bool {
 }
 
 /// Suggests how to see the other hits.
-fn advise_more(limit: u16) -> String {
+fn advise_more(narrow: &str, limit: u16) -> String {
     match limit {
-        0..MAX_LIMIT => format!("add a word, or --limit {}", limit.saturating_mul(10).min(MAX_LIMIT)),
-        _ => "add a word".to_owned(),
+        0..MAX_LIMIT => format!("{narrow}, or --limit {}", limit.saturating_mul(10).min(MAX_LIMIT)),
+        _ => narrow.to_owned(),
     }
 }
 
@@ -220,7 +264,7 @@ fn check_hits(hits: usize, answered: u32, asked: u32) -> Result<(), Problem> {
         (0, 0) if asked > 0 => Err(Problem::new(Code::Unreachable, "nobody answered in time")
             .hint("try a longer --timeout; `neblo status` shows how the node is connected")),
         (0, _) => Err(Problem::new(Code::NotFound, "nothing matches")
-            .hint("use fewer or shorter words. Files inside folders are not searched: `neblo search` lists everything, and `neblo list NUMBER` looks into a folder")),
+            .hint("use fewer or shorter words; `neblo browse` lists everything")),
         _ => Ok(()),
     }
 }

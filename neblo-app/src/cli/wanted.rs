@@ -5,10 +5,7 @@ use std::path::Path;
 use super::{Env, input::explain_target};
 use crate::{
     api::LatestRequest,
-    codes::{
-        follow::FollowLink,
-        link::{self, Wanted},
-    },
+    codes::{follow::FollowLink, link::Wanted},
     problem::{Code, Problem},
 };
 
@@ -29,7 +26,7 @@ pub(super) async fn read_wanted(env: &Env, text: &str, allow_weak: bool) -> Resu
         }
         _ => problem,
     })?;
-    let hit = Wanted::Whole(link::read(&hit).map_err(explain_target)?);
+    let hit = Wanted::read(&hit).map_err(explain_target)?;
     match path {
         None => Ok(hit),
         Some(path) => hit.join(path).ok_or_else(|| {

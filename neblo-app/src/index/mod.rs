@@ -1,27 +1,40 @@
-//! The leader's search index: SQLite FTS5 on its own thread.
+//! Searches in files and folders, in memory.
 //!
-//! It holds only data from the leader's table, so it starts empty and is filled from there. A search is a [`Query`]
-//! tree. Its conditions become SQL, and the full-text engine gets only quoted words.
+//! | who searches | in |
+//! |---|---|
+//! | a user, in the catalogue | `listing` |
+//! | another node, at this leader | [`Index`] |
+//!
+//! Both read every `entry` with one `matcher`.
 
-mod sql;
-mod worker;
+mod entry;
+mod listing;
+mod matcher;
 
-use std::{path::PathBuf, thread};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
 
-use tokio::sync::{mpsc, oneshot};
+use parking_lot::RwLock;
+use rand::seq::IteratorRandom;
+use tokio::sync::Semaphore;
 
+use self::{
+    entry::Entry,
+    matcher::{Matcher, Strictness},
+};
 use crate::{
     metadata::Metadata,
     query::{Query, QueryError},
 };
-use worker::Command;
+pub(crate) use listing::{Finding, Listing, Order};
 
-/// Commands that may wait. Further searches are refused.
+/// Searches that may wait. Further ones are refused.
 const QUEUE: usize = 256;
 /// Most rows in one answer.
 pub const MAX_RESULTS: usize = 1000;
 
-/// The reason why the index cannot answer.
+/// The reason why the index cannot answer. It reports only the first, the third and the fourth.
 #[derive(Debug, thiserror::Error)]
 pub enum IndexError {
     /// Too many searches are waiting.
@@ -55,65 +68,70 @@ pub enum IndexError {
 /// Place of the index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Location {
-    /// In memory, with about 1 KiB for each publication.
+    /// In memory, with about 300 bytes for each publication.
     Memory,
-    /// In a file, which is created again at each start.
+    /// In memory too. The index is small enough, so it writes no file.
     File(PathBuf),
 }
 
-/// A handle to the index. The index thread ends when the last clone is dropped.
+/// The rows of a leader. Clones share them.
 #[derive(Debug, Clone)]
-pub struct Index {
-    commands: mpsc::Sender<Command>,
+pub struct Index(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    rows: RwLock<BTreeMap<u64, Entry>>,
+    queue: Semaphore,
+    /// Searches run one at a time, so strangers keep at most one processor busy. Changes take their turn too.
+    turn: tokio::sync::Mutex<()>,
 }
 
 impl Index {
     /// Starts an empty index.
-    pub fn open(location: &Location) -> Result<Self, IndexError> {
-        let database = worker::open(location)?;
-        let (commands, queue) = mpsc::channel(QUEUE);
-        thread::Builder::new()
-            .name("neblo-index".to_owned())
-            .spawn(move || worker::run(database, queue))
-            .map_err(IndexError::Thread)?;
-        Ok(Self { commands })
+    pub fn open(_: &Location) -> Result<Self, IndexError> {
+        Ok(Self(Arc::new(Shared { rows: RwLock::default(), queue: Semaphore::new(QUEUE), turn: Default::default() })))
     }
 
     /// Adds a row, or replaces the row with this number.
     pub async fn add(&self, row: u64, metadata: Metadata) -> Result<(), IndexError> {
-        self.ask(|reply| Command::Add(row, Box::new(metadata), reply)).await
+        self.change(|rows| drop(rows.insert(row, Entry::new(&metadata)))).await
     }
 
     /// Removes a row if it exists.
     pub async fn remove(&self, row: u64) -> Result<(), IndexError> {
-        self.ask(|reply| Command::Remove(row, reply)).await
+        self.change(|rows| drop(rows.remove(&row))).await
     }
 
     /// Removes all rows.
     pub async fn clear(&self) -> Result<(), IndexError> {
-        self.ask(Command::Clear).await
+        self.change(BTreeMap::clear).await
     }
 
-    /// Returns matching rows, at most `limit`.
+    async fn change(&self, change: impl FnOnce(&mut BTreeMap<u64, Entry>)) -> Result<(), IndexError> {
+        let _turn = self.0.turn.lock().await;
+        change(&mut self.0.rows.write());
+        Ok(())
+    }
+
+    /// Returns rows with whole words that match, at most `limit`.
+    ///
+    /// Equal searches find equal rows. Only rows of one root are drawn: anybody can announce a root, and nobody should hide its other
+    /// publishers.
     pub async fn search(&self, query: Query, limit: usize) -> Result<Vec<u64>, IndexError> {
         query.check()?;
-        let (reply, answer) = oneshot::channel();
-        let limit = limit.min(MAX_RESULTS);
         // Searches come from the network, so they fail at once when the queue is full.
-        self.commands.try_send(Command::Search(query, limit, reply)).map_err(|e| match e {
-            mpsc::error::TrySendError::Full(_) => IndexError::Busy,
-            mpsc::error::TrySendError::Closed(_) => IndexError::Closed,
-        })?;
-        answer.await.map_err(|_| IndexError::Closed)?
-    }
-
-    async fn ask<T>(
-        &self,
-        command: impl FnOnce(oneshot::Sender<Result<T, IndexError>>) -> Command,
-    ) -> Result<T, IndexError> {
-        let (reply, answer) = oneshot::channel();
-        self.commands.send(command(reply)).await.map_err(|_| IndexError::Closed)?;
-        answer.await.map_err(|_| IndexError::Closed)?
+        let _place = self.0.queue.try_acquire().map_err(|_| IndexError::Busy)?;
+        let _turn = self.0.turn.lock().await;
+        let (shared, limit) = (self.0.clone(), limit.min(MAX_RESULTS));
+        let searching = tokio::task::spawn_blocking(move || {
+            let (rows, matcher) = (shared.rows.read(), Matcher::new(&query, Strictness::Words));
+            let found = rows.iter().filter(|(_, entry)| matcher.matches(entry)).map(|(row, _)| *row);
+            match query {
+                Query::Root(_) => found.sample(&mut rand::rng(), limit),
+                _ => found.take(limit).collect(),
+            }
+        });
+        searching.await.map_err(|_| IndexError::Closed)
     }
 }
 

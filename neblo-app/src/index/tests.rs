@@ -1,8 +1,12 @@
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use neblo_behaviour::{OverlayAddr, protocol::Blob, swarm::Hit};
 
 use super::*;
 use crate::{
     content::empty_root,
+    metadata::inside::FileList,
     query::{parse, tests::any_query},
 };
 use proptest::prelude::*;
@@ -241,16 +245,16 @@ async fn no_more_rows_than_asked_for() {
     assert_eq!(index.search(query(), 0).await.unwrap().len(), 0);
 }
 
-#[test]
-fn each_publisher_of_a_root_has_its_turn() {
-    let mut database = worker::open(&Location::Memory).unwrap();
+#[tokio::test]
+async fn each_publisher_of_a_root_has_its_turn() {
+    let index = Index::open(&Location::Memory).unwrap();
     for row in 0..20 {
-        database.add(row, &file("same.txt", 7, &[])).unwrap();
+        index.add(row, file("same.txt", 7, &[])).await.unwrap();
     }
     let mut seen = BTreeSet::new();
     // A search misses a row with the chance 3/4. All 100 miss it with less than 1 in 10^12.
     for _ in 0..100 {
-        let found = database.search(&Query::Root([7; 32]), 5, Duration::from_secs(60)).unwrap();
+        let found = index.search(Query::Root([7; 32]), 5).await.unwrap();
         assert_eq!(found.len(), 5);
         seen.extend(found);
     }
@@ -269,60 +273,117 @@ async fn the_text_of_a_query_is_never_syntax() {
     assert_eq!(index.search(term, 10).await.unwrap(), NONE);
 }
 
-#[test]
-fn a_search_over_its_budget_is_stopped_and_the_next_one_works() {
-    let mut database = worker::open(&Location::Memory).unwrap();
-    for row in 0..2000 {
-        database.add(row, &file(&format!("same {row}.txt"), row, &[])).unwrap();
-    }
-    // No row matches, but the search has to check each one.
-    let query = parse("same NOT size:>=0B").unwrap();
-    let error = database.search(&query, 10, Duration::ZERO).unwrap_err();
-    assert!(matches!(error, IndexError::TooSlow), "{error}");
-    let second = Duration::from_secs(60);
-    assert_eq!(database.search(&query, 10, second).unwrap(), NONE);
-    database.add(9999, &file("more", 1, &[])).unwrap();
-}
-
 #[tokio::test]
 async fn a_full_queue_refuses_searches() {
-    // No thread reads this queue.
-    let (commands, _queue) = mpsc::channel(1);
-    let index = Index { commands };
-    let mut waiting = Box::pin(index.search(parse("first").unwrap(), 1));
-    assert!(futures::poll!(&mut waiting).is_pending());
-    let refused = index.search(parse("second").unwrap(), 1).await;
-    assert!(matches!(refused, Err(IndexError::Busy)));
+    let index = filled().await;
+    let _waiting = index.0.queue.try_acquire_many(QUEUE as u32).unwrap();
+    assert!(matches!(index.search(parse("holiday").unwrap(), 1).await, Err(IndexError::Busy)));
 }
 
 #[tokio::test]
-async fn an_unbounded_query_never_reaches_the_database() {
+async fn an_unbounded_query_is_refused() {
     let index = filled().await;
     let query = Query::Not(Box::new(Query::Term("a".into())));
     assert!(matches!(index.search(query, 1).await, Err(IndexError::Query(_))));
 }
 
+const TODAY: u32 = 20_000;
+
+fn list(listing: &mut Listing, registration: u64, payload: Vec<u8>) {
+    let (payload, subgroup) = (Blob::new(payload).unwrap(), OverlayAddr(1));
+    listing.insert(Hit { key: [0; 32], expiry_day: 0, payload, subgroup, registration, reference: None }, registration);
+}
+
+fn fill_listing() -> Listing {
+    let mut listing = Listing::default();
+    let folder = Metadata::collection("Trips".into(), [9; 32], 10, 50);
+    let files = ["photo.jpg", "photos 2024.zip", "track 1.mp3", "track 12.mp3", "Telephoto lens.pdf"];
+    for (row, name) in (1..).zip(files) {
+        list(&mut listing, row, file(name, row, &[]).encode_since(TODAY - 10 + row as u32).unwrap());
+    }
+    list(&mut listing, 6, folder.encode_since(TODAY - 30).unwrap());
+    list(&mut listing, 7, file("from the future.txt", 7, &[]).encode_since(TODAY + 99).unwrap());
+    let inside = [("coast/IMG_2041.jpg", 20), ("notes on photos.txt", 30)];
+    list(&mut listing, 8, FileList::encode_all(folder.root, inside.into_iter()).0.remove(0));
+    list(&mut listing, 9, b"no metadata".to_vec());
+    listing
+}
+
+fn find_names(listing: &Listing, query: &str, order: Order) -> Vec<String> {
+    let hits = listing.search(&parse(query).unwrap(), order, 50, query != "*", TODAY).hits.into_iter();
+    hits.map(|hit| hit.file.map_or(hit.metadata.name, |(path, _)| path)).collect()
+}
+
 #[test]
-fn a_file_starts_empty_whatever_was_there() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("index.sqlite");
-    std::fs::write(&path, b"not a database").unwrap();
-    for _ in 0..2 {
-        let mut database = worker::open(&Location::File(path.clone())).unwrap();
-        database.add(1, &file("one", 1, &[])).unwrap();
-        let query = parse("size:>=0B").unwrap();
-        assert_eq!(database.search(&query, 9, Duration::from_secs(60)).unwrap(), [1]);
+fn a_user_finds_parts_of_words_and_files_inside_folders() {
+    let mut listing = fill_listing();
+    for (query, names) in [
+        ("photo", &["photo.jpg", "Telephoto lens.pdf", "photos 2024.zip", "notes on photos.txt"][..]),
+        ("photo NOT lens type:zip", &["photos 2024.zip"]),
+        ("\"photo\"", &["photo.jpg"]),
+        ("track 1", &["track 1.mp3"]),
+        ("tr", &["track 12.mp3", "track 1.mp3", "Trips"]),
+        ("img_204", &["coast/IMG_2041.jpg"]),
+        ("coast type:image size:=20", &["coast/IMG_2041.jpg"]),
+        ("metadata", &[]),
+    ] {
+        assert_eq!(find_names(&listing, query, Order::Date), names, "{query}");
+    }
+    assert_eq!(listing.list_files([9; 32]).len(), 2);
+    // A list without its folder finds nothing.
+    listing.remove((OverlayAddr(1), 6));
+    assert!(find_names(&listing, "img", Order::Date).is_empty());
+}
+
+#[test]
+fn everything_comes_in_the_order_that_the_user_wants() {
+    let listing = fill_listing();
+    let ends = |order| {
+        let names = find_names(&listing, "*", order);
+        assert_eq!(names.len(), 7);
+        [names[0].clone(), names[6].clone()]
+    };
+    assert_eq!(ends(Order::Date), ["Telephoto lens.pdf", "from the future.txt"]);
+    assert_eq!(ends(Order::Size), ["Trips", "photo.jpg"]);
+    assert_eq!(ends(Order::Kind), ["Trips", "from the future.txt"]);
+    assert!(listing.search(&parse("*").unwrap(), Order::Date, 6, false, TODAY).is_cut);
+}
+
+/// Reads this process's memory in KiB, on Linux.
+fn read_memory() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
+    line.trim_end_matches("kB").trim().parse().unwrap()
+}
+
+#[test]
+#[ignore = "measures: cargo test --release -p neblo-app --lib index::tests::measure -- --ignored --nocapture"]
+fn measure_a_full_catalogue() {
+    let (mut listing, before, mut rows) = (Listing::default(), read_memory(), 0);
+    for size in [100, 1_000, 100_000] {
+        for nth in rows..size {
+            let root = *blake3::hash(&u64::to_be_bytes(nth)).as_bytes();
+            let name = format!("Holiday {} IMG_{nth:06}.jpg", 1_990 + nth % 37);
+            list(&mut listing, nth, Metadata::file(name, root, 4_000_000).encode_since(TODAY).unwrap());
+        }
+        rows = size;
+        let memory = read_memory() - before;
+        let times = ["000077", "*"].map(|query| {
+            let began = Instant::now();
+            assert!(!find_names(&listing, query, Order::Date).is_empty());
+            began.elapsed()
+        });
+        println!("{size} publications: {memory} KiB with their payloads; a rare word, and the newest 50: {times:.2?}");
     }
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
     #[test]
-    fn every_valid_query_is_valid_sql(query in any_query()) {
-        if query.check().is_ok() {
-            let mut database = worker::open(&Location::Memory).unwrap();
-            database.add(1, &file("holiday.jpg", 1, &[("k", "v")])).unwrap();
-            database.search(&query, 10, Duration::from_secs(60)).unwrap();
+    fn parts_of_words_find_all_that_whole_words_find(query in any_query()) {
+        let entry = Entry::new(&file("holiday.jpg", 1, &[("k", "v")]));
+        if query.check().is_ok() && Matcher::new(&query, Strictness::Words).matches(&entry) {
+            prop_assert!(Matcher::new(&query, Strictness::Parts).matches(&entry));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Searches, as a small typed tree that can be sent to leaders.
 //!
-//! A leader never passes text from the network to its database. It gets this tree and checks it against the same limits.
+//! A leader never parses text from the network. It gets this tree and checks it against the same limits.
 
 mod parse;
 mod wire;

@@ -2,6 +2,7 @@
 
 mod alone;
 mod background;
+mod catalogue;
 mod circles;
 mod drives;
 mod endings;

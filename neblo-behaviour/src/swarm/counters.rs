@@ -29,6 +29,8 @@ counters! {
     sent_frames_subgroup,
     sent_frames_path,
     sent_frames_directory,
+    sent_frames_catalogue,
+    sent_frames_line,
     /// Bytes of frames sent, by protocol part.
     sent_bytes_link,
     sent_bytes_ring,
@@ -36,12 +38,16 @@ counters! {
     sent_bytes_subgroup,
     sent_bytes_path,
     sent_bytes_directory,
+    sent_bytes_catalogue,
+    sent_bytes_line,
     /// Frames of kinds that this version does not know.
     frames_unknown,
     /// Frames dropped because their lane was full.
     frames_dropped,
     /// Connections closed because the peer broke the protocol.
     violations,
+    /// Queries of the program that leaders have got.
+    lookups,
     dials,
     dials_failed,
     streams_asked,
@@ -65,6 +71,8 @@ impl Counters {
             "subgroup" => (&self.sent_frames_subgroup, &self.sent_bytes_subgroup),
             "path" => (&self.sent_frames_path, &self.sent_bytes_path),
             "directory" => (&self.sent_frames_directory, &self.sent_bytes_directory),
+            "catalogue" => (&self.sent_frames_catalogue, &self.sent_bytes_catalogue),
+            "line" => (&self.sent_frames_line, &self.sent_bytes_line),
             _ => return,
         };
         count(frames);

@@ -1,5 +1,5 @@
 // Look around: everything that friends share, narrowed with each letter.
-// Leaders can read the words of a search. So the page asks them for everything, and filters here.
+// The node answers from its catalogue. If that is partial, leaders read the words of a search, so the page sends them only on request.
 
 import { post, stream } from '../api.js';
 import { h } from '../dom.js';
@@ -10,9 +10,9 @@ import { button, empty, facts, fileName, heading, icon, problemAt, row } from '.
 import { download, downloadRow } from './downloads.js';
 import { connect } from './services.js';
 
-/** Average time between two lists. Each pause is random, so that leaders see no rhythm. */
-const REFRESH_AFTER = 20_000;
-const RETRY_AFTER = 3000;
+/** Average time between two lists that leaders are asked for. Each pause is random, so that they see no rhythm. */
+const ASK_AGAIN_AFTER = 20_000;
+const REFRESH_AFTER = 3000;
 /** Rows that one click adds. */
 const STEP = 100;
 
@@ -21,8 +21,10 @@ const byName = new Intl.Collator(texts.language, { numeric: true }).compare;
 
 let typed = '';
 let shown = STEP;
-/** The last answer to a search for everything, and to one for words. */
+/** The last answer to a search for everything, to one while typing, and to one that may go to leaders. */
 let everything = null;
+let narrowed = null;
+let isNarrowing = false;
 let asked = null;
 let refreshAt = 0;
 let listProblem = null;
@@ -30,16 +32,16 @@ let ownRoots = '';
 /** The open folders, by link. Each has its files, and the path that the user is at. */
 const folders = new Map();
 
-async function search(query) {
+async function search(query, is_typing = false) {
   const answer = { query, hits: [], isCut: false };
-  for await (const event of stream('/v1/search', { query, limit: 1000, timeout_ms: 10_000 })) {
+  for await (const event of stream('/v1/search', { query, limit: 1000, timeout_ms: 10_000, is_typing, looks_inside: query !== '*' })) {
     if (event.event === 'hit' && !event.is_outdated) answer.hits.push(event);
-    if (event.event === 'done') Object.assign(answer, { isCut: event.more, isPartial: event.answered < event.asked });
+    if (event.event === 'done') Object.assign(answer, { isCut: event.more, isAtHome: event.is_at_home, isPartial: event.answered < event.asked });
   }
   for (const hit of answer.hits) {
     hit.words = fold([hit.name, texts.kinds[findKind(hit.name, hit.collection)], ...Object.entries(hit.tags).flat()].join(' '));
   }
-  answer.hits.sort((a, b) => (b.since_day ?? 0) - (a.since_day ?? 0) || byName(a.name, b.name));
+  if (!answer.isAtHome) answer.hits.sort((a, b) => (b.since_day ?? 0) - (a.since_day ?? 0) || byName(a.name, b.name));
   return answer;
 }
 
@@ -50,8 +52,21 @@ async function refresh() {
   } catch (problem) {
     listProblem = problem;
   }
-  refreshAt = performance.now() + (listProblem ? RETRY_AFTER : REFRESH_AFTER * (0.5 + Math.random()));
+  refreshAt = performance.now() + (listProblem || everything.isAtHome ? REFRESH_AFTER : ASK_AGAIN_AFTER * (0.5 + Math.random()));
   redraw();
+  narrow();
+}
+
+/** Lets the node search for the typed words, one search at a time. It also finds files inside folders. */
+async function narrow() {
+  const query = typed;
+  if (isNarrowing || !query.trim() || findLink()) return;
+  isNarrowing = true;
+  // Half a query may be invalid. The list then narrows by names alone.
+  narrowed = await search(query, true).catch(() => null);
+  isNarrowing = false;
+  redraw();
+  if (query !== typed) narrow();
 }
 
 listen('poll', () => {
@@ -104,11 +119,12 @@ function folderContents(hit, folder) {
 const moreButton = (hidden, show) => hidden > 0 && button(words.more(hidden), () => (show(), redraw()), { look: 'wide' });
 
 function hitRow(hit) {
-  const { link, name, size, root, collection } = hit;
+  const { link, name, size, collection, inside } = hit;
+  const root = inside ? undefined : hit.root;
   const folder = folders.get(link);
   return downloadRow({ target: link, name, size, root, isFolder: collection, isOwn: state.publications.some(it => it.root === root) }, {
     title: collection ? opener(name, () => toggleFolder(link), String(Boolean(folder))) : null,
-    facts: [hit.since_day && formatDay(hit.since_day), ...Object.entries(hit.tags).slice(0, 3).map(([key, value]) => h('bdi.tag', {}, `${key}: ${value}`))],
+    facts: [inside && h('bdi', {}, words.inside(inside)), hit.since_day && formatDay(hit.since_day), ...Object.entries(hit.tags).slice(0, 3).map(([key, value]) => h('bdi.tag', {}, `${key}: ${value}`))],
     below: folder && folderContents(hit, folder),
   });
 }
@@ -135,7 +151,7 @@ function submit(event) {
   event.preventDefault();
   const link = findLink();
   if (link) isInvitation(link) || useLink(link);
-  else if (everything?.isCut && typed.trim()) act('search', async () => (asked = await search(typed)));
+  else if (everything?.isCut && !everything.isAtHome && typed.trim()) act('search', async () => (asked = await search(typed)));
 }
 
 function results() {
@@ -144,8 +160,10 @@ function results() {
   if (!everything && !state.status.ready) return empty('friends', words.waiting, words.waitingNext);
   if (!everything) return listProblem ? empty('moon', words.noAnswer, words.noAnswerNext) : empty('search', words.loading, '');
   const parts = fold(typed).split(/\s+/).filter(Boolean);
-  const hits = asked?.query === typed ? asked.hits : everything.hits.filter(hit => parts.every(part => hit.words.includes(part)));
-  const mayAsk = everything.isCut && parts.length > 0 && asked?.query !== typed;
+  const listed = everything.hits.filter(hit => parts.every(part => hit.words.includes(part)));
+  const found = [asked, narrowed].flatMap(answer => (answer?.query === typed ? answer.hits : []));
+  const hits = [...new Map([...listed, ...found].map(hit => [hit.link, hit])).values()];
+  const mayAsk = everything.isCut && !everything.isAtHome && parts.length > 0 && asked?.query !== typed;
   const isStale = listProblem || !state.status.ready;
   return [
     h('p.summary', { role: 'status' }, hits.length > 0 && words.count(hits.length), ' ',
@@ -164,6 +182,7 @@ export function lookView() {
   const oninput = event => {
     [typed, shown] = [event.target.value, STEP];
     redraw();
+    narrow();
   };
   return [
     heading(texts.views.look, words.lead),

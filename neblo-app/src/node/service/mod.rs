@@ -3,7 +3,8 @@
 //! | a node | in |
 //! |---|---|
 //! | publishes files, and serves them | `publications` |
-//! | searches, and answers searches as a leader | `search`, `directory` |
+//! | searches in the catalogue, and at leaders if that is partial | `catalogue`, `search` |
+//! | answers searches as a leader | `directory` |
 //! | downloads | `downloads` |
 //! | exposes local ports, and connects to those of others | `tunnels` |
 //! | hides when its publications, downloads and ports return after a start | `comeback` |
@@ -14,6 +15,7 @@
 //! | reports its state, and what is wrong | `status`, `failure` |
 //! | invites friends, and takes invitations back | `invite`, `codes` |
 
+mod catalogue;
 mod codes;
 mod comeback;
 mod directory;
@@ -75,6 +77,7 @@ struct Inner {
     allows_weak: watch::Sender<Option<bool>>,
     served_streams: Arc<served_streams::ServedStreams>,
     tunnels: Tunnels,
+    catalogue: catalogue::HomeCatalogue,
     last_search: search::LastSearch,
     /// Each running download to disk holds a permit.
     download_turns: Arc<Semaphore>,
@@ -105,6 +108,7 @@ impl Service {
             allows_weak: watch::Sender::new(config.paths.allow_weak),
             served_streams: Arc::default(),
             tunnels: Tunnels::default(),
+            catalogue: catalogue::HomeCatalogue::default(),
             last_search: search::LastSearch::default(),
             download_turns: Arc::new(Semaphore::new(MAX_AT_ONCE)),
             upload: RateLimiter::new(config.limits.upload_rate.bytes()),
@@ -119,6 +123,7 @@ impl Service {
         // Runs before anything is published, because publishing writes a hash tree before the row that uses it.
         service.remove_unused().await;
         let tasks = vec![
+            tokio::spawn(service.clone().keep_catalogue(service.open_catalogue().await)).abort_handle(),
             tokio::spawn(service.clone().keep_directory(index)).abort_handle(),
             tokio::spawn(service.clone().keep_serving()).abort_handle(),
             tokio::spawn(service.clone().keep_offering()).abort_handle(),
@@ -137,6 +142,7 @@ impl Service {
         self.0.stopping.cancel();
         // Each saves the data that has arrived.
         self.wait_for_downloads().await;
+        self.save_catalogue().await;
     }
 
     /// Limits the download rate until the next start.

@@ -1,26 +1,34 @@
-//! Searches: sends hits as leaders answer, one for each content.
+//! Searches in the catalogue, and asks leaders only if that is partial. Each content becomes one hit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
-use neblo_behaviour::{protocol::interface::Hit, swarm::LookupEvent};
+use neblo_behaviour::{
+    protocol::interface::Hit,
+    swarm::{CatalogueState, LookupEvent},
+};
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::Instant};
 
-use super::{Service, failure, tunnels::exposures};
+use super::{Service, failure};
 use crate::{
     api::{CommandSearchEvent, CommandSearchRequest, SearchEvent, SearchHit, SearchRequest},
-    codes::link::{Kind, Link},
+    codes::link::{Inside, Kind},
     content::Root,
-    metadata::{Metadata, versions::is_version_tag},
+    index::Finding,
+    metadata::{Metadata, media_type_of, versions::is_version_tag},
     problem::{Code, Problem},
     query,
 };
 
 /// Most hits that a leader sends.
 const MAX_HITS_OF_LEADER: usize = 256;
+/// Time for which a search waits while the catalogue loads, even if it has hits already.
+const LOADS_WITHIN: Duration = Duration::from_secs(3);
+const ASKS_LEADERS: &str = "other computers read the words of this search, but not who typed them: some run an older version of \
+                            NEBLO, or too much is shared to keep it all here";
 
 /// The leaders of a search, counted.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,7 +49,7 @@ impl LeaderCount {
 #[derive(Debug, Default)]
 pub(super) struct LastSearch(Mutex<Option<NumberedHits>>);
 
-type NumberedHits = Arc<Mutex<Vec<Link>>>;
+type NumberedHits = Arc<Mutex<Vec<String>>>;
 
 impl LastSearch {
     /// Begins a new search, whose hits replace those of the last one.
@@ -49,7 +57,7 @@ impl LastSearch {
         self.0.lock().insert(NumberedHits::default()).clone()
     }
 
-    fn find(&self, number: usize) -> Result<Link, Problem> {
+    fn find(&self, number: usize) -> Result<String, Problem> {
         let refuse = |why: String| Err(Problem::new(Code::NotFound, why).hint("search again: neblo search"));
         let Some(hits) = self.0.lock().clone() else {
             return refuse(format!("nothing has the number {number}: nobody has searched since this node started"));
@@ -67,6 +75,8 @@ impl LastSearch {
 #[derive(Debug, Default)]
 struct Found {
     roots: BTreeSet<Root>,
+    /// Their number, with files inside folders.
+    count: usize,
     /// Where to remember them, if the user sees their numbers.
     numbered: Option<NumberedHits>,
     /// Whether there are more hits than the user wants.
@@ -76,7 +86,7 @@ struct Found {
 }
 
 impl Service {
-    /// Searches all leaders. [`SearchEvent`] lists the events.
+    /// Searches all that is shared. [`SearchEvent`] lists the events.
     pub async fn search(&self, request: SearchRequest, events: mpsc::Sender<SearchEvent>) -> Result<(), Problem> {
         let (sender, mut found) = mpsc::channel::<CommandSearchEvent>(1);
         let forward = async {
@@ -95,38 +105,126 @@ impl Service {
         request: CommandSearchRequest,
         events: mpsc::Sender<CommandSearchEvent>,
     ) -> Result<(), Problem> {
-        let CommandSearchRequest { request, numbered } = request;
-        let query = query::parse(&request.query)
+        let query = query::parse(&request.request.query)
             .map_err(|error| Problem::usage(error.to_string()).hint("`neblo search --help` explains queries"))?;
-        self.check_nodes("search", request.allow_weak).await?;
+        self.check_nodes("search", request.request.allow_weak).await?;
         if let Some(message) = self.check_anonymity().await? {
             let _reader_gone = events.send(SearchEvent::Warning { message }.into()).await;
         }
         let began = Instant::now();
-        let mut found = Found { numbered: numbered.then(|| self.0.last_search.begin()), ..Found::default() };
-        let asked = self.send_hits(&query, &request, &events, &mut found).await;
-        let mut leaders = asked.map_err(|problem| self.find_cause("search", problem))?;
-        // Many people type the beginning of a word, or `photo` for `photos`.
-        if found.roots.is_empty()
-            && leaders.all_answered()
-            && let Some(wider) = query.widen()
-            && let Ok(count) = self.send_hits(&wider, &request, &events, &mut found).await
-        {
-            leaders = count;
+        let mut found = Found { numbered: request.numbered.then(|| self.0.last_search.begin()), ..Found::default() };
+        let state = self.search_at_home(&query, &request, &events, &mut found).await?;
+        // The catalogue counts as one leader.
+        let mut leaders = LeaderCount { answered: u32::from(state == CatalogueState::Whole), asked: 1 };
+        if state == CatalogueState::Partial && !request.is_typing && !found.exceeds_limit {
+            let asked = self.search_at_leaders(&query, &request.request, &events, &mut found).await;
+            leaders = asked.map_err(|problem| self.find_cause("search", problem))?;
+        } else if state == CatalogueState::Loading && found.count == 0 {
+            let silent =
+                Problem::new(Code::Unreachable, "cannot search: the list of what is shared has not arrived yet");
+            return Err(self.find_cause("search", silent.hint("`neblo status` shows how the node is connected")));
         }
         let done = SearchEvent::Done {
-            hits: found.roots.len(),
+            hits: found.count,
             more: found.exceeds_limit || found.is_cut,
             answered: leaders.answered,
             asked: leaders.asked,
             milliseconds: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
         };
-        let _reader_gone = events.send(done.into()).await;
+        let _reader_gone =
+            events.send(CommandSearchEvent { is_at_home: state != CatalogueState::Partial, ..done.into() }).await;
         Ok(())
     }
 
+    /// Sends the hits in the catalogue to the user. Returns how much of the network it covers.
+    async fn search_at_home(
+        &self,
+        query: &query::Query,
+        request: &CommandSearchRequest,
+        events: &mpsc::Sender<CommandSearchEvent>,
+        found: &mut Found,
+    ) -> Result<CatalogueState, Problem> {
+        let (catalogue, began) = (&self.0.catalogue, Instant::now());
+        let CommandSearchRequest { order, looks_inside, preview, is_typing, .. } = *request;
+        let (limit, today, window) = (clamp_limit(&request.request), self.today(), clamp_window(&request.request));
+        let search = async || {
+            let query = query.clone();
+            catalogue.read(move |listing| listing.search(&query, order, limit, looks_inside, today)).await
+        };
+        let mut state = catalogue.wait_until_loaded(began + window.min(LOADS_WITHIN)).await;
+        if !is_typing {
+            catalogue.wait_until_calm().await;
+        }
+        let mut findings = search().await?;
+        // The file may be on its way here.
+        if findings.hits.is_empty()
+            && !is_typing
+            && (state == CatalogueState::Loading || catalogue.wait_for_change().await)
+        {
+            state = catalogue.wait_until_loaded(began + window).await;
+            catalogue.wait_until_calm().await;
+            findings = search().await?;
+        }
+        found.exceeds_limit = findings.is_cut;
+        for finding in findings.hits {
+            let (root, is_folder) =
+                (finding.metadata.root, finding.file.is_none() && finding.metadata.kind == Kind::Collection);
+            let mut event = self.record_hit(finding, found);
+            if is_folder && preview > 0 {
+                let files = catalogue.read(move |listing| listing.list_files(root)).await?;
+                (event.files, event.first_files) = (files.len(), files.into_iter().take(preview).collect());
+            }
+            if events.send(event).await.is_err() {
+                break;
+            }
+        }
+        Ok(state)
+    }
+
+    /// Sends the hits of all leaders to the user, unless the catalogue had them.
+    async fn search_at_leaders(
+        &self,
+        query: &query::Query,
+        request: &SearchRequest,
+        events: &mpsc::Sender<CommandSearchEvent>,
+        found: &mut Found,
+    ) -> Result<LeaderCount, Problem> {
+        // The paper's policy has no catalogue, and its user has chosen that.
+        if request.query.trim() != "*" && self.config().paths.policy == crate::config::Policy::Hardened {
+            let _reader_gone = events.send(SearchEvent::Warning { message: ASKS_LEADERS.to_owned() }.into()).await;
+        }
+        let leaders = self.send_hits(query, request, events, found).await?;
+        // Leaders know only whole words and their beginnings. Many people type `photo` for `photos`.
+        match query.widen().filter(|_| found.count == 0 && leaders.all_answered()) {
+            Some(wider) => Ok(self.send_hits(&wider, request, events, found).await.unwrap_or(leaders)),
+            None => Ok(leaders),
+        }
+    }
+
+    /// Counts a hit, and describes it for the user.
+    fn record_hit(&self, finding: Finding, found: &mut Found) -> CommandSearchEvent {
+        let Finding { metadata, since_day, is_outdated, file } = finding;
+        let mut hit = describe_hit(&metadata, &self.config().network);
+        let inside = file.map(|(path, size)| {
+            let (above, name) =
+                path.rsplit_once('/').map_or((String::new(), &*path), |(above, name)| (format!("/{above}"), name));
+            (hit.name, hit.size, hit.media_type, hit.collection) = (name.to_owned(), size, media_type_of(name), false);
+            hit.link = Inside { folder: metadata.link(&self.config().network), path }.to_string();
+            hit.tags.clear();
+            format!("{}{above}", metadata.name)
+        });
+        if inside.is_none() {
+            found.roots.insert(metadata.root);
+        }
+        found.count += 1;
+        if let Some(numbered) = &found.numbered {
+            numbered.lock().push(hit.link.clone());
+        }
+        CommandSearchEvent { since_day, is_outdated, inside, ..SearchEvent::Hit(hit).into() }
+    }
+
     /// The link of a numbered hit.
-    pub(crate) fn find_hit(&self, number: usize) -> Result<Link, Problem> {
+    pub(crate) fn find_hit(&self, number: usize) -> Result<String, Problem> {
         self.0.last_search.find(number)
     }
 
@@ -139,7 +237,7 @@ impl Service {
         found: &mut Found,
     ) -> Result<LeaderCount, Problem> {
         // One extra hit shows whether there are more.
-        let wanted = request.limit.clamp(1, 1000).saturating_add(1);
+        let wanted = clamp_limit(request).saturating_add(1);
         let leaders = self.send_hits_once(query, wanted, request, events, found).await?;
         // Copies of one file may have taken the places of other files.
         if found.is_cut && !found.exceeds_limit && wanted < MAX_HITS_OF_LEADER {
@@ -158,8 +256,7 @@ impl Service {
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<LeaderCount, Problem> {
-        let limit = request.limit.clamp(1, 1000);
-        let window = Duration::from_millis(request.timeout_ms.clamp(100, 3_600_000));
+        let (limit, window) = (clamp_limit(request), clamp_window(request));
         let encoded = query.encode().map_err(|error| Problem::usage(format!("cannot send this query: {error}")))?;
         let mut lookup =
             self.handle().lookup(encoded, u16::try_from(wanted).unwrap_or(u16::MAX), window, request.allow_weak);
@@ -193,23 +290,17 @@ impl Service {
             }
             for (hit, metadata) in hits {
                 // Publications of one content become one hit, because the link names only the content.
-                let is_file = metadata.media_type != exposures::MEDIA_TYPE && !metadata.is_changed();
-                if !is_file || found.roots.contains(&metadata.root) {
+                if !metadata.is_listed() || found.roots.contains(&metadata.root) {
                     continue;
                 }
-                if found.roots.len() >= limit {
+                if found.count >= limit {
                     found.exceeds_limit = true;
                     break;
                 }
-                found.roots.insert(metadata.root);
-                if let Some(numbered) = &found.numbered {
-                    numbered.lock().push(metadata.link(&self.config().network));
-                }
-                let event = SearchEvent::Hit(describe_hit(&metadata, &self.config().network));
                 // A day in the future is wrong.
-                let is_outdated = is_outdated(&metadata);
                 let since_day = Metadata::decode_since(&hit.payload).filter(|day| *day <= self.today());
-                if events.send(CommandSearchEvent { event, since_day, is_outdated }).await.is_err() {
+                let finding = Finding { is_outdated: is_outdated(&metadata), metadata, since_day, file: None };
+                if events.send(self.record_hit(finding, found)).await.is_err() {
                     return Ok(leaders);
                 }
             }
@@ -222,6 +313,14 @@ impl Service {
         found.is_cut = seen.values().any(|hits| hits.len() >= wanted.min(MAX_HITS_OF_LEADER));
         Ok(leaders)
     }
+}
+
+fn clamp_limit(request: &SearchRequest) -> usize {
+    request.limit.clamp(1, 1000)
+}
+
+fn clamp_window(request: &SearchRequest) -> Duration {
+    Duration::from_millis(request.timeout_ms.clamp(100, 3_600_000))
 }
 
 fn describe_hit(metadata: &Metadata, network: &str) -> SearchHit {

@@ -42,6 +42,7 @@ impl Service {
         let circle = self.describe_circle().await?;
         let is_removed = circle.as_ref().is_some_and(|circle| circle.is_removed);
         let trouble = if is_removed { Some(explain_removal()) } else { self.find_trouble() };
+        let (lists, lists_held) = self.0.offers.count_lists();
         Ok(Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             peer_id: net.peer_id().to_string(),
@@ -59,8 +60,8 @@ impl Service {
             trouble: trouble.map(|trouble| trouble.message),
             ring,
             subgroup,
-            publications: status.publications,
-            publications_held: status.publications_held,
+            publications: status.publications.saturating_sub(lists),
+            publications_held: status.publications_held.saturating_sub(lists_held),
             paths,
             anonymity_set: status.carriers,
             odds_of_exposure: (self.config().paths.policy == Policy::Hardened && status.carriers > 0)

@@ -98,8 +98,7 @@ fn a_liar_is_first_relay_no_more_often_than_the_status_says() {
         println!(
             "speeds {states_speeds}: the liar is first, middle and last relay of {his:.2?}; the status says {stated:.2}"
         );
-        // Members that join while there are few others draw among those. He is one of the first.
-        assert!(his[0] < stated + 0.12 && stated <= 2.5 / 12.0);
+        assert!(his[0] < stated + 0.04 && stated <= 2.5 / 12.0);
     }
 }
 

@@ -15,6 +15,7 @@ use super::catalogue::RowFilter;
 use super::commands::{CancelGuard, Pending, Request};
 use crate::protocol::interface::{CatalogueState, Command, Failure, ShelfRow};
 use crate::protocol::leader_rpc::LONGEST_WINDOW;
+use crate::swarm::counters::count;
 use crate::swarm::event::LookupEvent;
 use crate::swarm::timeout::create_delay;
 
@@ -80,6 +81,7 @@ impl Handle {
                     return Ok(());
                 }
             }
+            count(&this.shared.counters.lookups);
             this.submit(Request::Run { token, command, pending: Pending::Lookup(sender) }).await
         };
         let sent = Some(sending.boxed());

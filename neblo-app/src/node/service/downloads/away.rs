@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Shortest and longest pause between lookups while all publishers are away. In between, it is a tenth of the time that they have been
-/// away. Tuned by hand: a laptop that slept for an hour is found within six minutes, and each lookup reaches all leaders.
+/// away. Tuned by hand: a laptop that slept for an hour is found within six minutes, and a lookup may reach all leaders.
 const LOOK_FOR_PUBLISHER: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(600)];
 /// Time after its start at which a download stops waiting for publishers. A publication lasts as long, unless it is renewed.
 const WAIT_FOR_PUBLISHER: Duration = Duration::from_secs(30 * 24 * 60 * 60);

@@ -184,10 +184,11 @@ impl Service {
         Ok(found.and_then(|(link, inside)| Some((link.parse().ok()?, Inside::read(&inside)?))))
     }
 
-    /// Asks leaders for the link of a root.
+    /// Finds the link of a root.
     pub(super) async fn find_link(&self, root: Root, allow_weak: bool) -> Result<(Link, Vec<Hit>), Problem> {
         self.check_nodes("fetch", allow_weak).await?;
         let Found { publishers: found, has_changed, is_unanswered } = self.find(root, allow_weak).await?;
+        let found: Vec<_> = found.into_iter().filter_map(|(hit, metadata)| Some((hit, metadata?))).collect();
         if found.is_empty() {
             self.check_for_change(root, allow_weak, has_changed).await?;
         }

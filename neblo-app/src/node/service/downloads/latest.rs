@@ -30,9 +30,8 @@ impl Service {
             return Err(Problem::usage(LinkError::ForeignNetwork { link: network, here }.to_string()));
         }
         self.check_nodes("fetch", allow_weak).await?;
-        // Only queries with words can be too long.
-        let query = find_signed(&key).encode().unwrap_or_default();
-        let mut lookup = self.handle().lookup(query, LIMIT, WINDOW, allow_weak);
+        self.0.catalogue.wait_until_calm().await;
+        let mut lookup = self.search_tag(find_signed(&key), LIMIT, WINDOW, allow_weak);
         let mut latest: Option<(SignedVersion, Metadata)> = None;
         while let Some(event) = lookup.next().await {
             match event {

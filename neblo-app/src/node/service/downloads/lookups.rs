@@ -1,14 +1,15 @@
-//! Asks who offers some content, and whether there is a newer version of it.
+//! Finds who offers some content, and whether there is a newer version of it. Leaders are asked only if the catalogue is partial.
 
 use std::time::Duration;
 
 use futures::StreamExt;
+use memchr::memmem;
 use neblo_behaviour::protocol::interface::{Failure, Hit, in_turn};
-use neblo_behaviour::swarm::{Finder, LookupEvent};
+use neblo_behaviour::swarm::{Finder, Lookup, LookupEvent};
 
 use crate::{
     content::Root,
-    metadata::{Metadata, versions::find_newer},
+    metadata::{Metadata, unlisted::is_unlisted_row, versions::find_newer},
     node::service::{Service, failure},
     problem::{Code, Problem},
     query::Query,
@@ -23,7 +24,8 @@ const LIMIT: u16 = 20;
 
 /// The answers to a lookup of some content.
 pub(super) struct Found {
-    pub(super) publishers: Vec<(Hit, Metadata)>,
+    /// An unlisted publication has no metadata.
+    pub(super) publishers: Vec<(Hit, Option<Metadata>)>,
     /// Whether a publisher says that its source has changed.
     pub(super) has_changed: bool,
     /// Whether no leader has answered.
@@ -36,7 +38,11 @@ impl Found {
         let found = finder.found();
         let hits = in_turn(&mut rand::rng(), found.hits.clone(), |hit| hit.subgroup);
         Self {
-            publishers: hits.into_iter().filter_map(|hit| read_metadata(&hit, root).map(|it| (hit, it))).collect(),
+            publishers: hits
+                .into_iter()
+                .map(|hit| (read_metadata(&hit, root), hit))
+                .map(|(it, hit)| (hit, it))
+                .collect(),
             has_changed: found.others.iter().any(|hit| read_metadata(hit, root).is_some()),
             is_unanswered: found.answered == 0 && found.asked > 0,
         }
@@ -76,7 +82,7 @@ impl Service {
     }
 
     async fn find_newer(&self, root: &Root, allow_weak: bool) -> Option<Metadata> {
-        let mut lookup = self.handle().lookup(find_newer(root).encode().ok()?, LIMIT, WINDOW_AGAIN, allow_weak);
+        let mut lookup = self.search_tag(find_newer(root), LIMIT, WINDOW_AGAIN, allow_weak);
         while let Some(LookupEvent::Hits { hits, .. }) = lookup.next().await {
             let mut found = hits.iter().filter_map(|hit| Metadata::decode(&hit.payload).ok());
             // A leader may send hits for other content.
@@ -87,14 +93,31 @@ impl Service {
         None
     }
 
+    /// Finds publications with a tag that names a version. Others may be among the hits.
+    pub(super) fn search_tag(&self, tag: Query, limit: u16, window: Duration, allow_weak: bool) -> Lookup {
+        // Only queries with words can be too long.
+        let query = tag.encode().unwrap_or_default();
+        let key = memmem::Finder::new(if let Query::Tag { key, .. } = &tag { key.as_str() } else { "" }).into_owned();
+        let handle = self.handle().clone().with_weak_anonymity(allow_weak);
+        handle.search(query, limit, window, move |row| key.find(&row.payload).is_some())
+    }
+
     /// Creates a finder for the publishers of `root`.
     pub(super) fn create_finder(&self, root: Root) -> Finder {
         // Only queries with words can be too long.
         let query = Query::Root(root).encode().unwrap_or_default();
-        self.handle().find(query, LIMIT, move |hit| read_metadata(hit, &root).is_some_and(|it| !it.is_changed()))
+        let fits = move |hit: &Hit| {
+            is_unlisted_row(&hit.payload, &root, &hit.key)
+                || read_metadata(hit, &root).is_some_and(|it| !it.is_changed())
+        };
+        let has_root = memmem::Finder::new(&root).into_owned();
+        self.handle().find(query, LIMIT, fits).with_catalogue(move |row| {
+            let is_listed = has_root.find(&row.payload).is_some() && Metadata::decode(&row.payload).is_ok();
+            is_listed || is_unlisted_row(&row.payload, &root, &row.key)
+        })
     }
 
-    /// Asks leaders once for publications of `root`.
+    /// Looks once for publications of `root`.
     pub(super) async fn find(&self, root: Root, allow_weak: bool) -> Result<Found, Problem> {
         let mut finder = self.create_finder(root);
         finder.set_weak_anonymity(allow_weak);

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use neblo_behaviour::swarm::{Offer, OfferState, PublicationId};
+use neblo_behaviour::swarm::{OfferState, PublicationId};
 use parking_lot::Mutex;
 
+use super::rows::OfferedRows;
 use crate::store::PublicationRow;
 
 /// The offers of each publication. While one is renewed, it has two. Removing an offer withdraws it.
@@ -15,14 +16,14 @@ pub(super) struct Announcements(Mutex<Maps>);
 #[derive(Debug, Default)]
 struct Maps {
     rows: BTreeMap<PublicationId, PublicationRow>,
-    offers: BTreeMap<PublicationRow, BTreeMap<PublicationId, Offer>>,
+    offers: BTreeMap<PublicationRow, BTreeMap<PublicationId, OfferedRows>>,
 }
 
 impl Announcements {
-    pub(super) fn add(&self, row: PublicationRow, offer: Offer) {
+    pub(super) fn add(&self, row: PublicationRow, rows: OfferedRows) {
         let mut maps = self.0.lock();
-        maps.rows.insert(offer.id(), row);
-        maps.offers.entry(row).or_default().insert(offer.id(), offer);
+        maps.rows.insert(rows.offer.id(), row);
+        maps.offers.entry(row).or_default().insert(rows.offer.id(), rows);
     }
 
     /// Withdraws the offers of a publication whose ids `is_meant` selects.
@@ -53,10 +54,17 @@ impl Announcements {
         self.0.lock().offers.get(&row).into_iter().flat_map(BTreeMap::keys).copied().collect()
     }
 
+    /// Counts the rows that only list the files of folders, and those of them that a leader holds.
+    pub(super) fn count_lists(&self) -> (usize, usize) {
+        let maps = self.0.lock();
+        let lists = || maps.offers.values().flat_map(BTreeMap::values).flat_map(|rows| &rows.lists);
+        (lists().count(), lists().filter(|list| list.state() == OfferState::Held).count())
+    }
+
     /// Returns the state of the best offer of a publication.
     pub(super) fn state(&self, row: PublicationRow) -> OfferState {
         let maps = self.0.lock();
-        let states = maps.offers.get(&row).into_iter().flat_map(BTreeMap::values).map(Offer::state);
+        let states = maps.offers.get(&row).into_iter().flat_map(BTreeMap::values).map(|rows| rows.offer.state());
         states.max_by_key(|state| *state == OfferState::Held).unwrap_or(OfferState::Announcing)
     }
 }

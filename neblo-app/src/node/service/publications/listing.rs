@@ -67,8 +67,10 @@ impl Service {
             Ok((all, upkeep))
         };
         let (all, upkeep) = self.store().run(read).await?;
-        let described = self.describe_publications(all).await.into_iter();
-        let list = |(publication, upkeep): (api::Publication, Upkeep)| ListedPublication {
+        let unlisted: Vec<_> = all.iter().map(|it| it.metadata.is_unlisted()).collect();
+        let described = self.describe_publications(all).await.into_iter().zip(unlisted);
+        let list = |((publication, unlisted), upkeep): ((api::Publication, bool), Upkeep)| ListedPublication {
+            unlisted,
             share_link: match upkeep.signer {
                 Some(signer) => FollowLink { network: self.config().network.clone(), key: signer.key() }.to_string(),
                 None => to_short(&publication.link),

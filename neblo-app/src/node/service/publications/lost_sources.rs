@@ -44,9 +44,9 @@ impl Service {
             return;
         }
         // The saved key belongs to the publication itself, which returns if the user reverts the change.
-        let Ok(offer) = self.offer(&Publication { secret_key: rand::random(), ..changed }) else { return };
-        let id = offer.id();
-        self.0.offers.announcements.add(row, offer);
+        let Ok(rows) = self.offer(&Publication { secret_key: rand::random(), ..changed }, &[]) else { return };
+        let id = rows.offer.id();
+        self.0.offers.announcements.add(row, rows);
         // The user may have unpublished or republished it meanwhile.
         let now = self.store().run(move |store| store.publication(row)).await;
         if !matches!(now, Ok(Some(now)) if now.state == PublicationState::SourceLost) {

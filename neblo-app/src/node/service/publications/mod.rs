@@ -3,7 +3,7 @@
 //! | a node | in |
 //! |---|---|
 //! | publishes a file or folder | `publish`, `source`, `copies`, `cleaned`; `drafts` takes those of the page |
-//! | keeps publications announced | `offers`, `announcements` |
+//! | keeps publications announced | `offers`, `rows`, `announcements` |
 //! | checks their sources | `source_check`, `lost_sources` |
 //! | publishes new versions of them | `new_versions` |
 //! | serves their bytes to others, until they end | `serve`, `endings` |
@@ -19,6 +19,7 @@ mod lost_sources;
 mod new_versions;
 pub(super) mod offers;
 mod publish;
+mod rows;
 mod serve;
 mod source;
 mod source_check;

@@ -61,9 +61,9 @@ impl Upkeep {
         request: &CommandPublishRequest,
         store: &Store,
         path: &Path,
-        name: &str,
-        root: &Root,
+        metadata: &Metadata,
     ) -> Result<Self, StoreError> {
+        let (name, root) = (metadata.name.as_str(), &metadata.root);
         let (mut follow, mut earlier, mut signers) = (request.follow, Vec::new(), Vec::new());
         let (mut declined, mut no_dates) = (false, request.no_dates);
         for before in store.publications_at(path)?.into_iter().rev() {
@@ -72,7 +72,9 @@ impl Upkeep {
             no_dates |= upkeep.no_dates;
             follow |= upkeep.follow && before.metadata.name == name;
             signers.extend(upkeep.signer.filter(|_| before.metadata.name == name));
-            for root_before in std::iter::once(before.metadata.root).chain(upkeep.earlier) {
+            // The root of an unlisted version would let everybody fetch it.
+            let listed = Some(before.metadata.root).filter(|_| !before.metadata.is_unlisted());
+            for root_before in listed.into_iter().chain(upkeep.earlier) {
                 if root_before != *root && !earlier.contains(&root_before) {
                     earlier.push(root_before);
                 }
@@ -81,6 +83,10 @@ impl Upkeep {
         earlier.truncate(MAX_EARLIER);
         let ExtendedPublishRequest { hidden, secrets, .. } = request.request;
         let signer = signers.into_iter().max_by_key(|it| it.number).or_else(|| follow.then(Signer::draw));
+        if metadata.is_unlisted() {
+            // No link would lead to its next version.
+            return Ok(Self { follow: false, declined: true, no_dates, hidden, secrets, earlier, signer: None });
+        }
         Ok(Self { follow, declined, no_dates, hidden, secrets, earlier, signer })
     }
 

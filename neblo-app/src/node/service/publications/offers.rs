@@ -6,8 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use futures::{StreamExt, stream};
-use neblo_behaviour::protocol::interface::{Announcement, Failure};
-use neblo_behaviour::swarm::{Offer, OfferState};
+use neblo_behaviour::swarm::OfferState;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep_until};
@@ -107,6 +106,11 @@ impl Offers {
         self.gone.lock()
     }
 
+    /// Counts the announced rows that are no publications to the user, and those of them that a leader holds.
+    pub(in crate::node::service) fn count_lists(&self) -> (usize, usize) {
+        self.announcements.count_lists()
+    }
+
     /// Tells why a publication is not, or not fully, available.
     pub(super) fn explain(&self, row: PublicationRow) -> Option<String> {
         let reason = self.source_problems().get(&row).cloned();
@@ -143,22 +147,6 @@ impl Service {
     /// Returns today in days since 1970, by the network's clock. This computer's may be wrong by months.
     pub(in crate::node::service) fn today(&self) -> u32 {
         find_day(SystemTime::now(), self.handle().clock_ahead())
-    }
-
-    /// Keeps a publication announced until the offer is dropped.
-    pub(super) fn offer(&self, publication: &Publication) -> Result<Offer, Failure> {
-        let since = u32::try_from(publication.created / 86_400).ok().filter(|day| *day > 0);
-        let metadata = match publication.state {
-            PublicationState::Published => &publication.metadata,
-            PublicationState::SourceLost => &publication.metadata.as_changed(),
-        };
-        let payload = metadata.encode_since(since.unwrap_or_else(|| self.today()));
-        let announcement = Announcement {
-            secret: publication.secret_key,
-            payload: payload.map_err(|_| Failure::Invalid("metadata"))?,
-            expiry_day: publication.expiry_day,
-        };
-        Ok(self.handle().clone().with_weak_anonymity(publication.allow_weak).offer(announcement))
     }
 
     /// Withdraws a publication, deletes it from the database, ends its streams, and deletes the files that only this one needed.
@@ -370,7 +358,8 @@ impl Service {
             publication.secret_key = rand::random();
             publication.expiry_day = self.choose_last_day();
         }
-        let Ok(offer) = self.offer(&publication) else { return };
+        let Ok(rows) = self.offer_saved(&publication).await else { return };
+        let offer = &rows.offer;
         let (id, mut key, mut day) = (offer.id(), publication.secret_key, publication.expiry_day);
         // A new key is saved only after a leader has it. Until then, the node may not know the network's date.
         if old && let Err(failure) = offer.wait_until_held(Duration::ZERO).await {
@@ -381,7 +370,7 @@ impl Service {
             }
             (key, day) = (stored_key, stored_day);
         }
-        announcements.add(row, offer);
+        announcements.add(row, rows);
         let saved = self.store().run(move |store| store.set_announced(row, &stored_key, &key, day));
         match saved.await {
             // The old offer goes last, so that searches always find one.

@@ -156,11 +156,15 @@ impl Service {
         let nobody_waits = || Problem::new(Code::Interrupted, "nobody waits for the link any more");
         let cannot = |failure| self.find_cause("publish", failure::explain("publish", &failure));
         // Each early return drops the offer, which withdraws it.
-        let offer = self.offer(&publication).map_err(cannot)?;
+        let rows = self.offer(&publication, &source.entries).map_err(cannot)?;
+        if !rows.lists.is_empty() && rows.listed_files < source.entries.len() {
+            let message = format!("searches find only the first {} files of this folder by name", rows.listed_files);
+            let _reader_gone = events.send(PublishEvent::Warning { message }).await;
+        }
         tokio::select! {
             biased;
             () = events.closed() => return Err(nobody_waits()),
-            held = offer.wait_until_held(Duration::ZERO) => held.map_err(cannot)?,
+            held = rows.offer.wait_until_held(Duration::ZERO) => held.map_err(cannot)?,
         }
         let now = publication.clone();
         // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
@@ -178,8 +182,8 @@ impl Service {
         let unpublished = || Problem::new(Code::NotFound, "it was unpublished while the node read it");
         let (row, earlier) = self.store().run(save).await?.ok_or_else(unpublished)?;
         publication.row = row;
-        let id = offer.id();
-        self.0.offers.announcements.add(row, offer);
+        let id = rows.offer.id();
+        self.0.offers.announcements.add(row, rows);
         self.0.offers.announcements.withdraw_some(row, |other| *other != id);
         self.0.offers.source_problems().remove(&row);
         let is_file = |path: &Path| !self.0.offers.copies.contains(path);
@@ -247,7 +251,7 @@ impl Service {
         };
         let place = Place::of_source(&path).ok().and_then(|place| serde_json::to_string(&place).ok());
         let mut metadata = Metadata { root: source.root, len: source.len, size: source.size, ..metadata };
-        let mut upkeep = Upkeep::begin(asked, self.store(), &path, &metadata.name, &metadata.root)?;
+        let mut upkeep = Upkeep::begin(asked, self.store(), &path, &metadata)?;
         upkeep.add_tags(&mut metadata, self.today())?;
         let publication = Publication {
             row: 0,

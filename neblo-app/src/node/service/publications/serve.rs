@@ -71,7 +71,12 @@ impl Service {
         let Ok(catalogue) = catalogue else {
             return stream.refuse().await;
         };
-        let (stream, early) = match stream.accept_early().await {
+        // An early request names no root, and everybody can open a stream to an unlisted row.
+        let accepted = match catalogue.publication.metadata.is_unlisted() {
+            true => stream.accept().await.map(|stream| (stream, Vec::new())),
+            false => stream.accept_early().await,
+        };
+        let (stream, early) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::debug!(target: "neblo", %error, "a stream broke before it began");

@@ -28,8 +28,6 @@ const MAX_EXPOSED: usize = 64;
 const LARGER_SUBGROUP_WITHIN: Duration = Duration::from_secs(15);
 /// Services do not expire.
 const NO_EXPIRY: u32 = u32::MAX;
-/// Media type of services. Leaders index them like files.
-pub(in crate::node::service) const MEDIA_TYPE: &str = "application/vnd.neblo.service";
 
 /// An exposed address, as it is saved.
 #[derive(Clone, Serialize, Deserialize)]
@@ -55,7 +53,7 @@ impl Exposure {
     fn announcement(&self, network: &str) -> Result<Announcement, Problem> {
         let tag = self.link(network).tag();
         let name: String = hex::encode(tag).chars().take(16).collect();
-        let metadata = Metadata { media_type: MEDIA_TYPE.to_owned(), ..Metadata::file(name, tag, 0) };
+        let metadata = Metadata { media_type: crate::metadata::SERVICE.to_owned(), ..Metadata::file(name, tag, 0) };
         let payload = metadata.encode().map_err(|error| Problem::failed(error.to_string()))?;
         Ok(Announcement { secret: self.secret, payload, expiry_day: NO_EXPIRY })
     }
