@@ -1,4 +1,4 @@
-//! Compares `docs/protocol.md` with the golden frames and the code. Its CDDL (RFC 8610) must accept exactly the frames that the code reads.
+//! Compares `docs/protocol.cddl` with the golden frames, the code and the protocol pages. It must accept exactly the frames that the code reads.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -63,19 +63,20 @@ fn samples() -> Vec<Sample> {
     golden::names().into_iter().filter(|name| name != NO_CBOR).map(sample).collect()
 }
 
+fn read_page(name: &str) -> String {
+    fs::read_to_string(PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs").join(name)).unwrap()
+}
+
 fn document() -> String {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/protocol.md");
-    let text = fs::read_to_string(path).unwrap();
-    let blocks = text.split("```cddl\n").skip(1).map(|block| block.split("```").next().unwrap());
-    blocks.collect()
+    read_page("protocol.cddl")
 }
 
 fn rules(document: &str) -> BasicContext {
-    BasicContext::new(flatten_from_str(document).unwrap_or_else(|error| panic!("docs/protocol.md: {error}")))
+    BasicContext::new(flatten_from_str(document).unwrap_or_else(|error| panic!("docs/protocol.cddl: {error}")))
 }
 
 fn accepts(rules: &BasicContext, rule: &str, value: &Value) -> Result<(), String> {
-    let found = rules.rules.get(rule).unwrap_or_else(|| panic!("docs/protocol.md has no rule {rule}"));
+    let found = rules.rules.get(rule).unwrap_or_else(|| panic!("docs/protocol.cddl has no rule {rule}"));
     validate_cbor(found, value, rules).map_err(|error| error.to_string())
 }
 
@@ -195,4 +196,20 @@ fn every_documented_rule_is_used() {
         let root = DOCUMENTED.iter().any(|(_, root, _)| root == rule);
         assert!(root || used.get(rule.as_str()).is_some_and(|count| *count > 1), "{rule} is used nowhere");
     }
+}
+
+/// A message is a rule in a choice, such as `Open` in `[0, Open]`.
+#[test]
+fn the_protocol_pages_explain_every_message() {
+    let pages = ["protocol.md", "protocol-extensions.md", "protocol-paper.md"].map(read_page).concat();
+    let document = document();
+    let mut messages = Vec::new();
+    for after in document.split('[').skip(1) {
+        if let Some((kind, name)) = after.split(']').next().unwrap_or_default().split_once(", ") {
+            messages.extend(kind.parse::<u8>().is_ok().then_some(name));
+        }
+    }
+    assert!(messages.len() > 90, "{} messages", messages.len());
+    messages.retain(|name| !pages.contains(&format!("`{name}`")));
+    assert_eq!(messages, Vec::<&str>::new(), "messages that no page names");
 }

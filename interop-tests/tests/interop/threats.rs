@@ -1,16 +1,17 @@
-//! Checks that the tests in `docs/threat-model.md` exist. `cargo test` also succeeds if no test has the given name.
+//! Checks that the tests in `docs/attacks.md` exist. `cargo test` also succeeds if no test has the given name.
 
 use std::fs;
 use std::path::Path;
 
 /// The words before the names of tests, and where these tests are.
-const FOLDERS: [(&str, &str); 7] = [
+const FOLDERS: [(&str, &str); 8] = [
     ("sim", "neblo-behaviour/sim/tests/sim"),
     ("simulation", "examples/simulation/tests"),
     ("swarm", "neblo-behaviour/tests/swarm"),
     ("protocol", "neblo-behaviour/protocol/src"),
     ("lib", "neblo-behaviour/src"),
     ("app", "neblo-app/src"),
+    ("cli", "neblo-app/tests/cli"),
     ("interop", "interop-tests/tests/interop"),
 ];
 
@@ -35,14 +36,14 @@ fn list_tests(folder: &Path, parent: &str, tests: &mut Vec<String>) {
 }
 
 #[test]
-fn every_test_in_the_threat_model_exists() {
+fn every_test_of_an_attack_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let folders = FOLDERS.map(|(word, folder)| {
         let mut tests = Vec::new();
         list_tests(&root.join(folder), "", &mut tests);
         (word, tests)
     });
-    let document = fs::read_to_string(root.join("docs/threat-model.md")).unwrap();
+    let document = fs::read_to_string(root.join("docs/attacks.md")).unwrap();
     let (mut found, mut missing) = (0, Vec::new());
     for row in document.lines().filter(|line| line.starts_with('|')) {
         let mut tests = None;
