@@ -107,6 +107,9 @@ pub(crate) fn envelopes() -> Vec<(String, Envelope)> {
         LeaderRequest::Withdraw(Withdraw { registration: [4; 16] }),
         LeaderRequest::Lookup(Lookup { request: 2, query: blob(b"what is looked for"), limit: 50, window: 3_000 }),
         LeaderRequest::Resolve(resolve()),
+        LeaderRequest::Vouch(Vouch { checks: list(vec![[12; 8], [13; 8]]) }),
+        LeaderRequest::Resume(Resume { value: [14; 16] }),
+        LeaderRequest::Renew(Renew { request: 4, registrations: list(vec![[4; 16], [5; 16]]), second: true }),
         LeaderRequest::SealedResolve(SealedResolve {
             request: 3,
             subgroup: place(0xaa),
@@ -114,9 +117,6 @@ pub(crate) fn envelopes() -> Vec<(String, Envelope)> {
             ticket: [9; 16],
             publisher_ticket: [10; 16],
         }),
-        LeaderRequest::Vouch(Vouch { checks: list(vec![[12; 8], [13; 8]]) }),
-        LeaderRequest::Resume(Resume { value: [14; 16] }),
-        LeaderRequest::Renew(Renew { request: 4, registrations: list(vec![[4; 16], [5; 16]]), second: true }),
     ];
     let name = |request: &LeaderRequest| match request {
         LeaderRequest::Announce(_) => "announce",

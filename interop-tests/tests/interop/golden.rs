@@ -239,21 +239,19 @@ fn the_golden_sealed_envelope_opens() {
 
 #[test]
 fn kinds_are_numbered_without_gaps_and_others_are_unknown() {
-    // Known kinds by family. Families with a single record have none.
-    let mut known: BTreeMap<u8, BTreeSet<u8>> = BTreeMap::new();
-    for (name, frame) in samples::frames() {
+    // Known kinds by the bytes before them. A frame names its family, then its kind, and some kinds have kinds of their own.
+    let mut known: BTreeMap<Vec<u8>, BTreeSet<u8>> = BTreeMap::new();
+    for (_, frame) in samples::frames() {
         let bytes = frame.to_bytes();
-        let kinds = known.entry(bytes[1]).or_default();
-        if bytes[2] == 0x82 {
-            assert!(kinds.insert(bytes[3]), "{name}");
+        for at in (0..bytes.len()).step_by(2).take_while(|at| bytes[*at] == 0x82) {
+            known.entry(bytes[..=at].to_vec()).or_default().insert(bytes[at + 1]);
         }
     }
-    assert!(known.keys().copied().eq(0..known.len() as u8), "{known:?}");
-    assert_eq!(unknown(&[0x82, known.len() as u8, 0xa0]), Err(WireError::UnknownKind));
-    for (family, kinds) in known.into_iter().filter(|(_, kinds)| !kinds.is_empty()) {
-        assert!(kinds.iter().copied().eq(0..kinds.len() as u8), "{family}: {kinds:?}");
-        let next = unknown(&[0x82, family, 0x82, kinds.len() as u8, 0xa0]);
-        assert_eq!(next, Err(WireError::UnknownKind), "a kind of family {family} has no sample");
+    assert!(known.len() > 8, "{known:?}");
+    for (before, kinds) in known {
+        assert!(kinds.iter().copied().eq(0..kinds.len() as u8), "{before:?}: {kinds:?}");
+        let next = unknown(&[&before[..], &[kinds.len() as u8, 0xa0]].concat());
+        assert_eq!(next, Err(WireError::UnknownKind), "a kind after {before:?} has no sample");
     }
 }
 

@@ -28,7 +28,7 @@ fn a_friend_browses_finds_a_file_inside_a_folder_and_gets_it_without_any_lookup(
     let (publisher, requester) = (&net.nodes[publisher], &net.nodes[requester]);
     let (folder, film) = (net.path("Trips"), net.path("Telephoto.mp4"));
     fs::create_dir_all(folder.join("coast")).unwrap();
-    (0..900).for_each(|nth| fs::write(folder.join(format!("coast/IMG_{nth:04}.jpg")), bytes(50, nth)).unwrap());
+    (0..900).for_each(|nth| fs::write(folder.join(format!("coast/IMG_{nth:04}.jpg")), bytes(48, nth)).unwrap());
     fs::write(&film, bytes(100_000, 1)).unwrap();
     publisher.publish(&film, &[]);
     publisher.publish(&folder, &[]);
@@ -47,11 +47,11 @@ fn a_friend_browses_finds_a_file_inside_a_folder_and_gets_it_without_any_lookup(
     let hit = wait_for_hits(requester, &["search", "g_0877"], 1).remove(0);
     assert_eq!(
         (&hit["name"], &hit["inside"], &hit["size"]),
-        (&"IMG_0877.jpg".into(), &"Trips/coast".into(), &50.into())
+        (&"IMG_0877.jpg".into(), &"Trips/coast".into(), &48.into())
     );
     let one = net.path("one.jpg");
     requester.run(&["get", hit["link"].as_str().unwrap(), "--allow-weak", "-o", one.to_str().unwrap()]).expect(0);
-    assert_eq!(fs::read(one).unwrap(), bytes(50, 877));
+    assert_eq!(fs::read(one).unwrap(), bytes(48, 877));
     requester.run(&["search", "nothing like it", "--allow-weak"]).expect(4);
     assert_eq!(requester.status()["counters"]["swarm_lookups"], 0);
 
