@@ -127,6 +127,8 @@ impl<P: Peer> Ring<P> {
             Goal::Stabilise | Goal::AdoptCloser if answer.busy && self.successors.is_empty() => {
                 ctx.out.emit(RingEvent::Isolated);
             }
+            // A lone member copies no list from this answer. So it need not wait until the other one is free.
+            Goal::MergeRings if self.is_alone() && self.is_small() => self.on_other_ring_answer(ctx, from, answer),
             _ if answer.busy => ctx.out.arm(RETRY_BUSY_AFTER, RingTimer::RetryBusy(self.last_request)),
             Goal::Stabilise => self.on_head_answer(ctx, from, answer),
             Goal::AdoptCloser => self.on_closer_answer(ctx, from, answer),
