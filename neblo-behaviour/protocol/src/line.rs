@@ -1,14 +1,14 @@
 //! This node's line: how fast it sends, and how much of that it gives to the streams of others (design D33, D34).
 //!
-//! The node sends ever larger bursts to a fellow member, until one takes long enough to tell the speed. It states a rounded speed in the
-//! member list, so that paths can avoid slow relays.
+//! The node sends ever larger bursts to a fellow member, until one takes long enough to tell the speed. Once a second measurement agrees,
+//! it states a rounded speed in the member list. Paths can then avoid slow relays.
 //!
 //! While it relays, it times echoes of its neighbours on the streams. If all of them come late, its own line is busy, and it relays less.
 
 use std::time::Duration;
 
 use crate::codec::Blob;
-use crate::context::{Contact, Ctx, Part, Peer, Time};
+use crate::context::{Contact, Ctx, Part, Peer, Time, below};
 use crate::line_rpc::{Burst, Echo, LineMessage, MAX_PADDING};
 use crate::rate::{Limit, Rates};
 
@@ -19,7 +19,10 @@ const LARGEST_BURST: u32 = 64;
 const LONG_ENOUGH: Duration = Duration::from_millis(250);
 /// Time for an echo. A peer of an earlier release sends none.
 const ECHOED_WITHIN: Duration = Duration::from_secs(3);
-/// Pauses after the first measurement, which may have met a busy line, and after later ones.
+/// Longest pause before a measurement that checks the last one, in milliseconds. It is random, because two nodes that measure each other
+/// at once delay each other's echoes.
+const CONFIRM_WITHIN: usize = 1_000;
+/// Pauses after the first speed, which may have met a busy line, and after later ones.
 const MEASURE_AGAIN_AFTER: Duration = Duration::from_secs(600);
 const MEASURE_EVERY: Duration = Duration::from_secs(3 * 86_400);
 /// Pause after a peer has sent no echo.
@@ -89,6 +92,10 @@ pub struct Line<P> {
     due: Time,
     /// The last speeds in bytes a second, each with whether the line may be faster than that.
     speeds: Vec<(u64, bool)>,
+    /// Frames of the burst that has told the last speed. The next measurement begins with as many.
+    frames: u32,
+    /// Whether the node has stated a speed.
+    has_stated: bool,
     /// Percent of the line for relaying.
     share: u64,
     watched: Vec<Watched<P>>,
@@ -112,6 +119,8 @@ impl<P: Peer> Line<P> {
             measurement: None,
             due: Time(known.map_or(0, |_| u64::MAX)),
             speeds: known.map(|speed| (u64::from(speed) * 1024, false)).into_iter().collect(),
+            frames: FIRST_BURST,
+            has_stated: known.is_some(),
             share: RELAY_SHARE,
             watched: Vec::new(),
             watch: None,
@@ -132,6 +141,8 @@ impl<P: Peer> Line<P> {
     /// Begins to measure the line to a peer outside this node's home. Gives up the last measurement instead, if it is unfinished.
     pub fn measure(&mut self, ctx: &mut LineCtx<'_, P>, peer: P) {
         if self.measurement.take().is_some() {
+            // The line may have become too slow for the last burst.
+            self.frames = FIRST_BURST;
             return self.schedule(ctx, RETRY_AFTER);
         }
         self.send_burst(ctx, peer, 0, Duration::ZERO);
@@ -173,7 +184,7 @@ impl<P: Peer> Line<P> {
         };
         let took = ctx.now.since(last.sent);
         if last.frames == 0 {
-            return self.send_burst(ctx, from, FIRST_BURST, took);
+            return self.send_burst(ctx, from, self.frames, took);
         }
         // The empty burst may have waited for its substream, or behind other frames.
         let round_trip = last.round_trip.min(took);
@@ -183,14 +194,22 @@ impl<P: Peer> Line<P> {
         }
         let bytes = u128::from(last.frames) * MAX_PADDING as u128;
         let speed = u64::try_from(bytes * 1_000_000 / sending.as_micros().max(1)).unwrap_or(u64::MAX);
+        self.frames = last.frames;
         self.record_speed(ctx, speed, sending < LONG_ENOUGH);
     }
 
     fn record_speed(&mut self, ctx: &mut LineCtx<'_, P>, speed: u64, may_be_faster: bool) {
-        let is_settled = may_be_faster || !self.speeds.is_empty();
-        self.schedule(ctx, if is_settled { MEASURE_EVERY } else { MEASURE_AGAIN_AFTER });
+        tracing::debug!(speed, may_be_faster, "measured the line");
+        // One pause of either machine makes a line look slow. So the node measures until its speed no longer grows by a quarter.
+        let is_confirmed = self.has_stated || may_be_faster || self.speed().is_some_and(|best| speed < best + best / 4);
         self.speeds.insert(0, (speed, may_be_faster));
         self.speeds.truncate(KEPT_MEASUREMENTS);
+        if !is_confirmed {
+            let pause = below(ctx.rng, CONFIRM_WITHIN);
+            return self.schedule(ctx, Duration::from_millis(pause as u64));
+        }
+        let is_settled = std::mem::replace(&mut self.has_stated, true) || may_be_faster;
+        self.schedule(ctx, if is_settled { MEASURE_EVERY } else { MEASURE_AGAIN_AFTER });
         let fastest = self.speed().unwrap_or(speed) / 1024;
         let stated = STATED_SPEEDS.into_iter().rfind(|stated| u64::from(*stated) <= fastest);
         ctx.out.emit(LineEvent::Speed(stated.unwrap_or(1)));
@@ -204,7 +223,7 @@ impl<P: Peer> Line<P> {
 
     /// Returns whether this node should call [`watch`](Self::watch) when it begins to relay.
     pub fn is_unwatched(&self) -> bool {
-        self.watch.is_none() && !self.speeds.is_empty()
+        self.watch.is_none() && self.has_stated
     }
 
     /// Adjusts the share by the last echoes, and asks for new ones. `neighbours` are those on the streams that this node relays.
@@ -264,28 +283,39 @@ mod tests {
         sent.iter().find_map(|(_, message)| if let LineMessage::Burst(burst) = message { burst.id } else { None })
     }
 
-    /// Measures a line of so many Mbit/s. Returns the events, and the bytes that it has sent.
-    fn measure(mbits: u64) -> (Vec<LineEvent>, usize) {
+    /// Measures a line of so many Mbit/s until the node states a speed. The first echo of a burst comes `late`. Returns the events, and the
+    /// bytes that the node has sent.
+    fn measure(mbits: u64, mut late: Duration) -> (Vec<LineEvent>, usize) {
         let (mut line, mut now, mut sent) = (Line::new(None), Time(1), 0);
-        let mut out = run(&mut line, now, |line, ctx| line.measure(ctx, 9));
-        while let Some(id) = find_id(&out.sent) {
-            let bytes = (out.sent.len() - 1) * MAX_PADDING;
-            sent += bytes;
-            now = now + ROUND_TRIP + Duration::from_micros(bytes as u64 * 8 / mbits);
-            out = run(&mut line, now, |line, ctx| line.on_message(ctx, 9, &LineMessage::Echo(Echo { id })));
+        loop {
+            let mut out = run(&mut line, now, |line, ctx| line.measure(ctx, 9));
+            while let Some(id) = find_id(&out.sent) {
+                let bytes = (out.sent.len() - 1) * MAX_PADDING;
+                sent += bytes;
+                now = now + ROUND_TRIP + Duration::from_micros(bytes as u64 * 8 / mbits);
+                now = now + if bytes > 0 { std::mem::take(&mut late) } else { Duration::ZERO };
+                out = run(&mut line, now, |line, ctx| line.on_message(ctx, 9, &LineMessage::Echo(Echo { id })));
+            }
+            if !out.events.is_empty() {
+                return (out.events, sent);
+            }
         }
-        (out.events, sent)
+    }
+
+    #[test]
+    fn one_late_echo_does_not_make_a_line_slow() {
+        assert_eq!(measure(20, Duration::from_millis(400)).0[0], LineEvent::Speed(1_709));
     }
 
     #[test]
     fn a_node_states_a_rounded_speed_and_relays_nine_tenths() {
         for (mbits, stated) in [(1, 1), (5, 427), (10, 854), (20, 1_709), (40, 3_418), (50, 3_418)] {
-            let (events, sent) = measure(mbits);
+            let (events, sent) = measure(mbits, Duration::ZERO);
             let [LineEvent::Speed(speed), LineEvent::RelayRate(Some(rate))] = events[..] else { panic!("{events:?}") };
             assert_eq!((speed, (rate * 8 + 50_000) / 100_000), (stated, mbits * 9));
-            assert!(sent as u64 <= mbits * 125_000, "more than a second of the line: {sent}");
+            assert!(sent as u64 <= mbits * 187_500, "more than 1.5 s of the line: {sent}");
         }
-        assert_eq!(measure(1_000).0, [LineEvent::Speed(6_836), LineEvent::RelayRate(None)]);
+        assert_eq!(measure(1_000, Duration::ZERO).0, [LineEvent::Speed(6_836), LineEvent::RelayRate(None)]);
     }
 
     #[test]

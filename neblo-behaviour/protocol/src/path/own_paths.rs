@@ -93,7 +93,7 @@ pub(super) struct OwnPath<P> {
     pub(super) leader_key: [u8; 32],
     /// Number of possible relays at path setup. The owner replaces the path once there are twice as many.
     relays_at_setup: usize,
-    set_up_at: Time,
+    pub(super) set_up_at: Time,
     /// The repair secret of the first relay (design D11).
     repair_secret: [u8; 16],
     /// The X25519 key pair to which the leader seals its replies.
@@ -464,7 +464,7 @@ impl<P: Peer> Paths<P> {
     /// relay, because neither side can dial the other.
     fn is_outdated(&self, now: Time, path: &OwnPath<P>) -> bool {
         let Some((view, first)) = self.own_view.as_ref().zip(path.first()) else { return false };
-        if path.is_outgrown(view.relays.len()) || self.speeds.slowed_at.is_some_and(|at| path.set_up_at < at) {
+        if path.is_outgrown(view.relays.len()) || self.speeds.is_slowed(path.set_up_at) {
             return true;
         }
         // The member list has its latest addresses.

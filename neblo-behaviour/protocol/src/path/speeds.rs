@@ -4,6 +4,7 @@
 //! of the people always remains, and all of them have the same chance.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use derive_where::derive_where;
 
@@ -26,14 +27,19 @@ const MAX_REPLACEMENTS: u8 = 6;
 pub(super) struct Speeds<P> {
     /// KiB a second.
     stated: BTreeMap<P, u32>,
-    /// The relays for this peer's paths that it does not count as slow.
-    eligible: Vec<P>,
-    /// Paths from before this time may have a relay that has become slow.
-    pub(super) slowed_at: Option<Time>,
+    /// The relays for this peer's paths that it does not count as slow, and since when.
+    eligible: BTreeMap<P, Time>,
+    /// Paths from this period may have a relay that has become slow.
+    slowed: Option<Range<Time>>,
     replacements: u8,
 }
 
 impl<P: Peer> Speeds<P> {
+    /// Returns whether a path from this time may have a relay that has become slow.
+    pub(super) fn is_slowed(&self, set_up_at: Time) -> bool {
+        self.slowed.as_ref().is_some_and(|period| period.contains(&set_up_at))
+    }
+
     /// Returns the slow ones among these relays. At least `remain` percent of the people are not.
     pub(super) fn find_slow<'a>(
         &self,
@@ -76,10 +82,15 @@ impl<P: Peer> Paths<P> {
         let Some(view) = &self.own_view else { return };
         let speeds = &mut self.speeds;
         let slow = speeds.find_slow(view.relays.iter(), &self.people, LATER_RELAYS_REMAIN);
-        if slow.iter().any(|peer| speeds.eligible.contains(peer)) && speeds.replacements < MAX_REPLACEMENTS {
+        // A newcomer states its speed within seconds. Older paths cannot have it, and stay.
+        let since = slow.iter().filter_map(|peer| speeds.eligible.get(peer)).min().copied().unwrap_or(ctx.now);
+        let times = || self.own.iter().map(|path| path.set_up_at);
+        let is_new = |at: Time| (since..ctx.now).contains(&at) && !speeds.is_slowed(at);
+        if times().any(is_new) && speeds.replacements < MAX_REPLACEMENTS {
             speeds.replacements += 1;
-            speeds.slowed_at = Some(ctx.now);
+            speeds.slowed = Some(times().filter(|at| speeds.is_slowed(*at)).fold(since, Time::min)..ctx.now);
         }
-        speeds.eligible = view.relays.iter().map(|relay| relay.peer).filter(|peer| !slow.contains(peer)).collect();
+        let fast = view.relays.iter().map(|relay| relay.peer).filter(|peer| !slow.contains(peer));
+        speeds.eligible = fast.map(|peer| (peer, speeds.eligible.get(&peer).copied().unwrap_or(ctx.now))).collect();
     }
 }
