@@ -12,6 +12,13 @@
 //!
 //! NEBLO also sends a folder of small files over the same paths. The benchmark copies the folder for comparison.
 //!
+//! With `--lines home`, 14 nodes have lines that upload 5 to 50 Mbit/s. A direct connection is the comparison then. This needs root
+//! on Linux:
+//!
+//! ```text
+//! cargo bench -p neblo-app --bench relay -- --lines home [--size 12MiB] [--runs 1]
+//! ```
+//!
 //! Another command compares an exposed port with a Tor onion service. It needs Debian's package `tor`:
 //!
 //! ```text
@@ -47,11 +54,15 @@ Examples:
   cargo bench -p neblo-app --bench relay
   cargo bench -p neblo-app --bench relay -- --transport tcp --delay 50
   cargo bench -p neblo-app --bench relay -- --size 64MiB --runs 3
+  cargo bench -p neblo-app --bench relay -- --lines home
   cargo bench -p neblo-app --bench relay -- tor")]
 struct Options {
     /// Length of the file
-    #[arg(long, default_value = "1GiB")]
+    #[arg(long, default_value = "1GiB", default_value_if("lines", "home", "12MiB"))]
     size: ByteSize,
+    /// The lines of the nodes
+    #[arg(long, value_enum, default_value = "loopback")]
+    lines: Lines,
     /// Different relays between requester and publisher. Each side has three. Fewer than 6 means that one relay serves
     /// twice
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u16).range(4..=6))]
@@ -73,6 +84,15 @@ struct Options {
     bench: bool,
     #[command(subcommand)]
     role: Option<Role>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Lines {
+    /// Without a limit
+    Loopback,
+    /// 5 to 50 Mbit/s up
+    #[cfg(target_os = "linux")]
+    Home,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -109,6 +129,10 @@ fn main() -> anyhow::Result<()> {
     match options.role {
         Some(Role::Chain(link)) => runtime.block_on(link.run()),
         Some(Role::Tor(options)) => runtime.block_on(tor::run(&options)),
-        None => runtime.block_on(compare::run(&options)),
+        None => match options.lines {
+            Lines::Loopback => runtime.block_on(compare::run(&options)),
+            #[cfg(target_os = "linux")]
+            Lines::Home => runtime.block_on(network::lines::run(options.size.as_u64(), options.runs)),
+        },
     }
 }

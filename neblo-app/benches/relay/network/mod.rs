@@ -1,6 +1,8 @@
 //! NEBLO's side: `neblo up` processes, and a pair of them with the given number of relays between them.
 
 mod folder;
+#[cfg(target_os = "linux")]
+pub(crate) mod lines;
 mod node;
 mod pair;
 mod transfer;

@@ -48,10 +48,20 @@ impl Node {
         round_trip: Option<Duration>,
         bootstrap: Option<&str>,
     ) -> anyhow::Result<Self> {
-        fs::create_dir(dir)?;
         let mut command = Command::new(env!("CARGO_BIN_EXE_neblo"));
-        command.env_remove("NEBLO_DATA_DIR").args(["up", "--json", "--network", "bench", "--subgroup-size", SUBGROUP]);
-        command.args(["--listen", transport.listen(), "--data-dir"]).arg(dir);
+        command.args(["up", "--subgroup-size", SUBGROUP, "--listen", transport.listen()]);
+        Self::spawn(command, dir, round_trip, bootstrap).await
+    }
+
+    /// Does the same with a command that runs `neblo up`.
+    pub(super) async fn spawn(
+        mut command: Command,
+        dir: &Path,
+        round_trip: Option<Duration>,
+        bootstrap: Option<&str>,
+    ) -> anyhow::Result<Self> {
+        fs::create_dir(dir)?;
+        command.env_remove("NEBLO_DATA_DIR").args(["--json", "--network", "bench", "--data-dir"]).arg(dir);
         if let Some(bootstrap) = bootstrap {
             command.args(["--bootstrap", bootstrap]);
         }
