@@ -89,8 +89,7 @@ impl Service {
         }
         let mut is_new = false;
         self.0.data.remember(|remembered| is_new = remembered.warned.insert(self.config().network.clone()));
-        Ok(is_new.then(|| {
-            format!("weak anonymity: you hide among {} peers, {advised} or more are advised", status.carriers)
-        }))
+        Ok(is_new
+            .then(|| format!("weak anonymity: with fewer than {WARN_BELOW} here, others may guess that it is you")))
     }
 }
