@@ -135,6 +135,7 @@ pub(crate) fn build_router(service: Service) -> Router {
         .route("/v1/publish", post(publish))
         // An older node would ignore `clean` and `no_dates`. It refuses this route.
         .route("/v1/publish/discreetly", post(publish))
+        .route("/v1/publications/check", post(check_publications))
         .route("/v1/publications/follow", post(choose_to_follow))
         .route("/v1/publish/bytes", post(publish_bytes).layer(DefaultBodyLimit::disable()))
         .route("/v1/unpublish", post(unpublish))
@@ -219,6 +220,11 @@ async fn paths(State(service): State<Service>) -> Result<Json<Paths>, ErrorRespo
 
 async fn publications(State(service): State<Service>) -> Result<Json<Vec<ListedPublication>>, ErrorResponse> {
     Ok(Json(service.list_publications().await?))
+}
+
+async fn check_publications(State(service): State<Service>) -> Json<()> {
+    service.check_publications().await;
+    Json(())
 }
 
 async fn publish(State(service): State<Service>, Json(request): Json<CommandPublishRequest>) -> Response {

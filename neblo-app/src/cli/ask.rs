@@ -51,7 +51,7 @@ impl Env {
             _ => format!("all computers behind one code count as one person, so you are only {people}"),
         };
         let question = format!(
-            "{computers}.\nWith fewer than 4, the others can tell what you share, search and fetch.\nDo you trust everybody in {}? Then \
+            "{computers}.\nWith fewer than 4, the others can tell what you share and fetch.\nDo you trust everybody in {}? Then \
              you need not wait, now and later.",
             status.network
         );

@@ -59,7 +59,8 @@ impl Invite {
             if has_unicode() && code.len() <= MAX_DRAWN {
                 env.out.say(draw(code, has_colours())?);
             }
-            env.out.say("your friend runs `neblo join CODE` with this code:");
+            let who = if self.mine { "your other computer" } else { "your friend" };
+            env.out.say(format_args!("{who} runs `neblo join CODE` with this code:"));
         }
         env.out.data(&told, |told| told.invitation.code.clone());
         match told.people {

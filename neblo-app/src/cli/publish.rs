@@ -135,6 +135,9 @@ impl Publish {
 
     /// Publishes all that has changed, as it is now.
     async fn publish_changed(&self, env: &Env, client: &Client, warned: &mut BTreeSet<String>) -> Result<(), Problem> {
+        // The node looks into folders only every few minutes. An older one refuses this route.
+        let checking = client.post::<()>("/v1/publications/check", &());
+        let _is_older = env.say_if_slow("looking for changes", checking).await;
         let mut changed: Vec<ListedPublication> = client.get("/v1/publications").await?;
         changed.retain(has_changed);
         if changed.is_empty() {

@@ -104,7 +104,6 @@ impl Search {
         let order = self.browsing.unwrap_or_default();
         let request = CommandSearchRequest { numbered, order, looks_inside: !is_everything, preview, ..request.into() };
         let client = env.client()?;
-        env.ask_about_small_circle(&client, self.allow_weak).await?;
         env.ask_about_new_versions(&client).await?;
         let mut events = client.lines::<CommandSearchEvent>("/v1/search", &request).await?;
         let (mut number, today) = (0_usize, find_today());

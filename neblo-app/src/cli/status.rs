@@ -102,10 +102,11 @@ fn count_shared(publications: usize) -> String {
 
 /// Says how well the node's user is hidden, if others could guess.
 fn describe_privacy(status: &api::Status) -> Option<String> {
-    let here = status.count_people()?;
+    let is_removed = status.circle.as_ref().is_some_and(|circle| circle.is_removed);
+    let here = status.count_people().filter(|_| !is_removed)?;
     match here {
         ..2 if status.computers.as_ref().is_some_and(|computers| computers.here < 2) => None,
-        ..4 => Some("with so few here, the others can tell what you share, search and fetch".to_owned()),
+        ..4 => Some("with so few here, the others can tell what you share and fetch".to_owned()),
         _ if status.circle.is_some() => {
             Some(format!("others must guess which of {here} people you are; more friends hide you better"))
         }

@@ -107,16 +107,18 @@ impl Service {
     ) -> Result<(), Problem> {
         let query = query::parse(&request.request.query)
             .map_err(|error| Problem::usage(error.to_string()).hint("`neblo search --help` explains queries"))?;
-        self.check_nodes("search", request.request.allow_weak).await?;
-        if let Some(message) = self.check_anonymity().await? {
-            let _reader_gone = events.send(SearchEvent::Warning { message }.into()).await;
-        }
+        // Nobody sees a search at home, so one other node is enough.
+        self.check_nodes("search", true).await?;
         let began = Instant::now();
         let mut found = Found { numbered: request.numbered.then(|| self.0.last_search.begin()), ..Found::default() };
         let state = self.search_at_home(&query, &request, &events, &mut found).await?;
         // The catalogue counts as one leader.
         let mut leaders = LeaderCount { answered: u32::from(state == CatalogueState::Whole), asked: 1 };
         if state == CatalogueState::Partial && !request.is_typing && !found.exceeds_limit {
+            self.check_nodes("search", request.request.allow_weak).await?;
+            if let Some(message) = self.check_anonymity().await? {
+                let _reader_gone = events.send(SearchEvent::Warning { message }.into()).await;
+            }
             let asked = self.search_at_leaders(&query, &request.request, &events, &mut found).await;
             leaders = asked.map_err(|problem| self.find_cause("search", problem))?;
         } else if state == CatalogueState::Loading && found.count == 0 {

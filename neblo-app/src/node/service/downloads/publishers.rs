@@ -255,6 +255,7 @@ impl Publishers {
             Failure::StreamRefused(Refusal::Withdrawn) => {
                 "its publisher refuses: it has stopped sharing it, or is busy".to_owned()
             }
+            Failure::Gone => "its publisher does not answer: it is away, or has stopped sharing it".to_owned(),
             _ => format!("its publisher does not answer ({})", failure::describe(failure)),
         };
         let why = self.service.find_trouble().map_or(why, |trouble| trouble.message);

@@ -221,9 +221,7 @@ impl Service {
             self.wait_after_start().await;
         }
         loop {
-            let all = self.read_publications().await;
-            stream::iter(all).for_each_concurrent(MAX_CHECKS, |publication| self.maintain(publication)).await;
-            self.offer_missing().await;
+            self.check_publications().await;
             // Thousands are lost at once when a disk is removed.
             let changed = self.0.offers.newly_changed.swap(0, Ordering::Relaxed);
             if changed > 0 {
@@ -242,6 +240,13 @@ impl Service {
                 self.offer_returned().await;
             }
         }
+    }
+
+    /// Checks the sources of all publications, and offers those that need it.
+    pub(crate) async fn check_publications(&self) {
+        let all = self.read_publications().await;
+        stream::iter(all).for_each_concurrent(MAX_CHECKS, |publication| self.maintain(publication)).await;
+        self.offer_missing().await;
     }
 
     async fn read_publications(&self) -> Vec<Publication> {
