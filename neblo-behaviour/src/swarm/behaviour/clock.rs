@@ -94,12 +94,7 @@ impl Clock {
     /// Ready when a timer has expired or a check of the deadlines is due. `check_every` is its interval.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>, check_every: Option<Duration>) -> Poll<()> {
         let now = self.now();
-        match check_every {
-            None => self.check_at = None,
-            Some(every) => {
-                self.check_at.get_or_insert(now + every);
-            }
-        }
+        self.check_at = check_every.map(|every| self.check_at.map_or(now + every, |at| at.min(now + every)));
         let Some(next) = self.next_deadline().into_iter().chain(self.check_at).min() else { return Poll::Pending };
         if next <= now {
             return Poll::Ready(());

@@ -188,6 +188,7 @@ impl Behaviour {
             if let Some(state) = self.peers.get_mut(&peer) {
                 state.connections.remove(&connection);
                 state.links.remove(&connection);
+                state.spared.remove(&connection);
                 if state.frame_connection.take_if(|current| *current == connection).is_some() {
                     // The old handler may still take the queued frames, so start with empty lanes.
                     state.lanes = LaneQueues::new();
@@ -233,6 +234,7 @@ impl Behaviour {
         let circuit = state.is_circuit(connection);
         state.connections.remove(&connection);
         state.links.remove(&connection);
+        state.spared.remove(&connection);
         if state.frame_connection == Some(connection) {
             state.frame_connection = None;
         }
@@ -298,6 +300,17 @@ impl Behaviour {
         tracing::debug!(connections = state.connections.len(), "a peer is declared dead");
         self.abandon_connections(peer, state.connections.keys().copied().collect::<Vec<_>>());
         self.forget_peer(peer, Refusal::Unreachable);
+    }
+
+    /// Closes all connections to other nodes, because the machine has slept. No request should wait for an answer over a dead one.
+    pub(super) fn on_woken(&mut self, slept: Duration) {
+        tracing::info!("the machine slept for {} s, or its clock was set forward: connecting again", slept.as_secs());
+        self.sleeps = self.sleeps.saturating_add(1);
+        let nodes = self.peers.iter().filter(|(_, state)| state.kind == PeerKind::Neblo);
+        let dead = nodes.flat_map(|(peer, state)| state.connections.keys().map(|connection| (*peer, *connection)));
+        for (peer, connection) in dead.collect::<Vec<_>>() {
+            self.close(peer, connection);
+        }
     }
 
     /// Opens a stream to a peer and dials it first if necessary.
@@ -386,7 +399,7 @@ impl Behaviour {
             self.report_unreachable(peer);
         }
         for (peer, request) in late {
-            match self.peers.get(&peer).is_some_and(|state| !state.links.is_empty()) {
+            match self.peers.get(&peer).is_some_and(|state| state.stream_connection().is_some()) {
                 true => self.route_stream_request(peer, request),
                 false => self.fail_request(request, Refusal::Unreachable),
             }

@@ -22,6 +22,7 @@ mod network_behaviour;
 mod network_time;
 mod outputs;
 mod peer;
+mod sleep_detector;
 mod streams;
 mod twins;
 
@@ -45,6 +46,7 @@ use self::clock::Clock;
 use self::connections::PROBE_TIMEOUT;
 use self::network_time::NetworkTime;
 use self::peer::PeerState;
+use self::sleep_detector::SleepDetector;
 use self::streams::Streams;
 use self::twins::Twins;
 use super::callbacks::Callbacks;
@@ -90,6 +92,7 @@ use crate::protocol::{Config, Node};
 ///
 /// - **Other behaviours:** it works alone, beside others, or under a `Toggle`.
 /// - **Connections:** it dials the peers that it needs. It never closes a connection to a peer that does not speak NEBLO.
+/// - **Sleep:** it notices when the machine has slept, and replaces its connections.
 /// - **Speed:** `Version::V1Lazy` saves a round trip for each substream. Set it with
 ///   `libp2p_swarm::Config::with_substream_upgrade_protocol_override`.
 pub struct Behaviour {
@@ -97,6 +100,9 @@ pub struct Behaviour {
     me: PeerId,
     rng: StdRng,
     clock: Clock,
+    pub(super) sleep: SleepDetector,
+    /// How often the machine has slept.
+    sleeps: u64,
     /// Protocol names for the substreams of this network.
     names: ProtocolNames,
     /// Template for the first frame on each connection.
@@ -193,6 +199,8 @@ impl Behaviour {
         Self {
             me,
             clock: Clock::new(shared.start),
+            sleep: SleepDetector::new(),
+            sleeps: 0,
             names: ProtocolNames::new(&network),
             greeting,
             time: NetworkTime::default(),
@@ -250,6 +258,21 @@ impl Behaviour {
     /// Returns true if the node is closing this connection. It may take minutes if the peer is dead.
     pub fn is_closing(&self, connection: ConnectionId) -> bool {
         self.closing.contains_key(&connection)
+    }
+
+    /// Keeps streams away from a relayed connection. Call it when the swarm reports the connection.
+    ///
+    /// Public relays end a connection after some kilobytes. This is enough for frames. Streams wait for another connection, and fail
+    /// if none comes.
+    pub fn spare_circuit(&mut self, peer: &PeerId, connection: ConnectionId) {
+        if let Some(state) = self.peers.get_mut(peer).filter(|state| state.is_circuit(connection)) {
+            state.spared.insert(connection);
+        }
+    }
+
+    /// Returns how often the machine has slept. Other behaviours may have dead connections when this number grows.
+    pub fn count_sleeps(&self) -> u64 {
+        self.sleeps
     }
 
     /// Returns the protocol's state, for tests and measurements.

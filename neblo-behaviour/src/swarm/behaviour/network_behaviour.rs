@@ -17,6 +17,7 @@ use libp2p_swarm::{
 use super::Behaviour;
 use super::clock::Clock;
 use super::connections::CHECK_EVERY;
+use super::sleep_detector::LOOK_EVERY;
 use crate::protocol::Timer;
 use crate::protocol::context::Contact;
 use crate::protocol::node::{Frame, Hello, Input};
@@ -98,6 +99,9 @@ impl NetworkBehaviour for Behaviour {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Event, THandlerInEvent<Self>>> {
+        if let Some(slept) = self.sleep.check() {
+            self.on_woken(slept);
+        }
         loop {
             if let Some(event) = self.events.pop_front() {
                 return Poll::Ready(event);
@@ -121,7 +125,10 @@ impl NetworkBehaviour for Behaviour {
                 return Poll::Pending;
             }
             let has_deadlines = !self.with_deadlines.is_empty() || self.streams.has_undecided();
-            if self.clock.poll(cx, has_deadlines.then_some(CHECK_EVERY)).is_pending() {
+            let is_connected = !self.peers.is_empty();
+            self.sleep.set_watching(is_connected);
+            let every = has_deadlines.then_some(CHECK_EVERY).or(is_connected.then_some(LOOK_EVERY));
+            if self.clock.poll(cx, every).is_pending() {
                 return Poll::Pending;
             }
         }

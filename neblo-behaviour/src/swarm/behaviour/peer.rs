@@ -1,6 +1,6 @@
 //! The state of a peer that is connected, being dialled, or held, and the role of each of its connections.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use libp2p_core::Multiaddr;
@@ -61,6 +61,8 @@ pub(in crate::swarm) struct PeerState {
     pub(super) links: BTreeMap<ConnectionId, Link>,
     /// All connections except those we are closing. True for relayed ones (libp2p circuits).
     pub(super) connections: BTreeMap<ConnectionId, bool>,
+    /// Relayed connections that carry frames, but no streams.
+    pub(super) spared: BTreeSet<ConnectionId>,
     pub(super) kind: PeerKind,
     pub(super) lanes: Arc<LaneQueues>,
     /// The connection that carries frames.
@@ -86,6 +88,7 @@ impl PeerState {
         Self {
             links: BTreeMap::new(),
             connections: BTreeMap::new(),
+            spared: BTreeSet::new(),
             kind: PeerKind::Unknown,
             lanes: LaneQueues::new(),
             frame_connection: None,
@@ -149,11 +152,16 @@ impl PeerState {
             || self.links.get(&connection).is_some_and(|link| link.mailbox.has_streams())
     }
 
-    /// True if frames take a relayed connection although a direct one is open.
+    /// Ranks a connection, the best first: direct, relayed, and relayed without streams.
+    fn rank_way(&self, connection: ConnectionId) -> (bool, bool) {
+        (self.is_circuit(connection), self.spared.contains(&connection))
+    }
+
+    /// True if frames take a relayed connection although a better one is open.
     pub(super) fn takes_detour(&self) -> bool {
+        let Some(current) = self.frame_connection.map(|connection| self.rank_way(connection)) else { return false };
         self.kind == PeerKind::Neblo
-            && self.frame_connection.is_some_and(|connection| self.is_circuit(connection))
-            && self.has_direct_link()
+            && self.links.iter().any(|(connection, link)| link.probe.is_none() && self.rank_way(*connection) < current)
     }
 
     /// True if a direct connection is open, and the peer has not left it.
@@ -204,7 +212,7 @@ impl PeerState {
             return;
         }
         let rank = |(connection, link): &(&ConnectionId, &Link)| {
-            (link.probe.is_some(), self.is_circuit(**connection), link.incarnation.is_none(), **connection)
+            (link.probe.is_some(), self.rank_way(**connection), link.incarnation.is_none(), **connection)
         };
         if let Some(connection) = self.links.iter().min_by_key(rank).map(|(connection, _)| *connection) {
             self.use_for_frames(connection);
@@ -225,7 +233,8 @@ impl PeerState {
         let rank = |(connection, link): &(&ConnectionId, &Link)| {
             (link.probe.is_some(), self.is_circuit(**connection), self.frame_connection != Some(**connection))
         };
-        self.links.iter().min_by_key(rank).map(|(connection, link)| (*connection, link))
+        let able = self.links.iter().filter(|(connection, _)| !self.spared.contains(connection));
+        able.min_by_key(rank).map(|(connection, link)| (*connection, link))
     }
 
     /// Tells each handler whether to keep its idle connection.

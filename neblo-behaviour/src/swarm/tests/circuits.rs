@@ -143,3 +143,35 @@ async fn streams_wait_for_a_direct_connection_only_once() {
     }
     assert!(took[0] > 2 * took[1], "{took:?}");
 }
+
+#[tokio::test]
+async fn a_spared_circuit_carries_frames_and_no_streams() {
+    let (mut relay, mut one, mut other, contact) = start_apart(false).await;
+    send_probe(&mut one, &contact, 1);
+    run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1]).await;
+    let neblo = &mut one.behaviour_mut().neblo;
+    let circuit = neblo.peers[&contact.peer].any_circuit().unwrap();
+    neblo.spare_circuit(&contact.peer, circuit);
+    let _opened = open_early(neblo, &contact, [9; 32], b"");
+    send_probe(&mut one, &contact, 2);
+    // The stream waits for a better connection, and fails.
+    let is_refused = |one: &Swarm<Home>| {
+        one.behaviour().neblo.recorded_inputs.iter().flatten().any(|input| matches!(input, Input::StreamRefused { .. }))
+    };
+    run_apart((&mut relay, &mut one, &mut other), |one, _| is_refused(one)).await;
+    assert_eq!(list_nonces(&other), [1, 2]);
+    let mut inputs = other.behaviour().neblo.recorded_inputs.iter().flatten();
+    assert!(!inputs.any(|input| matches!(input, Input::StreamAsked { .. })));
+}
+
+#[tokio::test]
+async fn a_node_that_has_slept_closes_its_connections_to_other_nodes_alone() {
+    let (mut relay, mut one, mut other, contact) = start_apart(false).await;
+    let (me, relay_id) = (*other.local_peer_id(), *relay.local_peer_id());
+    send_probe(&mut one, &contact, 1);
+    run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1]).await;
+    other.behaviour_mut().neblo.sleep.pretend_sleep(std::time::Duration::from_secs(3600));
+    run_apart((&mut relay, &mut one, &mut other), |one, _| !one.is_connected(&me)).await;
+    assert_eq!([&one, &other].map(|node| node.behaviour().neblo.count_sleeps()), [0, 1]);
+    assert!(other.is_connected(&relay_id));
+}

@@ -1,0 +1,82 @@
+//! Detects that the machine was suspended or the process stopped.
+//!
+//! The monotonic clock stands still while the machine sleeps, so timers cannot tell. By then other nodes have declared
+//! this one dead and dropped its connections.
+
+use std::time::{Duration, Instant, SystemTime};
+
+/// Pause after which other nodes have declared this one dead. Tuned by hand: they do so within about ten seconds.
+/// Setting the clock forward looks the same, and costs only new connections.
+const ASLEEP: Duration = Duration::from_secs(20);
+/// Interval at which a node with peers looks at the clocks. Tuned by hand: its user notices no such delay after opening a laptop.
+pub(super) const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// Both clocks at the last check.
+#[derive(Debug)]
+pub(in crate::swarm) struct SleepDetector {
+    awake: Instant,
+    wall: SystemTime,
+    /// Whether the next check comes within [`LOOK_EVERY`].
+    is_watching: bool,
+}
+
+impl SleepDetector {
+    /// Reads both clocks.
+    pub(super) fn new() -> Self {
+        Self { awake: Instant::now(), wall: SystemTime::now(), is_watching: false }
+    }
+
+    pub(super) fn set_watching(&mut self, is_watching: bool) {
+        self.is_watching = is_watching;
+    }
+
+    /// Lets the next check find what a sleep leaves behind: only the wall clock has moved.
+    #[cfg(test)]
+    pub(in crate::swarm) fn pretend_sleep(&mut self, time: Duration) {
+        self.wall -= time;
+    }
+
+    /// Returns the time since the last call if the node has not run meanwhile.
+    pub(super) fn check(&mut self) -> Option<Duration> {
+        self.check_at(Instant::now(), SystemTime::now())
+    }
+
+    fn check_at(&mut self, awake: Instant, wall: SystemTime) -> Option<Duration> {
+        // A clock that was set back shows no passed time.
+        let by_wall = wall.duration_since(self.wall).unwrap_or_default();
+        let by_timers = awake.saturating_duration_since(self.awake);
+        // A node without peers may have had nothing to do. Then only a difference between the clocks shows a sleep.
+        let passed = if self.is_watching { by_wall.max(by_timers) } else { by_wall.saturating_sub(by_timers) };
+        (self.awake, self.wall) = (awake, wall);
+        (passed >= ASLEEP).then_some(passed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pause_is_noticed_by_either_clock_and_once() {
+        let (second, hour) = (Duration::from_secs(1), Duration::from_secs(3600));
+        let mut detector = SleepDetector::new();
+        detector.set_watching(true);
+        let (awake, wall) = (detector.awake, detector.wall);
+        assert_eq!(detector.check_at(awake + second, wall + second), None);
+        // The machine slept, so timers stood still.
+        assert_eq!(detector.check_at(awake + 2 * second, wall + hour), Some(hour - second));
+        assert_eq!(detector.check_at(awake + 3 * second, wall + hour + second), None);
+        // The clock was set back, then the process was stopped.
+        assert_eq!(detector.check_at(awake + 4 * second, wall), None);
+        assert_eq!(detector.check_at(awake + 4 * second + hour, wall), Some(hour));
+    }
+
+    #[test]
+    fn a_node_with_nothing_to_do_has_not_slept() {
+        let hour = Duration::from_secs(3600);
+        let mut detector = SleepDetector::new();
+        let (awake, wall) = (detector.awake, detector.wall);
+        assert_eq!(detector.check_at(awake + hour, wall + hour), None);
+        assert_eq!(detector.check_at(awake + hour, wall + 2 * hour), Some(hour));
+    }
+}
