@@ -1,11 +1,11 @@
 //! Ends connections whose peer has stopped reading.
 //!
 //! Yamux frees closed streams only when it can write. Meanwhile, it goes on reading. So a peer that reads nothing could fill 1 GiB of this node's
-//! memory.
+//! memory. Therefore the node stops reading too, and later ends the connection.
 
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use futures::io::{AsyncRead, AsyncWrite};
@@ -15,6 +15,10 @@ use tokio::time::{Sleep, sleep};
 ///
 /// The system's buffer may hold 200 kB, and takes more bytes once a third of them is gone. Even a line of 3 kB/s is faster.
 const READS_WITHIN: Duration = Duration::from_secs(30);
+/// Bytes that this side reads while one write waits.
+///
+/// It is more than the buffers of two systems hold. So if both sides send much, one of them can write again before both stop reading.
+const MAX_READ_AHEAD: usize = 16 << 20;
 
 /// A connection that fails if its peer reads nothing for too long.
 #[derive(Debug)]
@@ -23,17 +27,22 @@ pub(super) struct WatchedWrites<C> {
     within: Duration,
     /// Runs while a write waits.
     deadline: Option<Pin<Box<Sleep>>>,
+    /// Bytes read since that write began to wait.
+    read_ahead: usize,
+    /// A reader that waits for it too.
+    reader: Option<Waker>,
 }
 
 impl<C> WatchedWrites<C> {
     pub(super) fn new(connection: C) -> Self {
-        Self { connection, within: READS_WITHIN, deadline: None }
+        Self { connection, within: READS_WITHIN, deadline: None, read_ahead: 0, reader: None }
     }
 
     /// Passes the result of a write on, unless it has waited for too long.
     fn watch<T>(&mut self, cx: &mut Context<'_>, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if result.is_ready() {
-            self.deadline = None;
+            (self.deadline, self.read_ahead) = (None, 0);
+            self.reader.take().into_iter().for_each(Waker::wake);
             return result;
         }
         let within = self.within;
@@ -44,7 +53,15 @@ impl<C> WatchedWrites<C> {
 
 impl<C: AsyncRead + Unpin> AsyncRead for WatchedWrites<C> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &mut [u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.connection).poll_read(cx, bytes)
+        if self.read_ahead >= MAX_READ_AHEAD {
+            self.reader = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        let read = ready!(Pin::new(&mut self.connection).poll_read(cx, bytes))?;
+        if self.deadline.is_some() {
+            self.read_ahead += read;
+        }
+        Poll::Ready(Ok(read))
     }
 }
 
@@ -68,8 +85,8 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for WatchedWrites<C> {
 
 #[cfg(test)]
 mod tests {
-    use futures::AsyncWriteExt;
-    use tokio::{io::duplex, time::Instant};
+    use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
+    use tokio::{io::duplex, task::unconstrained, time::Instant};
     use tokio_util::compat::TokioAsyncReadCompatExt;
 
     use super::*;
@@ -83,5 +100,30 @@ mod tests {
         let written = connection.write_all(&[0; 99]).await;
         assert_eq!(written.unwrap_err().kind(), io::ErrorKind::TimedOut);
         assert!(begun.elapsed() >= within);
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_stops_reading_can_send_only_so_much() {
+        const PIECE: usize = 1 << 16;
+        let (socket, peer) = duplex(PIECE);
+        let (mut connection, mut peer) = (WatchedWrites::new(socket.compat()), peer.compat());
+        let mut piece = vec![0; PIECE];
+        let test = async {
+            connection.write_all(&piece).await.unwrap();
+            assert!(connection.write(&[0]).now_or_never().is_none());
+            let mut taken = 0;
+            while taken <= 2 * MAX_READ_AHEAD {
+                peer.write_all(&piece).await.unwrap();
+                let Some(read) = connection.read(&mut piece).now_or_never() else { break };
+                taken += read.unwrap();
+            }
+            assert_eq!(taken, MAX_READ_AHEAD);
+            // The peer was only slow.
+            peer.read_exact(&mut piece).await.unwrap();
+            connection.write_all(&[0]).await.unwrap();
+            assert_eq!(connection.read(&mut piece).now_or_never().unwrap().unwrap(), PIECE);
+        };
+        // Otherwise, tokio would let some reads wait, so that other tasks can run.
+        unconstrained(test).await;
     }
 }
