@@ -1,6 +1,7 @@
 //! Settings of a node. The command line overrides `neblo.toml`, which overrides the defaults.
 
 mod file;
+mod ipfs;
 pub(crate) mod settings;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -17,6 +18,7 @@ use crate::{
     units::Cap,
 };
 
+pub(crate) use self::ipfs::Ipfs;
 pub use crate::codes::address::{bootstrap_peer, check_listen};
 pub use crate::network::{NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network};
 
@@ -240,10 +242,17 @@ impl Config {
 
     /// Parses a config file. Errors mention `path`.
     pub fn parse(text: &str, path: &Path) -> Result<Self, Problem> {
-        toml::from_str(text).map_err(|error| {
-            Problem::usage(format!("config {}: {}", path.display(), error.to_string().trim_end()))
-                .hint(next_step(text, &error))
-        })
+        let read = || {
+            let mut table = toml::de::DeTable::parse(text)?;
+            table.get_mut().remove(ipfs::TABLE);
+            Self::deserialize(toml::de::Deserializer::from(table))
+        };
+        let config = read().map_err(|mut error| {
+            error.set_input(Some(text));
+            explain_error(text, path, &error)
+        })?;
+        Ipfs::parse(text, path)?;
+        Ok(config)
     }
 
     /// Checks the values of the settings.
@@ -290,6 +299,10 @@ impl Config {
     }
 }
 
+fn explain_error(text: &str, path: &Path, error: &toml::de::Error) -> Problem {
+    Problem::usage(format!("config {}: {}", path.display(), error.to_string().trim_end())).hint(next_step(text, error))
+}
+
 /// Suggests how to fix an error in a config file.
 fn next_step(text: &str, error: &toml::de::Error) -> &'static str {
     let there = error.span().and_then(|span| text.get(span)).unwrap_or_default();
@@ -317,6 +330,7 @@ fn find_place(name: &str) -> Option<&'static str> {
     let all = toml::Value::try_from(Config::default()).ok()?;
     let is_in = |part: &str| all.get(part).is_some_and(|part| part.get(name).is_some());
     match name {
+        "meet" => Some("move it below a line `[ipfs]`"),
         _ if is_in("limits") => Some("move it below a line `[limits]`"),
         _ if is_in("paths") => Some("move it below a line `[paths]`"),
         _ if all.get(name).is_some() => Some("move it to the top, above the first line in brackets"),

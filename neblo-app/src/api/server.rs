@@ -23,8 +23,8 @@ use super::{
     CommandGetRequest, CommandInvitation, CommandPublishRequest, CommandSearchEvent, CommandSearchRequest,
     ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedPublishRequest, FolderListing, FolderRequest,
     GetEvent, InviteRequest, LatestRequest, ListedCode, ListedPublication, ListedTransfer, MAX_SOCKET_PATH, NodeUse,
-    Paths, Peer, PublishEvent, RemoveRequest, SearchEvent, Status, Transfer, TransferId, UnexposeRequest,
-    UnpublishRequest, Unpublished, page,
+    Paths, Peer, PublishEvent, RemoveRequest, SearchEvent, Transfer, TransferId, UnexposeRequest, UnpublishRequest,
+    Unpublished, page,
     responses::{ErrorResponse, stream_events},
     socket_path,
 };
@@ -171,8 +171,8 @@ pub(crate) struct ForgetTransfers {
     pub(crate) id: Option<u64>,
 }
 
-async fn status(State(service): State<Service>) -> Result<Json<Status>, ErrorResponse> {
-    Ok(Json(service.status().await?))
+async fn status(State(service): State<Service>) -> Result<Json<super::CommandStatus>, ErrorResponse> {
+    Ok(Json(service.report_status().await?))
 }
 
 async fn stop_node(State(service): State<Service>) -> Json<NodeUse> {

@@ -77,6 +77,32 @@ impl Status {
     }
 }
 
+/// `neblo status` as commands and the page get it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct CommandStatus {
+    #[serde(flatten)]
+    pub(crate) status: Status,
+    #[serde(flatten)]
+    pub(crate) notes: ReachNotes,
+}
+
+/// The answers of those who help others to reach a node, in words for its user.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct ReachNotes {
+    /// The answer of the home router.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) router: Option<String>,
+    /// A lack of places at relays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) places: Option<String>,
+    /// The state of meeting through IPFS, if that is on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ipfs: Option<String>,
+    /// Whether the router or IPFS may soon give this node a better address.
+    #[serde(default, rename = "awaits_address")]
+    pub(crate) is_pending: bool,
+}
+
 /// Reachability of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reachability {

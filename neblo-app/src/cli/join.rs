@@ -16,13 +16,13 @@ use super::{
     data_dir::{DataDirs, claim, is_running, read_network},
     input::read_input,
     stop::stop_node,
-    up::{ReachArgs, save_announced},
+    up::{ReachArgs, save_announced, save_meeting},
 };
 use crate::{
     api::{self, Client},
     codes::invitation::{CircleInvitation, Invitation, JoinCode},
     config::{
-        CONFIG_FILE, Config, Overrides, Policy, bootstrap_peer,
+        CONFIG_FILE, Config, Ipfs, Overrides, Policy, bootstrap_peer,
         settings::{self, Shared},
     },
     node::{self, DataDir, Remembered, describe_circle, explain_wait},
@@ -66,7 +66,7 @@ impl Join {
         } else {
             self.code.concat()
         };
-        let JoinCode { invitation, circle } =
+        let JoinCode { invitation, circle, meets } =
             code.parse().map_err(|error: crate::codes::invitation::InvitationError| {
                 Problem::usage(error.to_string()).hint(error.hint())
             })?;
@@ -87,8 +87,15 @@ impl Join {
         }
         // Reports errors in the settings before anything is written.
         let before = Config::load(&data_dir, Overrides::default())?;
+        let mut ipfs = Ipfs::load(&data_dir.join(CONFIG_FILE))?;
+        // A code does not overrule a user who has turned it off.
+        ipfs.meet = Some(self.reach.meet_through_ipfs || ipfs.meet.unwrap_or(meets));
+        ipfs.check(&Config { network: network.clone(), secret: invitation.split_network().1, ..before.clone() })?;
         claim(&data_dir, network)?;
         save(&data_dir, &invitation, circle.as_ref(), &before, self.same_network, env.out)?;
+        if ipfs.is_on() {
+            save_meeting(env, &data_dir)?;
+        }
         let starts_in_background = self.reach.starts_in_background();
         save_announced(&data_dir, self.reach.announced())?;
         let over = Overrides { network: Some(network.clone()), ..self.reach.overrides() };

@@ -1,15 +1,19 @@
 //! `neblo new`.
 
+use std::time::Duration;
+
 use clap::Args;
+use tokio::time::{Instant, sleep};
 
 use super::{
     Env, background,
     data_dir::{claim, is_running},
     invite::Invite,
     join::write_node_args,
-    up::{ReachArgs, save_announced},
+    up::{ReachArgs, save_announced, save_meeting},
 };
 use crate::{
+    api::{Client, CommandStatus},
     config::{
         CONFIG_FILE, Config, Overrides,
         settings::{self, Shared},
@@ -18,6 +22,11 @@ use crate::{
     node::{DataDir, membership::Membership},
     problem::Problem,
 };
+
+/// Time for the router to answer before the command prints a code. Most do so at once, or never. UPnP follows 3.5 s of silence.
+const ROUTER_WITHIN: Duration = Duration::from_secs(4);
+/// The same for a public relay. Tuned by hand: the node must first find one in the DHT.
+const RELAY_WITHIN: Duration = Duration::from_secs(30);
 
 /// Found a network for your friends, run its first node, and print an invitation
 ///
@@ -28,6 +37,7 @@ use crate::{
 Examples:
   neblo new our-photos
   neblo new Familie Müller
+  neblo new our-photos --meet-through-ipfs     if nobody can open a port
   neblo new our-photos --listen /ip4/0.0.0.0/tcp/4001")]
 pub(super) struct New {
     /// Name of the network, as your friends will see it
@@ -60,10 +70,28 @@ impl New {
         found(&data_dir, title)?;
         settings::save(&data_dir.join(CONFIG_FILE), &shared)?;
         save_announced(&data_dir, self.reach.announced())?;
+        if self.reach.meet_through_ipfs {
+            save_meeting(env, &data_dir)?;
+        }
         let over = self.reach.overrides();
         background::start(env, &data_dir, write_node_args(&data_dir, name, &over)).await?;
+        env.say_if_slow("looking for an address that friends can reach", wait_for_address(&Client::new(&data_dir)))
+            .await?;
         let there = Env { data_dirs: env.data_dirs.clone(), network: Some(name.clone()), out: env.out };
         Invite::default().run(&there).await
+    }
+}
+
+/// Waits a little while the node may get an address that works from elsewhere.
+async fn wait_for_address(client: &Client) -> Result<(), Problem> {
+    let begun = Instant::now();
+    loop {
+        let CommandStatus { notes, .. } = client.get("/v1/status").await?;
+        let within = if notes.ipfs.is_some() { RELAY_WITHIN } else { ROUTER_WITHIN };
+        if !notes.is_pending || begun.elapsed() > within {
+            return Ok(());
+        }
+        sleep(Duration::from_millis(100)).await;
     }
 }
 

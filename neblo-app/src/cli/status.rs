@@ -42,14 +42,14 @@ impl Status {
         let begun = Instant::now();
         let deadline = self.wait_ready.map(|seconds| begun + Duration::from_secs_f64(seconds));
         let mut has_explained = false;
-        let status = loop {
+        let told = loop {
             // Another node may start during the wait, so the client is chosen each time.
             let status = match env.client() {
-                Ok(client) => client.get::<api::Status>("/v1/status").await,
+                Ok(client) => client.get::<api::CommandStatus>("/v1/status").await,
                 Err(problem) => Err(problem),
             };
             match (&status, deadline) {
-                (Ok(status), Some(deadline)) if !status.ready && Instant::now() < deadline => {}
+                (Ok(told), Some(deadline)) if !told.status.ready && Instant::now() < deadline => {}
                 // The node may be starting.
                 (Err(problem), Some(deadline)) if problem.code == Code::NotRunning && Instant::now() < deadline => {
                     if !has_explained && begun.elapsed() > STARTS_WITHIN {
@@ -61,16 +61,16 @@ impl Status {
             }
             sleep(Duration::from_millis(100)).await;
         };
-        env.out.data(&status, if self.details { describe_details } else { describe });
-        if self.wait_ready.is_some() && !status.ready {
-            return Err(explain_wait(&status));
+        env.out.data(&told, if self.details { describe_details } else { describe });
+        if self.wait_ready.is_some() && !told.status.ready {
+            return Err(explain_wait(&told.status));
         }
         Ok(())
     }
 }
 
 /// Describes the node to its user: who is here, how private it is, and what to do.
-fn describe(status: &api::Status) -> String {
+fn describe(api::CommandStatus { status, notes }: &api::CommandStatus) -> String {
     let state = if status.ready {
         format!("READY: {}", describe_circle(status))
     } else {
@@ -84,7 +84,7 @@ fn describe(status: &api::Status) -> String {
     // While everything works, an open port is no task. `neblo invite` names it to those who need it.
     let to_do = status.reachability.to_do.clone().filter(|_| !status.ready);
     let reach = api::Reachability { to_do, ..status.reachability.clone() };
-    text.push_str(&format!("\n{}", describe_reachability(&reach, &status.listen_addrs)));
+    text.push_str(&format!("\n{}", describe_reachability(&reach, notes, &status.listen_addrs)));
     text.push_str(&describe_clock(status.clock_ahead));
     if let Some(trouble) = status.trouble.as_ref().filter(|trouble| !text.contains(*trouble)) {
         text.push_str(&format!("\ntrouble     {trouble}"));
@@ -113,7 +113,7 @@ fn describe_privacy(status: &api::Status) -> Option<String> {
     }
 }
 
-fn describe_details(status: &api::Status) -> String {
+fn describe_details(api::CommandStatus { status, notes }: &api::CommandStatus) -> String {
     let state = match &status.ring {
         _ if status.ready => "READY".to_owned(),
         Some(_) => format!("NOT READY: {}", explain_wait(status)),
@@ -159,7 +159,7 @@ fn describe_details(status: &api::Status) -> String {
         "offering    {} ({} held by leaders)\n{}\nlinks       {} direct, {} relayed\nrelaying    {} streams, {} so far",
         status.publications,
         status.publications_held,
-        describe_reachability(&status.reachability, &status.listen_addrs),
+        describe_reachability(&status.reachability, notes, &status.listen_addrs),
         status.reachability.direct,
         status.reachability.relayed,
         status.relayed_streams,
@@ -204,7 +204,7 @@ fn describe_clock(ahead: i64) -> String {
 }
 
 /// Describes how others reach the node at `addresses`, with advice for the user.
-fn describe_reachability(reach: &api::Reachability, addresses: &[String]) -> String {
+fn describe_reachability(reach: &api::Reachability, notes: &api::ReachNotes, addresses: &[String]) -> String {
     let how = match reach.state {
         Reached::Checking => "not known yet".to_owned(),
         Reached::Public | Reached::Forwarded if !reach.is_tested => {
@@ -221,8 +221,9 @@ fn describe_reachability(reach: &api::Reachability, addresses: &[String]) -> Str
         Reached::Unreachable => "by nobody who is not connected already".to_owned(),
     };
     let mut text = format!("reachable   {how}");
-    if let Some(to_do) = &reach.to_do {
-        text.push_str(&format!("\nto do       {to_do}"));
+    let lines = [("router", &notes.router), ("relays", &notes.places), ("IPFS", &notes.ipfs), ("to do", &reach.to_do)];
+    for (name, line) in lines {
+        text.extend(line.iter().map(|line| format!("\n{name:<12}{line}")));
     }
     text
 }
@@ -241,7 +242,7 @@ mod tests {
         let reach = api::Reachability { state: Reached::Local, ..api::Reachability::default() };
         let describe = |addresses: &[&str]| {
             let addresses: Vec<_> = addresses.iter().map(|address| (*address).to_owned()).collect();
-            describe_reachability(&reach, &addresses)
+            describe_reachability(&reach, &api::ReachNotes::default(), &addresses)
         };
         let (machine, home) = ("/ip4/127.0.0.1/tcp/4001", "/ip4/192.168.1.2/tcp/4001");
         assert!(describe(&[machine]).contains("from this machine only"));

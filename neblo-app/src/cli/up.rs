@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     codes::address::{self, bootstrap_peer, check_announce, check_listen},
-    config::{CONFIG_FILE, Config, Overrides, Policy, settings},
+    config::{CONFIG_FILE, Config, Ipfs, Overrides, Policy, settings},
     node,
     problem::Problem,
 };
@@ -60,6 +60,10 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
                                  # seconds hide you better
   allow_weak = false             # share even while fewer than 4 computers are
                                  # here; the others can then tell what you do
+  [ipfs]
+  meet = false                   # find friends through IPFS, if nobody can
+                                 # open a port; its hosts see your IP address
+  bootstrap = [\"...\"]            # hosts that lead into IPFS; a public one
   [limits]
   connections = 256
   relayed_streams = 256
@@ -104,6 +108,9 @@ pub(super) struct ReachArgs {
     /// Find nodes on the home network; everybody there can see that you run NEBLO
     #[arg(long)]
     lan: bool,
+    /// Find friends through IPFS if nobody can open a port; its hosts see your IP address; the node remembers it
+    #[arg(long)]
+    pub(super) meet_through_ipfs: bool,
     /// Run without this terminal, until `neblo stop` or the end of your session
     #[arg(long)]
     background: bool,
@@ -137,6 +144,8 @@ impl Up {
         let data_dir = env.data_dirs.choose_for_node(named.as_deref())?;
         let network = named.map_or_else(|| find_default_network(&data_dir), Ok)?;
         let announced = if self.config.is_none() { self.reach.announced().to_vec() } else { Vec::new() };
+        let (meets, is_own_file) = (self.reach.meet_through_ipfs, self.config.is_none());
+        let file = self.config.clone().unwrap_or_else(|| data_dir.join(CONFIG_FILE));
         let config = Config::load(
             &data_dir,
             Overrides {
@@ -148,13 +157,26 @@ impl Up {
                 ..self.reach.overrides()
             },
         )?;
+        let mut ipfs = Ipfs::load(&file)?;
+        ipfs.meet = meets.then_some(true).or(ipfs.meet);
+        ipfs.check(&config)?;
         claim(&data_dir, &config.network)?;
+        if meets && is_own_file {
+            settings::save_meeting(&file)?;
+        }
         save_announced(&data_dir, &announced)?;
         if starts_in_background {
             return background::start(env, &data_dir, std::env::args_os().skip(1)).await;
         }
-        node::run_with_metrics(&data_dir, config, env.out, self.metrics).await
+        node::run_with_metrics(&data_dir, config, &ipfs, env.out, self.metrics).await
     }
+}
+
+/// Saves that this node meets its friends through IPFS, and tells the user what that reveals.
+pub(super) fn save_meeting(env: &Env, data_dir: &Path) -> Result<(), Problem> {
+    settings::save_meeting(&data_dir.join(CONFIG_FILE))?;
+    env.out.say("note: this network meets through IPFS, whose hosts see your IP address and that you run NEBLO");
+    Ok(())
 }
 
 /// Saves announced addresses for the next start. Without any, those in the settings stay.

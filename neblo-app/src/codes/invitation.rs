@@ -37,6 +37,8 @@ const FLAG_PAPER: u8 = 1;
 const FLAG_SUBGROUP_SIZE: u8 = 2;
 /// Set if the network is closed.
 const FLAG_SECRET: u8 = 4;
+/// Set if the members meet through IPFS.
+const FLAG_IPFS: u8 = 8;
 /// Prefix of an Ed25519 peer id before its key.
 const ED25519: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 /// Bytes of an Ed25519 key. The code has only the key of such an id.
@@ -62,6 +64,8 @@ pub struct Invitation {
 pub(crate) struct JoinCode {
     pub(crate) invitation: Invitation,
     pub(crate) circle: Option<CircleInvitation>,
+    /// Whether the members meet through IPFS.
+    pub(crate) meets: bool,
 }
 
 /// The part of a code that only circles have.
@@ -162,9 +166,9 @@ impl Invitation {
         self
     }
 
-    fn encode(&self) -> Vec<u8> {
+    fn encode(&self, meets: bool) -> Vec<u8> {
         let has_usual_size = usize::from(self.subgroup_size) == USUAL_SUBGROUP_SIZE;
-        let mut flags = 0;
+        let mut flags = if meets { FLAG_IPFS } else { 0 };
         if self.policy == Policy::Paper {
             flags |= FLAG_PAPER;
         }
@@ -194,11 +198,12 @@ impl Invitation {
         bytes
     }
 
-    fn decode(fields: &[u8]) -> Result<Self, CodeError> {
+    /// Returns the invitation, and whether the members meet through IPFS.
+    fn decode(fields: &[u8]) -> Result<(Self, bool), CodeError> {
         let senseless = CodeError::Senseless;
         let mut rest = Fields(fields);
         let flags = rest.read_byte()?;
-        if flags & !(FLAG_PAPER | FLAG_SUBGROUP_SIZE | FLAG_SECRET) != 0 {
+        if flags & !(FLAG_PAPER | FLAG_SUBGROUP_SIZE | FLAG_SECRET | FLAG_IPFS) != 0 {
             return Err(CodeError::Newer);
         }
         let join_cost = rest.read_byte()?;
@@ -222,7 +227,11 @@ impl Invitation {
         }
         let policy = if flags & FLAG_PAPER == 0 { Policy::Hardened } else { Policy::Paper };
         let network = network.ok_or(senseless("the name of its network is malformed"))?;
-        Ok(Self { network: write_full_name(network, secret), join_cost, policy, subgroup_size, peers })
+        let meets = flags & FLAG_IPFS != 0;
+        if meets && secret.is_none() {
+            return Err(senseless("no network has such settings"));
+        }
+        Ok((Self { network: write_full_name(network, secret), join_cost, policy, subgroup_size, peers }, meets))
     }
 }
 
@@ -246,7 +255,7 @@ fn read_peer(fields: &mut Fields<'_>) -> Result<InvitedPeer, CodeError> {
 
 impl fmt::Display for Invitation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&envelope::write(Scheme::Invitation, VERSION, &self.encode()))
+        f.write_str(&envelope::write(Scheme::Invitation, VERSION, &self.encode(false)))
     }
 }
 
@@ -271,11 +280,14 @@ impl CircleInvitation {
 
 impl fmt::Display for JoinCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(CircleInvitation { title, invite }) = &self.circle else { return self.invitation.fmt(f) };
+        let way = self.invitation.encode(self.meets);
+        let Some(CircleInvitation { title, invite }) = &self.circle else {
+            return f.write_str(&envelope::write(Scheme::Invitation, VERSION, &way));
+        };
         let (mut bytes, invite) = (Vec::new(), invite.to_bytes());
         push_field(&mut bytes, title.as_bytes());
         bytes.extend(u16::try_from(invite.len()).unwrap_or(u16::MAX).to_be_bytes());
-        bytes.extend(invite.into_iter().chain(self.invitation.encode()));
+        bytes.extend(invite.into_iter().chain(way));
         f.write_str(&envelope::write(Scheme::Invitation, VERSION_FOR_CIRCLES, &bytes))
     }
 }
@@ -291,7 +303,8 @@ impl FromStr for JoinCode {
             VERSION_FOR_CIRCLES => Some(CircleInvitation::decode(&mut fields)?),
             _ => return Err(InvitationError::Newer),
         };
-        Ok(Self { invitation: Invitation::decode(fields.0)?, circle })
+        let (invitation, meets) = Invitation::decode(fields.0)?;
+        Ok(Self { invitation, circle, meets })
     }
 }
 
@@ -323,7 +336,9 @@ mod tests {
         let founder = libp2p::identity::Keypair::generate_ed25519();
         let invite = circle::invite(&founder, &circle::found(&founder), 1).unwrap();
         JoinCode {
-            invitation: invitation(), circle: Some(CircleInvitation { title: "Familie Müller".into(), invite })
+            meets: false,
+            invitation: invitation(),
+            circle: Some(CircleInvitation { title: "Familie Müller".into(), invite }),
         }
     }
 
@@ -331,6 +346,15 @@ mod tests {
     fn a_code_for_a_circle_reads_back_in_capitals() {
         let code = invite_to_circle();
         assert_eq!(code.to_string().to_uppercase().parse(), Ok(code));
+    }
+
+    #[test]
+    fn a_code_holds_places_at_public_relays() {
+        let mut code = JoinCode { meets: true, ..invite_to_circle() };
+        code.invitation.network = write_full_name("chess", Some(NetworkSecret::draw()));
+        let place = format!("/ip4/198.51.100.7/tcp/4001/p2p/{FIRST}/p2p-circuit");
+        code.invitation.peers = vec![peer(PeerId::random(), &[&place])];
+        assert_eq!(code.to_string().parse(), Ok(code));
     }
 
     /// A code with a valid envelope around these fields.
@@ -416,14 +440,15 @@ mod tests {
 
     #[test]
     fn later_versions_and_senseless_codes_are_told_apart() {
-        let good = invitation().encode();
+        let good = invitation().encode(false);
         let with = |at: usize, byte: u8| {
             let mut fields = good.clone();
             fields[at] = byte;
             code(&fields).parse::<Invitation>().unwrap_err()
         };
         assert_eq!(envelope::write(Scheme::Invitation, 99, &good).parse::<Invitation>(), Err(InvitationError::Newer));
-        assert_eq!(with(0, 8), InvitationError::Newer);
+        assert_eq!(with(0, 16), InvitationError::Newer);
+        assert!(with(0, FLAG_IPFS).to_string().contains("settings"), "an open network cannot meet");
         assert!(with(1, 31).to_string().contains("settings"));
         assert!(with(3, b' ').to_string().contains("name"));
         assert!(with(8, 1).to_string().contains("more data"));
@@ -441,7 +466,7 @@ mod tests {
 
     fn fuzz(run: Run) {
         let small = Invitation { subgroup_size: 8, policy: Policy::Paper, ..invitation() };
-        let samples = [invitation().encode(), small.encode()];
+        let samples = [invitation().encode(false), small.encode(false)];
         // Length and checksum are right here. Otherwise, no damaged code would get any further.
         run.fuzz("invitation", &samples, |fields| reads_back(&code(fields)));
         let (_, in_circle) = envelope::read(Scheme::Invitation, &invite_to_circle().to_string()).unwrap();

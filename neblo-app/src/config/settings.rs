@@ -48,7 +48,12 @@ pub(crate) fn save(path: &Path, shared: &Shared) -> Result<(), Problem> {
 
 /// Saves whether the user agrees to share among fewer than four computers.
 pub(crate) fn save_allow_weak(path: &Path, allow: bool) -> Result<(), Problem> {
-    change_file(path, |document| set_in_paths(document, "allow_weak", allow.into()))
+    change_file(path, |document| set_in_table(document, "paths", "allow_weak", allow.into()))
+}
+
+/// Saves that this node meets its friends through IPFS.
+pub(crate) fn save_meeting(path: &Path) -> Result<(), Problem> {
+    change_file(path, |document| set_in_table(document, super::ipfs::TABLE, "meet", true.into()))
 }
 
 /// Saves the addresses at which others reach this node.
@@ -94,7 +99,7 @@ fn set_shared(document: &mut DocumentMut, shared: &Shared) {
         Policy::Hardened => "hardened",
         Policy::Paper => "paper",
     };
-    set_in_paths(document, "policy", policy.into());
+    set_in_table(document, "paths", "policy", policy.into());
     let bootstrap = document.entry("bootstrap").or_insert(Item::Value(Array::new().into()));
     if let Some(bootstrap) = bootstrap.as_array_mut() {
         let there: Vec<String> = bootstrap.iter().filter_map(Value::as_str).map(crate::pasted::clean).collect();
@@ -104,13 +109,12 @@ fn set_shared(document: &mut DocumentMut, shared: &Shared) {
     }
 }
 
-/// Sets a value in the table `paths`.
-fn set_in_paths(document: &mut DocumentMut, key: &str, new: Value) {
-    let paths = document.entry("paths").or_insert(Item::Table(Table::new()));
-    if let Some(paths) = paths.as_table_like_mut() {
-        match paths.get_mut(key).and_then(Item::as_value_mut) {
+fn set_in_table(document: &mut DocumentMut, name: &str, key: &str, new: Value) {
+    let table = document.entry(name).or_insert(Item::Table(Table::new()));
+    if let Some(table) = table.as_table_like_mut() {
+        match table.get_mut(key).and_then(Item::as_value_mut) {
             Some(value) => replace_value(value, new),
-            None => drop(paths.insert(key, Item::Value(new))),
+            None => drop(table.insert(key, Item::Value(new))),
         }
     }
 }

@@ -4,10 +4,11 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | asks its router to forward ports, and others to test them | `forwarding`, `dial_tests` |
+//! | asks others to test its ports | `dial_tests` |
 //! | dials others through relays | `relay_client`, `circuit_queue` |
 //! | relays for others, and tells them whether they are dialable | `relay_server`, `relay_limits`, `dial_back` |
 //! | replaces circuits by direct connections | `hole_punching` |
+//! | looks up host names through the system | `host_names` |
 //! | dials no private address that a stranger names | `public_only`, `host_names` |
 //! | calls libp2p's behaviours where it changes nothing | `delegate` |
 
@@ -17,7 +18,6 @@ mod delegate;
 mod circuit_queue;
 mod dial_back;
 mod dial_tests;
-mod forwarding;
 mod hole_punching;
 mod host_names;
 mod public_only;
@@ -25,19 +25,15 @@ mod relay_client;
 mod relay_limits;
 mod relay_server;
 
-use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use futures::future::Either;
-use hickory_resolver::{
-    config::{NameServerConfig, ResolverConfig, ResolverOpts},
-    system_conf::read_system_conf,
-};
 use libp2p::{
-    Swarm, SwarmBuilder, connection_limits,
+    PeerId, Swarm, SwarmBuilder, connection_limits,
     core::{Transport, muxing::StreamMuxerBox, upgrade::Version},
-    dns, identify,
+    identify,
     identity::Keypair,
+    kad::{self, store::MemoryStore},
     mdns, noise, ping, quic, relay,
     swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
     tcp, yamux,
@@ -52,7 +48,6 @@ use neblo_behaviour::{
 use self::circuit_queue::CircuitQueue;
 use self::dial_back::DialBack;
 use self::dial_tests::DialTests;
-use self::forwarding::PortForwarding;
 use self::hole_punching::HolePunching;
 use self::host_names::HostNames;
 use self::public_only::PublicOnly;
@@ -61,6 +56,12 @@ use self::relay_limits::relay_config;
 use self::relay_server::RelayServer;
 use super::muxer::MuxerConfig;
 use crate::{config::Config, problem::Problem};
+
+pub(super) use self::circuit_queue::find_relay;
+pub(super) use self::relay_client::write_bridge_address;
+
+/// A client of the DHT of IPFS.
+pub(super) type Dht = kad::Behaviour<MemoryStore>;
 
 /// Most Yamux streams on one connection. Each takes 256 KiB of the connection's 1 GiB, so the windows together can grow by 32 MiB.
 const YAMUX_STREAMS: usize = 3968;
@@ -75,6 +76,9 @@ const QUIC_SILENT: Duration = Duration::from_secs(40);
 ///
 /// Tuned by hand: with libp2p's 5 minutes and 15 s, they take more than all frames of an idle node.
 const REPEATED_AFTER: Duration = Duration::from_secs(3600);
+/// How often a node pings if it meets through IPFS. Public relays do not answer the protocol's probes, and many homes get a new address
+/// each night. Two pings without an answer close a connection, after 100 s at most.
+const PING_RELAYS_EVERY: Duration = Duration::from_secs(30);
 /// An idle connection closes after this time.
 const IDLE: Duration = Duration::from_secs(15);
 /// Connections to one peer. Both sides may dial at once, over TCP, over QUIC and through relays.
@@ -96,8 +100,8 @@ pub(super) struct Behaviour {
     pub autonat: DialTests,
     /// Tells others whether this node can dial them.
     pub dial_back: DialBack,
-    /// Asks the router to forward ports.
-    pub upnp: Toggle<PortForwarding>,
+    /// Finds friends and public relays, if the user wants to meet through IPFS.
+    pub dht: Toggle<PublicOnly<Dht>>,
     /// Finds other nodes on the home network.
     pub mdns: Toggle<mdns::tokio::Behaviour>,
     /// Tells stock libp2p nodes the protocols, but hides the listen addresses.
@@ -112,7 +116,12 @@ impl std::fmt::Debug for Behaviour {
     }
 }
 
-pub(super) fn build_swarm(key: Keypair, config: &Config, circle: Option<Circle>) -> Result<Swarm<Behaviour>, Problem> {
+pub(super) fn build_swarm(
+    key: Keypair,
+    config: &Config,
+    circle: Option<Circle>,
+    meets: bool,
+) -> Result<Swarm<Behaviour>, Problem> {
     let failed = |error: &dyn std::fmt::Display| Problem::failed(format!("cannot set up the transports: {error}"));
     let relaying = SwarmConfig::default().with_relay_rate(config.limits.relayed_rate.bytes());
     let mut protocol = configure_protocol(config);
@@ -132,10 +141,9 @@ pub(super) fn build_swarm(key: Keypair, config: &Config, circle: Option<Circle>)
         .with_agent_version("neblo".into())
         .with_hide_listen_addrs(true)
         .with_interval(REPEATED_AFTER);
+    let ping_every = if meets { PING_RELAYS_EVERY } else { REPEATED_AFTER };
     let peer = key.public().to_peer_id();
-    // A node that listens only on loopback needs no port forwarding.
     let is_local = config.listen.iter().all(is_loopback);
-    let upnp = (!is_local).then(<PortForwarding>::default);
     let mdns = if config.lan {
         Some(mdns::tokio::Behaviour::new(mdns::Config::default(), peer).map_err(|error| failed(&error))?)
     } else {
@@ -164,14 +172,14 @@ pub(super) fn build_swarm(key: Keypair, config: &Config, circle: Option<Circle>)
             neblo,
             relay_client: RelayClient::new(relay_client),
             // Off until others can dial this node.
-            relay: RelayServer::new(relay::Behaviour::new(peer, relay_config(&config.limits))),
+            relay: RelayServer::new(peer, relay_config(&config.limits)),
             dcutr: PublicOnly::new(HolePunching::new(peer)),
             autonat: DialTests::default(),
             dial_back: DialBack::default(),
-            upnp: upnp.into(),
+            dht: meets.then(|| PublicOnly::new(build_dht(peer))).into(),
             mdns: mdns.into(),
             identify: PublicOnly::new(identify::Behaviour::new(identify)),
-            ping: ping::Behaviour::new(ping::Config::new().with_interval(REPEATED_AFTER)),
+            ping: ping::Behaviour::new(ping::Config::new().with_interval(ping_every)),
         })
         .map_err(|error| failed(&error))?
         .with_swarm_config(|config| {
@@ -182,6 +190,16 @@ pub(super) fn build_swarm(key: Keypair, config: &Config, circle: Option<Circle>)
         })
         .build();
     Ok(swarm)
+}
+
+fn build_dht(peer: PeerId) -> Dht {
+    let mut config = kad::Config::new(kad::PROTOCOL_NAME);
+    // The node's own searches keep its table fresh.
+    config.set_periodic_bootstrap_interval(None);
+    let mut dht = Dht::with_config(peer, MemoryStore::new(peer), config);
+    // It answers nobody, and stores nothing for others.
+    dht.set_mode(Some(kad::Mode::Client));
+    dht
 }
 
 fn tcp_config() -> tcp::Config {
@@ -203,11 +221,7 @@ fn quic_config(mut config: quic::Config, windows: QuicWindows) -> quic::Config {
 }
 
 /// Creates the transport that looks up host names, and dials them over TCP and QUIC.
-fn build_name_transport(
-    key: &Keypair,
-    windows: QuicWindows,
-    is_local: bool,
-) -> Result<dns::tokio::Transport<HostNames>, noise::Error> {
+fn build_name_transport(key: &Keypair, windows: QuicWindows, is_local: bool) -> Result<HostNames, noise::Error> {
     let tcp = tcp::tokio::Transport::new(tcp_config())
         .upgrade(Version::V1Lazy)
         .authenticate(noise::Config::new(key)?)
@@ -217,18 +231,7 @@ fn build_name_transport(
         Either::Left((peer, connection)) => (peer, StreamMuxerBox::new(connection)),
         Either::Right((peer, connection)) => (peer, StreamMuxerBox::new(connection)),
     });
-    let (name_servers, lookups) = find_name_servers();
-    Ok(dns::tokio::Transport::custom(HostNames::new(both.boxed(), is_local), name_servers, lookups))
-}
-
-/// Returns the name servers of this machine. While it is offline, it may have none. Then it asks itself, as the system's resolver
-/// does.
-fn find_name_servers() -> (ResolverConfig, ResolverOpts) {
-    read_system_conf().unwrap_or_else(|error| {
-        tracing::debug!(target: "neblo", %error, "this machine has no name server yet");
-        let own = NameServerConfig::udp_and_tcp(Ipv4Addr::LOCALHOST.into());
-        (ResolverConfig::from_parts(None, Vec::new(), vec![own]), ResolverOpts::default())
-    })
+    Ok(HostNames::new(both.boxed(), is_local))
 }
 
 /// The resources this node claims under the paper's policy.

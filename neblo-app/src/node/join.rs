@@ -48,20 +48,23 @@ pub(super) struct Joiner {
 impl Joiner {
     /// Joins the ring, and returns only on failure. The protocol rejoins by itself when it loses all neighbours.
     pub(super) async fn keep_joined(self) -> Problem {
-        if let Err(problem) = self.join().await {
-            return problem;
+        let naming = async {
+            self.name_new_peers().await;
+            Ok(())
+        };
+        match tokio::try_join!(self.join(), naming) {
+            Err(problem) => problem,
+            Ok(_) => std::future::pending().await,
         }
-        self.name_new_peers().await;
-        std::future::pending().await
     }
 
-    /// Tells the protocol about peers that this node finds later: nodes on the home network, which may have a ring of their own, and
+    /// Tells the protocol about peers that this node finds later: nodes on the home network or in the DHT, which may have a ring of their own, and
     /// bootstrap peers that have moved.
     async fn name_new_peers(&self) {
         let (mut named, mut looked_up) = (Vec::new(), Instant::now());
         loop {
-            sleep(NEIGHBOURS_WITHIN).await;
-            let mut found = self.net.neighbours();
+            sleep(POLL_EVERY).await;
+            let mut found = self.net.list_found();
             if self.net.connected() == 0 && looked_up.elapsed() > LONGEST_PAUSE {
                 found.extend(look_up_names(&self.config.bootstrap).await);
                 looked_up = Instant::now();
@@ -138,12 +141,12 @@ impl Joiner {
         }
     }
 
-    /// Returns true as soon as this machine gets another address, and false if it gets none in this time.
+    /// Returns true as soon as this machine gets another address or finds other nodes, and false after this time.
     async fn wait_for_another_address(&self, pause: Duration) -> bool {
-        let (until, before) = (Instant::now() + pause, self.net.addresses());
+        let (until, before) = (Instant::now() + pause, (self.net.addresses(), self.net.list_found()));
         while Instant::now() < until {
             sleep(POLL_EVERY).await;
-            if self.net.addresses() != before {
+            if (self.net.addresses(), self.net.list_found()) != before {
                 return true;
             }
         }
@@ -184,7 +187,7 @@ impl Joiner {
         }
     }
 
-    /// Peers to join through: bootstrap peers, nodes on the home network, then remembered members. Of the last,
+    /// Peers to join through: bootstrap peers, nodes that it has found, then remembered members. Of the last,
     /// dialable and recent ones come first.
     fn list_targets(&self) -> Vec<Multiaddr> {
         let remembered = self.data.remembered();
@@ -192,7 +195,7 @@ impl Joiner {
         let mut known: Vec<_> = known.into_iter().flatten().rev().collect();
         known.sort_by_key(|address| is_circuit(address));
         let own = Protocol::P2p(self.net.peer_id());
-        let near = self.net.neighbours();
+        let near = self.net.list_found();
         let all = self.config.bootstrap.iter().chain(&near).chain(known);
         all.filter(|address| address.iter().last() != Some(own.clone())).cloned().collect()
     }

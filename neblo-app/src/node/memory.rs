@@ -18,6 +18,8 @@ const REMEMBERED: &str = "network";
 /// Most remembered peers, and addresses of each.
 const MAX_KNOWN: usize = 32;
 const MAX_ADDRESSES: usize = 4;
+/// Most remembered hosts of IPFS. Tuned by hand: many of them stay for months.
+const MAX_IPFS_HOSTS: usize = 16;
 
 /// Ports, peers and relays that a node remembers across restarts.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -40,9 +42,20 @@ pub struct Remembered {
     /// Friends and removals of this node's circle, in hex digits.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub(super) circle: Arc<str>,
-    /// Those that are here now.
+    /// Public relays that have kept a place for this node, the latest last. They lead into the DHT if its bootstrap peers are gone.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) ipfs_hosts: Vec<Multiaddr>,
+    /// The members of a small network that are here now.
     #[serde(skip)]
     pub(super) present: BTreeSet<String>,
+}
+
+impl Remembered {
+    pub(super) fn add_ipfs_hosts(&mut self, hosts: &[Multiaddr]) {
+        self.ipfs_hosts.retain(|known| !hosts.contains(known));
+        self.ipfs_hosts.extend_from_slice(hosts);
+        self.ipfs_hosts.drain(..self.ipfs_hosts.len().saturating_sub(MAX_IPFS_HOSTS));
+    }
 }
 
 /// The memory and the thread that saves it.

@@ -3,10 +3,10 @@
 //! | a node | in |
 //! |---|---|
 //! | does what commands and programs ask for | `service` |
-//! | runs its libp2p swarm | `behaviour`, `muxer`, `net`, `sleep_detector` |
+//! | runs its libp2p swarm | `behaviour`, `muxer`, `net` |
 //! | starts and ends with `neblo up` | `run` |
 //! | joins the network, and tells its user about it | `join`, `name_lookup`, `ready`, `trouble` |
-//! | stays reachable behind home routers | `reach` |
+//! | stays reachable behind home routers | `reach`, `router` |
 //! | keeps its identity and the peers that it knows | `datadir`, `memory`, `membership` |
 
 mod behaviour;
@@ -20,9 +20,9 @@ mod name_lookup;
 mod net;
 mod reach;
 mod ready;
+mod router;
 mod run;
 mod service;
-mod sleep_detector;
 mod trouble;
 
 use std::sync::Arc;
@@ -32,7 +32,11 @@ use neblo_behaviour::{OverlayAddr, swarm::Handle};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::timeout;
 
-use crate::{config::Config, output::Output, problem::Problem};
+use crate::{
+    config::{CONFIG_FILE, Config, Ipfs},
+    output::Output,
+    problem::Problem,
+};
 
 pub use datadir::DataDir;
 pub(crate) use datadir::IDENTITY_FILE;
@@ -60,11 +64,18 @@ pub struct Node {
 
 impl Node {
     /// Starts a node. It listens but has not joined a ring yet.
+    ///
+    /// It meets its friends through IPFS if the network has a secret, and `neblo.toml` in its data directory says so.
     pub async fn start(data: DataDir, config: Config) -> Result<Self, Problem> {
+        let ipfs = load_ipfs(data.path(), &config);
+        Self::start_with(data, config, &ipfs).await
+    }
+
+    async fn start_with(data: DataDir, config: Config, ipfs: &Ipfs) -> Result<Self, Problem> {
         let data = Arc::new(data);
-        let swarm = behaviour::build_swarm(data.identity()?, &config, data.read_circle()?)?;
+        let swarm = behaviour::build_swarm(data.identity()?, &config, data.read_circle()?, ipfs.is_on())?;
         let handle = swarm.behaviour().neblo.handle();
-        let (net, swarm) = net::start(swarm, &config, data.clone()).await?;
+        let (net, swarm) = net::start(swarm, &config, ipfs, data.clone()).await?;
         prefer_relays(&handle, &data, &config.network).await;
         let (service, tasks) = Service::start(handle.clone(), net.clone(), data.clone(), config.clone()).await?;
         Ok(Self { net, handle, service, swarm, tasks, config, data })
@@ -102,7 +113,7 @@ impl Node {
     /// Leaves ring and subgroup and stops, within seven seconds.
     pub async fn leave(self) {
         self.service.end_tunnels().await;
-        let left = timeout(LEAVE_WITHIN, self.handle.leave()).await;
+        let (left, ()) = tokio::join!(timeout(LEAVE_WITHIN, self.handle.leave()), self.net.close_ports());
         if !matches!(left, Ok(Ok(()))) {
             tracing::debug!(target: "neblo", "could not leave in order");
         }
@@ -122,6 +133,15 @@ impl Drop for Node {
         self.tasks.iter().for_each(AbortHandle::abort);
         self.swarm.abort();
     }
+}
+
+/// Reads the settings for IPFS. A program may have its settings elsewhere, so a damaged file stops no node.
+fn load_ipfs(data_dir: &std::path::Path, config: &Config) -> Ipfs {
+    let ipfs = Ipfs::load(&data_dir.join(CONFIG_FILE)).and_then(|ipfs| ipfs.check(config).map(|()| ipfs));
+    ipfs.unwrap_or_else(|_| {
+        tracing::warn!(target: "neblo", "the settings do not allow meeting through IPFS");
+        Ipfs::default()
+    })
 }
 
 async fn prefer_relays(handle: &Handle, data: &DataDir, network: &str) {

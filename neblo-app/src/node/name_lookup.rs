@@ -1,14 +1,16 @@
 //! Looks up host names through the system.
 //!
-//! libp2p asks the name servers of the network in which the node started. A laptop may be in another one by now.
+//! libp2p's own transport would ask the name servers of the network in which the node started. A laptop may be in another one by now.
 
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs, UdpSocket};
 use std::time::Duration;
 
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use hickory_resolver::{TokioResolver, proto::rr::RData};
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use tokio::{
-    net::lookup_host,
+    sync::Semaphore,
+    task::spawn_blocking,
     time::{Instant, timeout, timeout_at},
 };
 
@@ -18,6 +20,8 @@ use crate::config::bootstrap_peer;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Most addresses of one name.
 const MAX_ADDRESSES: usize = 4;
+/// Lookups that may wait for the system at once. Each blocks a thread, and strangers choose the names. Further ones wait their turn.
+static LOOKUPS: Semaphore = Semaphore::const_new(16);
 
 /// Time limit for all lookups of one address.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,7 +33,8 @@ const MAX_LISTED: usize = 16;
 /// Looks up the names in `addresses`, and returns the addresses that they stand for.
 pub(super) async fn look_up_names(addresses: &[Multiaddr]) -> Vec<Multiaddr> {
     // Only `/dnsaddr` needs the resolver. Host names work without it.
-    let resolver = TokioResolver::builder_tokio().and_then(|builder| builder.build()).ok();
+    let has_lists = addresses.iter().any(|address| matches!(address.iter().next(), Some(Protocol::Dnsaddr(_))));
+    let resolver = has_lists.then(|| TokioResolver::builder_tokio().and_then(|builder| builder.build()).ok()).flatten();
     join_all(addresses.iter().map(|address| look_up_all(address, resolver.as_ref()))).await.concat()
 }
 
@@ -88,15 +93,30 @@ async fn look_up_host(address: &Multiaddr) -> Vec<Multiaddr> {
         Some(Protocol::Dns6(name)) => (name, false, true),
         _ => return Vec::new(),
     };
-    let Ok(Ok(found)) = timeout(LOOKUP_TIMEOUT, lookup_host((&*name, 0))).await else { return Vec::new() };
+    let name = name.into_owned();
+    let asking = async {
+        let turn = LOOKUPS.acquire().await.ok()?;
+        let ask = move || {
+            let _turn = turn;
+            (name, 0).to_socket_addrs()
+        };
+        spawn_blocking(ask).await.ok()?.ok()
+    };
+    let Ok(Some(found)) = timeout(LOOKUP_TIMEOUT, asking).await else { return Vec::new() };
     let found = found.map(|at| at.ip()).filter(|ip| if ip.is_ipv4() { v4 } else { v6 });
     found.take(MAX_ADDRESSES).filter_map(|ip| address.replace(0, |_| Some(ip.into()))).collect()
 }
 
+/// Returns the own address from which this machine would connect to `to`. This chooses a route, and sends nothing.
+pub(super) fn find_source(to: IpAddr) -> Option<IpAddr> {
+    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect((to, 1)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
-
     use hickory_resolver::{
         config::{ConnectionConfig, NameServerConfig, ResolverConfig},
         net::runtime::TokioRuntimeProvider,

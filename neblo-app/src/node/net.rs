@@ -21,10 +21,15 @@ use self::{
     events::record_event,
     listen::{is_any_v6, listen},
 };
-use super::{behaviour::Behaviour, datadir::DataDir, reach::AddressManager, sleep_detector::SleepDetector};
+use super::{
+    behaviour::Behaviour,
+    datadir::DataDir,
+    reach::{AddressManager, Meeting},
+    router::Router,
+};
 use crate::{
-    api::{Direction, Peer, Reachability},
-    config::{Config, bootstrap_peer},
+    api::{Direction, Peer, ReachNotes, Reachability},
+    config::{Config, Ipfs, bootstrap_peer},
     problem::Problem,
 };
 
@@ -38,6 +43,9 @@ const TWIN_LASTS: Duration = Duration::from_secs(180);
 /// Time for closing all connections. Tuned by hand: only a message to each peer has to leave.
 const DISCONNECT_WITHIN: Duration = Duration::from_millis(500);
 
+/// Time for the router to close the forwarded ports.
+const PORTS_CLOSED_WITHIN: Duration = Duration::from_secs(2);
+
 /// The reason for a dial that has timed out.
 pub(super) const NO_ANSWER: &str = "no answer";
 
@@ -46,6 +54,8 @@ pub(super) const NO_ANSWER: &str = "no answer";
 enum Request {
     /// Connect to these peers, and wait until others can reach this node.
     MakeReachable(Vec<Multiaddr>, oneshot::Sender<()>),
+    /// Close the ports that the router forwards.
+    ClosePorts(oneshot::Sender<()>),
     /// Close all connections.
     Disconnect(oneshot::Sender<()>),
 }
@@ -73,6 +83,13 @@ struct SwarmState {
     /// The network's hash of each peer that this node joins through, once it has told it. Strangers have no entry.
     networks: BTreeMap<PeerId, Option<String>>,
     reachability: Reachability,
+    notes: ReachNotes,
+    /// Whether this node meets its friends through IPFS.
+    meets: bool,
+    /// Addresses of the public relays that keep a place for this node.
+    public_places: Vec<Multiaddr>,
+    /// Friends that the DHT has led to.
+    found: Vec<Multiaddr>,
     /// Nodes found on the home network.
     neighbours: BTreeSet<Multiaddr>,
     paths_lost: u64,
@@ -80,6 +97,13 @@ struct SwarmState {
     connected_at: Option<Instant>,
     /// When peers last reported another node with this identity.
     twin_reported: Option<Instant>,
+}
+
+impl SwarmState {
+    /// Lists the connected peers, without the hosts of IPFS.
+    fn list_peers(&self) -> impl Iterator<Item = (&PeerId, &Connected)> {
+        self.peers.iter().filter(|(_, connected)| !self.meets || connected.network.is_some())
+    }
 }
 
 #[derive(Debug)]
@@ -120,7 +144,7 @@ impl Net {
     /// Connected peers.
     pub fn peers(&self) -> Vec<Peer> {
         let state = self.state();
-        let peers = state.peers.iter().map(|(peer, connected)| Peer {
+        let peers = state.list_peers().map(|(peer, connected)| Peer {
             peer_id: peer.to_string(),
             address: connected.address.to_string(),
             direction: connected.direction,
@@ -133,12 +157,26 @@ impl Net {
 
     /// Number of connected peers.
     pub fn connected(&self) -> usize {
-        self.state().peers.len()
+        self.state().list_peers().count()
     }
 
     /// Describes how others reach this node.
     pub fn reachability(&self) -> Reachability {
         self.state().reachability.clone()
+    }
+
+    pub(crate) fn notes(&self) -> ReachNotes {
+        self.state().notes.clone()
+    }
+
+    /// Whether this node meets its friends through IPFS.
+    pub(super) fn meets(&self) -> bool {
+        self.state().meets
+    }
+
+    /// Addresses of this node at public relays, without its own peer id.
+    pub(super) fn public_circuits(&self) -> Vec<Multiaddr> {
+        self.state().public_places.iter().map(|relay| relay.clone().with(Protocol::P2pCircuit)).collect()
     }
 
     pub(super) fn public_addresses(&self) -> Vec<Multiaddr> {
@@ -150,9 +188,10 @@ impl Net {
         self.state().relays.clone()
     }
 
-    /// Nodes found on the home network, if mDNS is on.
-    pub(super) fn neighbours(&self) -> Vec<Multiaddr> {
-        self.state().neighbours.iter().cloned().collect()
+    /// Nodes found on the home network or through IPFS.
+    pub(super) fn list_found(&self) -> Vec<Multiaddr> {
+        let state = self.state();
+        state.neighbours.iter().chain(&state.found).cloned().collect()
     }
 
     /// Connects to some of these peers. Returns once others can reach this node, or after a few seconds. Members dial a
@@ -172,6 +211,14 @@ impl Net {
         }
     }
 
+    /// Closes the ports that the router forwards. Some routers would keep them for ever.
+    pub(super) async fn close_ports(&self) {
+        let (reply, closed) = oneshot::channel();
+        if self.requests.send(Request::ClosePorts(reply)).await.is_ok() {
+            let _late = timeout(PORTS_CLOSED_WITHIN, closed).await;
+        }
+    }
+
     /// Paths lost since the start.
     pub fn paths_lost(&self) -> u64 {
         self.state().paths_lost
@@ -180,7 +227,7 @@ impl Net {
     /// Whether a peer has answered within this time.
     pub(super) fn was_connected(&self, within: Duration) -> bool {
         let state = self.state();
-        !state.peers.is_empty() || state.connected_at.is_some_and(|at| at.elapsed() < within)
+        state.list_peers().next().is_some() || state.connected_at.is_some_and(|at| at.elapsed() < within)
     }
 
     /// Whether another node runs with this identity.
@@ -216,15 +263,22 @@ fn name_transport(address: &Multiaddr) -> &'static str {
 pub(super) async fn start(
     mut swarm: Swarm<Behaviour>,
     config: &Config,
+    ipfs: &Ipfs,
     data: Arc<DataDir>,
 ) -> Result<(Arc<Net>, JoinHandle<()>), Problem> {
     let (requests, received) = mpsc::channel(4);
     let (peer_id, network) = (*swarm.local_peer_id(), config.network.clone());
     let known = data.remembered().known.get(&network).cloned().unwrap_or_default();
     let friends = config.bootstrap.iter().chain(&known).filter_map(|address| bootstrap_peer(address).ok());
-    let state = SwarmState { networks: friends.map(|peer| (peer, None)).collect(), ..SwarmState::default() };
+    let networks = friends.map(|peer| (peer, None)).collect();
+    // A node that listens only on loopback needs no port forwarding.
+    let router = if config.listen.iter().all(is_loopback) { None } else { Some(Router::start(&data.identity()?)) };
+    let entries = [ipfs.bootstrap.clone(), data.remembered().ipfs_hosts].concat();
+    let meeting = ipfs.is_on().then(|| Meeting::new(&config.full_network(), entries));
+    let notes = ReachNotes { is_pending: router.is_some() || meeting.is_some(), ..ReachNotes::default() };
+    let state = SwarmState { networks, notes, meets: meeting.is_some(), ..SwarmState::default() };
     let net = Arc::new(Net { peer_id, network, state: state.into(), requests });
-    let mut reach = AddressManager::new(config.limits.relay);
+    let mut reach = AddressManager::new(config, router, meeting);
     let mut is_open = false;
     for address in &config.listen {
         let listening = listen(&mut swarm, &net, &mut reach, address, &data).await;
@@ -251,7 +305,7 @@ async fn run_swarm(
 ) {
     let mut timer = tokio::time::interval(POLL_EVERY);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut sleep = SleepDetector::new();
+    let mut sleeps = 0;
     let mut disconnecting = None;
     loop {
         if swarm.connected_peers().next().is_none() {
@@ -267,22 +321,19 @@ async fn run_swarm(
             }
             Some(request) = requests.recv() => match request {
                 Request::MakeReachable(peers, reply) => reach.make_reachable(&mut swarm, peers, reply),
+                Request::ClosePorts(reply) => reach.close_ports(reply),
                 Request::Disconnect(reply) => {
                     disconnect_all(&mut swarm);
                     disconnecting = Some(reply);
                 }
             },
-            _ = timer.tick() => {
-                if let Some(slept) = sleep.check() {
-                    tracing::info!(target: "neblo", "the machine slept for {} s, or its clock was set forward: connecting again", slept.as_secs());
-                    // No request should wait for an answer over a dead one.
-                    disconnect_all(&mut swarm);
-                    if let Some(upnp) = swarm.behaviour_mut().upnp.as_mut() {
-                        // The router may have closed the forwarded ports meanwhile.
-                        upnp.search_again();
-                    }
-                }
-            }
+            _ = timer.tick() => {}
+        }
+        if swarm.behaviour().neblo.count_sleeps() != sleeps {
+            sleeps = swarm.behaviour().neblo.count_sleeps();
+            // The protocol has closed only its own connections. The router may have closed the forwarded ports meanwhile.
+            disconnect_all(&mut swarm);
+            reach.ask_again();
         }
         reach.maintain(&mut swarm);
         let mut state = net.state();
@@ -291,7 +342,12 @@ async fn run_swarm(
         if state.reachability.is_tested && !public.is_empty() && state.public_addresses != public {
             data.remember(|remembered| _ = remembered.outside.insert(net.network.clone(), public.clone()));
         }
-        (state.public_addresses, state.relays, state.home) = (public, reach.list_relays(), reach.home);
+        (state.public_addresses, state.relays, state.home) = (public, reach.list_relays(), reach.report.home);
+        let places = reach.list_public_places();
+        if state.public_places != places {
+            data.remember(|remembered| remembered.add_ipfs_hosts(&places));
+        }
+        (state.public_places, state.found, state.notes) = (places, reach.list_found(), reach.explain());
     }
 }
 

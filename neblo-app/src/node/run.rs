@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::{DataDir, IDENTITY_FILE, Node, ready};
 use crate::{
     api::{self, Listening},
-    config::{CONFIG_FILE, Config},
+    config::{CONFIG_FILE, Config, Ipfs},
     descriptors,
     output::Output,
     problem::{Code, Problem},
@@ -21,13 +21,15 @@ use crate::{
 
 /// Runs a node until it is asked to stop.
 pub async fn run(data_dir: &Path, config: Config, out: Output) -> Result<(), Problem> {
-    run_with_metrics(data_dir, config, out, None).await
+    let ipfs = super::load_ipfs(data_dir, &config);
+    run_with_metrics(data_dir, config, &ipfs, out, None).await
 }
 
 /// The same, with metrics at a port of loopback.
 pub(crate) async fn run_with_metrics(
     data_dir: &Path,
     mut config: Config,
+    ipfs: &Ipfs,
     out: Output,
     metrics_port: Option<u16>,
 ) -> Result<(), Problem> {
@@ -39,7 +41,7 @@ pub(crate) async fn run_with_metrics(
     let metrics = OptionFuture::from(metrics_port.map(api::metrics::bind)).await.transpose()?;
     let (network, is_closed) = (config.network.clone(), config.secret.is_some());
     let mut node = tokio::select! {
-        node = Node::start(data, config) => node?,
+        node = Node::start_with(data, config, ipfs) => node?,
         () = signals.wait_for_signal() => return Err(Problem::new(Code::Interrupted, "interrupted")),
     };
     if node.data.detect_copy() {

@@ -2,7 +2,7 @@
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::protocol::{circle::CIRCLE_HASH, cost::MAX_JOIN_COST};
-use neblo_behaviour::swarm::address::{ip, is_loopback};
+use neblo_behaviour::swarm::address::{ip, is_circuit, is_loopback};
 
 use super::{
     datadir::{DataDir, IDENTITY_FILE},
@@ -44,6 +44,10 @@ fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &str) -> 
         return unreachable("your code works only in the home network of the friend who made it").hint(
             "ask a friend whose computer others can reach for a code, or your friend to open a port: `neblo invite` there says how",
         );
+    }
+    if is_circuit(address) {
+        return unreachable("your friend's computer is not at the relay that your code names")
+            .hint("ask your friend whether NEBLO runs there; `neblo status` tells on both sides whether IPFS answers");
     }
     let mut parts = address.iter();
     let host = match parts.next() {

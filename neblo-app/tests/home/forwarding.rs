@@ -1,28 +1,27 @@
-//! Tests a router that forwards ports on request (UPnP), as most home routers do.
+//! Tests routers that forward ports on request, as most home routers do: with UPnP, PCP or NAT-PMP.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::Path;
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
 use crate::harness::wait_until;
-use crate::lab::{Host, Lab};
+use crate::lab::{Families, Host, Lab};
 use crate::nodes::Net;
 use crate::router::Kind;
 use crate::space::tie;
 
-/// The router's public address. The lab's other addresses are reserved for tests, so `miniupnpd` and libp2p refuse to
-/// forward ports for them.
-const PUBLIC: &str = "11.22.33.2";
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// Tables in which `miniupnpd` enters forwarded ports.
+/// Tables in which `miniupnpd` enters forwarded ports. Over IPv6, nothing else comes in.
 const TABLES: &str = "
 table inet asked {
-  chain forward { type filter hook forward priority 0; policy accept; jump asked_forward; }
+  chain forward { type filter hook forward priority 0; policy accept; jump asked_forward;
+    meta nfproto ipv6 iifname \"wan\" ct state new drop
+  }
   chain pre { type nat hook prerouting priority -100; policy accept; jump asked_pre; }
   chain post { type nat hook postrouting priority 100; policy accept; jump asked_post; }
   chain asked_forward { }
@@ -31,37 +30,142 @@ table inet asked {
 }
 ";
 
-/// Makes a host's router forward ports on request. Fails if `miniupnpd` is missing.
-fn forward_on_request(host: &Host, dir: &Path) -> io::Result<Child> {
-    let router = host.router();
-    router.filter(TABLES.to_owned()).expect("the tables load");
-    let links = ["route add 239.0.0.0/8 dev lan".to_owned(), format!("addr add {PUBLIC}/32 dev wan")];
-    router.set_links(&links).expect("the router has its address");
-    let config = dir.join("miniupnpd.conf");
-    let settings = [
-        "ext_ifname=wan".to_owned(),
-        format!("ext_ip={PUBLIC}"),
-        "listening_ip=lan".into(),
-        "http_port=0".into(),
-        "enable_upnp=yes".into(),
-        "enable_natpmp=no".into(),
-        "upnp_table_name=asked".into(),
-        "upnp_nat_table_name=asked".into(),
-        "upnp_forward_chain=asked_forward".into(),
-        "upnp_nat_chain=asked_pre".into(),
-        "upnp_nat_postrouting_chain=asked_post".into(),
-        "uuid=00000000-0000-0000-0000-000000000000".into(),
-        "allow 1024-65535 0.0.0.0/0 1024-65535".into(),
-    ];
-    fs::write(&config, settings.join("\n") + "\n")?;
-    let log = File::create(dir.join("miniupnpd.log"))?;
-    let found = Command::new("miniupnpd").arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
-    found?;
-    let mut command = Command::new("miniupnpd");
-    command.arg("-d").arg("-f").arg(&config).arg("-P").arg(dir.join("miniupnpd.pid"));
-    let mut command = tie(&command);
-    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-    router.inside(move || command.spawn())
+/// `miniupnpd` turns on PCP and NAT-PMP together. This drops requests whose first byte is the version of PCP.
+const NO_PCP: &str = "
+table ip old { chain input { type filter hook input priority -1; udp dport 5351 @th,64,8 2 drop; }
+}
+";
+
+const ALLOW: &str = "allow 1024-65535 0.0.0.0/0 1024-65535";
+const DENY: &str = "deny 0-65535 0.0.0.0/0 0-65535";
+
+/// A running `miniupnpd`.
+struct Daemon {
+    process: Child,
+    _dir: TempDir,
+}
+
+impl Daemon {
+    /// Makes a host's router answer this protocol. Returns `None` if `miniupnpd` is missing.
+    fn start(host: &Host, protocol: &str, permission: &str) -> Option<Self> {
+        if let Err(error) = Command::new("miniupnpd").arg("--version").output() {
+            let _unseen = writeln!(io::stderr(), "skipped: no router forwards ports here: miniupnpd: {error}");
+            return None;
+        }
+        let (router, dir) = (host.router(), TempDir::with_prefix("neblo-router-").unwrap());
+        router.filter(TABLES.to_owned() + if protocol == "NAT-PMP" { NO_PCP } else { "" }).expect("the tables load");
+        router.set_links(&["route add 239.0.0.0/8 dev lan"]).expect("the router hears searches");
+        let (upnp, others) = if protocol == "UPnP" { ("yes", "no") } else { ("no", "yes") };
+        let settings = [
+            "ext_ifname=wan",
+            "listening_ip=lan",
+            "http_port=0",
+            &format!("enable_upnp={upnp}"),
+            &format!("enable_natpmp={others}"),
+            "upnp_table_name=asked",
+            "upnp_nat_table_name=asked",
+            "upnp_forward_chain=asked_forward",
+            "upnp_nat_chain=asked_pre",
+            "upnp_nat_postrouting_chain=asked_post",
+            "uuid=00000000-0000-0000-0000-000000000000",
+            permission,
+        ];
+        let (config, log) = (dir.path().join("conf"), dir.path().join("log"));
+        fs::write(&config, settings.join("\n") + "\n").unwrap();
+        let mut command = Command::new("miniupnpd");
+        command.arg("-d").arg("-f").arg(&config).arg("-P").arg(dir.path().join("pid"));
+        let mut command = tie(&command);
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&log).unwrap());
+        let process = router.inside(move || command.spawn()).unwrap();
+        wait_until(WITHIN, "miniupnpd listens", || {
+            fs::read_to_string(&log).unwrap().to_lowercase().contains("listening").then_some(())
+        });
+        Some(Self { process, _dir: dir })
+    }
+}
+
+impl Drop for Daemon {
+    fn drop(&mut self) {
+        let _ended_already = self.process.kill();
+        let _reaped = self.process.wait();
+    }
+}
+
+/// Waits until a node's status says that its router does something. Returns the status.
+fn wait_router(net: &Net, number: usize, words: &[&str]) -> serde_json::Value {
+    let mut before = String::new();
+    wait_until(2 * WITHIN, &words.join(" "), || {
+        let status = net.nodes[number].status();
+        let router = status["router"].as_str()?.to_owned();
+        if std::mem::replace(&mut before, router.clone()) != router {
+            println!("after {:.1?}, router {number} {router}", net.since.elapsed());
+        }
+        words.iter().all(|word| router.contains(word)).then_some(status)
+    })
+}
+
+/// Connects from the first host to the TCP address that a node states at this IP address.
+fn connect(net: &Net, status: &serde_json::Value, host: std::net::IpAddr) -> SocketAddr {
+    let addresses = status["listen_addrs"].as_array().unwrap().iter().filter_map(|address| address.as_str());
+    let mut ports = addresses.filter_map(|address| address.split_once(&format!("/{host}/tcp/"))?.1.split('/').next());
+    let at = SocketAddr::new(host, ports.next().unwrap_or_else(|| panic!("{status}")).parse().unwrap());
+    wait_until(WITHIN, "the node answers at its forwarded port", || {
+        net.hosts[0].inside(move || TcpStream::connect_timeout(&at, Duration::from_secs(2)).ok())
+    });
+    at
+}
+
+/// Each protocol opens a port, another one if that is taken, and closes it when the node stops.
+#[test]
+fn each_protocol() {
+    const PROTOCOLS: [&str; 3] = ["UPnP", "PCP", "NAT-PMP"];
+    let Some(mut lab) = Lab::open() else { return };
+    let homes = PROTOCOLS.map(|_| lab.host(Kind::Port));
+    let routers = homes.iter().zip(PROTOCOLS).map(|(host, protocol)| Daemon::start(host, protocol, ALLOW));
+    let Some(_routers) = routers.collect::<Option<Vec<_>>>() else { return };
+    let besides = homes.each_ref().map(Host::beside);
+    let hosts = [lab.host(Kind::Open)].into_iter().chain(homes).chain(besides).collect();
+    let mut net = Net::start_on(lab, hosts);
+    for (number, protocol) in (1..).zip(PROTOCOLS) {
+        let (public, protocol) = (net.hosts[number].public, format!("({protocol})"));
+        let status = wait_router(&net, number, &["forwards TCP", "and UDP", &protocol]);
+        assert_eq!(status["reachability"]["state"], "forwarded");
+        let port = connect(&net, &status, public).port();
+        // The other computer of that home wants the same port. Then it crashes, and gets the same substitute again.
+        let substitutes = [(); 2].map(|()| {
+            net.restart_with(number + 3, &["--listen", &format!("/ip4/0.0.0.0/tcp/{port}")]);
+            connect(&net, &wait_router(&net, number + 3, &[&format!("to {port}"), &protocol]), public).port()
+        });
+        assert!(substitutes[0] != port && substitutes[0] == substitutes[1], "{port}: {substitutes:?}");
+
+        let rule = format!("dnat ip to {}:", net.hosts[number].address);
+        let list = || Command::new("nft").args(["list", "table", "inet", "asked"]).output().unwrap().stdout;
+        let count_rules = || String::from_utf8(net.hosts[number].router().inside(list)).unwrap().matches(&rule).count();
+        assert_eq!(count_rules(), 2);
+        net.nodes[number].run(&["stop"]).expect(0);
+        wait_until(WITHIN, "the ports are closed", || (count_rules() == 0).then_some(()));
+    }
+}
+
+/// One router refuses, and says so. Another one lets IPv6 in.
+#[test]
+fn refusal_and_ipv6() {
+    let Some(mut lab) = Lab::open() else { return };
+    let hosts = vec![lab.public(Families::Both), lab.host(Kind::Port), lab.host(Kind::Port)];
+    let v6 = hosts[2].add_ipv6();
+    hosts[0].add_route_to(v6);
+    let Some(_routers) = Daemon::start(&hosts[1], "UPnP", DENY).zip(Daemon::start(&hosts[2], "PCP", ALLOW)) else {
+        return;
+    };
+    let net = Net::start_on(lab, hosts);
+    wait_router(&net, 1, &["refuses to forward ports (UPnP: "]);
+    wait_until(WITHIN, "the advice fits the refusal", || {
+        net.nodes[1].status()["reachability"]["to_do"].as_str()?.contains("allow this computer").then_some(())
+    });
+    let at = connect(&net, &wait_router(&net, 2, &["over IPv6 (PCP)"]), v6.into());
+    let other = SocketAddr::new(at.ip(), 9);
+    let closed = net.hosts[0].inside(move || TcpStream::connect_timeout(&other, Duration::from_millis(300)));
+    assert_eq!(closed.unwrap_err().kind(), io::ErrorKind::TimedOut, "the router drops all other ports");
 }
 
 /// A user follows the advice of `neblo status`: forwards the node's ports in the router, and restarts the node.
@@ -95,7 +199,7 @@ fn forwarded_by_hand() {
         (ask(&net)?["state"] == "forwarded").then_some(())
     });
     let public = net.hosts[2].public;
-    let connects = net.hosts[1].inside(move || std::net::TcpStream::connect((public, tcp)).is_ok());
+    let connects = net.hosts[1].inside(move || TcpStream::connect((public, tcp)).is_ok());
     assert!(connects, "nobody answers at {public}:{tcp}");
 }
 
@@ -104,33 +208,14 @@ fn forwarded_by_hand() {
 #[test]
 fn forwarded() {
     let Some(mut lab) = Lab::open() else { return };
-    let dir = TempDir::with_prefix("neblo-upnp-").unwrap();
     let mut hosts = vec![lab.host(Kind::Open), lab.host(Kind::Port)];
-    let mut router = match forward_on_request(&hosts[1], dir.path()) {
-        Ok(router) => router,
-        Err(error) => {
-            let _unseen = writeln!(io::stderr(), "skipped: no router forwards ports here: miniupnpd: {error}");
-            return;
-        }
-    };
+    let Some(_router) = Daemon::start(&hosts[1], "UPnP", ALLOW) else { return };
     let beside = hosts[1].beside();
     hosts.push(beside);
-    hosts[0].set_links(&[format!("route add {PUBLIC}/32 dev wan")]);
     let net = Net::start_on(lab, hosts);
-    let end = Instant::now() + WITHIN;
-    let outside = wait_until(WITHIN, "the port is forwarded", || {
-        let status = net.ask(1, &["status"], end).ok()?;
-        let forwarded = status["reachability"]["state"] == "forwarded";
-        let addresses = status["listen_addrs"].as_array()?.iter().filter_map(|it| it.as_str());
-        addresses.filter(|_| forwarded).find(|it| it.contains(PUBLIC)).map(str::to_owned)
-    });
-    let port = outside.split('/').nth(4).and_then(|port| port.parse::<u16>().ok()).expect("a port");
-    let tcp = outside.contains("/tcp/");
-    assert!(tcp, "TCP comes first: {outside}");
-    let connects = net.hosts[0].inside(move || std::net::TcpStream::connect((PUBLIC, port)).is_ok());
-    assert!(connects, "nobody answers at {outside}");
+    let status = wait_router(&net, 1, &["forwards TCP"]);
+    let first = status["listen_addrs"][0].as_str().unwrap();
+    assert!(first.starts_with(&format!("/ip4/{}/tcp/", net.hosts[1].public)), "TCP comes first: {first}");
+    connect(&net, &status, net.hosts[1].public);
     net.wait_neighbours(1, 2, WITHIN);
-    drop(net);
-    let _ended_already = router.kill();
-    let _reaped = router.wait();
 }

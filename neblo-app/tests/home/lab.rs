@@ -18,7 +18,8 @@ use crate::space::Space;
 /// Labs with nodes run at the same time. The tests of the lab itself measure short times, so each of them runs alone.
 static MACHINE: RwLock<()> = RwLock::new(());
 
-const INTERNET_V4: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
+/// `miniupnpd` and kubo ignore the addresses that are reserved for tests. No route leads to the real hosts with these.
+const INTERNET_V4: Ipv4Addr = Ipv4Addr::new(11, 22, 0, 1);
 const INTERNET_V6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1);
 
 /// Local announcements such as mDNS must not cross a host's own router.
@@ -140,7 +141,7 @@ impl Lab {
         self.last = self.last.checked_add(1).ok_or("no public address is left")?;
         let n = self.last;
         let cable = Cable::lay(&self.internet, "internet", format!("n{n}"), space, "wan")?;
-        let (v4, v6) = (Ipv4Addr::new(198, 18, n, 2), Ipv6Addr::new(0x2001, 0xdb8, n.into(), 0, 0, 0, 0, 2));
+        let (v4, v6) = (Ipv4Addr::new(11, 22, n, 2), Ipv6Addr::new(0x2001, 0xdb8, n.into(), 0, 0, 0, 0, 2));
         if families != Families::V6 {
             space.set_links(&[format!("addr add {v4}/15 dev wan"), format!("route add default via {INTERNET_V4}")])?;
         }
@@ -255,6 +256,25 @@ impl Host {
     /// The network namespace of its router.
     pub(crate) fn router(&self) -> &Space {
         &self.home.as_ref().expect("a host at home").router
+    }
+
+    /// Gives the host's home an IPv6 network. Returns the host's address there.
+    pub(crate) fn add_ipv6(&self) -> Ipv6Addr {
+        let Home { network, router, .. } = &**self.home.as_ref().expect("a host at home");
+        let at = |subnet, last| Ipv6Addr::new(0x2001, 0xdb8, (*network).into(), subnet, 0, 0, 0, last);
+        let (outside, inside, own) = (at(0, 2), at(1, 1), at(1, 7));
+        // As with real routers, the hosts know only its link-local address.
+        let addresses = [format!("{outside}/32 dev wan"), format!("{inside}/64 dev lan"), "fe80::1/64 dev lan".into()];
+        router.set_links(&addresses.map(|address| format!("addr add {address} nodad"))).expect("the router has IPv6");
+        router.inside(|| fs::write("/proc/sys/net/ipv6/conf/all/forwarding", "1")).expect("it forwards IPv6");
+        self.set_links(&[format!("addr add {own}/64 dev eth0 nodad"), "route add default via fe80::1 dev eth0".into()]);
+        own
+    }
+
+    /// Lets this public host send to the IPv6 network of a home.
+    pub(crate) fn add_route_to(&self, host: Ipv6Addr) {
+        let [a, b, home, ..] = host.segments();
+        self.set_links(&[format!("route add {host}/128 via {}", Ipv6Addr::new(a, b, home, 0, 0, 0, 0, 2))]);
     }
 
     /// Runs `ip` commands in the host's network.

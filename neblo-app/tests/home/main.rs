@@ -10,8 +10,10 @@ mod forwarding;
 mod friends;
 #[path = "../cli/harness.rs"]
 mod harness;
+mod ipfs;
 mod lab;
 mod nodes;
+mod places;
 mod probe;
 mod quick;
 mod router;

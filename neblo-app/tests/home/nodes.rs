@@ -28,6 +28,8 @@ pub(crate) struct Net {
     pub(crate) since: Instant,
     /// The program of release 0.1, and how many of the first nodes run it.
     released: Option<(PathBuf, usize)>,
+    /// The settings of nodes that find each other by codes alone.
+    settings: Option<String>,
     dir: TempDir,
     lab: Lab,
 }
@@ -62,13 +64,33 @@ impl Net {
     /// The same, but the first nodes may run release 0.1.
     pub(crate) fn start_mixed(lab: Lab, hosts: Vec<Host>, released: Option<(PathBuf, usize)>) -> Self {
         let dir = TempDir::with_prefix("neblo-home-").unwrap();
-        let mut net = Self { nodes: Vec::new(), hosts, since: Instant::now(), released, dir, lab };
+        let mut net = Self { nodes: Vec::new(), hosts, since: Instant::now(), released, settings: None, dir, lab };
         let first = net.launch(0);
         net.nodes.push(first);
         let others: Vec<_> = (1..net.hosts.len()).collect();
         let others = do_at_once(others.len(), &others, |number| net.launch(*number));
         net.nodes.extend(others);
         net
+    }
+
+    /// Creates a network without nodes. They start with these settings, and get no bootstrap address.
+    pub(crate) fn prepare(lab: Lab, settings: String) -> Self {
+        let (dir, settings) = (TempDir::with_prefix("neblo-home-").unwrap(), Some(settings));
+        Self { nodes: Vec::new(), hosts: Vec::new(), since: Instant::now(), released: None, settings, dir, lab }
+    }
+
+    /// Creates the data directory of the next node.
+    pub(crate) fn make_data_dir(&self) -> PathBuf {
+        let dir = self.path(&format!("n{}", self.nodes.len()));
+        fs::create_dir_all(&dir).unwrap();
+        self.settings.iter().for_each(|settings| fs::write(dir.join("neblo.toml"), settings).unwrap());
+        dir
+    }
+
+    /// Starts the next node, whose data directory is in a network already.
+    pub(crate) fn resume(&mut self, host: Host) {
+        self.hosts.push(host);
+        self.nodes.push(self.launch(self.nodes.len()));
     }
 
     /// Kills all nodes at once, then restarts those in `numbers`.
@@ -95,10 +117,15 @@ impl Net {
 
     /// Starts a node on a new host with an invitation from another node, as a friend does.
     pub(crate) fn join(&mut self, kind: Kind, inviter: usize) {
-        let host = self.lab.host(kind);
         let soon = Instant::now() + Duration::from_secs(5);
         let invitation = self.ask(inviter, &["invite"], soon).expect("an invitation");
-        let dir = self.path(&format!("n{}", self.nodes.len()));
+        self.join_with(kind, &invitation);
+    }
+
+    /// The same with an earlier invitation.
+    pub(crate) fn join_with(&mut self, kind: Kind, invitation: &Value) {
+        let host = self.lab.host(kind);
+        let dir = self.make_data_dir();
         let mut command = tie(&neblo());
         command.args(["join", invitation["code"].as_str().unwrap(), "--data-dir"]).arg(&dir);
         self.since = Instant::now();
@@ -140,8 +167,13 @@ impl Net {
 
     /// Kills a node and starts it again.
     pub(crate) fn restart_one(&mut self, number: usize) {
+        self.restart_with(number, &[]);
+    }
+
+    /// The same with further options.
+    pub(crate) fn restart_with(&mut self, number: usize, options: &[&str]) {
         self.nodes[number].kill();
-        self.nodes[number] = self.launch(number);
+        self.nodes[number] = self.launch_with(number, options);
     }
 
     /// Whether a node runs release 0.1.
@@ -167,10 +199,14 @@ impl Net {
     }
 
     fn launch(&self, number: usize) -> Node {
+        self.launch_with(number, &[])
+    }
+
+    fn launch_with(&self, number: usize, options: &[&str]) -> Node {
         let host = &self.hosts[number];
         let dir = self.path(&format!("n{number}"));
         fs::create_dir_all(&dir).unwrap();
-        let known = self.nodes.first().filter(|_| number > 0).map(|first| {
+        let known = self.nodes.first().filter(|_| number > 0 && self.settings.is_none()).map(|first| {
             let fits = |address: &&String| {
                 let ip = address.split('/').nth(2).and_then(|ip| ip.parse::<std::net::IpAddr>().ok());
                 ip.is_some_and(|ip| !ip.is_loopback() && ip.is_ipv4() == host.address.is_ipv4())
@@ -182,7 +218,7 @@ impl Net {
         });
         let args = known.map(|address| ["--bootstrap", address]);
         let args = args.as_ref().map_or(&[][..], |args| &args[..]);
-        Node::start_with(tie(&self.program(number)), &dir, args, |command| host.spawn(command))
+        Node::start_with(tie(&self.program(number)), &dir, &[args, options].concat(), |command| host.spawn(command))
     }
 
     /// A path in the network's folder.

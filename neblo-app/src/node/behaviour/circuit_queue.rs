@@ -36,7 +36,7 @@ impl<T> CircuitQueue<T> {
 }
 
 /// The relay of a circuit's address.
-fn find_relay(address: &Multiaddr) -> Option<PeerId> {
+pub(in crate::node) fn find_relay(address: &Multiaddr) -> Option<PeerId> {
     address.iter().find_map(|part| if let Protocol::P2p(relay) = part { Some(relay) } else { None })
 }
 

@@ -54,6 +54,7 @@ macro_rules! delegate {
 }
 
 /// Opens no streams on any connection.
+#[cfg(test)]
 macro_rules! use_no_connection {
     () => {
         type ConnectionHandler = libp2p::swarm::dummy::ConnectionHandler;

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use libp2p::core::{ConnectedPoint, Endpoint, transport::PortUse};
 use libp2p::swarm::behaviour::NewExternalAddrCandidate;
 use libp2p::swarm::derive_prelude::Either;
+use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::handler::{ConnectionEvent, FullyNegotiatedInbound};
 use libp2p::swarm::{
     ConnectionDenied, ConnectionHandler, ConnectionHandlerEvent, ConnectionId, FromSwarm, NetworkBehaviour,
@@ -20,6 +21,7 @@ use libp2p::swarm::{
 };
 use libp2p::{Multiaddr, PeerId, dcutr};
 use neblo_behaviour::protocol::backoff::Backoff;
+use neblo_behaviour::swarm::address::is_tcp;
 
 /// Pauses after tries. Tuned by hand: over QUIC, a try takes up to 5 s. Some pairs of routers let no hole through, and each try costs them
 /// some dozen packets.
@@ -100,6 +102,18 @@ impl HolePunching {
         }
     }
 
+    /// Dials over QUIC too, if a try has failed before.
+    ///
+    /// The end that begins a try only opens its router, and waits. If this router changes ports, the other end cannot find the hole. But
+    /// the other router may let anybody in.
+    fn dial_too(&mut self, peer: PeerId, addresses: &[Multiaddr]) {
+        let quic: Vec<_> = addresses.iter().filter(|address| !is_tcp(address)).cloned().collect();
+        if !quic.is_empty() && self.circuits.values().any(|circuit| circuit.peer == peer && circuit.tries > 1) {
+            let opts = DialOpts::peer_id(peer).condition(PeerCondition::Always).addresses(quic).build();
+            self.queue.push_back(ToSwarm::Dial { opts });
+        }
+    }
+
     fn on_connected(&mut self, peer: PeerId, connection: ConnectionId, endpoint: &ConnectedPoint, now: Instant) {
         self.dials.remove(&connection);
         if !endpoint.is_relayed() {
@@ -166,10 +180,13 @@ impl NetworkBehaviour for HolePunching {
         &mut self,
         connection: ConnectionId,
         peer: Option<PeerId>,
-        _: &[Multiaddr],
-        _: Endpoint,
+        addresses: &[Multiaddr],
+        role: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
         self.dials.extend(peer.map(|peer| (connection, peer)));
+        if let Some(peer) = peer.filter(|_| role == Endpoint::Listener) {
+            self.dial_too(peer, addresses);
+        }
         Ok(Vec::new())
     }
 

@@ -1,4 +1,4 @@
-//! Checks where host names lead before this node connects there.
+//! Dials host names. It looks them up through the system, and checks where they lead before it connects.
 //!
 //! Members announce host names, because the address of a home changes. But anybody can point a name at a private address.
 //! Others would then connect to their own machines, or to hosts behind them.
@@ -6,20 +6,26 @@
 //! Names that the user types may lead anywhere. The node looks them up itself (see `name_lookup.rs`), and dials what it finds.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use futures::future::select_ok;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::{Boxed, DialOpts, ListenerId, Transport, TransportError, TransportEvent};
-use libp2p::{Multiaddr, PeerId};
-use neblo_behaviour::swarm::address::{has_later_host, ip, is_link_local, is_public_ip};
+use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
+use neblo_behaviour::swarm::address::{has_later_host, ip, is_circuit, is_link_local, is_public_ip};
+use parking_lot::Mutex;
+
+use crate::node::name_lookup::{find_source, look_up_names};
 
 type Inner = Boxed<(PeerId, StreamMuxerBox)>;
 
-/// A transport for the addresses behind host names. Private ones must be in a network of this node.
+/// A transport for host names. Private addresses behind them must be in a network of this node.
 pub(crate) struct HostNames {
-    inner: Inner,
+    /// Dials share it, because they use it after their lookup.
+    inner: Arc<Mutex<Inner>>,
     /// Whether this node and its peers are all on this machine.
     is_local: bool,
 }
@@ -27,21 +33,19 @@ pub(crate) struct HostNames {
 impl HostNames {
     /// Creates a transport that dials over `inner`. A node that listens only on its own machine sets `is_local`.
     pub(crate) fn new(inner: Inner, is_local: bool) -> Self {
-        Self { inner, is_local }
+        Self { inner: Arc::new(Mutex::new(inner)), is_local }
     }
+}
+
+/// Whether this node may dial an address that a name has led to.
+fn may_dial(address: &Multiaddr, is_local: bool) -> bool {
+    let to = ip(address).filter(|_| !has_later_host(address)).map(|to| to.to_canonical());
+    to.is_some_and(|to| is_public_ip(to) || find_source(to).is_some_and(|own| may_lead_to(to, own, is_local)))
 }
 
 /// Whether a name may lead to a private address. `source` is the own address from which this node would connect.
 fn may_lead_to(private: IpAddr, source: IpAddr, is_local: bool) -> bool {
     if source.is_loopback() { is_local } else { !is_public_ip(source) && !is_link_local(private) }
-}
-
-/// Returns the own address from which this machine would connect to `to`. This chooses a route, and sends nothing.
-pub(super) fn find_source(to: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((to, 1)).ok()?;
-    Some(socket.local_addr().ok()?.ip())
 }
 
 impl Transport for HostNames {
@@ -59,17 +63,30 @@ impl Transport for HostNames {
     }
 
     fn dial(&mut self, address: Multiaddr, opts: DialOpts) -> Result<Self::Dial, TransportError<io::Error>> {
-        let to = ip(&address).filter(|_| !has_later_host(&address)).map(|to| to.to_canonical());
-        let may_dial = |to| is_public_ip(to) || find_source(to).is_some_and(|own| may_lead_to(to, own, self.is_local));
-        if to.is_some_and(may_dial) {
-            self.inner.dial(address, opts)
-        } else {
-            Err(TransportError::Other(io::Error::other("the name leads to a private address")))
+        use Protocol::{Dns, Dns4, Dns6, Dnsaddr};
+        if !matches!(address.iter().next(), Some(Dns(_) | Dns4(_) | Dns6(_) | Dnsaddr(_))) || is_circuit(&address) {
+            return Err(TransportError::MultiaddrNotSupported(address));
         }
+        let (inner, is_local) = (self.inner.clone(), self.is_local);
+        Ok(Box::pin(async move {
+            let mut found = look_up_names(&[address]).await;
+            if found.is_empty() {
+                return Err(io::Error::other("the name has no address"));
+            }
+            found.retain(|address| may_dial(address, is_local));
+            if found.is_empty() {
+                return Err(io::Error::other("the name leads to a private address"));
+            }
+            let dials: Vec<_> = found.into_iter().filter_map(|to| inner.lock().dial(to, opts).ok()).collect();
+            if dials.is_empty() {
+                return Err(io::Error::other("no transport for this kind of address"));
+            }
+            select_ok(dials).await.map(|(connected, _)| connected)
+        }))
     }
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<TransportEvent<Self::ListenerUpgrade, io::Error>> {
-        Pin::new(&mut self.inner).poll(cx)
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<TransportEvent<Self::ListenerUpgrade, io::Error>> {
+        Pin::new(&mut *self.inner.lock()).poll(cx)
     }
 }
 
@@ -77,9 +94,8 @@ impl Transport for HostNames {
 mod tests {
     use std::time::Duration;
 
-    use hickory_resolver::config::{ResolverConfig, ResolverOpts};
     use libp2p::core::{Endpoint, transport::PortUse, upgrade::Version};
-    use libp2p::{dns, identity::Keypair, noise, tcp, yamux};
+    use libp2p::{identity::Keypair, noise, tcp, yamux};
     use tokio::{net::TcpListener, time::timeout};
 
     use super::*;
@@ -102,14 +118,13 @@ mod tests {
         assert!(!may("169.254.1.1", "192.168.1.7") && !may("fe80::1", "fe80::7"));
     }
 
-    /// The resolver answers `localhost` itself, so no query leaves this machine.
+    /// The system answers `localhost` itself, so no query leaves this machine.
     #[tokio::test]
     async fn a_name_leads_to_this_machine_only_if_all_nodes_are_here() {
         let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = server.local_addr().unwrap().port();
         for is_local in [false, true] {
-            let no_servers = ResolverConfig::from_parts(None, Vec::new(), Vec::new());
-            let mut names = dns::tokio::Transport::custom(over_tcp(is_local), no_servers, ResolverOpts::default());
+            let mut names = over_tcp(is_local);
             let dial = names.dial(format!("/dns4/localhost/tcp/{port}").parse().unwrap(), OPTS).unwrap();
             let is_connected = async {
                 tokio::select! {
@@ -123,7 +138,6 @@ mod tests {
             };
             assert_eq!(timeout(Duration::from_secs(20), is_connected).await, Ok(is_local));
         }
-        let hidden = format!("/ip4/127.0.0.1/ip4/127.0.0.1/tcp/{port}").parse().unwrap();
-        assert!(over_tcp(true).dial(hidden, OPTS).is_err());
+        assert!(!may_dial(&"/ip4/203.0.113.7/ip4/127.0.0.1/tcp/1".parse().unwrap(), true));
     }
 }

@@ -1,6 +1,6 @@
 //! Keeps libp2p's behaviours from dialling private addresses that peers state.
 //!
-//! Identify remembers each address that a peer names, and hole punching (DCUtR) dials them at once. So strangers could make this node
+//! Identify and the DHT remember each address that a peer names, and hole punching (DCUtR) dials them at once. So strangers could make this node
 //! connect to its own machine or home network.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -70,6 +70,7 @@ impl<B: NetworkBehaviour> NetworkBehaviour for PublicOnly<B> {
         }
         let mut known = self.inner.handle_pending_outbound_connection(connection, peer, addresses, role)?;
         known.retain(has_public_host);
+        known.truncate(MAX_STATED);
         Ok(known)
     }
 

@@ -1,15 +1,25 @@
 //! Reaches other nodes through relays, and lets them reach this node.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::task::{Context, Poll};
 
-use libp2p::swarm::{ConnectionId, NetworkBehaviour, THandlerOutEvent};
-use libp2p::{PeerId, relay};
+use libp2p::swarm::{ConnectionId, NetworkBehaviour, THandlerInEvent, THandlerOutEvent, ToSwarm};
+use libp2p::{Multiaddr, PeerId, multiaddr::Protocol, relay};
 
 type Inner = relay::client::Behaviour;
 
-/// Keeps this node running when a relay renews a reservation that the node has ended.
+/// Stands for the host of a relay that is connected, but that nobody can dial. libp2p demands one.
+const NO_HOST: Protocol<'static> = Protocol::Memory(0);
+
+/// Writes the address of circuits through such a relay.
+pub(in crate::node) fn write_bridge_address(bridge: PeerId) -> Multiaddr {
+    [NO_HOST, Protocol::P2p(bridge), Protocol::P2pCircuit].into_iter().collect()
+}
+
+/// libp2p's client, but it advertises no place at a relay that nobody can dial.
 ///
-/// libp2p's client panics then, and a relay can delay its answer on purpose.
+/// It also keeps this node running when a relay renews a reservation that the node has ended. libp2p's client panics then, and a relay
+/// can delay its answer on purpose.
 pub(crate) struct RelayClient(Inner);
 
 impl RelayClient {
@@ -22,7 +32,16 @@ impl NetworkBehaviour for RelayClient {
     type ConnectionHandler = <Inner as NetworkBehaviour>::ConnectionHandler;
     type ToSwarm = relay::client::Event;
 
-    delegate!(0: handle_established_inbound_connection, handle_established_outbound_connection, on_swarm_event, poll);
+    delegate!(0: handle_established_inbound_connection, handle_established_outbound_connection, on_swarm_event);
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
+        loop {
+            match self.0.poll(cx) {
+                Poll::Ready(ToSwarm::ExternalAddrConfirmed(place)) if place.iter().next() == Some(NO_HOST) => {}
+                polled => return polled,
+            }
+        }
+    }
 
     fn on_connection_handler_event(&mut self, peer: PeerId, connection: ConnectionId, event: THandlerOutEvent<Self>) {
         // The client panics before it changes anything, so it can go on.
@@ -38,7 +57,7 @@ mod tests {
     use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
     use futures::{AsyncWriteExt, StreamExt};
-    use libp2p::{Multiaddr, SwarmBuilder, multiaddr::Protocol, noise, swarm::SwarmEvent, tcp, yamux};
+    use libp2p::{SwarmBuilder, noise, swarm::SwarmEvent, tcp, yamux};
 
     use super::*;
 

@@ -11,8 +11,6 @@ use neblo_behaviour::protocol::rate::{Bucket, Limit};
 
 use crate::{config::Limits, units::Cap};
 
-/// Most home nodes that reserve a place here. They also get at most a quarter of the node's connections.
-const MAX_RESERVATIONS: usize = 64;
 /// Lifetime of a reservation. It ends sooner with the connection. Tuned by hand: libp2p compares the end with the home node's clock, which
 /// may be days off. And a relay without room refuses renewals.
 const RESERVATION_LASTS: Duration = Duration::from_secs(30 * 24 * 3_600);
@@ -47,7 +45,8 @@ fn admit_within(rate: u64) -> impl FnMut(PeerId, &Multiaddr, Instant) -> bool + 
 /// Returns the settings of a relay with these limits.
 pub(super) fn relay_config(limits: &Limits) -> relay::Config {
     let mut config = relay::Config {
-        max_reservations: MAX_RESERVATIONS.min(limits.connections as usize / 4),
+        // Three quarters of the connections may be incoming. An eighth stays free for newcomers and dialable members.
+        max_reservations: limits.connections as usize * 5 / 8,
         max_reservations_per_peer: 4,
         reservation_duration: RESERVATION_LASTS,
         reservation_rate_limiters: Vec::new(),

@@ -1,27 +1,47 @@
-//! Relays frames for home nodes, while others can dial this node.
+//! Relays frames for home nodes, while others can dial this node or it serves as a bridge.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
 
 use libp2p::core::ConnectedPoint;
-use libp2p::relay;
 use libp2p::swarm::{FromSwarm, NetworkBehaviour};
+use libp2p::{Multiaddr, PeerId, relay};
+use parking_lot::Mutex;
 
 type Inner = relay::Behaviour;
 
 /// Hides circuits from libp2p's relay.
 ///
 /// libp2p reports each change of status to the handlers of all connections, and those of circuits panic.
-pub(crate) struct RelayServer(Inner);
+pub(crate) struct RelayServer {
+    relay: Inner,
+    /// Number of places.
+    pub(in crate::node) places: usize,
+    /// Peers that get no place, although some are free.
+    refused: Arc<Mutex<BTreeSet<PeerId>>>,
+}
 
 impl RelayServer {
-    /// Wraps a relay and turns it off. By default it starts as soon as this node gets a reservation elsewhere.
-    pub(crate) fn new(relay: Inner) -> Self {
-        let mut server = Self(relay);
+    /// Creates a relay and turns it off. By default it starts as soon as this node gets a reservation elsewhere.
+    pub(crate) fn new(me: PeerId, mut config: relay::Config) -> Self {
+        let refused = Arc::<Mutex<BTreeSet<PeerId>>>::default();
+        let shared = refused.clone();
+        let admits = move |peer: PeerId, _: &Multiaddr, _: Instant| !shared.lock().contains(&peer);
+        config.reservation_rate_limiters.push(Box::new(admits));
+        let mut server = Self { places: config.max_reservations, relay: Inner::new(me, config), refused };
         server.turn(false);
         server
     }
 
+    /// Tells these peers, and no others, that the relay is full.
+    pub(in crate::node) fn refuse(&mut self, peers: BTreeSet<PeerId>) {
+        *self.refused.lock() = peers;
+    }
+
     /// Turns the relay on or off. Existing circuits stay open.
     pub(in crate::node) fn turn(&mut self, on: bool) {
-        self.0.set_status(Some(if on { relay::Status::Enable } else { relay::Status::Disable }));
+        self.relay.set_status(Some(if on { relay::Status::Enable } else { relay::Status::Disable }));
     }
 }
 
@@ -29,8 +49,8 @@ impl NetworkBehaviour for RelayServer {
     type ConnectionHandler = <Inner as NetworkBehaviour>::ConnectionHandler;
     type ToSwarm = relay::Event;
 
-    delegate!(0: handle_established_inbound_connection, handle_established_outbound_connection);
-    delegate!(0: on_connection_handler_event, poll);
+    delegate!(relay: handle_established_inbound_connection, handle_established_outbound_connection);
+    delegate!(relay: on_connection_handler_event, poll);
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         let endpoint = match &event {
@@ -39,7 +59,7 @@ impl NetworkBehaviour for RelayServer {
             _ => None,
         };
         if !endpoint.is_some_and(ConnectedPoint::is_relayed) {
-            self.0.on_swarm_event(event);
+            self.relay.on_swarm_event(event);
         }
     }
 }
@@ -48,7 +68,6 @@ impl NetworkBehaviour for RelayServer {
 mod tests {
     use std::task::{Context, Poll, Waker};
 
-    use libp2p::PeerId;
     use libp2p::core::{Endpoint, transport::PortUse};
     use libp2p::swarm::{ConnectionId, NotifyHandler, ToSwarm, behaviour::ConnectionEstablished};
 
@@ -57,7 +76,7 @@ mod tests {
     #[test]
     fn no_circuit_hears_that_the_relay_is_on() {
         let peer = PeerId::random();
-        let mut server = RelayServer::new(Inner::new(peer, relay::Config::default()));
+        let mut server = RelayServer::new(peer, relay::Config::default());
         let circuit = format!("/ip4/203.0.113.7/tcp/1/p2p/{peer}/p2p-circuit");
         for (id, address) in ["/ip4/203.0.113.7/tcp/1", &circuit].into_iter().enumerate() {
             let endpoint = ConnectedPoint::Dialer {

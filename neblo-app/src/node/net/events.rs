@@ -43,7 +43,9 @@ pub(super) fn record_event(net: &Net, data: &DataDir, event: SwarmEvent<Behaviou
         SwarmEvent::ExpiredListenAddr { address, .. } => state.listen.retain(|it| *it != address),
         SwarmEvent::ConnectionEstablished { peer_id, endpoint, num_established, .. } => {
             state.dial_errors.remove(&peer_id);
-            state.connected_at = Some(Instant::now());
+            if !state.meets {
+                state.connected_at = Some(Instant::now());
+            }
             let relayed = endpoint.is_relayed();
             let (address, direction) = match endpoint {
                 ConnectedPoint::Dialer { address, .. } => (address, Direction::Outbound),
@@ -76,12 +78,18 @@ pub(super) fn record_event(net: &Net, data: &DataDir, event: SwarmEvent<Behaviou
         SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, .. } => {
             tracing::debug!(target: "neblo", %peer, %error, "dial failed");
             // Messages about bootstrap peers need these errors. The cap bounds all others.
-            if state.dial_errors.len() < 64 || state.dial_errors.contains_key(&peer) {
+            if state.dial_errors.len() < 64
+                || state.dial_errors.contains_key(&peer)
+                || state.networks.contains_key(&peer)
+            {
                 state.dial_errors.insert(peer, explain_dial_error(&error));
             }
         }
         SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. })) => {
             let hash = info.protocols.iter().find_map(|name| read_network_hash(name.as_ref())).map(str::to_owned);
+            if hash.is_some() {
+                state.connected_at = Some(Instant::now());
+            }
             if let Some(connected) = state.peers.get_mut(&peer_id) {
                 connected.network.clone_from(&hash);
             }
@@ -123,9 +131,7 @@ pub(super) fn find_cause(error: &dyn std::error::Error) -> String {
     while let Some(source) = error.source() {
         error = source;
     }
-    // The error for a host name lists those of its addresses, one a line.
-    let text = error.to_string();
-    text.rsplit("\n - ").next().unwrap_or_default().to_owned()
+    error.to_string()
 }
 
 /// Says in a few words why a dial failed. Of several addresses, it takes the one that works in most places.
@@ -145,21 +151,5 @@ fn explain_dial_error(error: &DialError) -> String {
         }
         DialError::WrongPeerId { .. } => "another node answers there".to_owned(),
         error => error.to_string(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io;
-
-    use libp2p::dns::Error;
-
-    use super::*;
-
-    #[test]
-    fn the_error_for_a_host_name_is_one_line() {
-        let refused = Error::Transport(io::Error::other("the name leads to a private address"));
-        assert_eq!(find_cause(&Error::Dial(vec![refused])), "the name leads to a private address");
-        assert_eq!(find_cause(&io::Error::other("no route")), "no route");
     }
 }

@@ -2,20 +2,25 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
+use std::time::Instant;
 
 use libp2p::multiaddr::Protocol;
 use neblo_behaviour::swarm::address::{ip, is_public, is_tcp, is_v6, port};
 
 use super::{AddressManager, is_public_tcp_v4};
-use crate::api::{Reachability, Reached};
+use crate::api::{ReachNotes, Reachability, Reached};
+
+/// The way out for friends who cannot open a port.
+const MEET: &str =
+    "let friends meet through IPFS, whose hosts then see your IP address: `neblo stop`, `neblo up --meet-through-ipfs`";
 
 impl AddressManager {
     /// Describes the reachability for `neblo status`.
     pub(in crate::node) fn describe(&self) -> Reachability {
-        let relays = self.reservations.list_relays();
+        let relays = [self.reservations.list_relays(), self.list_public_relays()].concat();
         let peers = |circuit: bool| {
             let of = self.connections.values().filter(|it| it.is_circuit == circuit).map(|it| it.peer);
-            of.collect::<BTreeSet<_>>()
+            of.filter(|peer| !self.is_ipfs_host(peer)).collect::<BTreeSet<_>>()
         };
         let direct = peers(false);
         let relayed = peers(true).difference(&direct).count();
@@ -26,7 +31,11 @@ impl AddressManager {
             (true, _) => Reached::Forwarded,
             (false, 1..) => Reached::Relayed,
             (false, 0) if !far => Reached::Local,
-            (false, 0) if self.reservations.is_empty() => Reached::Unreachable,
+            (false, 0)
+                if self.reservations.is_empty() && self.meeting.as_ref().is_none_or(|it| it.places.is_empty()) =>
+            {
+                Reached::Unreachable
+            }
             (false, 0) => Reached::Checking,
         };
         // If the router changes ports, each peer sees this node at a different one. Routers leave IPv6 ports as they are.
@@ -42,13 +51,73 @@ impl AddressManager {
             direct: direct.len(),
             relayed,
             to_do: match state {
-                Reached::Relayed | Reached::Unreachable => self.advise(),
-                Reached::Local => self.advise_first_node(),
+                // Its user has chosen IPFS instead of a port.
+                Reached::Relayed if self.needs_public_relays() && self.bridges.count_cut_off(Instant::now()) == 0 => {
+                    None
+                }
+                Reached::Relayed => self.advise(),
+                Reached::Unreachable => self.advise().map(|advice| self.offer_meeting(advice)),
+                Reached::Local => self.advise_first_node().map(|advice| self.offer_meeting(advice)),
                 Reached::Public | Reached::Forwarded if !self.was_reached => self.advise_untested(on_host),
                 _ => None,
             },
             is_tested: self.was_reached,
         }
+    }
+
+    /// Says what the router, the relays and IPFS have answered.
+    pub(in crate::node) fn explain(&self) -> ReachNotes {
+        ReachNotes {
+            router: self.report.describe(),
+            places: self.explain_places(),
+            ipfs: self.explain_meeting(),
+            is_pending: self.report.is_awaited()
+                || self.needs_public_relays()
+                    && self.list_public_relays().is_empty()
+                    && self.meeting.as_ref().is_some_and(|meeting| meeting.is_answered != Some(false)),
+        }
+    }
+
+    /// Says why this node has no place, or that it has none left for others.
+    fn explain_places(&self) -> Option<String> {
+        let has_place = !self.reservations.list_relays().is_empty() || !self.list_public_relays().is_empty();
+        match self.reservations.count_full() {
+            _ if self.places > 0 && self.guests.count() >= self.places => Some(format!(
+                "all {} places for friends behind routers are taken; raise limits.connections for more",
+                self.places
+            )),
+            full if full == 0 || has_place || self.is_public_over_v4() => None,
+            1 => Some("the computer that could relay for you is full; another friend must open a port".to_owned()),
+            full => {
+                Some(format!("all {full} computers that could relay for you are full; another friend must open a port"))
+            }
+        }
+    }
+
+    fn explain_meeting(&self) -> Option<String> {
+        let meeting = self.meeting.as_ref()?;
+        let state = match (self.list_public_relays().len(), meeting.is_answered) {
+            (1, _) => "a public relay keeps a place for you".to_owned(),
+            (relays @ 2.., _) => format!("{relays} public relays keep a place for you"),
+            (0, None) => "looking for its hosts".to_owned(),
+            (0, Some(false)) => "none of its hosts answers; check the network, and `bootstrap` under [ipfs]".to_owned(),
+            (0, Some(true)) if self.needs_public_relays() => "no public relay has given you a place yet".to_owned(),
+            (0, Some(true)) => "friends find you there".to_owned(),
+        };
+        Some(match self.bridges.count_cut_off(Instant::now()) {
+            0 => state,
+            count => format!("{state}; no files get through to {count} of your friends' computers"),
+        })
+    }
+
+    /// Adds IPFS to some advice, if that could help.
+    fn offer_meeting(&self, advice: String) -> String {
+        if self.is_closed && self.meeting.is_none() { format!("{advice}; or {MEET}") } else { advice }
+    }
+
+    /// Says how the user lets the router forward ports by itself.
+    fn advise_switch(&self) -> &'static str {
+        if self.report.is_refusing() { "allow this computer to open ports" } else { "turn on UPnP" }
     }
 
     /// Advises the user of a node with a public address that nobody has used yet.
@@ -87,25 +156,27 @@ impl AddressManager {
                 "let {ports} through the firewall of this machine or its network, and restart the node"
             ));
         }
-        if self.is_router_private {
+        if self.report.is_private() {
             return Some(format!(
                 "ask your internet provider for a public IPv4 address, or forward {ports} in both routers if you have two"
             ));
         }
         // Other nodes test an address only once.
-        Some(format!("forward {ports} to {host} in your router and restart the node, or turn on UPnP in the router"))
+        let switch = self.advise_switch();
+        Some(format!("forward {ports} to {host} in your router and restart the node, or {switch} in the router"))
     }
 
     /// Advises the user of the first node how to let others in. There is nobody yet who could tell this node its public address.
     fn advise_first_node(&self) -> Option<String> {
-        if self.is_router_private || self.find_firewalled().is_some() {
+        if self.report.is_private() || self.find_firewalled().is_some() {
             return self.advise();
         }
         let host = self.find_home()?;
         let mut tcp = self.listening.iter().filter(|own| ip(own) == Some(host.into()) && is_tcp(own));
         let Some(Protocol::Tcp(port)) = tcp.find_map(port) else { return None };
+        let switch = self.advise_switch();
         Some(format!(
-            "to invite people from elsewhere, turn on UPnP in your router, or forward TCP {port} to {host} there, look up \
+            "to invite people from elsewhere, {switch} in your router, or forward TCP {port} to {host} there, look up \
              PUBLIC-IP on its status page, and restart the node (`neblo stop`, `neblo up`) with --announce /ip4/PUBLIC-IP/tcp/{port}"
         ))
     }
@@ -121,14 +192,13 @@ impl AddressManager {
             IpAddr::V4(ip) if ip.is_private() => Some(ip),
             _ => None,
         });
-        private.min_by_key(|ip| self.home != Some(*ip))
+        private.min_by_key(|ip| self.report.home != Some(*ip))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
+    use super::super::Report;
     use super::super::observed::tests::connect;
     use super::*;
 
@@ -138,13 +208,13 @@ mod tests {
         let listening = listening.iter().map(|address| address.parse().unwrap()).collect();
         let mut reach = AddressManager { listening, ..AddressManager::default() };
         assert!(reach.advise().unwrap().starts_with("forward TCP 1 and UDP 2 to 192.168.1.7"), "{:?}", reach.advise());
-        reach.is_router_private = true;
+        reach.report = Report::private();
         assert!(reach.advise().unwrap().starts_with("ask your internet provider"));
-        reach.is_router_private = false;
+        reach.report = Report::default();
         assert!(reach.advise_first_node().unwrap().ends_with("--announce /ip4/PUBLIC-IP/tcp/1"));
         // After the machine has moved, its new address comes after those of containers.
         reach.listening.insert(0, "/ip4/172.17.0.1/tcp/1".parse().unwrap());
-        reach.home = Some([192, 168, 1, 7].into());
+        reach.report.home = Some([192, 168, 1, 7].into());
         assert!(reach.advise().unwrap().contains("to 192.168.1.7 in"));
     }
 

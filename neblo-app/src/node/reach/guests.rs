@@ -1,4 +1,4 @@
-//! Lets only nodes of this network keep a place at this relay.
+//! Lets only nodes of this network keep a place at this relay, and shares the places fairly.
 //!
 //! A circuit ends at a peer with a place. So strangers cannot send bytes to each other through this node.
 
@@ -6,9 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
+use neblo_behaviour::protocol::prefix::Prefix;
 
 /// Time for a peer to say which protocols it speaks. Tuned by hand: it takes two round trips.
 const SAYS_WITHIN: Duration = Duration::from_secs(10);
+/// Places for one network on the internet while they are scarce. Tuned by hand: the computers of a household.
+const MAX_PER_NETWORK: usize = 4;
 
 /// The peers with a place at this relay.
 #[derive(Debug, Default)]
@@ -17,6 +20,8 @@ pub(super) struct Guests {
     since: BTreeMap<PeerId, Instant>,
     /// Peers that speak NEBLO on this network.
     members: BTreeSet<PeerId>,
+    /// Peers that others can reach without this relay.
+    served: BTreeSet<PeerId>,
 }
 
 impl Guests {
@@ -33,9 +38,53 @@ impl Guests {
         }
     }
 
-    pub(super) fn remove(&mut self, peer: &PeerId) {
+    pub(super) fn is_member(&self, peer: &PeerId) -> bool {
+        self.members.contains(peer)
+    }
+
+    /// Records whether a connected peer has a place elsewhere, or a public address.
+    pub(super) fn record_served(&mut self, peer: PeerId, is_served: bool) {
+        if is_served {
+            self.served.insert(peer);
+        } else {
+            self.served.remove(&peer);
+        }
+    }
+
+    /// Takes back the place of a peer. Its direct connections have closed.
+    pub(super) fn end_place(&mut self, peer: &PeerId) {
         self.since.remove(peer);
+    }
+
+    /// Forgets a peer. All its connections have closed.
+    pub(super) fn remove(&mut self, peer: &PeerId) {
+        self.end_place(peer);
         self.members.remove(peer);
+        self.served.remove(peer);
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.since.len()
+    }
+
+    /// Returns the peers that get none of this relay's `places`. `connected` are all peers, with their networks.
+    ///
+    /// The second half of the places is kept for peers that have no other, and no single network gets many of those.
+    pub(super) fn list_refused(
+        &self,
+        places: usize,
+        connected: impl Iterator<Item = (PeerId, Option<Prefix>)>,
+    ) -> BTreeSet<PeerId> {
+        if self.count() < places / 2 {
+            return BTreeSet::new();
+        }
+        let (guests, others): (BTreeSet<_>, BTreeSet<_>) =
+            connected.partition(|(peer, _)| self.since.contains_key(peer));
+        let mut taken = BTreeMap::<_, usize>::new();
+        guests.iter().filter_map(|(_, network)| *network).for_each(|network| *taken.entry(network).or_default() += 1);
+        let is_crowded = |network: Option<Prefix>| network.and_then(|it| taken.get(&it)) >= Some(&MAX_PER_NETWORK);
+        let refused = others.into_iter().filter(|(peer, network)| self.served.contains(peer) || is_crowded(*network));
+        refused.map(|(peer, _)| peer).collect()
     }
 
     /// Returns the peers that must leave. In a circle, `admits` tells who has shown a pass.
@@ -64,5 +113,21 @@ mod tests {
         assert_eq!(guests.take_strangers(start + SAYS_WITHIN, |_| true), [stranger]);
         assert!(guests.take_strangers(start + SAYS_WITHIN, |_| true).is_empty());
         assert_eq!(guests.take_strangers(start + SAYS_WITHIN, |_| false), [member], "it has no pass");
+    }
+
+    #[test]
+    fn scarce_places_go_to_those_without_one() {
+        let mut guests = Guests::default();
+        let [house, elsewhere] = [1, 2].map(|number| Some(Prefix::V4([203, 0, number])));
+        let mut connected: Vec<_> = (0..MAX_PER_NETWORK).map(|_| (PeerId::random(), house)).collect();
+        for (peer, _) in &connected {
+            guests.add(*peer, Instant::now());
+            guests.record_served(*peer, true);
+        }
+        let [fifth, served, needy] = [0; 3].map(|_| PeerId::random());
+        connected.extend([(fifth, house), (served, elsewhere), (needy, elsewhere)]);
+        guests.record_served(served, true);
+        assert!(guests.list_refused(10, connected.iter().copied()).is_empty());
+        assert_eq!(guests.list_refused(8, connected.iter().copied()), [fifth, served].into());
     }
 }

@@ -9,41 +9,50 @@
 //! |---|---|
 //! | finds the addresses at which others dial it | `external`, `firewall` |
 //! | reserves places at relays if nobody can dial it | `reservations` |
-//! | relays only for members | `guests` |
+//! | relays only for members, and fairly | `guests` |
+//! | meets its friends through IPFS if nobody can be dialled | `meeting`, `public_relays`, `bridges` |
 //! | learns where others see it, to punch holes | `observed` |
 //! | delays joining until others can reach it | `waiting` |
 //! | describes to its user how others reach it | `describe` |
 //!
-//! It drives the libp2p behaviours in `node/behaviour`.
+//! It drives the libp2p behaviours in `node/behaviour`, and `node/router`.
 
+mod bridges;
 mod describe;
 mod external;
 mod firewall;
 mod guests;
+mod meeting;
 mod observed;
+mod public_relays;
 mod reservations;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use libp2p::core::ConnectedPoint;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, Swarm, autonat, identify, ping, relay, upnp};
+use libp2p::{Multiaddr, PeerId, Swarm, autonat, identify, ping, relay};
 use neblo_behaviour::swarm::address::{ip, is_circuit, is_public, is_tcp, is_v6, prefix};
 use neblo_behaviour::{protocol::prefix::Prefix, swarm::Event};
 use rand::seq::IndexedRandom;
 use tokio::sync::oneshot;
 
+use self::bridges::Bridges;
 use self::external::ExternalAddresses;
 use self::firewall::Firewall;
 use self::guests::Guests;
 use self::reservations::{Need, Over, Reservations};
 use self::waiting::Callers;
-use super::behaviour::{Behaviour, BehaviourEvent};
+use super::behaviour::{Behaviour, BehaviourEvent, find_relay};
+use super::router::{Report, Router};
+use crate::config::{Config, check_listen};
+
+pub(super) use self::meeting::Meeting;
 
 /// Reservations of a node that others cannot dial, as in go-libp2p.
 const RELAYS: usize = 2;
@@ -51,11 +60,17 @@ const RELAYS: usize = 2;
 const MAX_V6: usize = 2;
 /// Time for both sides to move their frames from a circuit to a new direct connection.
 const CIRCUIT_KEPT: Duration = Duration::from_secs(15);
+/// The same at a public relay, which allows a node only 16 circuits. Frames move within 5 s.
+const NARROW_KEPT: Duration = Duration::from_secs(6);
+/// Time for which a crowded node keeps a peer's second connection. The peer needs it only to learn where others see it.
+const SECOND_KEPT: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 struct Connection {
     peer: PeerId,
     is_circuit: bool,
+    /// Whether it is a circuit through a public relay.
+    is_narrow: bool,
     /// Whether this node dialled the peer.
     is_outbound: bool,
     /// The peer's network, if it is on the internet, outside this machine and home network.
@@ -70,7 +85,13 @@ struct Connection {
 pub(super) struct AddressManager {
     /// Whether this node relays for others while it is dialable.
     relays: bool,
+    /// Whether the network has a secret, so that it could meet through IPFS.
+    is_closed: bool,
     reservations: Reservations,
+    meeting: Option<Meeting>,
+    bridges: Bridges,
+    /// Number of places at this node's relay.
+    places: usize,
     guests: Guests,
     /// Addresses of this host, the latest last.
     listening: Vec<Multiaddr>,
@@ -80,12 +101,11 @@ pub(super) struct AddressManager {
     announced_addresses: BTreeSet<Multiaddr>,
     /// Addresses at which others dial this node directly. It advertises them.
     public_addresses: BTreeSet<Multiaddr>,
-    /// The same, as connected peers know them.
+    /// The same and those at relays, as connected peers know them.
     stated_addresses: BTreeSet<Multiaddr>,
-    /// This machine's address on the home network, if that is known. Containers have private addresses too.
-    pub(super) home: Option<Ipv4Addr>,
-    /// Whether the router says that it has no public address itself.
-    is_router_private: bool,
+    router: Option<Router>,
+    /// The router's answers.
+    pub(super) report: Report,
     /// Whether this node has ever reached the internet.
     was_online: bool,
     /// Whether anybody from another network has ever reached this node directly.
@@ -97,9 +117,26 @@ pub(super) struct AddressManager {
 }
 
 impl AddressManager {
-    /// Creates the state. `relays` allows this node to relay for others while it is dialable.
-    pub(super) fn new(relays: bool) -> Self {
-        Self { relays, ..Self::default() }
+    pub(super) fn new(config: &Config, router: Option<Router>, meeting: Option<Meeting>) -> Self {
+        Self { relays: config.limits.relay, is_closed: config.secret.is_some(), router, meeting, ..Self::default() }
+    }
+
+    /// Asks the router and the DHT again, because this machine has been away.
+    pub(super) fn ask_again(&mut self) {
+        self.router.iter().for_each(Router::ask_again);
+        self.meeting.iter_mut().for_each(Meeting::search_soon);
+    }
+
+    /// Closes the forwarded ports, and then drops `reply`.
+    pub(super) fn close_ports(&mut self, reply: oneshot::Sender<()>) {
+        if let Some(router) = &mut self.router {
+            router.close(reply);
+        }
+    }
+
+    /// Returns the places at members, and those at public relays.
+    fn list_reservations(&mut self) -> impl Iterator<Item = &mut Reservations> {
+        [&mut self.reservations].into_iter().chain(self.meeting.as_mut().map(|meeting| &mut meeting.places))
     }
 
     /// Advertises an address at which others reach this node, as configured by its user.
@@ -137,6 +174,10 @@ impl AddressManager {
         !self.public_addresses.is_empty()
     }
 
+    fn is_public_over_v4(&self) -> bool {
+        !self.public_addresses.iter().all(is_v6)
+    }
+
     /// Whether this host itself has the address. Otherwise it belongs to a router that forwards ports.
     fn is_on_host(&self, own: &Multiaddr) -> bool {
         self.listening.iter().any(|here| ip(here) == ip(own))
@@ -146,7 +187,7 @@ impl AddressManager {
     pub(super) fn on_swarm_event(&mut self, swarm: &mut Swarm<Behaviour>, event: &SwarmEvent<BehaviourEvent>) -> bool {
         match event {
             SwarmEvent::NewListenAddr { listener_id, address } => {
-                if !self.reservations.grant(*listener_id) && !is_circuit(address) {
+                if !self.list_reservations().any(|all| all.grant(*listener_id)) && !is_circuit(address) {
                     self.listening.push(address.clone());
                     if is_public_tcp_v4(address) {
                         self.firewall = Firewall::default();
@@ -154,8 +195,16 @@ impl AddressManager {
                     }
                 }
             }
-            SwarmEvent::ExpiredListenAddr { address, .. } => self.remove_address(address),
-            SwarmEvent::ListenerClosed { listener_id, .. } => self.reservations.on_closed(*listener_id, Instant::now()),
+            SwarmEvent::ExpiredListenAddr { address, .. } => {
+                self.leave_ipfs_hosts(swarm, address);
+                self.remove_address(address);
+            }
+            SwarmEvent::ListenerClosed { listener_id, reason, .. } => {
+                // The transports wrap the relay's answer in types that nobody can name.
+                let is_full = format!("{reason:?}").contains("ResourceLimitExceeded");
+                self.list_reservations().for_each(|all| all.on_closed(*listener_id, is_full, Instant::now()));
+                self.bridges.on_closed(*listener_id, Instant::now());
+            }
             SwarmEvent::ExternalAddrConfirmed { address } if !is_circuit(address) => {
                 // The swarm advertises it from now on.
                 self.public_addresses.insert(address.clone());
@@ -177,15 +226,8 @@ impl AddressManager {
                     self.firewall.record_arrival();
                 }
             }
-            SwarmEvent::Behaviour(BehaviourEvent::Upnp(upnp::Event::NewExternalAddr { external_addr, .. })) => {
-                self.external.add_forwarded(external_addr.clone());
-                self.is_router_private = false;
-            }
-            SwarmEvent::Behaviour(BehaviourEvent::Upnp(upnp::Event::NonRoutableGateway)) => {
-                self.is_router_private = true;
-            }
-            SwarmEvent::Behaviour(BehaviourEvent::Upnp(upnp::Event::GatewayNotFound)) => {
-                self.is_router_private = false;
+            SwarmEvent::Behaviour(BehaviourEvent::Dht(event)) => {
+                self.meeting.iter_mut().for_each(|meeting| meeting.on_dht_event(swarm, event, Instant::now()));
             }
             SwarmEvent::ExternalAddrExpired { address } => {
                 self.public_addresses.remove(address);
@@ -194,14 +236,7 @@ impl AddressManager {
             SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
                 self.on_connected(swarm, *peer_id, *connection_id, endpoint);
             }
-            SwarmEvent::ConnectionClosed { peer_id, connection_id, .. } => {
-                self.connections.remove(connection_id);
-                if !self.has_direct(peer_id) {
-                    self.guests.remove(peer_id);
-                    self.reservations.on_disconnected(peer_id);
-                    self.callers.stop_waiting_for(peer_id);
-                }
-            }
+            SwarmEvent::ConnectionClosed { peer_id, connection_id, .. } => self.on_disconnected(peer_id, connection_id),
             SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), .. } => self.callers.stop_waiting_for(peer),
             SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received {
                 peer_id,
@@ -210,6 +245,11 @@ impl AddressManager {
             })) => {
                 let is_member = swarm.behaviour().neblo.is_spoken_by(&info.protocols);
                 self.guests.record_protocols(*peer_id, is_member);
+                let is_elsewhere = |stated| !is_circuit(stated) || find_relay(stated) != Some(*swarm.local_peer_id());
+                self.guests.record_served(*peer_id, info.listen_addrs.iter().any(is_elsewhere));
+                if let Some(meeting) = self.meeting.as_mut().filter(|_| is_member) {
+                    meeting.record_member(*peer_id, &info.listen_addrs);
+                }
                 self.on_identified(*peer_id, *connection_id, info);
             }
             SwarmEvent::Behaviour(BehaviourEvent::Relay(relay::Event::ReservationReqAccepted {
@@ -234,6 +274,10 @@ impl AddressManager {
 
     /// Removes an address that this host no longer has.
     fn remove_address(&mut self, address: &Multiaddr) {
+        if self.listening.contains(address) {
+            // Another home network may use the same addresses.
+            self.router.iter().for_each(Router::ask_again);
+        }
         self.listening.retain(|own| own != address);
         self.external.remove(address);
         if !self.listening.iter().any(is_public_tcp_v4) {
@@ -261,9 +305,26 @@ impl AddressManager {
         if is_outbound && network.is_some() {
             self.on_internet_reached(swarm);
         }
-        let since = Instant::now();
-        let connected = Connection { peer, is_circuit, is_outbound, network, observed: None, since };
+        let (is_narrow, since) = (self.is_narrow(endpoint), Instant::now());
+        if is_narrow {
+            swarm.behaviour_mut().neblo.spare_circuit(&peer, connection);
+        }
+        let connected = Connection { peer, is_circuit, is_narrow, is_outbound, network, observed: None, since };
         self.connections.insert(connection, connected);
+    }
+
+    fn on_disconnected(&mut self, peer: &PeerId, connection: &ConnectionId) {
+        self.connections.remove(connection);
+        if !self.has_direct(peer) {
+            self.guests.end_place(peer);
+            self.bridges.offers.remove(peer);
+            self.list_reservations().for_each(|all| all.on_disconnected(peer));
+            self.callers.stop_waiting_for(peer);
+        }
+        if self.connections.values().all(|other| other.peer != *peer) {
+            self.guests.remove(peer);
+            self.meeting.iter_mut().for_each(|meeting| meeting.on_disconnected(peer));
+        }
     }
 
     /// Handles a stranger's connection. If it came over IPv6 from another network, no router blocks incoming connections.
@@ -280,7 +341,7 @@ impl AddressManager {
     }
 
     /// Asks relays and the router again if this node was offline. The router may have restarted, and forgotten the forwarded ports.
-    fn on_internet_reached(&mut self, swarm: &mut Swarm<Behaviour>) {
+    fn on_internet_reached(&mut self, swarm: &Swarm<Behaviour>) {
         let neblo = &swarm.behaviour().neblo;
         // Connections from before may take seconds to close.
         let was_offline = self.connections.iter().all(|(id, it)| it.network.is_none() || neblo.is_closing(*id));
@@ -289,21 +350,30 @@ impl AddressManager {
         if !is_back {
             return;
         }
-        self.reservations.end_backoffs(Instant::now());
-        if let Some(upnp) = swarm.behaviour_mut().upnp.as_mut() {
-            upnp.search_again();
-        }
+        self.list_reservations().for_each(|all| all.end_backoffs(Instant::now()));
+        self.router.iter().for_each(Router::ask_again);
     }
 
     fn on_identified(&mut self, peer: PeerId, connection: ConnectionId, info: &identify::Info) {
         let Some(connection) = self.connections.get_mut(&connection).filter(|it| !it.is_circuit) else { return };
         connection.observed = Some(info.observed_addr.clone());
-        let dialable = info.listen_addrs.iter().filter(|address| is_public(address) && !is_circuit(address));
+        // Hosts of IPFS also listen on transports that this node lacks.
+        let dialable = info.listen_addrs.iter().filter(|address| is_public(address) && is_supported(address));
         let addresses: Vec<_> = dialable.take(8).cloned().collect();
-        if info.protocols.contains(&relay::HOP_PROTOCOL_NAME) && !addresses.is_empty() {
-            self.reservations.add_offer(peer, addresses);
+        let (relays, is_ipfs_host) = (info.protocols.contains(&relay::HOP_PROTOCOL_NAME), self.is_ipfs_host(&peer));
+        if relays && addresses.is_empty() && !is_ipfs_host {
+            self.bridges.offers.insert(peer);
         } else {
-            self.reservations.remove_offer(&peer);
+            self.bridges.offers.remove(&peer);
+        }
+        let reservations = match &mut self.meeting {
+            Some(meeting) if is_ipfs_host => &mut meeting.places,
+            _ => &mut self.reservations,
+        };
+        if relays && !addresses.is_empty() {
+            reservations.add_offer(peer, addresses);
+        } else {
+            reservations.remove_offer(&peer);
         }
         self.callers.record_answer(&peer, Instant::now());
     }
@@ -315,7 +385,7 @@ impl AddressManager {
     /// Turns this node's relay on or off, reserves places at others, closes unused circuits, and answers callers.
     pub(super) fn maintain(&mut self, swarm: &mut Swarm<Behaviour>) {
         let now = Instant::now();
-        self.home = swarm.behaviour().upnp.as_ref().and_then(|upnp| upnp.home);
+        self.read_router();
         if self.firewall.take_due_test(now) {
             self.test_firewall(swarm);
         }
@@ -324,14 +394,28 @@ impl AddressManager {
         let need = self.find_need();
         self.leave_dead_relays(swarm);
         self.reservations.maintain(swarm, need, now);
+        self.meet(swarm, need.over, now);
         for stranger in self.guests.take_strangers(now, |peer| swarm.behaviour().neblo.node().admits(peer)) {
             // It has gone already if this fails.
             let _gone = swarm.disconnect_peer_id(stranger);
         }
         self.punch_holes(swarm, now);
         self.close_circuits(swarm, now);
-        let is_reachable = need.relays == 0 || !self.reservations.list_relays().is_empty();
-        self.callers.answer(is_reachable, !self.reservations.is_empty(), now);
+        self.make_room(swarm, now);
+        let has_place = !self.reservations.list_relays().is_empty() || !self.list_public_relays().is_empty();
+        let awaits_relay = !self.reservations.is_empty() || self.needs_public_relays();
+        self.callers.answer(need.relays == 0 || has_place, awaits_relay, now);
+    }
+
+    /// Tells the router's task where this node listens, and takes its latest answers.
+    fn read_router(&mut self) {
+        let Some(router) = &mut self.router else { return };
+        router.set_listening(&self.listening);
+        let Some(report) = router.take_report() else { return };
+        let forwarded = report.list_forwarded();
+        self.report.list_forwarded().difference(&forwarded).for_each(|lost| self.external.expire(lost));
+        forwarded.into_iter().for_each(|address| self.external.add_forwarded(address));
+        self.report = report;
     }
 
     /// Gives up relays that NEBLO has declared dead.
@@ -352,7 +436,7 @@ impl AddressManager {
         let addresses = self.listening.iter().filter(|own| is_public_tcp_v4(own));
         swarm.behaviour_mut().autonat.restart(addresses);
         // Relays are dialable, so they answer. The test needs a new connection to one.
-        let mut relays = self.list_relays();
+        let mut relays = self.list_dialable();
         relays.retain(is_public_tcp_v4);
         if let Some(mut relay) = relays.choose(&mut rand::rng()).cloned()
             && let Some(Protocol::P2p(peer)) = relay.pop()
@@ -387,9 +471,10 @@ impl AddressManager {
         self.public_addresses.difference(&working).for_each(|address| swarm.remove_external_address(address));
         working.difference(&self.public_addresses).for_each(|address| swarm.add_external_address(address.clone()));
         self.public_addresses = working;
-        if self.stated_addresses != self.public_addresses {
-            self.stated_addresses.clone_from(&self.public_addresses);
-            // Home nodes must learn quickly where to reach a relay. By itself, identify tells them every five minutes.
+        let stated = swarm.external_addresses().cloned().collect();
+        if self.stated_addresses != stated {
+            self.stated_addresses = stated;
+            // Home nodes must learn quickly where to reach a relay, and relays who has a place. By itself, identify repeats that rarely.
             let peers: Vec<_> = swarm.connected_peers().copied().collect();
             swarm.behaviour_mut().identify.inner.push(peers);
         }
@@ -411,14 +496,18 @@ impl AddressManager {
     }
 
     /// Relays for others, and tells them whether they are dialable, while others can dial this node.
-    fn serve(&self, swarm: &mut Swarm<Behaviour>) {
+    fn serve(&mut self, swarm: &mut Swarm<Behaviour>) {
         let behaviour = swarm.behaviour_mut();
         behaviour.dial_back.serves = self.is_public();
         behaviour.relay.turn(self.relays_for_others());
+        self.places = behaviour.relay.places;
+        let connected = self.connections.values().filter(|it| !it.is_circuit).map(|it| (it.peer, it.network));
+        behaviour.relay.refuse(self.guests.list_refused(self.places, connected));
     }
 
+    /// Where friends meet through IPFS, any node may be a bridge.
     fn relays_for_others(&self) -> bool {
-        self.relays && self.is_public()
+        self.relays && (self.is_public() || self.meeting.is_some())
     }
 
     /// Returns the relays that this node needs: two if nobody can dial it, and one if only hosts with IPv4 can, or only those
@@ -444,15 +533,37 @@ impl AddressManager {
         }
     }
 
-    /// Closes unused circuits to peers that have had a direct connection for a while.
+    /// Closes unused circuits to peers that have had a better connection for a while.
     fn close_circuits(&self, swarm: &mut Swarm<Behaviour>, now: Instant) {
-        let is_settled = |it: &&Connection| !it.is_circuit && now > it.since + CIRCUIT_KEPT;
-        let direct: BTreeSet<PeerId> = self.connections.values().filter(is_settled).map(|it| it.peer).collect();
-        let circuits = self.connections.iter().filter(|(_, it)| it.is_circuit && direct.contains(&it.peer));
+        let list_settled = |is_better: fn(&Connection) -> bool, kept: Duration| -> BTreeSet<PeerId> {
+            self.connections.values().filter(|it| is_better(it) && now > it.since + kept).map(|it| it.peer).collect()
+        };
+        let direct = list_settled(|it| !it.is_circuit, CIRCUIT_KEPT);
+        let wide = list_settled(|it| !it.is_narrow, NARROW_KEPT);
+        let is_replaced =
+            |it: &Connection| it.is_circuit && if it.is_narrow { &wide } else { &direct }.contains(&it.peer);
+        let circuits = self.connections.iter().filter(|(_, it)| is_replaced(it));
         let neblo = &swarm.behaviour().neblo;
         let unused: Vec<_> = circuits.filter(|(id, it)| !neblo.uses(&it.peer, **id)).map(|(id, _)| *id).collect();
         for connection in unused {
             swarm.close_connection(connection);
+        }
+    }
+
+    /// Closes unused second connections of peers if incoming ones become scarce. They would keep other homes out for minutes.
+    fn make_room(&self, swarm: &mut Swarm<Behaviour>, now: Instant) {
+        if self.connections.values().filter(|it| !it.is_outbound).count() < self.places {
+            return;
+        }
+        let mut direct: Vec<_> = self.connections.iter().filter(|(_, it)| !it.is_circuit).collect();
+        // A peer's place belongs to its oldest connection.
+        direct.sort_by_key(|(_, it)| it.since);
+        let mut seen = BTreeSet::new();
+        for (id, it) in direct {
+            let is_spare = !seen.insert(it.peer) && !it.is_outbound && now > it.since + SECOND_KEPT;
+            if is_spare && !swarm.behaviour().neblo.uses(&it.peer, *id) {
+                swarm.close_connection(*id);
+            }
         }
     }
 
@@ -461,10 +572,21 @@ impl AddressManager {
         self.reservations.list_offers()
     }
 
+    /// The same with public relays. All of them tell this node where they see it.
+    fn list_dialable(&self) -> Vec<Multiaddr> {
+        let public = self.meeting.iter().flat_map(|meeting| meeting.places.list_offers());
+        self.list_relays().into_iter().chain(public).collect()
+    }
+
     /// Addresses at which others dial this node directly.
     pub(super) fn list_public(&self) -> Vec<Multiaddr> {
         self.public_addresses.iter().cloned().collect()
     }
+}
+
+/// Whether this node has a transport for an address. A peer id may follow it.
+fn is_supported(address: &Multiaddr) -> bool {
+    check_listen(&address.iter().take_while(|part| !matches!(part, Protocol::P2p(_))).collect()).is_ok()
 }
 
 /// Whether the firewall test uses this address. It ignores UDP, because many networks drop it.
@@ -473,106 +595,4 @@ fn is_public_tcp_v4(address: &Multiaddr) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use libp2p::core::{Endpoint, transport::PortUse};
-    use libp2p::identity::Keypair;
-
-    use super::*;
-    use crate::{config::Config, node::behaviour::build_swarm};
-
-    #[tokio::test]
-    async fn a_relay_is_known_by_its_own_information_and_not_by_ours() {
-        let listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
-        let config = Config { listen, join_cost: 0, ..Config::default() };
-        let mut swarm = build_swarm(Keypair::generate_ed25519(), &config, None).unwrap();
-        let (peer_id, connection_id) = (PeerId::random(), ConnectionId::new_unchecked(1));
-        let address: Multiaddr = "/ip4/203.0.113.7/tcp/1".parse().unwrap();
-        let endpoint = ConnectedPoint::Dialer {
-            address: address.clone(),
-            role_override: Endpoint::Dialer,
-            port_use: PortUse::Reuse,
-        };
-        let mut reach = AddressManager::default();
-        reach.on_connected(&mut swarm, peer_id, connection_id, &endpoint);
-        let info = identify::Info {
-            public_key: Keypair::generate_ed25519().public(),
-            protocol_version: String::new(),
-            agent_version: String::new(),
-            listen_addrs: vec![address.clone()],
-            protocols: vec![relay::HOP_PROTOCOL_NAME],
-            observed_addr: address,
-            signed_peer_record: None,
-        };
-        let ours = identify::Event::Pushed { connection_id, peer_id, info: info.clone() };
-        let theirs = identify::Event::Received { connection_id, peer_id, info };
-        for (event, relays) in [(ours, 0), (theirs, 1)] {
-            reach.on_swarm_event(&mut swarm, &SwarmEvent::Behaviour(BehaviourEvent::Identify(event)));
-            assert_eq!(reach.list_relays().len(), relays);
-        }
-    }
-
-    #[test]
-    fn a_host_with_a_public_ipv4_address_counts_as_dialable_unless_tests_fail() {
-        let [v4, v6, home] = ["/ip4/203.0.113.7/tcp/1", "/ip6/2001:db8::7/tcp/1", "/ip4/192.168.1.7/tcp/1"]
-            .map(|address| address.parse::<Multiaddr>().unwrap());
-        let at_home = AddressManager { listening: vec![home.clone(), v6.clone()], ..AddressManager::default() };
-        assert!(at_home.list_presumed().is_empty());
-        let listening = vec![home, v4.clone(), v6.clone()];
-        let mut reach = AddressManager { listening, ..AddressManager::default() };
-        assert_eq!(reach.list_presumed(), BTreeSet::from([v4.clone(), v6]));
-        (0..2).for_each(|_| reach.firewall.record_test(false, Instant::now()));
-        assert!(reach.list_presumed().is_empty());
-        reach.remove_address(&v4);
-        assert!(!reach.firewall.is_closed(), "the machine has moved");
-    }
-
-    #[test]
-    fn a_host_with_many_ipv6_addresses_advertises_the_latest_that_work() {
-        let parse = |text: &str| text.parse::<Multiaddr>().unwrap();
-        let days =
-            (1..=9).flat_map(|day| ["tcp/1", "udp/1/quic-v1"].map(|port| format!("/ip6/2001:db8::{day}/{port}")));
-        let listening: Vec<_> = days.map(|address| parse(&address)).collect();
-        let [named, home] = ["/ip6/2001:db8::3/tcp/9", "/ip4/203.0.113.7/tcp/1"].map(parse);
-        let reach = AddressManager {
-            listening: listening.clone(),
-            announced_addresses: [named.clone()].into(),
-            ..AddressManager::default()
-        };
-        // Nobody has tested the address of the last day yet.
-        let working = listening[..16].iter().cloned().chain([named.clone(), home.clone()]).collect();
-        let expected: BTreeSet<_> = listening[12..16].iter().cloned().chain([named, home]).collect();
-        assert_eq!(reach.leave_out_old_v6(working), expected);
-    }
-
-    #[test]
-    fn only_a_dialable_node_relays_and_only_if_its_user_lets_it() {
-        for (relays, is_public) in [(true, true), (true, false), (false, true)] {
-            let address = is_public.then(|| "/ip4/203.0.113.7/tcp/1".parse().unwrap());
-            let public_addresses = address.into_iter().collect();
-            let reach = AddressManager { public_addresses, ..AddressManager::new(relays) };
-            assert_eq!(reach.relays_for_others(), relays && is_public);
-        }
-    }
-
-    #[test]
-    fn a_node_needs_relays_for_those_who_cannot_dial_it() {
-        let (v4, v6, home) = ("/ip4/203.0.113.7/tcp/1", "/ip6/2001:db8::7/tcp/1", "/ip4/192.168.1.7/tcp/1");
-        let need = |public: &[&str], listening: &[&str]| {
-            let parse = |all: &[&str]| all.iter().map(|address| address.parse().unwrap()).collect::<Vec<Multiaddr>>();
-            let public_addresses = parse(public).into_iter().collect();
-            let reach = AddressManager { public_addresses, listening: parse(listening), ..AddressManager::default() };
-            let need = reach.find_need();
-            (need.relays, need.over)
-        };
-        assert_eq!(need(&[v4, v6], &[v4, v6]).0, 0);
-        assert_eq!(need(&["/dns4/example.org/tcp/1", v4], &[v4]).0, 0);
-        assert_eq!(need(&[v4], &[v4, v6]), (1, Over::V6));
-        // A router forwards a port.
-        assert_eq!(need(&["/dns4/example.org/tcp/1"], &[home]), (1, Over::Any));
-        assert_eq!(need(&[v4, v6], &[home, v6]), (1, Over::Any));
-        assert_eq!(need(&[v4], &[home, v6]), (2, Over::Each));
-        assert_eq!(need(&[v6], &[home, v6]), (1, Over::V4));
-        assert_eq!(need(&[], &[home, v6]), (2, Over::Any));
-        assert_eq!(need(&[], &["/ip4/127.0.0.1/tcp/1", v6]), (2, Over::Each));
-    }
-}
+mod tests;

@@ -50,12 +50,12 @@ impl AddressManager {
     fn knows_place(&self, over_tcp: bool) -> bool {
         let is_used = |own: &Multiaddr| is_tcp(own) == over_tcp && !is_v6(own) && !is_loopback(own);
         let observed = self.connections.values().filter_map(Connection::observed_outside);
-        self.is_public() || !self.listening.iter().any(is_used) || observed.into_iter().any(is_used)
+        self.is_public_over_v4() || !self.listening.iter().any(is_used) || observed.into_iter().any(is_used)
     }
 
     /// Opens another connection to a relay, over TCP or QUIC. The relay then says where it sees this node.
     fn ask_relay(&self, swarm: &mut Swarm<Behaviour>, over_tcp: bool) -> bool {
-        let relays = self.list_relays().into_iter().filter(|relay| is_tcp(relay) == over_tcp && !is_v6(relay));
+        let relays = self.list_dialable().into_iter().filter(|relay| is_tcp(relay) == over_tcp && !is_v6(relay));
         let relays: Vec<_> = relays.collect();
         let Some(mut relay) = relays.choose(&mut rand::rng()).cloned() else { return false };
         let Some(Protocol::P2p(peer)) = relay.pop() else { return false };
@@ -100,6 +100,7 @@ pub(super) mod tests {
         let connection = Connection {
             peer: PeerId::random(),
             is_circuit: false,
+            is_narrow: false,
             is_outbound: true,
             network: prefix(&"/ip4/198.51.100.7/tcp/1".parse().unwrap()),
             observed: Some(observed.parse().unwrap()),

@@ -12,6 +12,8 @@ use crate::node::behaviour::Behaviour;
 
 /// Time for a relay to grant a reservation.
 const RESERVED_WITHIN: Duration = Duration::from_secs(5);
+/// Pause before the node asks for a further place. By then, a crowded relay has heard of the first one, and can keep its own for others.
+const NEXT_AFTER: Duration = Duration::from_secs(1);
 /// First backoff for a relay that refused or disconnected. It doubles each time.
 const FIRST_BACKOFF: Duration = Duration::from_secs(10);
 /// Longest backoff for a relay.
@@ -58,8 +60,8 @@ impl Over {
 struct Reservation {
     listener: ListenerId,
     relay: PeerId,
-    /// Whether others dial the relay over IPv6.
-    v6: bool,
+    /// The address at which others dial the relay, without its peer id.
+    address: Multiaddr,
     since: Instant,
     granted: bool,
 }
@@ -80,6 +82,8 @@ pub(super) struct Reservations {
     /// The same for peers that are no longer connected, the latest last.
     former: VecDeque<(PeerId, Vec<Multiaddr>)>,
     backoffs: BTreeMap<PeerId, Backoff>,
+    /// Relays whose last answer was that they are full.
+    full: BTreeSet<PeerId>,
     leader: Option<PeerId>,
     /// Listeners whose relays have not answered yet.
     pending: Vec<ListenerId>,
@@ -122,6 +126,17 @@ impl Reservations {
         self.all.iter().filter(|reservation| reservation.granted).map(|reservation| reservation.relay).collect()
     }
 
+    /// Returns the same with the addresses at which others dial them.
+    pub(super) fn list_places(&self) -> Vec<Multiaddr> {
+        let granted = self.all.iter().filter(|reservation| reservation.granted);
+        granted.map(|reservation| reservation.address.clone().with(Protocol::P2p(reservation.relay))).collect()
+    }
+
+    /// Counts the relays that have no place left for this node.
+    pub(super) fn count_full(&self) -> usize {
+        self.full.len()
+    }
+
     /// Returns dialable addresses of connected relays, with their peer ids.
     pub(super) fn list_offers(&self) -> Vec<Multiaddr> {
         let named = |(peer, addresses): (&PeerId, &Vec<Multiaddr>)| {
@@ -139,11 +154,16 @@ impl Reservations {
         };
         reservation.granted = true;
         self.backoffs.remove(&reservation.relay);
+        self.full.remove(&reservation.relay);
         true
     }
 
     /// Handles the end of a listener. Its reservation is lost or refused.
-    pub(super) fn on_closed(&mut self, listener: ListenerId, now: Instant) {
+    pub(super) fn on_closed(&mut self, listener: ListenerId, is_full: bool, now: Instant) {
+        if let Some(Reservation { relay, .. }) = self.all.iter().find(|reservation| reservation.listener == listener) {
+            self.full.remove(relay);
+            self.full.extend(is_full.then_some(*relay));
+        }
         self.pending.retain(|pending| *pending != listener);
         self.useless.retain(|useless| *useless != listener);
         self.lose(listener, now);
@@ -175,14 +195,13 @@ impl Reservations {
         for listener in self.take_closable() {
             swarm.remove_listener(listener);
         }
-        while self.all.len() < need.relays {
+        while self.all.len() < need.relays && self.all.last().is_none_or(|last| now >= last.since + NEXT_AFTER) {
             let Some((relay, address)) = self.choose(need.over, now) else { break };
-            let v6 = is_v6(&address);
-            let circuit = address.with(Protocol::P2p(relay)).with(Protocol::P2pCircuit);
+            let circuit = address.clone().with(Protocol::P2p(relay)).with(Protocol::P2pCircuit);
             match swarm.listen_on(circuit) {
                 Ok(listener) => {
                     self.pending.push(listener);
-                    self.all.push(Reservation { listener, relay, v6, since: now, granted: false });
+                    self.all.push(Reservation { listener, relay, address, since: now, granted: false });
                 }
                 Err(error) => {
                     tracing::debug!(target: "neblo", %error, "cannot ask a relay");
@@ -204,13 +223,14 @@ impl Reservations {
     /// Whether others can still dial the relay over the IP version of this reservation.
     fn is_dialable(&self, reservation: &Reservation) -> bool {
         let addresses = self.offers.get(&reservation.relay);
-        addresses.is_some_and(|addresses| addresses.iter().any(|address| is_v6(address) == reservation.v6))
+        addresses.is_some_and(|addresses| addresses.iter().any(|address| is_v6(address) == is_v6(&reservation.address)))
     }
 
     /// Removes reservations that no relay granted in time, those at relays that others can no longer dial, and those that this node does
     /// not need. Returns their listeners.
     fn remove_useless(&mut self, need: Need, now: Instant) -> Vec<ListenerId> {
         self.backoffs.retain(|_, backoff| now < backoff.until + LONGEST_BACKOFF);
+        self.full.retain(|relay| self.backoffs.contains_key(relay));
         let is_lost = |it: &&Reservation| {
             // The reservation itself lasts as long as the connection. A new relay may not have stated its addresses yet.
             now > it.since + RESERVED_WITHIN && !(it.granted && self.is_dialable(it))
@@ -219,7 +239,7 @@ impl Reservations {
         useless.iter().for_each(|listener| self.lose(*listener, now));
         let mut kept = 0;
         let unneeded = self.all.extract_if(.., |reservation| {
-            let is_needed = kept < need.relays && need.over.allows(reservation.v6);
+            let is_needed = kept < need.relays && need.over.allows(is_v6(&reservation.address));
             kept += usize::from(is_needed);
             !is_needed
         });
@@ -245,7 +265,7 @@ impl Reservations {
         over: Over,
         now: Instant,
     ) -> Option<(PeerId, Multiaddr)> {
-        let has = |v6: bool| self.all.iter().any(|reservation| reservation.v6 == v6);
+        let has = |v6: bool| self.all.iter().any(|reservation| is_v6(&reservation.address) == v6);
         let prefers_v6 = over == Over::V6 || over == Over::Each && has(false) && !has(true);
         let is_used = |peer: &PeerId| self.all.iter().any(|reservation| reservation.relay == *peer);
         let backs_off = |peer: &PeerId| self.backoffs.get(peer).is_some_and(|backoff| backoff.until > now);
@@ -282,7 +302,8 @@ mod tests {
 
     fn add(reservations: &mut Reservations, v6: bool, since: Instant) -> ListenerId {
         let (listener, relay) = (ListenerId::next(), PeerId::random());
-        reservations.all.push(Reservation { listener, relay, v6, since, granted: false });
+        let address = if v6 { V6 } else { V4 }.parse().unwrap();
+        reservations.all.push(Reservation { listener, relay, address, since, granted: false });
         listener
     }
 
@@ -341,7 +362,7 @@ mod tests {
         assert!(reservations.take_closable().is_empty());
         assert!(!reservations.grant(granted), "the node needs it no longer");
         assert_eq!(reservations.take_closable(), [granted]);
-        reservations.on_closed(refused, now);
+        reservations.on_closed(refused, false, now);
         assert!(reservations.take_closable().is_empty() && reservations.useless.is_empty());
     }
 

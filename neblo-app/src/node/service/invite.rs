@@ -56,13 +56,15 @@ impl Service {
         let is_public = matches!(how.state, Reached::Public | Reached::Forwarded);
         let next_step = if is_for_later {
             Some("the computers in this code are off now; it works once one of them is back".to_owned())
+        } else if reach < Reach::Internet && self.0.net.meets() {
+            Some("wait until `neblo status` names a public relay".to_owned())
         } else {
             how.to_do.filter(|_| reach < Reach::Internet || is_public && !how.is_tested)
         };
         let circle = self.issue_code(request)?;
         let people = circle.as_ref().map(|circle| circle.invite.people);
         let invitation = api::Invitation {
-            code: JoinCode { invitation: invitation.clone(), circle }.to_string(),
+            code: JoinCode { invitation: invitation.clone(), circle, meets: self.0.net.meets() }.to_string(),
             network: config.network.clone(),
             join_cost: invitation.join_cost,
             path_policy: invitation.policy,
@@ -105,6 +107,8 @@ fn invited_peers(
         // Nobody is here who could tell whether these addresses still work.
         own.extend(judge(outside));
     }
+    // They come first, because this node has them only if few friends could dial it.
+    own.splice(..0, net.public_circuits().into_iter().map(|circuit| (Reach::Internet, circuit)));
     let mut candidates = vec![Candidate { id: net.peer_id(), addresses: own }];
     for address in list_current(&config.bootstrap, net.relays()).iter().chain(known.iter().rev()) {
         let Some(Protocol::P2p(id)) = address.iter().last() else { continue };

@@ -18,6 +18,11 @@ impl Service {
         status.map_err(|failure| failure::explain("read the state of the node", &failure))
     }
 
+    /// The node's status for commands and the page.
+    pub(crate) async fn report_status(&self) -> Result<api::CommandStatus, Problem> {
+        Ok(api::CommandStatus { status: self.status().await?, notes: self.0.net.notes() })
+    }
+
     /// The node's status.
     pub async fn status(&self) -> Result<Status, Problem> {
         let status = self.protocol_status().await?;
