@@ -55,7 +55,10 @@ fn a_friend_browses_finds_a_file_inside_a_folder_and_gets_it_without_any_lookup(
     requester.run(&["search", "nothing like it", "--allow-weak"]).expect(4);
     assert_eq!(requester.status()["counters"]["swarm_lookups"], 0);
 
-    publisher.run(&["unpublish", all[0]["link"].as_str().unwrap()]).expect(0);
+    fs::write(folder.join("coast/IMG_0001.jpg"), "edited a moment ago").unwrap();
+    let changed = publisher.run(&["publish", "--changed", "--allow-weak", "--json"]).expect(0).json().remove(0);
+    assert_ne!(changed["link"], all[0]["link"]);
+    publisher.run(&["unpublish", changed["link"].as_str().unwrap()]).expect(0);
     wait_for_hits(requester, &["search", "img"], 0);
 }
 
