@@ -24,7 +24,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .with_behaviour(|key| Behaviour::new(key, Config::default().with_network("http")))?
         .build();
     swarm.listen_on("/ip4/127.0.0.1/tcp/0".parse()?)?;
-    // Three nodes are enough for a first try. To be hidden, remove this call and start five or more.
+    // Three nodes are enough for a first try. To hide, remove this call: that takes nodes of many people.
     let neblo = swarm.behaviour().handle().with_weak_anonymity(true);
     tokio::spawn(async move {
         while let Some(event) = swarm.next().await {

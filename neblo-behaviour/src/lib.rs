@@ -1,5 +1,6 @@
 #![deny(missing_docs)]
 #![cfg_attr(feature = "swarm", doc = include_str!("../README.md"))]
+#![cfg_attr(feature = "swarm", doc = include_str!("../OVERLAY.md"))]
 #![cfg_attr(not(feature = "swarm"), doc = "The pure protocol of NEBLO, without the binding to libp2p.")]
 
 #[cfg(feature = "swarm")]

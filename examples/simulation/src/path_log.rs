@@ -168,7 +168,7 @@ impl Truth {
         }
     }
 
-    /// True if the owner sent this step to start a path; `hardened()` only.
+    /// Whether the owner sent this step to start a path; `hardened()` only.
     pub fn begins(&self, step: &Step) -> bool {
         matches!(step.tag, Tag::Value(value) if self.begins.contains(&value))
     }

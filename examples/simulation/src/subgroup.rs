@@ -221,7 +221,7 @@ impl Subgroup {
         if self.is_relayed(peer) { relayed(peer) } else { contact(peer) }
     }
 
-    /// True if others reach the member only through a libp2p relay.
+    /// Whether others reach the member only through a libp2p relay.
     pub fn is_relayed(&self, peer: u32) -> bool {
         peer > self.setting.members - self.setting.relayed && peer <= self.setting.members
     }

@@ -38,7 +38,7 @@ use crate::{
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 /// Time without data after which a script gives up.
 const TIMEOUT: Duration = Duration::from_secs(180);
-/// The same for a person in a terminal, whose node goes on alone. Tuned by hand: a slow path needs less.
+/// Time without data after which a command in a terminal ends, and its node goes on alone. A slow path needs less.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Download files and folders

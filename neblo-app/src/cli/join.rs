@@ -44,7 +44,7 @@ Examples:
   neblo join neblo-join:aeah4aaua... --data-dir /tmp/second
 
 If the code contains line breaks, put it in quotes.
-If somebody joins two networks with the same name, they become one.")]
+Networks from `neblo up` with the same name merge once somebody is in both.")]
 pub(super) struct Join {
     /// Code from `neblo invite`, or - to read it from standard input
     #[arg(value_name = "CODE", required = true)]

@@ -21,7 +21,7 @@ use crate::{
 ///
 /// The node prints addresses that others can pass to --bootstrap. The first node of a network needs none. The data
 /// directory keeps the node's identity, ports, known peers, publications, unfinished downloads, and settings
-/// (neblo.toml). Each network has its own, which --network selects.
+/// (neblo.toml). Each network has its own data directory. --network selects it.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -55,9 +55,9 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
   search_anew = 3600             # average seconds until paths for searching and
                                  # downloading start, and until they are
                                  # replaced; 0 starts them now and keeps them
-  return_within = 5              # seconds within which publications, downloads
-                                 # and services return after a restart; more
-                                 # seconds hide you better
+  return_within = 5              # after a restart and joining, publications,
+                                 # downloads and services return within so many
+                                 # seconds; more hide you better
   allow_weak = false             # share even while fewer than 4 computers are
                                  # here; the others can then tell what you do
   [ipfs]

@@ -247,7 +247,7 @@ impl Collection {
         self.clone().hash_files(Some(outboards), progress)
     }
 
-    /// The same without saving hash trees, for comparisons.
+    /// Like `hash`, without saving hash trees, for comparisons.
     pub fn hash_only(
         self,
         progress: &mut dyn FnMut(u64) -> ControlFlow<()>,

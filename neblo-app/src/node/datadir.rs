@@ -136,7 +136,7 @@ impl DataDir {
 fn explain(path: &Path, error: &LockError) -> Problem {
     let problem = Problem::usage(error.to_string());
     match error {
-        // `sudo neblo up` leaves files that belong to root. A folder that is not there cannot be created.
+        // The folder exists, but this user may not write to it. Somebody has probably run `sudo neblo up`.
         LockError::Unusable { source, .. } if source.kind() == ErrorKind::PermissionDenied && path.exists() => {
             problem.hint(format!("if neblo ran as root before: sudo chown -R $USER {}", quote(path)))
         }

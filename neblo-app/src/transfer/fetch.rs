@@ -30,8 +30,8 @@ pub trait Sources: Send {
         std::future::ready(())
     }
 
-    /// Whether it may still open streams. If it gives its turn to another download, it fails to open a stream, and the
-    /// caller waits for the next turn.
+    /// Whether it may open a stream now. False after another download was let in first: the caller then waits for the
+    /// next turn.
     fn has_turn(&self) -> bool {
         true
     }
@@ -224,8 +224,8 @@ impl<S: Sources> Fetcher<S> {
     }
 
     /// Downloads everything that `groups` of contents still need. Returns the indices of refused contents, with the
-    /// reasons. `None` stands for a content that needs nothing, and has an index too. It saves received data even if it
-    /// fails.
+    /// reasons. `None` is a content that is complete already, and still counts in the indices. It saves received data
+    /// even if it fails.
     ///
     /// It requests the next group while the previous one still arrives, so the stream does not pause between contents.
     /// Each content is [saved](Sink::save) as soon as it is complete. `progress` continues from `so_far`.
@@ -268,7 +268,7 @@ impl<S: Sources> Fetcher<S> {
         mut so_far: Progress,
         progress: &mut (dyn FnMut(Progress) + Send),
     ) -> Result<(), FetchError> {
-        // While the first content is opened, no publisher is at fault.
+        // Start the clock after this. Opening the content is this node's own work.
         queue.first().await;
         let mut progress_at = Instant::now();
         let mut opened_at = Instant::now();

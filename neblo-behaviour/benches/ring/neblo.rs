@@ -127,7 +127,7 @@ impl Network {
         Ok(Self { nodes, traffic })
     }
 
-    /// True if every node knows its predecessor and its full successor list.
+    /// Whether every node knows its predecessor and its full successor list.
     async fn is_ideal(&self) -> anyhow::Result<bool> {
         let mut places = Vec::new();
         for node in &self.nodes {

@@ -1,4 +1,4 @@
-//! Simulates a leader that shows a member a list of colluders only (docs/threat-model.md; design D9).
+//! Simulates a leader that shows a member a list of colluders only (docs/attacks.md; design D9).
 
 use std::collections::BTreeSet;
 use std::time::Duration;

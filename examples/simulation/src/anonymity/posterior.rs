@@ -1,4 +1,4 @@
-//! Measures how often the peer before the first colluder is the path's owner, and what a visible TTL adds (docs/measurements.md).
+//! Measures how often the peer before the first colluder is the path's owner, and what a visible TTL adds (docs/protocol-paper.md).
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Simulates the predecessor attack (Wright et al.; docs/measurements.md). A path is rebuilt many times, and the first colluder records
+//! Simulates the predecessor attack (Wright et al.; docs/protocol-paper.md). A path is rebuilt many times, and the first colluder records
 //! the peer before it each time.
 //!
 //! In the paper's mechanism a shared identifier tells colluders which paths belong to one owner. In the hardened mechanism no message does.
@@ -21,10 +21,10 @@ use crate::subgroup::{Setting, Subgroup, Ttl};
 const SURE: f64 = 0.95;
 /// Time between two rounds of the paper's mechanism. Its peers detect a broken path after two of their timers.
 const PAPER_ROUND: Duration = Duration::from_secs(700);
-/// The same for the hardened mechanism.
+/// Time between two rounds of the hardened mechanism.
 const ROUND: Duration = Duration::from_secs(40);
 const ROUNDS: u32 = 150;
-/// Values from docs/measurements.md, with the TTL visible and hidden.
+/// Values from docs/protocol-paper.md, with the TTL visible and hidden.
 const SOURCES: [(u32, [u32; 2]); 3] = [(5, [20, 72]), (10, [11, 33]), (20, [5, 13])];
 
 /// How paths are rebuilt, and what the attacker uses.

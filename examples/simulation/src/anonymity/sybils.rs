@@ -1,4 +1,4 @@
-//! Measures which share of Sybils breaks a subgroup (docs/measurements.md). Probable innocence needs n >= p/(p-1/2) (c+1).
+//! Measures which share of Sybils breaks a subgroup (docs/attacks.md). Probable innocence needs n >= p/(p-1/2) (c+1).
 
 use std::time::Duration;
 

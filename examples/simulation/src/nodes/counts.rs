@@ -52,7 +52,7 @@ pub(super) fn kind(frame: &Frame<u32>) -> usize {
     }
 }
 
-/// True if a sealed message maintains paths or registrations: repair values and renewals. The simulator's fake seals allow reading it.
+/// Whether a sealed message maintains paths or registrations: repair values and renewals. The simulator's fake seals allow reading it.
 fn is_upkeep(sealed: &[u8]) -> bool {
     match StandInKeys::read_request(sealed) {
         Some(request) => {

@@ -94,7 +94,7 @@ impl Nodes {
         owners
     }
 
-    /// True if a new leader neither publishes nor searches now. It then has no paths until it needs them (design D12).
+    /// Whether a new leader neither publishes nor searches now. It then has no paths until it needs them (design D12).
     fn needs_none(&self, peer: u32) -> bool {
         let subgroups = self.sim.node(peer).subgroups();
         let asks = self.queries.values().any(|query| query.peer == peer && query.is_open());

@@ -1,4 +1,4 @@
-//! Parameters of the simulation, including those that the paper leaves open (docs/measurements.md), and their TOML files.
+//! Parameters of the simulation, including those that the paper leaves open (docs/protocol-paper.md), and their TOML files.
 
 use std::path::Path;
 use std::time::Duration;

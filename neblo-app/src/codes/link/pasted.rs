@@ -125,7 +125,7 @@ fn read_queried(root: Root, rest: &str) -> Option<Link> {
     }
     let mut link = read(pieces.concat())?;
     if link.kind == Kind::File && rest.ends_with(['.', '-', '_', '~']) {
-        // The dot ends the sentence or belongs to the name. After an extension it ends the sentence.
+        // After an extension, a dot ends the sentence. Elsewhere it may belong to the name, so do not guess.
         let name = link.name.strip_suffix('.')?;
         let (_, extension) = name.rsplit_once('.')?;
         let is_extension = (1..=5).contains(&extension.len()) && extension.bytes().all(|b| b.is_ascii_alphanumeric());

@@ -13,7 +13,7 @@ type Inner = relay::Behaviour;
 
 /// Hides circuits from libp2p's relay.
 ///
-/// libp2p reports each change of status to the handlers of all connections, and those of circuits panic.
+/// libp2p's relay tells every connection when it is switched on or off, and relayed connections panic at that.
 pub(crate) struct RelayServer {
     relay: Inner,
     /// Number of places.

@@ -77,7 +77,7 @@ pub(super) fn record_event(net: &Net, data: &DataDir, event: SwarmEvent<Behaviou
         },
         SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, .. } => {
             tracing::debug!(target: "neblo", %peer, %error, "dial failed");
-            // Messages about bootstrap peers need these errors. The cap bounds all others.
+            // Kept to tell the user why a bootstrap peer does not answer. At most 64 peers, because many dials fail.
             if state.dial_errors.len() < 64
                 || state.dial_errors.contains_key(&peer)
                 || state.networks.contains_key(&peer)

@@ -19,7 +19,7 @@ use crate::{
 
 /// Time for a listener to report its address.
 const LISTEN_WITHIN: Duration = Duration::from_secs(5);
-/// The same for the wildcard IPv6 address, because a host may have no IPv6.
+/// Time for the wildcard IPv6 listener. Short, because a host may have no IPv6.
 const LISTEN_V6_WITHIN: Duration = Duration::from_millis(300);
 
 /// Whether this is a wildcard address.

@@ -79,7 +79,7 @@ pub(super) struct Reservations {
     all: Vec<Reservation>,
     /// Connected peers that relay, with their dialable addresses.
     offers: BTreeMap<PeerId, Vec<Multiaddr>>,
-    /// The same for peers that are no longer connected, the latest last.
+    /// Peers that relayed and are no longer connected, the latest last.
     former: VecDeque<(PeerId, Vec<Multiaddr>)>,
     backoffs: BTreeMap<PeerId, Backoff>,
     /// Relays whose last answer was that they are full.

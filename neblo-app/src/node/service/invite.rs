@@ -23,7 +23,7 @@ impl Service {
         self.write_invitation(api::InviteRequest::default()).map(|told| told.invitation)
     }
 
-    /// The same for a command, which also tells its user where the code works.
+    /// Like `invitation`, for a command, which also tells its user where the code works.
     pub(crate) async fn invite(&self, request: api::InviteRequest) -> Result<api::CommandInvitation, Problem> {
         let service = self.clone();
         run_blocking(move || service.write_invitation(request)).await

@@ -99,7 +99,7 @@ impl Service {
         futures::join!(self.search_for_command(request.into(), sender), forward).0
     }
 
-    /// The same for a command.
+    /// Like `search`, for a command.
     pub(crate) async fn search_for_command(
         &self,
         request: CommandSearchRequest,

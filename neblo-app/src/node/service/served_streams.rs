@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 const STREAMS: usize = 24;
 /// Idle streams that stay while all others are busy. Tuned by hand: a new requester needs a moment to ask for something.
 const NEWCOMERS: usize = 4;
-/// A download without data for this long is idle. Tuned by hand: `neblo get` gives up after 16 s.
+/// Silence after which a download counts as idle. Requesters replace a silent stream after 16 s at most.
 const IDLE_AFTER: Duration = Duration::from_secs(20);
 /// Most tunnels without a stream. Tuned by hand: as many as relays carry streams of this node, because all may be cut at once.
 const CUT_TUNNELS: usize = 32;

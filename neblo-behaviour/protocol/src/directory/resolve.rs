@@ -37,7 +37,7 @@ const MAX_ATTEMPTS: u8 = 4;
 /// Anybody can be a leader, and each answer names a last relay. Tuned by hand: the same as for lookups, because one comes before each
 /// download.
 const STREAMS_PER_PEER: Limit = Limit { per_second: 20, burst: 100 };
-/// The same for one publication. So one asker cannot use its whole rate against one publisher.
+/// Streams of one asker to one publication. So it cannot use its whole rate against one publisher.
 const STREAMS_PER_ROW: Limit = Limit { per_second: 10, burst: 64 };
 /// Streams to prepare for all askers together that this leader does not know as leaders. News of a new one arrive within a second.
 const STREAMS_FOR_UNKNOWN: Limit = Limit { per_second: 1, burst: 16 };

@@ -33,7 +33,7 @@ record! {
     }
 }
 
-/// Time to check a link.
+/// The timer that checks a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkTimer<P> {
     peer: P,
@@ -121,7 +121,7 @@ struct Link<P> {
     probe: Option<Probe>,
     /// Unanswered probes and failed dials in a row.
     strikes: u8,
-    /// When the node began to suspect the link: something over it ended or needs an answer. Nothing has arrived since.
+    /// When something over the link ended, or began to wait for an answer. Cleared when anything arrives.
     suspected: Option<Time>,
     rtt: RttEstimator,
     /// Since when the peer has answered each probe.
@@ -265,7 +265,7 @@ impl<P: Peer> Links<P> {
 
     /// Handles a closed connection to a watched peer. Returns whether the peer is dead.
     ///
-    /// It is, if it has sent something lately. Otherwise, an old connection may have timed out, so the node dials again.
+    /// A peer that was active a moment ago is dead. An idle connection may only have timed out, so the node dials once more.
     pub fn on_disconnected(&mut self, ctx: &mut LinkCtx<'_, P>, peer: P) -> bool {
         let Some(link) = self.links.get_mut(&peer) else { return true };
         if link.strikes == 0 && link.last_traffic != Time(0) && ctx.now.since(link.last_traffic) < self.probe_after {
@@ -331,7 +331,7 @@ impl<P: Peer> Links<P> {
             } else if link.last_traffic == Time(0) {
                 Duration::ZERO
             } else if used_for == LinkUse::Streams {
-                // The new stream's bytes may show soon that the peer is alive.
+                // Do not probe yet: the stream's first bytes may answer the question.
                 idle_limit
             } else {
                 idle_limit.saturating_sub(ctx.now.since(link.last_traffic))

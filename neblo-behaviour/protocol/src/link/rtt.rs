@@ -6,7 +6,7 @@ use std::time::Duration;
 const SHORTEST_TIME_OUT: Duration = Duration::from_millis(400);
 /// Longest time-out of a probe.
 pub(super) const LONGEST_TIME_OUT: Duration = Duration::from_secs(3);
-/// The same for a link with streams.
+/// Longest time-out of a probe on a link with streams.
 ///
 /// Tuned by hand: streams wait during these time-outs. A slow link survives, because anything that arrives within three of them is
 /// a sign of life.

@@ -5,8 +5,8 @@
 //! It pushes the other layers down and encrypts them. The last one falls out.
 //!
 //! The response carries the onion back. Each peer opens its own layer, learns the previous hop, and adds random bytes at the end.
-//! So the length says nothing about a peer's position. The remaining hops say it within eight, because they start at 15 to 22. A
-//! request that takes more hops finds no way back, and the requester tries again.
+//! So the length says nothing about a peer's position. Only the hop count gives a hint, to within eight hops: it starts at 15 to 22.
+//! A request that takes more hops finds no way back, and the requester tries again.
 //!
 //! Each peer seals with a key that only it knows, and draws a new one every 120 s. Older onions have expired by then.
 //!

@@ -3,7 +3,7 @@
 //! Each peer has one connection identifier and one random path. A coin and a TTL decide where the path ends. Peers keep tables of
 //! (identifier, previous, next), and check them with pings, failure notifications and totalPings. Downloads bypass the leaders.
 //!
-//! The mechanism also has the paper's leaks (docs/threat-model.md). The TTL gives the owner away, and relays read all messages. One
+//! The mechanism also has the paper's leaks (docs/protocol-paper.md). The TTL gives the owner away, and relays read all messages. One
 //! identifier links everything that a peer does. A path may have no relay. The usual mechanism is in `path`, `client` and
 //! `directory`.
 

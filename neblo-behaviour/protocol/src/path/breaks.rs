@@ -14,9 +14,8 @@ const FREE_BREAKS: u32 = 4;
 const WAIT: Backoff = Backoff { first: Duration::from_secs(1), longest: FORGOTTEN_AFTER };
 /// Time after which one break is forgotten. It is also the longest wait, so nobody can force more than one rebuild in 10 minutes.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
-/// Percent of a break that one departed member explains, multiplied by the number of members.
-///
-/// A path has three relays, so 300 would be right on average. Tuned by hand: twice that, for bad luck.
+/// Each of n members that leaves explains 3/n of a break, because a path has three relays. This is the 3 in percent, doubled for bad
+/// luck.
 const EXPLAINED_PERCENT: usize = 600;
 /// Breaks, or refused path setups in a row, after which the owner blames its first relay and tries a spare.
 ///
@@ -70,7 +69,7 @@ pub(super) struct Reaction {
 }
 
 impl Breaks {
-    /// Counts a break of a working path, by its first relay or behind it.
+    /// Counts a broken path. Returns how long to wait before the next, and whether to doubt the first relay.
     pub(super) fn count_break(&mut self, now: Time) -> Reaction {
         let count = self.breaks.add(now);
         let wait = count.checked_sub(FREE_BREAKS + 1).map_or(Duration::ZERO, |before| WAIT.after(before));

@@ -19,7 +19,7 @@ const MAX_ENDS: usize = 65_536;
 ///
 /// Beyond this limit, it drops all requests of this path unopened. Tuned by hand: honest owners send none.
 pub(super) const BAD_REQUESTS_PER_PATH: Limit = Limit { per_second: 1, burst: 8 };
-/// The same for all paths of one last relay.
+/// Requests that the leader cannot open, over all paths of one last relay.
 ///
 /// Tuned by hand: one owner needs a hundred paths through a relay to block the others there.
 const BAD_REQUESTS_PER_RELAY: Limit = Limit { per_second: 100, burst: 512 };

@@ -10,7 +10,7 @@ pub(super) struct Reach {
     pub(super) is_dialable: bool,
     /// Whether it uses IPv4, as far as others know.
     pub(super) v4: bool,
-    /// The same for IPv6.
+    /// Whether it uses IPv6, as far as others know.
     pub(super) v6: bool,
 }
 

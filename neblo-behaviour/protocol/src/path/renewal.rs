@@ -16,16 +16,16 @@ use crate::interface::Purpose;
 const REPLACED_WITHIN: Duration = Duration::from_secs(8);
 /// How long the old path stays open. Its last messages arrive, and the publisher announces everything over the new one.
 const STAYS_OPEN_FOR: Duration = Duration::from_secs(10);
-/// A replaced path for searching or downloading stays open for another random time. Its mean is the replacement interval, divided by
-/// this. An outdated path is replaced after such a time.
+/// A replaced path for searching or downloading stays open for a random time, on average a sixth of the replacement interval.
+/// An outdated path is replaced after such a time too.
 ///
 /// So the path's end does not reveal its successor. Tuned by hand: with 75 members and hourly replacement, about six paths start before
 /// one ends.
 const STAYS_PER_INTERVAL: u32 = 6;
 /// Most replaced paths that stay open: one for each purpose.
 const MAX_REPLACED: usize = 4;
-/// Most open paths in former subgroups. Beyond that, the owner ignores further replies over the oldest one. Its streams continue until
-/// the next report of breaks. Tuned by hand: a member moves at most twice between two reports.
+/// Most paths kept after leaving a subgroup. Beyond that, the oldest gets no more replies, and its streams end with the next
+/// report of breaks. Tuned by hand: a member moves at most twice between two reports.
 const MAX_FORMER: usize = 8;
 
 /// Starts paths at random times.

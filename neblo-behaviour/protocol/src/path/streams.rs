@@ -22,7 +22,7 @@ const EARLY_WAITS_FOR: Duration = Duration::from_secs(3);
 ///
 /// Tuned by hand: each waits for a few round trips. A refused requester opens a usual stream later.
 const MAX_EARLY: usize = 64;
-/// The same for one neighbour.
+/// Most waiting early streams from one neighbour.
 const MAX_EARLY_PER_NEIGHBOUR: usize = 16;
 
 /// Where a last relay sends the stream with this ticket. Each ticket lets one stream through.

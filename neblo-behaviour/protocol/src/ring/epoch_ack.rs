@@ -1,8 +1,8 @@
 //! Tells a member's heirs its epoch.
 //!
-//! An heir needs a higher epoch than the dead owner had (design D3), but cannot ask for it. So it jumps ahead. An owner answers
-//! "yes" only while its epoch is at most half a jump above the one that its successors know. The heir's epoch is then higher,
-//! unless r adjacent members die.
+//! An heir needs a higher epoch than the dead owner had (design D3), but cannot ask for it. So it skips 1,024 epochs. An owner
+//! that is more than 512 ahead of its successors tells them, and reports `Changing` until they have heard it. The heir's epoch is then
+//! higher, unless all these successors die too.
 //!
 //! The owner sends its epoch to its first successor. Each member passes it on, to the end of the successor list. The last one
 //! answers, and the answer returns the same way.
@@ -65,7 +65,7 @@ impl<P> EpochAck<P> {
 }
 
 impl<P: Peer> Ring<P> {
-    /// Returns whether an heir's jump would exceed this member's epoch. In a small ring, the roster contains the epoch.
+    /// Returns whether the successors know this epoch well enough to exceed it. In a small ring, the roster contains the epoch.
     pub fn is_epoch_known(&self) -> bool {
         let far = self.epochs.own() > self.epoch_ack.acked_epoch.saturating_add(HEIR_LEAP / 2);
         !far || self.successors.is_empty() || self.roster.is_some()
@@ -123,7 +123,7 @@ impl<P: Peer> Ring<P> {
         if forwards.len() >= MAX_FORWARDS || forwards.iter().any(|forward| forward.hear.epoch == hear.epoch) {
             return;
         }
-        // This member's own announcement may reach the same members. Its answer then covers this epoch.
+        // Do not forward it if this member's own announcement is as high and goes as far. One answer covers both.
         let covers = |own: Announcement| own.hear.epoch >= hear.epoch && own.hear.hops + 1 >= hops;
         if !self.epoch_ack.announcement.is_some_and(covers) {
             ctx.out.send(&next.contact, RingMessage::Hear(Hear { hops: hops - 1, ..hear }));

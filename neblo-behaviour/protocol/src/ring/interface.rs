@@ -63,7 +63,7 @@ pub enum RingEvent<P> {
     Seen(Contact<P>),
 }
 
-/// Inputs of the ring as values. Each stands for a method of [`Ring`](super::Ring).
+/// The methods of [`Ring`](super::Ring) as values.
 // Nobody stores inputs, so a box would cost more than the space.
 #[allow(clippy::large_enum_variant)]
 #[derive(Clone, Debug)]

@@ -29,7 +29,7 @@ impl<P: Peer> Ring<P> {
             return;
         }
         match self.question {
-            // Each search for other rings starts together with a round. So a question is usually open.
+            // A question is open, so ask this peer later.
             Some(_) => self.other_ring_owner = Some(owner),
             None => self.send_ask(ctx, owner, Goal::MergeRings),
         }

@@ -34,7 +34,7 @@ pub enum LeaderPolicy {
 
 /// Shortest membership before a living leader hands over to a candidate.
 const PROVEN_AFTER: Duration = Duration::from_secs(60);
-/// The same for an undialable leader. Tuned by hand: soon enough that few members have announced anything yet.
+/// Shortest membership before an undialable leader hands over. So short that few members have announced anything yet.
 const REPLACES_UNDIALABLE_AFTER: Duration = Duration::from_secs(3);
 /// Doublings by which a candidate must lead under the paper's policy. Tuned by hand: otherwise two would keep swapping places.
 const CLAIMED_MARGIN: u64 = 2;

@@ -23,7 +23,7 @@ const MAX_STEPS: u32 = 40;
 const MAX_MOVE_STEPS: u32 = 4;
 /// Steps before a newcomer that finds no leader asks the known peers again.
 const START_OVER_EVERY_FINDING: u32 = 12;
-/// The same for a newcomer whose leader does not answer.
+/// Steps before a newcomer whose leader does not answer asks the known peers again.
 const START_OVER_EVERY_JOINING: u32 = 6;
 /// How long a peer looks for a subgroup before it creates one./// Longest time without a subgroup, after the peer has joined the ring or lost its leader.
 ///

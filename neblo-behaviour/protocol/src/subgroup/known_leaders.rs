@@ -14,7 +14,7 @@ use crate::context::{Contact, Peer, Time};
 const MAX_LEADERS: usize = 4_096;
 /// How long to expect a successor for a lost leader. Tuned by hand: the time of a succession, plus two requests to the registry.
 const SUCCEEDED_WITHIN: Duration = Duration::from_secs(12);
-/// The same for a leader that has restarted elsewhere. Tuned by hand: the succession began before its restart.
+/// How long to expect one for a leader that has restarted elsewhere. Shorter, because its subgroup began to replace it before that.
 const SUCCEEDED_AFTER_RESTART_WITHIN: Duration = Duration::from_secs(3);
 /// How long to ignore the registration of a lost leader. The registry keeps it for longer, and each search would wait for an answer.
 ///

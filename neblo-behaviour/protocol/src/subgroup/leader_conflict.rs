@@ -27,7 +27,7 @@ const MAX_ASKS: u8 = 2;
 const VOTERS: usize = 7;
 /// A leader steps down if more than one in this many answers names its rival.
 ///
-/// Tuned by hand: a third, which is as many colluding members as a subgroup may hold (docs/measurements.md).
+/// Tuned by hand: a third, which is as many colluding members as a subgroup may hold (docs/attacks.md).
 const RIVAL_NEEDS_ONE_IN: usize = 3;
 /// Shortest time until a leader takes a higher term than a rival again.
 const RAISE_EVERY: Duration = Duration::from_secs(10);

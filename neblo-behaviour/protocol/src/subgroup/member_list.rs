@@ -42,7 +42,7 @@ impl ListNumber {
 enum ListReason {
     /// It has asked this leader for the place.
     Awaited,
-    /// The answer came after the time-out, but it has found no better place.
+    /// It had stopped waiting for this answer, but has found no better place.
     Late,
     /// It is a member there, and this list is newer.
     Newer,
@@ -171,7 +171,7 @@ impl<P: Peer> Subgroups<P> {
         members.iter().all(|member| member.subgroup == subgroup && member.is_valid(keys, &self.config.cost, unix))
     }
 
-    /// Takes a place on a list. For another home subgroup, this peer leaves its former one, or closes it as its leader.
+    /// Joins the subgroup of this list. A peer with another home leaves that first, or closes it if it leads there.
     fn enter_subgroup(&mut self, ctx: &mut SubgroupCtx<'_, P>, place: Place, membership: Membership<P>) {
         if place == Place::Home {
             if self.home().is_some_and(|home| home.subgroup() != membership.subgroup()) {
@@ -230,7 +230,7 @@ impl<P: Peer> Subgroups<P> {
 
     /// Renews this peer's statements when half of their time has passed, or at once when its addresses or its speed change.
     ///
-    /// Also corrects the list if an earlier statement, as a guest or a member, has overtaken the last one.
+    /// Also sends a statement again if an older one arrived last, and stands on the list.
     pub(super) fn renew_statements(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
         // Compute the next week's proof of work a day early, so that it is ready.
         ctx.keys.find_join_proof(&self.config.cost, week_at(ctx.unix.saturating_add(STATEMENT_LASTS)));

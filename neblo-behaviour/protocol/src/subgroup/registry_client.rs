@@ -27,9 +27,9 @@ const ROUNDS_PER_RENEWAL: u32 = registry::BUCKETS as u32;
 /// Every second request to a bucket asks for all rows, because a subgroup's size does not count as news. Tuned by hand: every two
 /// minutes.
 const ALL_ROWS_EVERY: u32 = 2;
-/// Rounds between a settled leader's checks for another leader of its subgroup.
+/// Every so many rounds (two minutes), a leader checks whether somebody else has registered its subgroup.
 ///
-/// Tuned by hand: every two minutes. The bucket also reveals a rival.
+/// That is often enough, because its requests to the buckets reveal a rival too.
 const RIVAL_CHECK_EVERY: u32 = 8;
 /// Length of a settled leader's round.
 pub(super) const ROUND_LASTS: Duration =

@@ -38,7 +38,7 @@ fn all_off_and_on(sim: &mut Simulation, back: &[u32], config: &Config, within: D
     }
 }
 
-/// True if all hosts can publish and search.
+/// Whether all hosts can publish and search.
 fn all_ready(sim: &Simulation) -> bool {
     sim.living().into_iter().all(|peer| sim.node(peer).status().ready)
 }

@@ -52,7 +52,7 @@ fn one_network_has_few_members_in_every_subgroup_but_its_own() {
                 let bad = members.iter().filter(|member| sybils.contains(member)).count();
                 let honest = members.len() - bad;
                 let (all, crowded, exposed) = *found;
-                // Honest members in subgroups where more than 2 in 7 members collude (docs/threat-model.md).
+                // Honest members in subgroups where more than 2 in 7 members collude (docs/attacks.md).
                 let lost = if (members.len() as f64) < 3.5 * (bad as f64 + 1.0) { honest } else { 0 };
                 *found = (all + honest, crowded + if bad > 3 { honest } else { 0 }, exposed + lost);
             }

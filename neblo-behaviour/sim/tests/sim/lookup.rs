@@ -37,7 +37,7 @@ fn a_search_waits_for_the_successor_of_a_leader_that_vanished() {
     }
 }
 
-/// True if `peer` leads the subgroup of `member`.
+/// Whether `peer` leads the subgroup of `member`.
 fn is_next(sim: &Simulation, peer: u32, member: u32) -> bool {
     let home = |peer: u32| sim.node(peer).subgroups().home().map(|home| home.subgroup());
     sim.node(peer).subgroups().leads() && home(peer) == home(member)

@@ -14,7 +14,7 @@ fn size(sim: &Simulation, leader: u32) -> usize {
     list.members.iter().filter(|member| !member.guest).count()
 }
 
-/// True if the peer follows a living leader and is on its list.
+/// Whether the peer follows a living leader and is on its list.
 fn is_in_subgroup(sim: &Simulation, peer: u32) -> bool {
     let Some(home) = sim.node(peer).subgroups().home() else { return false };
     let Some(leader) = home.leader().map(|leader| leader.contact.peer) else { return false };

@@ -34,7 +34,7 @@ pub(crate) fn grow(sim: &mut Simulation, n: usize, config: &Config) {
     assert!(joined, "not all joined");
 }
 
-/// True if all living members form one ring and each address has one owner.
+/// Whether all living members form one ring and each address has one owner.
 pub(crate) fn is_ideal(sim: &Simulation) -> bool {
     let mut members: Vec<_> =
         sim.living().into_iter().filter_map(|peer| Some((sim.node(peer).ring().range()?.0, peer))).collect();
@@ -51,7 +51,7 @@ pub(crate) fn is_ideal(sim: &Simulation) -> bool {
     }) && ring.len() == sim.living().len()
 }
 
-/// True if every living host is in a subgroup with a living leader that knows it.
+/// Whether every living host is in a subgroup with a living leader that knows it.
 pub(crate) fn all_in_subgroups(sim: &Simulation) -> bool {
     sim.living().into_iter().all(|peer| {
         let Some(home) = sim.node(peer).subgroups().home() else { return false };

@@ -21,7 +21,7 @@ fn paths(sim: &Simulation) -> Vec<Vec<u32>> {
         .collect()
 }
 
-/// True if all members have a publishing path and every path leads to a leader.
+/// Whether all members have a publishing path and every path leads to a leader.
 fn are_whole(sim: &Simulation) -> bool {
     let leads = |hops: &Vec<u32>| hops.last().is_some_and(|last| sim.node(*last).subgroups().leads());
     members(sim).iter().all(|owner| sim.node(*owner).is_ready(Purpose::Publishing)) && paths(sim).iter().all(leads)

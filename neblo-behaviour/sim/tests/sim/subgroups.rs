@@ -53,7 +53,7 @@ fn a_leader_that_stops_silently_is_replaced() {
     assert!(replaced);
 }
 
-/// True if each subgroup has one leader.
+/// Whether each subgroup has one leader.
 fn one_leader_each(sim: &Simulation) -> bool {
     let mut led: Vec<_> =
         leaders(sim).iter().filter_map(|leader| Some(sim.node(*leader).subgroups().home()?.subgroup())).collect();

@@ -45,13 +45,13 @@ fn transport(address: &Multiaddr) -> Multiaddr {
     address
 }
 
-/// True if an own address is public, or a host name.
+/// Whether an own address is public, or a host name.
 fn is_public_or_named(address: &Multiaddr) -> bool {
     let named = matches!(address.iter().next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)));
     is_public(address) || named && !is_circuit(address)
 }
 
-/// True if two private addresses probably lie in one home network: they share a /24 (IPv4) or a /64 (IPv6).
+/// Whether two private addresses probably lie in one home network: they share a /24 (IPv4) or a /64 (IPv6).
 fn are_near(one: IpAddr, other: IpAddr) -> bool {
     match (one, other) {
         (IpAddr::V4(one), IpAddr::V4(other)) => one.octets()[..3] == other.octets()[..3],
@@ -153,7 +153,7 @@ impl OwnAddresses {
         }
     }
 
-    /// True if this node may dial an address that a peer states.
+    /// Whether this node may dial an address that a peer states.
     ///
     /// Private addresses need an own address that is not public. Loopback needs a node that listens on nothing else. Otherwise, strangers
     /// could make a public node connect to hosts behind it. Only the transport learns where host names lead, so it must check them.
@@ -181,7 +181,7 @@ impl OwnAddresses {
         own.is_empty() || others.peek().is_none() || others.any(|version| own.contains(&version))
     }
 
-    /// True if it is worth dialling an address that a peer sent us through a relay.
+    /// Whether it is worth dialling an address that a peer sent us through a relay.
     ///
     /// It must be public or lie in one of our own networks. Loopback counts only if this node listens on nothing else.
     pub(super) fn is_within_reach(&self, address: &Multiaddr) -> bool {

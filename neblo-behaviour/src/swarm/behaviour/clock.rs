@@ -82,7 +82,7 @@ impl Clock {
         self.timers.peek().map(|Reverse(next)| next.at)
     }
 
-    /// True if it is time to check the deadlines. The next poll sets the time of the next check.
+    /// Whether it is time to check the deadlines. The next poll sets the time of the next check.
     pub(super) fn take_due_check(&mut self) -> bool {
         let due = self.check_at.is_some_and(|at| at <= self.now());
         if due {

@@ -26,7 +26,7 @@ fn fail(pending: Pending, failure: Failure) {
     }
 }
 
-/// True if the caller has stopped waiting.
+/// Whether the caller has stopped waiting.
 fn is_cancelled(pending: &Pending) -> bool {
     match pending {
         Pending::Once(reply) => reply.is_canceled(),

@@ -131,7 +131,7 @@ impl PeerState {
         assert!(self.lanes.push(Lane::Urgent, bytes.into(), URGENT));
     }
 
-    /// True if a dial, a waiting stream, the move of frames or a probe has a deadline.
+    /// Whether a dial, a waiting stream, the move of frames or a probe has a deadline.
     pub(super) fn has_deadline(&self) -> bool {
         self.dial.is_some() || !self.waiting.is_empty() || self.detour.is_some() || self.has_probes()
     }
@@ -141,12 +141,12 @@ impl PeerState {
         self.links.values().any(|link| link.probe.is_some())
     }
 
-    /// True if the connection runs through a relay.
+    /// Whether the connection runs through a relay.
     pub(super) fn is_circuit(&self, connection: ConnectionId) -> bool {
         self.connections.get(&connection) == Some(&true)
     }
 
-    /// True if the connection carries frames or streams.
+    /// Whether the connection carries frames or streams.
     pub(super) fn uses(&self, connection: ConnectionId) -> bool {
         self.frame_connection == Some(connection)
             || self.links.get(&connection).is_some_and(|link| link.mailbox.has_streams())
@@ -164,7 +164,7 @@ impl PeerState {
             && self.links.iter().any(|(connection, link)| link.probe.is_none() && self.rank_way(*connection) < current)
     }
 
-    /// True if a direct connection is open, and the peer has not left it.
+    /// Whether a direct connection is open, and the peer has not left it.
     pub(super) fn has_direct_link(&self) -> bool {
         self.links.iter().any(|(connection, link)| link.probe.is_none() && !self.is_circuit(*connection))
     }

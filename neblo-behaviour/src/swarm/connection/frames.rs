@@ -199,7 +199,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FrameWriter<S> {
         Self { stream, poller: ReadPoller::new(), buffer: Vec::new(), written: 0, rest, unflushed: false }
     }
 
-    /// True if another frame can be pushed.
+    /// Whether another frame can be pushed.
     pub(super) fn has_room(&self) -> bool {
         self.buffer.len() < WRITE_BUFFER && self.rest.iter().all(Bytes::is_empty)
     }

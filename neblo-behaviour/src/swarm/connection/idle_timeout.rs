@@ -58,7 +58,7 @@ impl IdleTimeout {
         self.used = Instant::now();
     }
 
-    /// True if the time was not over at the last poll.
+    /// Whether the time was not over at the last poll.
     pub(super) fn is_running(&self) -> bool {
         self.delay.is_some()
     }

@@ -89,7 +89,7 @@ impl LaneQueues {
         self.queue(lane).len.load(Ordering::Acquire) == 0
     }
 
-    /// True if both lanes are empty.
+    /// Whether both lanes are empty.
     pub(crate) fn are_empty(&self) -> bool {
         self.is_empty(Lane::Urgent) && self.is_empty(Lane::App)
     }

@@ -33,7 +33,7 @@ enum State {
     Open { frames: Box<FrameWriter>, since: Instant },
 }
 
-/// True if a lazily negotiated substream failed because the remote does not support the protocol.
+/// Whether a lazily negotiated substream failed because the remote does not support the protocol.
 pub(super) fn is_not_supported(error: &io::Error) -> bool {
     let inner = error.get_ref().and_then(|error| error.downcast_ref::<NegotiationError>());
     matches!(inner, Some(NegotiationError::Failed))

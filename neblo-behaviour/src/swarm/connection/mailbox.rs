@@ -76,7 +76,7 @@ impl Mailbox {
         drop(left);
     }
 
-    /// True if streams use the connection.
+    /// Whether streams use the connection.
     pub(crate) fn has_streams(&self) -> bool {
         // The mailbox and the handler hold one reference each. Every further one belongs to a stream.
         Arc::strong_count(&self.activity) > 2

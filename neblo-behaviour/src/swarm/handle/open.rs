@@ -14,7 +14,7 @@ use crate::swarm::timeout::timeout;
 const WINDOW: Duration = Duration::from_secs(3);
 /// Hits requested from each leader. Several nodes may serve one name.
 const LIMIT: u16 = 64;
-/// The same for a link. It fits only one of these nodes, so ask for as many as leaders send.
+/// Hits requested for a link. It fits only one of these nodes, so ask for as many as leaders send.
 const LIMIT_FOR_A_LINK: u16 = 256;
 
 impl Handle {

@@ -37,7 +37,7 @@ impl Target {
         Ok(Self { query: check_name(name)?.into(), key: Some(parse_key(key).ok_or(damaged)?) })
     }
 
-    /// True if a hit belongs to this service.
+    /// Whether a hit belongs to this service.
     pub(super) fn matches(&self, hit: &Hit) -> bool {
         match self.key {
             Some(key) => hit.key == key,
@@ -62,7 +62,7 @@ pub(super) fn check_name(name: &str) -> Result<&str, Failure> {
     Ok(name)
 }
 
-/// True if a text contains a link, even after a space or a quotation mark that somebody copied with it.
+/// Whether a text contains a link, even after a space or a quotation mark that somebody copied with it.
 fn has_scheme(text: &str) -> bool {
     text.to_ascii_lowercase().contains(SCHEME)
 }

@@ -1,4 +1,4 @@
-//! How gossipsub scores neighbours in the leaders' multicast (gossipsub 1.1, peer scoring; docs/threat-model.md).
+//! How gossipsub scores neighbours in the leaders' multicast (gossipsub 1.1, peer scoring; docs/attacks.md).
 //!
 //! Only faults that no honest leader commits lower a score. An honest leader checks each message before forwarding it. An unsigned or
 //! invalid message is therefore the fault of the neighbour that sent it.

@@ -40,7 +40,7 @@ impl Service {
         self.get_for_command(request.into().into(), events).await
     }
 
-    /// The same for a command, which may see other folders than the node.
+    /// Like `get`, for a command, which may see other folders than the node.
     pub(crate) async fn get_for_command(
         &self,
         request: CommandGetRequest,

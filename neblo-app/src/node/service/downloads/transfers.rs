@@ -27,7 +27,7 @@ impl Service {
         Ok(self.list_transfers()?.into_iter().map(|it| it.transfer).collect())
     }
 
-    /// The same for the API.
+    /// Like `transfers`, for the API.
     pub(crate) fn list_transfers(&self) -> Result<Vec<ListedTransfer>, Problem> {
         let all = self.store().downloads()?;
         let running = self.0.downloads.running();

@@ -85,7 +85,7 @@ impl Copies {
         Ok(file.keep().map_err(|error| failed(&self.dir, &error.error))?.1)
     }
 
-    /// The same for a file of a draft.
+    /// Like `save`, for a file of a draft.
     pub(super) async fn save_as<B, E>(
         &self,
         path: PathBuf,

@@ -59,7 +59,7 @@ impl Service {
         Ok(self.list_publications().await?.into_iter().map(|it| it.publication).collect())
     }
 
-    /// The same for a command.
+    /// Like `publications`, for a command.
     pub(crate) async fn list_publications(&self) -> Result<Vec<ListedPublication>, Problem> {
         let read = |store: &Store| {
             let all = store.publications()?;

@@ -61,7 +61,7 @@ pub(in crate::node::service) struct Offers {
     gone: Mutex<BTreeMap<PublicationRow, PathBuf>>,
     /// Publications whose source has gone since the last warning.
     newly_lost: AtomicUsize,
-    /// The same for those that have changed, so that their user can publish the new version.
+    /// Publications that have changed since the last warning, so that their user can publish the new version.
     newly_changed: AtomicUsize,
     /// Microseconds that checks of the sources took since the last pause was chosen.
     check_micros: AtomicU64,

@@ -49,7 +49,7 @@ impl Service {
         self.publish_for_command(request.into().into(), events).await
     }
 
-    /// The same for a command, which may want more.
+    /// Like `publish`, for a command, which may want more.
     pub(crate) async fn publish_for_command(
         &self,
         mut request: CommandPublishRequest,

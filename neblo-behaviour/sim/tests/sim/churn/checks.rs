@@ -47,7 +47,7 @@ pub(crate) struct Checks {
     pub rough: Measures,
     coverage: (f64, f64),
     since: Time,
-    /// True if anything changed since this was last cleared.
+    /// Whether anything changed since this was last cleared.
     pub changed: bool,
     /// For each tracked address, the highest epoch with a certain owner, and that owner.
     samples: Vec<(OverlayAddr, u64, u32)>,

@@ -41,7 +41,7 @@ impl Place {
         Some(Self { me: who(me), range, claimed, epoch, changing: changing(ring), successors })
     }
 
-    /// True if the member still has this place. Called after every event.
+    /// Whether the member still has this place. Called after every event.
     pub(crate) fn is_still(&self, ring: &Ring<u32>) -> bool {
         let same = |who: &Who, principal: &neblo_protocol::ring::Principal<u32>| {
             who.0 == principal.address && who.1 == principal.incarnation
@@ -54,7 +54,7 @@ impl Place {
             && self.successors.iter().zip(ring.successors()).all(|(who, principal)| same(who, principal))
     }
 
-    /// True if the successor list runs clockwise and never passes the member itself.
+    /// Whether the successor list runs clockwise and never passes the member itself.
     pub(crate) fn successors_are_ordered(&self) -> bool {
         let mut last = 0;
         self.successors.iter().all(|(address, ..)| {
@@ -79,7 +79,7 @@ pub(crate) fn share(range: AddrRange) -> f64 {
     }
 }
 
-/// True if two ranges share an address.
+/// Whether two ranges share an address.
 pub(crate) fn overlap(a: AddrRange, b: AddrRange) -> bool {
     a.contains(b.to) || b.contains(a.to)
 }
@@ -108,7 +108,7 @@ impl Places {
         self.iter().count()
     }
 
-    /// True if this subscription belongs to a living member.
+    /// Whether this subscription belongs to a living member.
     pub(crate) fn lives(&self, who: &Who) -> bool {
         self.get(who.2).is_some_and(|place| place.me == *who)
     }
@@ -175,7 +175,7 @@ impl Places {
         Ok(())
     }
 
-    /// True if every member owns the range from its predecessor and knows its next r successors.
+    /// Whether every member owns the range from its predecessor and knows its next r successors.
     pub(crate) fn ideal(&self) -> bool {
         let members = self.in_order();
         let n = members.len();

@@ -49,7 +49,7 @@ impl Traffic {
         if rough { &mut self.rough } else { &mut self.calm }
     }
 
-    /// True if the token belongs to a pending request.
+    /// Whether the token belongs to a pending request.
     pub(crate) fn is_pending(&self, host: u32, token: u64) -> bool {
         self.pending.contains_key(&(host, token))
     }

@@ -155,12 +155,12 @@ impl World {
         }
     }
 
-    /// True if the run prints events now.
+    /// Whether the run prints events now.
     fn is_shown(&self) -> bool {
         self.shown_from.is_some_and(|from| self.sim.now() >= from)
     }
 
-    /// True if only dead peers time out.
+    /// Whether only dead peers time out.
     fn is_calm(&self) -> bool {
         !self.parted && !matches!(self.weather, Weather::Storm(_))
     }
@@ -268,7 +268,7 @@ impl World {
 
     // ---- deaths --------------------------------------------------------------------------------------------------
 
-    /// True if every remaining member keeps a reachable living successor and enough members remain.
+    /// Whether every remaining member keeps a reachable living successor and enough members remain.
     fn can_lose(&self, gone: &[u32]) -> bool {
         let group = |host: u32| self.sim.conditions().partition.get(host as usize).copied().unwrap_or(0);
         self.keeps_successors(gone, &group)

@@ -1,4 +1,4 @@
-//! Hostile peers. Each test prints the figure of its attack in docs/threat-model.md.
+//! Hostile peers. Each test prints the figure of its attack in docs/attacks.md.
 
 mod breaks;
 mod capture;

@@ -26,7 +26,7 @@ pub(super) fn ordered_lists(world: &World) -> bool {
     })
 }
 
-/// True if following first living successors leads from one member to another.
+/// Whether following first living successors leads from one member to another.
 pub(super) fn leads_to(world: &World, from: u32, to: u32) -> bool {
     let mut at = from;
     for _ in 0..world.hosts.len() {
@@ -111,7 +111,7 @@ pub(super) fn one_owner(world: &World) -> bool {
         .all(|address| world.members().filter(|(_, ring)| ring.ownership(address) == Ownership::Yes).count() <= 1)
 }
 
-/// True if the ring is ideal: members know their neighbours, and each address has one owner.
+/// Whether the ring is ideal: members know their neighbours, and each address has one owner.
 pub(super) fn ideal(world: &World) -> bool {
     let mut ring: Vec<_> = world.members().filter_map(|(peer, _)| world.address(peer)).collect();
     ring.sort();

@@ -216,7 +216,7 @@ impl World {
         self.input(to, RingInput::Received(from, message));
     }
 
-    /// True if a host can notice that another one is dead.
+    /// Whether a host can notice that another one is dead.
     fn can_detect(&self, peer: u32, dead: u32) -> bool {
         let host = &self.hosts[peer as usize];
         host.alive
@@ -297,7 +297,7 @@ impl World {
         }
     }
 
-    /// True if this member may die or leave.
+    /// Whether this member may die or leave.
     fn may_go(&self, peer: u32) -> bool {
         let others = self.members().count() - 1;
         if others < R || self.hosts.len() <= R + 1 {
@@ -315,7 +315,7 @@ impl World {
         after.views().iter().all(super::invariants::principled)
     }
 
-    /// True if the last death or departure has been repaired.
+    /// Whether the last death or departure has been repaired.
     fn is_repaired(&self) -> bool {
         let dead = |contact: &Contact<u32>| !self.hosts[contact.peer as usize].alive;
         if self.members().any(|(_, ring)| ring.is_leaving() || ring.neighbours().any(dead)) {

@@ -145,7 +145,7 @@ async fn limit_time<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<
     timeout(HANDSHAKE_TIMEOUT, work).await.unwrap_or_else(late)
 }
 
-/// Creates a handshake message behind its length in two big-endian bytes.
+/// Creates a handshake message, with its length in front (2 bytes, big-endian).
 fn create_message(noise: &mut HandshakeState, payload: &[u8]) -> io::Result<Vec<u8>> {
     let mut message = vec![0; 2 + MAX_MESSAGE];
     let len = noise.write_message(payload, &mut message[2..]).map_err(invalid)?;
