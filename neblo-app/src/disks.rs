@@ -13,6 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use neblo_platform::{disks::list_mounts, paths::find_real};
 use parking_lot::Mutex;
 use tokio::{
     runtime::{Builder, Handle, Runtime},
@@ -114,9 +115,9 @@ impl Disks {
     /// Starts the threads of a node with this data directory.
     pub(crate) fn start(data_dir: &Path) -> io::Result<Self> {
         let threads = Builder::new_current_thread().thread_name("neblo-files").build()?;
-        let data_dir = fs::canonicalize(data_dir)?;
+        let data_dir = find_real(data_dir)?;
         Ok(Self {
-            own: find_mount(&read_mounts(), &data_dir).unwrap_or_default(),
+            own: find_mount(&list_mounts(), &data_dir).unwrap_or_default(),
             threads: Threads(Some(threads)),
             mounts: Mutex::default(),
             known: Mutex::default(),
@@ -146,7 +147,7 @@ impl Disks {
         let mut mounts = self.mounts.lock();
         let (_, mounts) = match mounts.take().filter(|(since, _)| since.elapsed() < LIST_FOR) {
             Some(fresh) => mounts.insert(fresh),
-            None => mounts.insert((Instant::now(), read_mounts())),
+            None => mounts.insert((Instant::now(), list_mounts())),
         };
         find_mount(mounts, file)
     }
@@ -155,18 +156,6 @@ impl Disks {
 /// The mount point that is nearest to a file.
 fn find_mount(mounts: &[PathBuf], file: &Path) -> Option<PathBuf> {
     mounts.iter().filter(|mount| file.starts_with(mount)).max_by_key(|mount| mount.components().count()).cloned()
-}
-
-/// Lists the mount points. Only Linux does that without asking the drives.
-fn read_mounts() -> Vec<PathBuf> {
-    let list = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    let mounts = list.lines().filter_map(|line| line.split(' ').nth(4));
-    // Spaces, tabs, line breaks and backslashes are written as octal numbers.
-    let decode = |path: &str| {
-        let decoded = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
-        PathBuf::from(decoded.iter().fold(path.to_owned(), |path, (code, text)| path.replace(code, text)))
-    };
-    mounts.map(decode).collect()
 }
 
 impl Drive {
@@ -272,9 +261,6 @@ mod tests {
         assert_eq!(find("/home/me/nas/a/b"), Path::new("/home/me/nas"));
         assert_eq!(find("/home/me/nas 2/a"), Path::new("/home/me/nas 2"));
         assert_eq!(find("/home/me/nasty"), Path::new("/home"));
-        if cfg!(target_os = "linux") {
-            assert!(read_mounts().contains(&PathBuf::from("/proc")));
-        }
     }
 
     #[tokio::test]

@@ -1,11 +1,15 @@
 //! Checks names from the network before they become file names, and makes paths absolute.
 
+pub(crate) mod windows;
+
 use std::{
-    fs, io,
+    io,
     path::{Component, Path, PathBuf},
 };
 
-use crate::pasted::is_invisible;
+use neblo_platform::paths::find_real;
+
+use crate::{pasted::is_invisible, spelling::compose};
 
 /// Longest file name in bytes, as in common file systems.
 pub const MAX_NAME: usize = 255;
@@ -83,9 +87,13 @@ pub(crate) fn is_hidden(name: &str) -> bool {
     name.trim_start_matches(is_invisible).starts_with('.')
 }
 
-/// Whether a path means another file to each process, as `/dev/fd/5` does.
-pub(crate) fn is_process_path(path: &Path) -> bool {
-    ["/dev/fd", "/dev/stdin", "/proc"].iter().any(|place| path.starts_with(place))
+/// The path as some file systems compare it. They ignore case, how accents are encoded, and dots and spaces at
+/// the end of names.
+pub(crate) fn fold(path: &str) -> String {
+    // Greek has two small letters for one capital.
+    let lower = compose(&path.to_lowercase().replace('ς', "σ"));
+    let names: Vec<_> = lower.split('/').map(|name| name.trim_end_matches(['.', ' '])).collect();
+    names.join("/")
 }
 
 /// The absolute form of `path`, without `..`. The folder before `..` may be deleted later.
@@ -96,8 +104,8 @@ pub(crate) fn make_absolute(path: &Path) -> io::Result<PathBuf> {
     }
     // The last part may be a symbolic link, or missing.
     let real = match (path.parent(), path.file_name()) {
-        (Some(folder), Some(name)) => fs::canonicalize(folder).map(|folder| folder.join(name)),
-        _ => fs::canonicalize(&path),
+        (Some(folder), Some(name)) => find_real(folder).map(|folder| folder.join(name)),
+        _ => find_real(&path),
     };
     // The caller reports a missing folder when it opens the path.
     Ok(real.unwrap_or(path))
@@ -131,20 +139,10 @@ mod tests {
     }
 
     #[test]
-    fn files_in_shared_memory_are_the_same_for_each_process() {
-        for path in ["/dev/fd/63", "/dev/stdin", "/proc/self/fd/0"] {
-            assert!(is_process_path(path.as_ref()), "{path}");
-        }
-        for path in ["/dev/shm/film.mp4", "/dev/fdisk", "/home/proc/film.mp4"] {
-            assert!(!is_process_path(path.as_ref()), "{path}");
-        }
-    }
-
-    #[test]
     fn a_path_does_not_need_the_folder_that_it_leaves() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().canonicalize().unwrap();
-        fs::create_dir(dir.join("build")).unwrap();
+        std::fs::create_dir(dir.join("build")).unwrap();
         for (path, absolute) in [("build/../a.txt", "a.txt"), ("build/..", ""), ("gone/../a.txt", "gone/../a.txt")] {
             assert_eq!(make_absolute(&dir.join(path)).unwrap(), dir.join(absolute));
         }

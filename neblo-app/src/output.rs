@@ -4,10 +4,11 @@
 
 mod background;
 
-use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::io::{self, IsTerminal, Write};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use neblo_platform::stdio;
 use serde::Serialize;
 
 use self::background::Place;
@@ -122,7 +123,7 @@ impl Output {
 /// Whether stderr supports colours and the user has not disabled them (<https://no-color.org>).
 pub(crate) fn has_colours() -> bool {
     let unwanted = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    std::io::stderr().is_terminal() && !unwanted && std::env::var_os("TERM").is_some_and(|terminal| terminal != "dumb")
+    !unwanted && stdio::enable_colours()
 }
 
 /// Whether the user's locale supports characters beyond ASCII. If no locale is set, most terminals show them.
@@ -144,7 +145,7 @@ static CLOSED: AtomicBool = AtomicBool::new(false);
 pub(crate) fn check_write(written: io::Result<()>, place: &str) -> Result<bool, Problem> {
     match written {
         Ok(()) => Ok(true),
-        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),
+        Err(error) if stdio::is_reader_gone(&error) => Ok(false),
         Err(error) => Err(Problem::failed(format!("cannot write to {place}: {error}"))),
     }
 }

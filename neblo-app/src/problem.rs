@@ -1,8 +1,8 @@
 //! Errors with a cause and a next step, used by the program, its API and its exit codes.
 
 use std::fmt;
-use std::path::Path;
 
+pub(crate) use neblo_platform::shell::quote;
 use serde::{Deserialize, Serialize};
 
 /// Kinds of failure. Each has its own exit code (see [`Code::exit`]).
@@ -112,13 +112,6 @@ pub struct ErrorObject {
     pub error: Problem,
 }
 
-/// Quotes a path, so that users can paste a command from a hint into a shell.
-pub(crate) fn quote(path: &Path) -> String {
-    let text = path.display().to_string();
-    let plain = |c: char| c.is_alphanumeric() || matches!(c, '/' | '.' | '-' | '_' | '+' | ':' | ',' | '@');
-    if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
-}
-
 impl From<tokio::task::JoinError> for Problem {
     fn from(error: tokio::task::JoinError) -> Self {
         Self::failed(format!("a task stopped: {error}"))
@@ -128,12 +121,6 @@ impl From<tokio::task::JoinError> for Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_path_in_a_hint_is_one_word_for_a_shell() {
-        assert_eq!(quote(Path::new("/tmp/second-1")), "/tmp/second-1");
-        assert_eq!(quote(Path::new("/home/me/Tom's files")), r"'/home/me/Tom'\''s files'");
-    }
 
     #[test]
     fn a_problem_survives_json_and_names_the_next_step() {

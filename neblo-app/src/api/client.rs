@@ -14,8 +14,9 @@ use hyper::{
     header::HeaderValue,
 };
 use hyper_util::rt::TokioIo;
+use neblo_platform::socket::Stream;
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::{io::AsyncRead, net::UnixStream, time::timeout};
+use tokio::{io::AsyncRead, time::timeout};
 use tokio_util::io::ReaderStream;
 
 use super::{
@@ -106,7 +107,7 @@ impl Client {
     /// Sends a request and waits for the head of its answer.
     async fn send(&self, request: Request<RequestBody>) -> Result<Response<Incoming>, Problem> {
         let socket =
-            UnixStream::connect(socket_path(&self.data_dir)).await.map_err(|error| no_node(&self.data_dir, &error))?;
+            Stream::connect(socket_path(&self.data_dir)).await.map_err(|error| no_node(&self.data_dir, &error))?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await.map_err(|_| cut_off())?;
         // The connection task ends when both sender and body are dropped. They get its errors too.
         tokio::spawn(connection);

@@ -1,4 +1,5 @@
-//! The API of a running node: HTTP over a Unix socket in its data directory, which only its owner can open.
+//! The API of a running node: HTTP over a Unix socket in its data directory, which only its owner can open. On Windows, a
+//! named pipe takes its place.
 //!
 //! Web sites in the user's browser can reach a local port, but not a socket in the file system. The page reaches the
 //! same calls through the guard of [`neblo_page`]. Long answers are
@@ -44,9 +45,6 @@ pub use types::*;
 
 /// Name of the socket in the data directory.
 pub const SOCKET_FILE: &str = "neblo.sock";
-
-/// Longest socket path that every supported system accepts.
-const MAX_SOCKET_PATH: usize = 103;
 
 /// The socket of the node on `data_dir`.
 pub fn socket_path(data_dir: &Path) -> PathBuf {

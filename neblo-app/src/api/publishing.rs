@@ -1,8 +1,8 @@
 //! Requests and answers of `neblo publish` and `neblo unpublish`, and the publications that `neblo list` prints.
 
-use std::fs::Metadata;
-use std::os::unix::fs::MetadataExt;
+use std::{io, path::Path};
 
+use neblo_platform::file_id::identify;
 use serde::{Deserialize, Serialize};
 
 use crate::{codes::link::to_short, problem::Problem};
@@ -81,9 +81,9 @@ pub struct FileId {
 }
 
 impl FileId {
-    /// Identifies the file with this metadata.
-    pub(crate) fn of(found: &Metadata) -> Self {
-        Self { device: found.dev(), inode: found.ino() }
+    /// Identifies the file at this path.
+    pub(crate) fn of(path: &Path) -> io::Result<Self> {
+        identify(path).map(|(device, inode)| Self { device, inode })
     }
 }
 

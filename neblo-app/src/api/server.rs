@@ -1,7 +1,5 @@
 //! Server of the API, inside the node.
 
-use std::fs::Permissions;
-use std::os::unix::{ffi::OsStrExt, fs::PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,16 +13,17 @@ use axum::{
     routing::{get, post},
 };
 use neblo_page::Page;
+use neblo_platform::socket::{Listener, MAX_PATH, listen_privately};
 use serde::{Deserialize, Serialize};
-use tokio::{net::UnixListener, task::JoinSet, time::sleep};
+use tokio::{task::JoinSet, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     CommandGetRequest, CommandInvitation, CommandPublishRequest, CommandSearchEvent, CommandSearchRequest,
     ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedPublishRequest, FolderListing, FolderRequest,
-    GetEvent, InviteRequest, LatestRequest, ListedCode, ListedPublication, ListedTransfer, MAX_SOCKET_PATH, NodeUse,
-    Paths, Peer, PublishEvent, RemoveRequest, SearchEvent, Transfer, TransferId, UnexposeRequest, UnpublishRequest,
-    Unpublished, page,
+    GetEvent, InviteRequest, LatestRequest, ListedCode, ListedPublication, ListedTransfer, NodeUse, Paths, Peer,
+    PublishEvent, RemoveRequest, SearchEvent, Transfer, TransferId, UnexposeRequest, UnpublishRequest, Unpublished,
+    page,
     responses::{ErrorResponse, stream_events},
     socket_path,
 };
@@ -43,12 +42,12 @@ const MAX_REQUEST: usize = 256 * 1024;
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// Opens the socket of `data_dir`. The caller holds the directory's lock, so an existing socket is left over from a crash.
-pub fn bind(data_dir: &Path) -> Result<UnixListener, Problem> {
+pub fn bind(data_dir: &Path) -> Result<Listener, Problem> {
     let path = socket_path(data_dir);
-    if path.as_os_str().as_bytes().len() > MAX_SOCKET_PATH {
+    if path.as_os_str().len() > MAX_PATH {
         return Err(Problem::usage(format!("the path {} is too long for a socket", path.display())).hint(format!(
             "choose a data directory whose path has at most {} bytes",
-            MAX_SOCKET_PATH - super::SOCKET_FILE.len() - 1
+            MAX_PATH - super::SOCKET_FILE.len() - 1
         )));
     }
     let failed = |error: std::io::Error| {
@@ -59,19 +58,12 @@ pub fn bind(data_dir: &Path) -> Result<UnixListener, Problem> {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
         _ => {}
     }
-    listen(&path).map_err(failed)
-}
-
-/// Opens a socket for its owner alone. Fails if there is one at `path`.
-fn listen(path: &Path) -> std::io::Result<UnixListener> {
-    let listener = UnixListener::bind(path)?;
-    std::fs::set_permissions(path, Permissions::from_mode(0o600))?;
-    Ok(listener)
+    listen_privately(&path).map_err(failed)
 }
 
 /// Answers requests until `stop` completes.
 pub async fn serve(
-    listener: UnixListener,
+    listener: Listener,
     service: Service,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
@@ -82,7 +74,7 @@ pub async fn serve(
 /// do that.
 pub(crate) async fn keep_serving(
     data: Arc<DataDir>,
-    mut listener: UnixListener,
+    mut listener: Listener,
     service: Service,
     page: Arc<Page>,
     stop: CancellationToken,
@@ -104,7 +96,7 @@ pub(crate) async fn keep_serving(
 }
 
 /// Waits until the socket is gone, and opens another.
-async fn replace_lost(data: &DataDir) -> UnixListener {
+async fn replace_lost(data: &DataDir) -> Listener {
     loop {
         sleep(POLL_EVERY).await;
         if matches!(tokio::fs::try_exists(socket_path(data.path())).await, Ok(false))
@@ -116,9 +108,9 @@ async fn replace_lost(data: &DataDir) -> UnixListener {
 }
 
 /// Opens another socket, unless there is one or another node uses the data directory.
-fn listen_again(data: &DataDir) -> Option<UnixListener> {
+fn listen_again(data: &DataDir) -> Option<Listener> {
     let path = socket_path(data.path());
-    if data.is_held() { listen(&path).ok() } else { None }
+    if data.is_held() { listen_privately(&path).ok() } else { None }
 }
 
 pub(crate) fn build_router(service: Service) -> Router {

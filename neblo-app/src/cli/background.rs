@@ -1,13 +1,13 @@
 //! Runs a node without a terminal: `neblo up --background`.
 
 use std::ffi::OsString;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use neblo_platform::{process, rights::create_private_options};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
@@ -36,8 +36,7 @@ struct Started {
 /// Leaves the terminal if this process is a node in the background. Then closing the terminal does not end the node.
 pub(super) fn leave_terminal() {
     if is_detached() {
-        // This fails only for a process that leads a group, so for none that `start` has made.
-        let _leads_group = rustix::process::setsid();
+        process::leave_terminal();
     }
 }
 
@@ -58,14 +57,9 @@ pub(super) async fn start(env: &Env, data_dir: &Path, args: impl IntoIterator<It
     let log_path = data_dir.join(LOG_FILE);
     let failed = |error: std::io::Error| Problem::failed(format!("cannot start the node in the background: {error}"));
     let (log, begins) = open_log(&log_path).map_err(failed)?;
-    let mut child = Command::new(std::env::current_exe().map_err(failed)?)
-        .args(args)
-        .env(DETACHED, "1")
-        .stdin(Stdio::null())
-        .stdout(log.try_clone().map_err(failed)?)
-        .stderr(log)
-        .spawn()
-        .map_err(failed)?;
+    let mut command = Command::new(std::env::current_exe().map_err(failed)?);
+    command.args(args).env(DETACHED, "1").stdin(Stdio::null()).stdout(log.try_clone().map_err(failed)?).stderr(log);
+    let mut child = process::start_detached(&mut command).map_err(failed)?;
     wait_for_start(&mut child, data_dir, &log_path, begins).await?;
     let started = Started { pid: child.id(), data_dir: data_dir.to_owned(), log: log_path };
     env.out.data(&started, |started| {
@@ -100,7 +94,7 @@ fn open_log(path: &Path) -> std::io::Result<(File, u64)> {
     if path.metadata().is_ok_and(|log| log.len() > MAX_LOG) {
         std::fs::rename(path, path.with_extension("log.old"))?;
     }
-    let log = OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
+    let log = create_private_options().append(true).open(path)?;
     let begins = log.metadata()?.len();
     Ok((log, begins))
 }

@@ -1,12 +1,12 @@
 //! `neblo connect`.
 
 use std::io;
-use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::Args;
+use neblo_platform::stdio;
 use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::time::{sleep, timeout};
@@ -159,17 +159,13 @@ fn private_socket(data_dir: &Path) -> Endpoint {
     Endpoint::Unix(socket_path(data_dir).with_file_name(format!("{:08x}", rand::random::<u32>())))
 }
 
-/// Opens standard input or output as a file, without the lock and buffer of the standard library.
-fn open(stream: &impl AsFd) -> io::Result<File> {
-    stream.as_fd().try_clone_to_owned().map(|fd| File::from_std(fd.into()))
-}
-
 /// Forwards standard input and output. Returns whether somebody still reads the output.
 async fn pipe(at: &Endpoint) -> Result<bool, Problem> {
     let service = at.connect().await.map_err(explain_break)?;
-    let input = open(&io::stdin()).map_err(explain_input)?;
-    let output = open(&io::stdout()).map_err(|error| Problem::failed(format!("cannot write to {STDOUT}: {error}")))?;
-    forward(service, input, output).await
+    let input = stdio::open(&io::stdin()).map_err(explain_input)?;
+    let output =
+        stdio::open(&io::stdout()).map_err(|error| Problem::failed(format!("cannot write to {STDOUT}: {error}")))?;
+    forward(service, File::from_std(input), File::from_std(output)).await
 }
 
 fn explain_break(error: io::Error) -> Problem {

@@ -3,10 +3,9 @@
 //! The first network that a user joins gets the default directory. Other networks get directories next to it, named
 //! after them. A file in each directory names its network.
 
-use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
-use etcetera::BaseStrategy;
+use neblo_platform::{desktop::find_data_folder, socket::is_listening};
 
 use crate::{
     api::socket_path,
@@ -32,8 +31,7 @@ impl DataDirs {
     /// Uses the directory that the user `named`, or else the default one.
     pub(super) fn new(named: Option<PathBuf>) -> Result<Self, Problem> {
         let Some(dir) = named else {
-            let dirs = etcetera::choose_base_strategy().ok();
-            return check_default(dirs.map(|dirs| dirs.data_dir().join("neblo"))).map(Self::Default);
+            return check_default(find_data_folder().map(|folder| folder.join("neblo"))).map(Self::Default);
         };
         if dir.as_os_str().is_empty() {
             return Err(Problem::usage("the data directory is an empty path")
@@ -205,7 +203,7 @@ fn is_sibling(dir: &Path, path: &Path) -> bool {
 
 /// Whether a running node uses this directory.
 pub(super) fn is_running(dir: &Path) -> bool {
-    UnixStream::connect(socket_path(dir)).is_ok()
+    is_listening(&socket_path(dir))
 }
 
 fn explain_foreign_dir(dir: &Path, owners: &[String], network: &str) -> Problem {

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use neblo_platform::signals::Signals;
 
 use super::Env;
 use crate::{
     demo::{self, Transport},
     problem::{Code, Problem},
-    signals::Signals,
 };
 
 /// Watch a small network on this machine share a file

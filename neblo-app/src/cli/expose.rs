@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use clap::Args;
+use neblo_platform::socket::IS_UNIX_SOCKET;
 
 use super::{Env, absolute};
 use crate::{
@@ -62,6 +63,7 @@ impl Expose {
 /// Parses a local address. A relative path of a socket becomes absolute, because the node runs in another directory.
 pub(super) fn parse_endpoint(text: &str) -> Result<Endpoint, Problem> {
     match text.strip_prefix("unix:").map(Path::new) {
+        Some(_) if !IS_UNIX_SOCKET => Err(Problem::usage("NEBLO has no Unix sockets on Windows").hint("name a port")),
         Some(path) if path.starts_with("~") => {
             Err(Problem::usage(format!("your shell does not expand ~ in {text}")).hint("write $HOME instead"))
         }

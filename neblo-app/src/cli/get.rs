@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use neblo_platform::{paths::ends_in_separator, shell::END_OF_INPUT, signals::Signals, umask::read_umask};
 use tokio::time::{Instant, timeout};
 
 use self::{
@@ -30,8 +31,6 @@ use crate::{
         link::{Target, Wanted},
     },
     problem::{Code, Problem},
-    signals::Signals,
-    umask::read_umask,
 };
 
 /// Time for the node to stop a download.
@@ -93,7 +92,7 @@ impl Get {
         let mut texts = std::mem::take(&mut self.targets);
         let mut targets = Vec::new();
         if texts == ["-"] {
-            let asking = "paste links, one per line, then press Ctrl-D";
+            let asking = &format!("paste links, one per line, then press {END_OF_INPUT}");
             let lines = read_input(env.out, asking, usize::MAX).await?;
             let (followed, plain): (_, Vec<_>) = lines.into_iter().partition(|line| is_follow_link(line));
             texts = followed;
@@ -218,7 +217,7 @@ impl Get {
         let request = CommandGetRequest {
             request,
             folder: destination.as_ref().and_then(|destination| destination.seen),
-            umask: Some(read_umask()),
+            umask: read_umask(),
             waits,
         };
         let mut events = client.lines("/v1/get", &request).await?;
@@ -348,8 +347,8 @@ fn find_links(lines: &[String]) -> Result<Vec<Wanted>, Problem> {
 /// The absolute path to send to the node. A slash at its end marks a folder, which the node may not see.
 fn find_output(into: &Path, is_folder: bool) -> Result<String, Problem> {
     let mut output = absolute(into)?;
-    if is_folder && !output.ends_with('/') {
-        output.push('/');
+    if is_folder && !ends_in_separator(output.as_ref()) {
+        output.push(std::path::MAIN_SEPARATOR);
     }
     Ok(output)
 }

@@ -1,10 +1,9 @@
 //! Reads what users give to commands: paths, links and standard input.
 
-use std::ffi::OsString;
 use std::io::{self, IsTerminal};
-use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
+use neblo_platform::paths::decode_file_address;
 use percent_encoding::percent_decode_str;
 
 use crate::{
@@ -29,8 +28,8 @@ pub(super) fn explain_unreadable(path: &Path, error: &io::Error) -> Problem {
 pub(super) fn extract_path(path: PathBuf) -> PathBuf {
     let text = path.to_str().and_then(|text| text.strip_prefix("file://"));
     // The name of the machine may come before the path.
-    let Some(address) = text.and_then(|text| text.get(text.find('/')?..)) else { return path };
-    OsString::from_vec(percent_decode_str(address).collect()).into()
+    let Some((machine, address)) = text.and_then(|text| text.split_at_checked(text.find('/')?)) else { return path };
+    decode_file_address(machine, &percent_decode_str(address).collect::<Vec<_>>())
 }
 
 /// Reads up to `count` lines from standard input, skipping empty ones. Unlike arguments, other users cannot see them.

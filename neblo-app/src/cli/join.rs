@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use libp2p::PeerId;
+use neblo_platform::shell::END_OF_INPUT;
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -62,7 +63,7 @@ pub(super) struct Join {
 impl Join {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let code = if self.code == ["-"] {
-            read_input(env.out, "paste the code, then press Ctrl-D", usize::MAX).await?.concat()
+            read_input(env.out, &format!("paste the code, then press {END_OF_INPUT}"), usize::MAX).await?.concat()
         } else {
             self.code.concat()
         };

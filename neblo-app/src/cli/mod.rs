@@ -36,6 +36,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser, Subcommand};
+use neblo_platform::desktop::USUAL_DATA_FOLDER;
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
 use self::data_dir::{DataDirs, read_network};
@@ -52,7 +53,7 @@ use crate::{
 #[derive(Debug, Parser)]
 #[command(name = "neblo", version, arg_required_else_help = true, max_term_width = 80, after_help = EXAMPLES)]
 struct Cli {
-    /// The node's data directory [default: usually ~/.local/share/neblo]
+    #[arg(help = format!("The node's data directory [default: usually {USUAL_DATA_FOLDER}neblo]"))]
     #[arg(long, global = true, env = "NEBLO_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use neblo_page::Page;
+use neblo_platform::desktop::find_home;
 
 use self::welcome::Welcome;
 use super::data_dir::{is_running, read_network};
@@ -109,7 +110,7 @@ async fn start_node(env: &Env) -> Result<Client, Problem> {
 /// Writes a file that leads to `address`, for its owner alone. Other users could read the address in a browser's command line.
 fn write_entrance(folder: &Path, address: &str) -> Result<PathBuf, Problem> {
     // A browser from a snap package reads neither the data directory nor `/tmp`.
-    let has_snaps = dirs::home_dir().is_some_and(|home| home.join("snap").is_dir());
+    let has_snaps = find_home().is_some_and(|home| home.join("snap").is_dir());
     let folder = if has_snaps { desktop::find_download_folder()? } else { folder.to_owned() };
     desktop::create_folder(&folder)?;
     let path = folder.join(ENTRANCE_FILE);

@@ -6,11 +6,11 @@ mod versions;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::IsTerminal;
-use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use neblo_platform::paths::{is_pipe, is_process_path};
 use tokio::io::AsyncRead;
 
 use self::traces::ask_about_traces;
@@ -27,7 +27,6 @@ use crate::{
     codes::link::to_short,
     content::Extras,
     metadata::check_tag,
-    names::is_process_path,
     problem::Problem,
     progress_bar::create_bar,
 };
@@ -239,12 +238,13 @@ async fn open(path: &Path) -> Result<Source, Problem> {
         return Ok(Source::Stream(Box::new(tokio::io::stdin())));
     }
     let found = tokio::fs::metadata(path).await.map_err(|error| explain_unreadable(path, &error))?;
-    if found.file_type().is_fifo() {
+    if is_pipe(&found) {
         let input = tokio::fs::File::open(path).await.map_err(|error| explain_unreadable(path, &error))?;
         return Ok(Source::Stream(Box::new(input)));
     }
+    let id = FileId::of(path).map_err(|error| explain_unreadable(path, &error))?;
     if found.is_dir() && !is_process_path(path) {
-        return Ok(Source::InPlace(absolute(path)?, FileId::of(&found)));
+        return Ok(Source::InPlace(absolute(path)?, id));
     }
     if !found.is_file() {
         return Err(Problem::usage(format!("{} is neither a file nor a folder", path.display()))
@@ -253,14 +253,11 @@ async fn open(path: &Path) -> Result<Source, Problem> {
     // A file that the user cannot read fails here, not in the node.
     let file = File::open(path).map_err(|error| explain_unreadable(path, &error))?;
     if !is_process_path(path) {
-        return Ok(Source::InPlace(absolute(path)?, FileId::of(&found)));
+        return Ok(Source::InPlace(absolute(path)?, id));
     }
-    let real = path
-        .canonicalize()
-        .ok()
-        .filter(|real| std::fs::metadata(real).is_ok_and(|it| FileId::of(&it) == FileId::of(&found)));
+    let real = path.canonicalize().ok().filter(|real| FileId::of(real).is_ok_and(|it| it == id));
     Ok(match real {
-        Some(real) if !is_process_path(&real) => Source::InPlace(absolute(&real)?, FileId::of(&found)),
+        Some(real) if !is_process_path(&real) => Source::InPlace(absolute(&real)?, id),
         _ => Source::Stream(Box::new(tokio::fs::File::from_std(file))),
     })
 }

@@ -1,12 +1,14 @@
 //! `neblo service`: starts the node with the computer.
 
 mod launchd;
+mod startup_folder;
 mod systemd;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::{Args, Subcommand};
+use neblo_platform::{SYSTEM, System, desktop::find_home};
 
 use super::data_dir::{claim, find_default_network, is_running, read_network};
 use super::{Env, background, stop::stop_node};
@@ -25,7 +27,8 @@ Examples:
   neblo service remove
 
 On Linux, the service manager of your user (systemd) runs the node. On macOS,
-launchd does. Settings for the node belong in neblo.toml; see `neblo up --help`.")]
+launchd does. On Windows, a file in your Startup folder starts it when you log
+in. Settings for the node belong in neblo.toml; see `neblo up --help`.")]
 pub(super) struct Service {
     #[command(subcommand)]
     action: Action,
@@ -67,13 +70,19 @@ impl Step {
 
 /// A service manager: where its file for a unit lies, what it contains, and what to run afterwards.
 struct Manager {
+    /// Completes "your node starts".
+    when: &'static str,
     file: fn(home: &Path, unit: &Unit) -> PathBuf,
     text: fn(&Unit) -> String,
     install: fn(file: &Path, unit: &Unit) -> Vec<Step>,
     remove: fn(file: &Path, unit: &Unit) -> Vec<Step>,
 }
 
-const MANAGER: Manager = if cfg!(target_os = "macos") { launchd::MANAGER } else { systemd::MANAGER };
+const MANAGER: Manager = match SYSTEM {
+    System::Linux => systemd::MANAGER,
+    System::MacOs => launchd::MANAGER,
+    System::Windows => startup_folder::MANAGER,
+};
 
 impl Service {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
@@ -86,7 +95,7 @@ impl Service {
             args: vec!["up".into(), "--data-dir".into(), path_text(&data_dir)?, "--network".into(), network.clone()],
             network,
         };
-        let home = etcetera::home_dir().map_err(|_| {
+        let home = find_home().ok_or_else(|| {
             Problem::failed("cannot find your home directory").hint("set HOME, then run the command again")
         })?;
         let file = (MANAGER.file)(&home, &unit);
@@ -107,7 +116,7 @@ impl Service {
                     }
                     return Err(problem);
                 }
-                env.out.say(format_args!("your node runs, and starts with the computer ({})", file.display()));
+                env.out.say(format_args!("your node runs, and starts {} ({})", MANAGER.when, file.display()));
             }
             Action::Remove => {
                 if !file.exists() {
@@ -115,9 +124,13 @@ impl Service {
                         .hint("`neblo stop` ends a node that runs without one"));
                 }
                 run_steps(env, &(MANAGER.remove)(&file, &unit))?;
+                if is_running(&data_dir) {
+                    stop_node(&Client::new(&data_dir)).await?;
+                }
                 std::fs::remove_file(&file)
                     .map_err(|error| Problem::failed(format!("cannot delete {}: {error}", file.display())))?;
-                env.out.say("your node is stopped, and no longer starts with the computer; its data stays");
+                env.out
+                    .say(format_args!("your node is stopped, and no longer starts {}; its data stays", MANAGER.when));
             }
         }
         Ok(())

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
+use neblo_platform::shell::PROCESS_KILLER;
 use tokio::time::{sleep, timeout};
 
 use super::Env;
@@ -44,7 +45,7 @@ pub(super) async fn stop_node(client: &Client) -> Result<NodeUse, Problem> {
     let users = client.post("/v1/stop", &()).await?;
     if timeout(ENDS_WITHIN, wait_until_free(client.data_dir())).await.is_err() {
         return Err(Problem::new(Code::Unreachable, "the node is still saving its data")
-            .hint("wait a moment; if it does not end, end its process with `kill`"));
+            .hint(format!("wait a moment; if it does not end, end its process with {PROCESS_KILLER}")));
     }
     Ok(users)
 }

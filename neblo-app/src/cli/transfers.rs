@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::Args;
+use neblo_platform::shell;
 
 use super::Env;
 use crate::{
@@ -92,8 +93,7 @@ fn describe(env: &Env, transfer: &Transfer) -> String {
 fn write_delete_command(transfer: &Transfer) -> Option<String> {
     let target: Target = transfer.root.parse().ok()?;
     let parts = list_parts(Path::new(&transfer.output), target.root());
-    let quoted: Vec<_> = parts.iter().map(|part| quote(part)).collect();
-    (transfer.state == TransferState::Failed && !parts.is_empty()).then(|| format!("rm -r {}", quoted.join(" ")))
+    (transfer.state == TransferState::Failed && !parts.is_empty()).then(|| shell::write_delete_command(&parts))
 }
 
 fn describe_size(transfer: &Transfer) -> String {

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::Args;
+use neblo_platform::shell::END_OF_INPUT;
 
 use super::{
     Env, absolute,
@@ -40,7 +41,7 @@ pub(super) struct Unpublish {
 impl Unpublish {
     pub(super) async fn run(mut self, env: &Env) -> Result<(), Problem> {
         if self.targets == ["-"] {
-            let asking = "type names or paste links, one per line, then press Ctrl-D";
+            let asking = &format!("type names or paste links, one per line, then press {END_OF_INPUT}");
             self.targets = read_input(env.out, asking, usize::MAX).await?;
         }
         let mut batch = Batch::new(env.out, self.targets.len());

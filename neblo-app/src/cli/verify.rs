@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use indicatif::ProgressBar;
+use neblo_platform::disks::has_windows_names;
 
 use super::{
     Env,
@@ -14,7 +15,7 @@ use crate::{
     api::{ExtendedVerified, FileDifference, FileState, Verified},
     codes::link::{Kind, Link, Target},
     content::{self, ContentError, HashedCollection, Manifest, ManifestEntry, Outboards, Root},
-    names::is_hidden,
+    names::{is_hidden, windows::adapt_paths},
     problem::{Code, Problem, quote},
     progress_bar::create_bar,
 };
@@ -159,6 +160,7 @@ fn compare(
                 return Ok(None);
             }
             let promised = data_dir.and_then(|dir| Outboards::read_manifest(dir, &link.root));
+            let promised = if has_windows_names(path) { promised.and_then(adapt_manifest) } else { promised };
             Ok(match promised {
                 Some(promised) => list_differences(&promised, &found),
                 None => Some(match find_added(&found, link) {
@@ -178,6 +180,13 @@ fn compare(
             })
         }
     }
+}
+
+/// Gives the files the names that a download gives them on a disk of Windows.
+fn adapt_manifest(manifest: Manifest) -> Option<Manifest> {
+    let mut files = manifest.into_files();
+    adapt_paths(files.iter_mut().map(|file| &mut file.path), |_, _| {});
+    Manifest::new(files).ok()
 }
 
 fn is_visible(path: &str) -> bool {

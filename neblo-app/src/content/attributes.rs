@@ -10,6 +10,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use neblo_platform::attributes::{is_executable, make_executable};
 use serde::{Deserialize, Serialize};
 
 use super::MAX_FILES;
@@ -62,31 +63,6 @@ impl Attributes {
 fn day_of(at: SystemTime) -> Option<u32> {
     let since = at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     u32::try_from(since.as_secs() / DAY).ok()
-}
-
-#[cfg(unix)]
-fn is_executable(metadata: &Metadata) -> bool {
-    use std::os::unix::fs::PermissionsExt;
-    metadata.permissions().mode() & 0o100 != 0
-}
-
-#[cfg(not(unix))]
-fn is_executable(_: &Metadata) -> bool {
-    false
-}
-
-#[cfg(unix)]
-fn make_executable(file: &File) -> io::Result<()> {
-    use std::os::unix::fs::PermissionsExt;
-    let mut permissions = file.metadata()?.permissions();
-    let mode = permissions.mode() & 0o777;
-    permissions.set_mode(mode | (mode & 0o444) >> 2);
-    file.set_permissions(permissions)
-}
-
-#[cfg(not(unix))]
-fn make_executable(_: &File) -> io::Result<()> {
-    Ok(())
 }
 
 #[cfg(test)]

@@ -2,15 +2,16 @@
 
 use std::{
     collections::BTreeMap,
-    ffi::OsStr,
     fs,
     ops::ControlFlow,
     path::{Path, PathBuf},
 };
 
+use neblo_platform::{attributes::is_hidden, file_id::identify};
+
 use super::{
     ContentError, Fingerprint, Hashed, LeftOut, Manifest, ManifestEntry, ManifestError, Outboards, Reason, Root,
-    consume, find_secret_folder, hash_with, identify, is_partial,
+    consume, find_secret_folder, hash_with, is_partial,
 };
 use crate::names::check_relative_path;
 
@@ -22,7 +23,7 @@ const MAX_ENTRIES: usize = 10 * MAX_FILES;
 /// Selects which unusual files of a folder to publish.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Extras {
-    /// Files and folders whose names start with a dot.
+    /// Files and folders whose names start with a dot, or that Windows hides.
     pub hidden: bool,
     /// Private keys, passwords, and folders that hold them.
     pub secrets: bool,
@@ -34,10 +35,10 @@ impl Extras {
 
     /// Lists all files below `dir`. It does not follow symbolic links.
     pub fn walk(self, dir: &Path) -> Result<Collection, CollectionError> {
-        let folder = fs::metadata(dir).map_err(|e| ContentError::read("list", dir, e))?;
+        let id = identify(dir).map_err(|e| ContentError::read("list", dir, e))?;
         let mut found = Collection {
             dir: dir.to_owned(),
-            id: identify(&folder),
+            id,
             files: Vec::new(),
             empty_folders: Vec::new(),
             left_out: LeftOut::default(),
@@ -73,7 +74,7 @@ impl Extras {
                     Err(reason) => {
                         found.left_out.add(reason, &path);
                         // A folder such as `.ssh` needs both options.
-                        if reason == Reason::Secret && !self.hidden && starts_with_dot(&entry.file_name()) {
+                        if reason == Reason::Secret && !self.hidden && is_hidden(&entry) {
                             found.left_out.add(Reason::Hidden, &path);
                         }
                     }
@@ -178,7 +179,7 @@ fn inspect(entry: &fs::DirEntry, path: &Path, prefix: &str, extras: Extras) -> R
         return Err(Reason::Secret);
     }
     let name = entry.file_name();
-    if !extras.hidden && starts_with_dot(&name) {
+    if !extras.hidden && is_hidden(entry) {
         return Err(Reason::Hidden);
     }
     if is_partial(&name) {
@@ -193,10 +194,6 @@ fn inspect(entry: &fs::DirEntry, path: &Path, prefix: &str, extras: Extras) -> R
     let relative = [prefix, name.to_str().ok_or(Reason::Name)?].concat();
     check_relative_path(&relative).map_err(|_| Reason::Name)?;
     Ok(if kind.is_dir() { Item::Folder(relative) } else { Item::File(relative) })
-}
-
-fn starts_with_dot(name: &OsStr) -> bool {
-    name.as_encoded_bytes().starts_with(b".")
 }
 
 /// A hashed collection.
@@ -287,7 +284,7 @@ impl Collection {
             };
             read_before = read_before.saturating_add(hashed.len);
             // Another folder may have had this name while the file was opened.
-            let id_at = |path: &Path| fs::metadata(path).map(|found| identify(&found)).ok();
+            let id_at = |path: &Path| identify(path).ok();
             if id_at(&path) != Some(hashed.file) {
                 left_out.add(Reason::Changing, &path);
                 continue;
@@ -320,7 +317,8 @@ fn find_known(known: &KnownFiles, path: &Path, outboards: &Outboards) -> Option<
     let (root, fingerprint) = *known.get(path)?;
     let found = fs::metadata(path).ok()?;
     let holds = Fingerprint::of(&found) == fingerprint && outboards.has_tree(&root, fingerprint.len);
-    holds.then(|| Hashed { root, len: fingerprint.len, fingerprint, file: identify(&found), secret: None })
+    let file = identify(path).ok()?;
+    holds.then_some(Hashed { root, len: fingerprint.len, fingerprint, file, secret: None })
 }
 
 #[cfg(test)]

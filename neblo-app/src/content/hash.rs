@@ -9,11 +9,12 @@ use std::{
 };
 
 use bao_tree::io::sync::{ReadAt, outboard_post_order};
+use neblo_platform::{durable::sync, file_id::identify_open};
 use tempfile::NamedTempFile;
 
 use super::{
-    Content, ContentError, Fingerprint, MAX_CONTENT_LEN, Manifest, MemoryContent, Root, SourceFile, archive,
-    durable::sync, identify, secret, sparse::SparseReader, tree,
+    Content, ContentError, Fingerprint, MAX_CONTENT_LEN, Manifest, MemoryContent, Positioned, Root, SourceFile,
+    archive, secret, sparse::SparseReader, tree,
 };
 
 /// Name of the folder in the data directory.
@@ -181,7 +182,7 @@ pub(super) fn hash_with(
     progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
 ) -> Result<Hashed, ContentError> {
     let (file, before) = open_regular(path)?;
-    let id = file.metadata().map(|found| identify(&found)).map_err(|e| ContentError::read("read", path, e))?;
+    let id = identify_open(&file).map_err(|e| ContentError::read("read", path, e))?;
     if before.len > MAX_CONTENT_LEN {
         return Err(ContentError::TooLarge { path: path.to_owned(), len: before.len });
     }
@@ -222,8 +223,8 @@ fn hash_long(
     progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
 ) -> Result<(Root, Option<&'static str>), ContentError> {
     let mut beginning = vec![0; secret::SEARCH_LEN];
-    file.read_exact_at(0, &mut beginning).map_err(|e| explain(path, path, e))?;
-    let secret = find_secret(path, &beginning, file, progress)?;
+    Positioned(file).read_exact_at(0, &mut beginning).map_err(|e| explain(path, path, e))?;
+    let secret = find_secret(path, &beginning, &Positioned(file), progress)?;
     let root = match outboards {
         Some(outboards) => save_tree(path, file, before.len, outboards, progress)?,
         None => hash_open(file, progress).map_err(|e| explain(path, path, e))?.0,

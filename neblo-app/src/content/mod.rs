@@ -8,15 +8,14 @@
 mod archive;
 mod attributes;
 mod collection;
-mod durable;
 mod error;
-mod file_id;
 mod hash;
 mod left_out;
 mod manifest;
 mod packed;
 mod part;
 mod pieces;
+mod positioned;
 mod ranges;
 mod secret;
 mod slice;
@@ -28,18 +27,16 @@ mod stream;
 pub use attributes::{Attributes, MAX_ATTRIBUTES};
 pub(crate) use collection::KnownFiles;
 pub use collection::{Collection, CollectionError, CollectionFile, Extras, HashedCollection, MAX_FILES, walk};
-pub(crate) use durable::{is_unsupported, sync, sync_folder_of};
 pub use error::ContentError;
-use file_id::identify;
-pub(crate) use file_id::is_same_file;
 pub use hash::{Hashed, Outboards, hash_file, verify_file};
 use hash::{IN_MEMORY, hash_with};
 pub use left_out::{LeftOut, Reason};
 pub use manifest::{MAX_MANIFEST, Manifest, ManifestEntry, ManifestError};
 pub(crate) use packed::{ZeroGroups, remove_zeros, restore_zeros};
 pub use part::{PartError, PartFile, part_file, part_folder, through_links};
-pub(crate) use part::{check_length, check_space, is_partial, list_parts, rename_new, rename_over};
+pub(crate) use part::{check_space, is_partial, list_parts};
 pub(crate) use pieces::consume;
+use positioned::Positioned;
 pub use ranges::Ranges;
 pub use secret::{find_secret, find_secret_folder, find_secret_place};
 pub use slice::{MemoryTarget, Sink, SliceError, max_slice_len};
@@ -49,6 +46,7 @@ pub(crate) use sparse::write_sparse;
 pub use stream::OrderedTarget;
 
 use bao_tree::{BaoTree, BlockSize, ChunkNum, ChunkRanges};
+pub(crate) use neblo_platform::durable::sync;
 use std::ops::Range;
 
 /// Root of a BLAKE3 tree.

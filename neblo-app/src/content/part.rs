@@ -15,17 +15,24 @@ use std::{
     time::{Duration, Instant},
 };
 
+use neblo_platform::{
+    attributes::mark_as_downloaded,
+    disks::check_length,
+    durable,
+    file_id::{identify, identify_open, leads_to},
+    rename::rename_new,
+    rights::keep_permissions,
+};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attributes, MAX_CONTENT_LEN, Ranges, Root, Sink, durable, empty_root, hash::hash_open, is_same_file, slice, small,
-    sparse::write_sparse, verify_file,
+    Attributes, MAX_CONTENT_LEN, Ranges, Root, Sink, empty_root, hash::hash_open, slice, small, sparse::write_sparse,
+    verify_file,
 };
 use crate::cbor;
 
 pub use error::PartError;
-pub(crate) use finish::{check_length, rename_new, rename_over};
 pub(crate) use names::{is_partial, list_parts};
 pub use names::{part_file, part_folder, through_links};
 
@@ -98,7 +105,7 @@ impl PartFile {
         let present = read_present(&part, &ranges, &root, len, part_len)?;
         if overwrite && destination.exists() {
             // The replaced file may be private, so its permissions apply from the first byte.
-            small::log_attributes_error(&part, finish::keep_permissions(&file, destination));
+            small::log_attributes_error(&part, keep_permissions(&file, destination));
         }
         let reserve = || -> Result<(), PartError> {
             if len > 0 && (part_len == 0 || !ranges.exists()) {
@@ -107,7 +114,7 @@ impl PartFile {
                 finish::replace(&ranges, &encode_progress(root, len, Ranges::new(), &ranges)?)?;
             }
             // The file grows with its data. Setting its length now would fill a USB stick with zeros first.
-            let checked = if part_len > len { file.set_len(len) } else { check_length(&file, len) };
+            let checked = if part_len > len { file.set_len(len) } else { check_length(&file, &part, len) };
             checked.map_err(|e| PartError::write(&part, len, e))
         };
         if let Err(error) = reserve() {
@@ -210,13 +217,14 @@ impl PartFile {
         Ok(self.destination.clone())
     }
 
-    /// Sets date and mode. A replaced file passes on its mode.
+    /// Marks the file as a download, and sets date and mode. A replaced file passes on its mode.
     fn set_attributes(&self, overwrite: bool) {
         let Attributes(is_executable, day) = self.state().attributes.unwrap_or_default();
         let replaces = overwrite && self.destination.exists();
+        small::log_attributes_error(&self.part_path, mark_as_downloaded(&self.file, &self.part_path));
         let set = || -> io::Result<()> {
             if replaces {
-                finish::keep_permissions(&self.file, &self.destination)?;
+                keep_permissions(&self.file, &self.destination)?;
             }
             Attributes(is_executable && !replaces, day).apply(&self.file)
         };
@@ -346,11 +354,6 @@ impl Sink for PartFile {
     }
 }
 
-/// Whether `path` shows this open file.
-fn leads_to(path: &Path, file: &File) -> bool {
-    fs::metadata(path).is_ok_and(|found| file.metadata().is_ok_and(|ours| is_same_file(&found, &ours)))
-}
-
 /// Removes the files of a download without data.
 fn remove_empty(paths: &[&PathBuf]) {
     for path in paths {
@@ -371,10 +374,10 @@ fn open_locked(part: &Path, create: bool) -> Result<File, PartError> {
     // Another download may have finished and renamed the file between opening and locking. The open file is then not the part file.
     for last in [false, false, true] {
         let file = try_open_locked(part, create)?;
-        let ours = file.metadata().map_err(|e| PartError::io("read", part, e))?;
-        match fs::metadata(part) {
+        let ours = identify_open(&file).map_err(|e| PartError::io("read", part, e))?;
+        match identify(part) {
             // Some network file systems change inode numbers, so the last attempt accepts a mismatch.
-            Ok(named) if last || is_same_file(&named, &ours) => return Ok(file),
+            Ok(named) if last || named == ours => return Ok(file),
             Ok(_) => {}
             Err(e) if e.kind() == io::ErrorKind::NotFound => {}
             Err(e) => return Err(PartError::io("read", part, e)),

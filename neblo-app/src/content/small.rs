@@ -10,6 +10,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use neblo_platform::attributes::mark_as_downloaded;
+
 use super::{Attributes, MemoryTarget, PartError, Root, Sink, write_sparse};
 
 /// Longest small file.
@@ -38,6 +40,7 @@ impl SmallFile {
         let written = File::create(&self.path).and_then(|file| write_sparse(&file, 0, bytes).map(|()| file));
         match written {
             Ok(file) => {
+                log_attributes_error(&self.path, mark_as_downloaded(&file, &self.path));
                 log_attributes_error(&self.path, self.attributes.apply(&file));
                 Ok(())
             }

@@ -13,7 +13,7 @@ use bao_tree::io::{
     sync::{Outboard, ReadAt, encode_ranges_validated, outboard_post_order},
 };
 
-use super::{BLOCK, ContentError, IN_MEMORY, Root, chunks, is_window, tree};
+use super::{BLOCK, ContentError, IN_MEMORY, Positioned, Root, chunks, is_window, tree};
 
 /// Content that can be served in slices. Methods may block on the disk.
 pub trait Content: Send + Sync + 'static {
@@ -61,7 +61,7 @@ pub struct SourceFile {
     file: File,
     fingerprint: Fingerprint,
     outboard_path: PathBuf,
-    outboard: PostOrderOutboard<File>,
+    outboard: PostOrderOutboard<Positioned<File>>,
 }
 
 impl SourceFile {
@@ -84,7 +84,7 @@ impl SourceFile {
             file,
             fingerprint,
             outboard_path: outboard.to_owned(),
-            outboard: PostOrderOutboard { root: (*root).into(), tree: tree(fingerprint.len), data: hashes },
+            outboard: PostOrderOutboard { root: (*root).into(), tree: tree(fingerprint.len), data: Positioned(hashes) },
         })
     }
 
@@ -140,7 +140,7 @@ impl Content for SourceFile {
 
     fn encode(&self, range: Range<u64>, out: &mut Vec<u8>) -> Result<(), ContentError> {
         check_length(&self.path, self.fingerprint.len)?;
-        encode(&self.file, &self.outboard, range, out).map_err(|e| match e {
+        encode(Positioned(&self.file), &self.outboard, range, out).map_err(|e| match e {
             Failure::Range(e) => e,
             Failure::Leaf => ContentError::changed(&self.path, "its content is different"),
             Failure::Parent => {

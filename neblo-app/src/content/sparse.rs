@@ -6,7 +6,7 @@ use std::{
     ops::Range,
 };
 
-use bao_tree::io::sync::ReadAt;
+use neblo_platform::positioned::{find_data, read_at, write_all_at};
 
 /// Shortest run of zeros that becomes a hole. Most file systems have blocks of this size, and a shorter hole frees none.
 const BLOCK: usize = 4096;
@@ -68,7 +68,7 @@ fn clear(file: &File, start: u64, len: usize) -> io::Result<()> {
     while done < len {
         let at = start.saturating_add(done as u64);
         let wanted = there.len().min(len.saturating_sub(done));
-        let read = file.read_at(at, there.get_mut(..wanted).unwrap_or_default())?;
+        let read = read_at(file, at, there.get_mut(..wanted).unwrap_or_default())?;
         if read == 0 {
             break;
         }
@@ -81,16 +81,6 @@ fn clear(file: &File, start: u64, len: usize) -> io::Result<()> {
         done = done.saturating_add(read);
     }
     Ok(())
-}
-
-#[cfg(unix)]
-fn write_all_at(file: &File, at: u64, bytes: &[u8]) -> io::Result<()> {
-    std::os::unix::fs::FileExt::write_all_at(file, bytes, at)
-}
-
-#[cfg(not(unix))]
-fn write_all_at(file: &File, at: u64, bytes: &[u8]) -> io::Result<()> {
-    bao_tree::io::sync::WriteAt::write_all_at(&mut file.try_clone()?, at, bytes)
 }
 
 /// Reads a file from its beginning. It asks the disk only for data, not for holes.
@@ -121,35 +111,11 @@ impl Read for SparseReader<'_> {
             buffer.fill(0);
             wanted
         } else {
-            self.file.read_at(self.at, buffer)?
+            read_at(self.file, self.at, buffer)?
         };
         self.at = self.at.saturating_add(read as u64);
         Ok(read)
     }
-}
-
-/// Finds the first data from `at` on. After the last data, it returns an empty range at the end of the file. It may move the position
-/// of the file.
-#[cfg(any(target_os = "linux", target_os = "macos"))]
-fn find_data(file: &File, at: u64) -> io::Result<Range<u64>> {
-    use rustix::{
-        fs::{SeekFrom, seek},
-        io::Errno,
-    };
-    match seek(file, SeekFrom::Data(at)) {
-        Ok(start) => Ok(start..seek(file, SeekFrom::Hole(start)).unwrap_or(u64::MAX)),
-        Err(Errno::NXIO) => {
-            let end = file.metadata()?.len().max(at);
-            Ok(end..end)
-        }
-        // This file system does not know its holes.
-        Err(_) => Ok(at..u64::MAX),
-    }
-}
-
-#[cfg(not(any(target_os = "linux", target_os = "macos")))]
-fn find_data(_: &File, at: u64) -> io::Result<Range<u64>> {
-    Ok(at..u64::MAX)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use libp2p::Multiaddr;
+use neblo_platform::shell::TEMPORARY_VARIABLE;
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -35,7 +36,7 @@ impl Fleet {
     pub(super) async fn start(options: &Options) -> Result<Self, Problem> {
         let dir = TempDir::with_prefix("neblo-demo-").map_err(|error| {
             Problem::failed(format!("cannot make a temporary folder: {error}"))
-                .hint("check that TMPDIR names a folder with room")
+                .hint(format!("check that {TEMPORARY_VARIABLE} names a folder with room"))
         })?;
         let mut fleet = Self { nodes: Vec::new(), joiners: Vec::new(), dir, subgroup_size: options.nodes.div_ceil(3) };
         let mut bootstrap = Vec::new();

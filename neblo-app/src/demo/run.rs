@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use neblo_platform::descriptors;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -15,7 +16,6 @@ use super::{
 };
 use crate::{
     api::{Publication, PublishEvent, PublishRequest, SearchEvent, SearchHit, SearchRequest, Status},
-    descriptors,
     output::Output,
     problem::{Code, Problem},
 };

@@ -1,18 +1,21 @@
 //! The data directory of one node: its identity, database and memory of the network.
 
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, identity::Keypair};
+use neblo_platform::{
+    file_id::{identify, read_own_time},
+    shell::suggest_taking_back,
+};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use super::memory::{Memory, Remembered};
 use crate::{
     content::sync,
-    problem::{Problem, quote},
+    problem::Problem,
     store::{DataDirLock, LockError, Store, StoreError},
 };
 
@@ -93,8 +96,9 @@ impl DataDir {
     /// Returns whether the directory was copied or restored from a backup since the last call. The original may still be
     /// in use, with the same identity.
     pub(super) fn detect_copy(&self) -> bool {
-        let Ok(found) = std::fs::metadata(self.path().join(IDENTITY_FILE)) else { return false };
-        let (inode, changed) = (found.ino().to_string(), format!("{}.{:09}", found.ctime(), found.ctime_nsec()));
+        let path = self.path().join(IDENTITY_FILE);
+        let (Ok((_, inode)), Ok((seconds, nanos))) = (identify(&path), read_own_time(&path)) else { return false };
+        let (inode, changed) = (inode.to_string(), format!("{seconds}.{nanos:09}"));
         let before = self.store.setting(PLACED).ok().flatten();
         let placed = format!("{inode} {changed}");
         if before.as_ref() != Some(&placed)
@@ -138,7 +142,7 @@ fn explain(path: &Path, error: &LockError) -> Problem {
     match error {
         // `sudo neblo up` leaves files that belong to root. A folder that is not there cannot be created.
         LockError::Unusable { source, .. } if source.kind() == ErrorKind::PermissionDenied && path.exists() => {
-            problem.hint(format!("if neblo ran as root before: sudo chown -R $USER {}", quote(path)))
+            problem.hint(suggest_taking_back("neblo", path))
         }
         _ => problem,
     }
@@ -159,7 +163,7 @@ fn write_whole(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 mod tests {
     use super::*;
     use crate::problem::Code;
-    use std::os::unix::fs::PermissionsExt;
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
     #[test]
     fn a_second_node_is_refused_until_the_first_is_gone() {

@@ -6,17 +6,16 @@ use std::sync::Arc;
 
 use futures::future::OptionFuture;
 use neblo_page::Page;
+use neblo_platform::{descriptors, process, signals::Signals};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{DataDir, IDENTITY_FILE, Node, ready};
 use crate::{
     api::{self, Listening},
-    config::{CONFIG_FILE, Config, Ipfs},
-    descriptors,
+    config::{CONFIG_FILE, Config, Ipfs, MIN_CONNECTIONS},
     output::Output,
     problem::{Code, Problem},
-    signals::Signals,
 };
 
 /// Runs a node until it is asked to stop.
@@ -67,8 +66,8 @@ pub(crate) async fn run_with_metrics(
     let page = Arc::new(Page::new(api::build_router(node.service.clone())));
     tell_page(&page, out).await;
 
-    // A service manager may wait for this before it starts other programs. Without one, it does nothing.
-    let _without_manager = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
+    // A service manager may wait for this before it starts other programs.
+    process::report_ready();
 
     let stop = CancellationToken::new();
     let api = tokio::spawn(api::keep_serving(node.data.clone(), socket, node.service.clone(), page, stop.clone()));
@@ -113,7 +112,7 @@ async fn tell_page(page: &Page, out: Output) {
 /// Keeps fewer connections if the system allows too few open files.
 fn limit_connections(config: &mut Config, out: Output) {
     let allowed = descriptors::raise_limit();
-    let connections = descriptors::limit_connections(config.limits.connections, allowed);
+    let connections = choose_connections(config.limits.connections, allowed);
     if connections < config.limits.connections {
         out.say(format_args!(
             "warning: the system allows {} open files, so the node keeps at most {connections} connections\n  \
@@ -122,6 +121,13 @@ fn limit_connections(config: &mut Config, out: Output) {
         ));
         config.limits.connections = connections;
     }
+}
+
+/// Limits connections to half of the open files that the system allows. The node needs the rest for its database, new
+/// connections, and the files that it reads and writes.
+fn choose_connections(wanted: u32, allowed: Option<u64>) -> u32 {
+    let half = allowed.map_or(u32::MAX, |allowed| u32::try_from(allowed / 2).unwrap_or(u32::MAX));
+    wanted.min(half.max(MIN_CONNECTIONS))
 }
 
 /// Waits until the user stops the node, or until it cannot go on.
@@ -148,5 +154,18 @@ async fn wait_for_end(
             Err(Problem::failed(format!("the data directory {dir} or its database was deleted or replaced"))
                 .hint("start the node again: neblo up"))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_leave_files_for_everything_else() {
+        assert_eq!(choose_connections(256, None), 256);
+        assert_eq!(choose_connections(256, Some(1024)), 256);
+        assert_eq!(choose_connections(256, Some(256)), 128);
+        assert_eq!(choose_connections(256, Some(20)), MIN_CONNECTIONS);
     }
 }

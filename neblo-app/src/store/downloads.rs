@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, path::PathBuf};
 
 use rusqlite::{OptionalExtension, Row, params};
 
-use super::{Store, StoreError, path_bytes, path_from, unix_now};
+use super::{Store, StoreError, decode_path, encode_path, unix_now};
 use crate::{
     codes::link::{Kind, Target},
     content::Root,
@@ -117,7 +117,7 @@ impl Store {
         let others: i64 = self.read(|db| {
             db.query_row(
                 "SELECT count(*) FROM downloads WHERE state = 0 AND NOT (root = ? AND destination = ?)",
-                params![&root[..], path_bytes(&new.destination)],
+                params![&root[..], encode_path(&new.destination)],
                 |row| row.get(0),
             )
         })?;
@@ -132,7 +132,7 @@ impl Store {
             let before: Option<(DownloadId, i64)> = tx
                 .query_row(
                     "SELECT id, size FROM downloads WHERE root = ? AND destination = ? AND state <> ?",
-                    params![&root[..], path_bytes(&new.destination), DownloadState::Done.code()],
+                    params![&root[..], encode_path(&new.destination), DownloadState::Done.code()],
                     |row| Ok((row.get(0)?, row.get(1)?)),
                 )
                 .optional()?;
@@ -142,7 +142,7 @@ impl Store {
                 tx.execute(
                     "UPDATE downloads SET target = ?, part = ?, size = ?, overwrite = ?, hidden = ?, allow_weak = ?,
                          state = 0, error = NULL, updated = ? WHERE id = ?",
-                    params![target, path_bytes(&new.part), size, new.overwrite, new.hidden, new.allow_weak, now, id],
+                    params![target, encode_path(&new.part), size, new.overwrite, new.hidden, new.allow_weak, now, id],
                 )?;
                 return Ok(id);
             }
@@ -152,8 +152,8 @@ impl Store {
                 params![
                     target,
                     &root[..],
-                    path_bytes(&new.destination),
-                    path_bytes(&new.part),
+                    encode_path(&new.destination),
+                    encode_path(&new.part),
                     size,
                     new.overwrite,
                     now,
@@ -275,8 +275,8 @@ fn read(row: &Row<'_>) -> rusqlite::Result<Option<Download>> {
         id: row.get(0)?,
         target: row.get(1)?,
         root: row.get(2)?,
-        destination: path_from(&row.get::<_, Vec<u8>>(3)?),
-        part: path_from(&row.get::<_, Vec<u8>>(4)?),
+        destination: decode_path(&row.get::<_, Vec<u8>>(3)?),
+        part: decode_path(&row.get::<_, Vec<u8>>(4)?),
         size: row.get::<_, i64>(5)?.cast_unsigned(),
         present: row.get::<_, i64>(6)?.cast_unsigned(),
         overwrite: row.get(7)?,

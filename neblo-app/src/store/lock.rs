@@ -1,11 +1,12 @@
 //! Locks a data directory, so that only one node uses it.
 
 use std::{
-    fs::{self, File, OpenOptions, TryLockError},
+    fs::{File, OpenOptions, TryLockError},
     io::{self, Read, Seek, Write},
     path::{Path, PathBuf},
 };
 
+use neblo_platform::{file_id::identify_open, rights::create_private_folder};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::is_in_place;
@@ -64,7 +65,7 @@ pub struct DataDirLock {
 impl DataDirLock {
     /// Creates the data directory if needed, readable only by its owner, and locks it.
     pub fn acquire(dir: &Path) -> Result<Self, LockError> {
-        create_private_dir(dir).map_err(|source| unusable(dir, source))?;
+        create_private_folder(dir).map_err(|source| unusable(dir, source))?;
         Ok(Self { dir: dir.to_owned(), file: Mutex::new(open_locked(dir)?) })
     }
 
@@ -75,7 +76,7 @@ impl DataDirLock {
 
     /// Whether the directory still has this lock. If the user deleted it, another node may have locked a new one.
     pub fn is_held(&self) -> bool {
-        self.file().metadata().map_or(true, |ours| is_in_place(&self.dir.join(FILE_NAME), &ours))
+        identify_open(&self.file()).map_or(true, |ours| is_in_place(&self.dir.join(FILE_NAME), ours))
     }
 
     /// Locks the directory again after the user deleted only the lock's file. Returns `false` if another node was faster.
@@ -122,14 +123,6 @@ fn open_locked(dir: &Path) -> Result<File, LockError> {
     Ok(file)
 }
 
-fn create_private_dir(dir: &Path) -> io::Result<()> {
-    let mut builder = fs::DirBuilder::new();
-    builder.recursive(true);
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.create(dir)
-}
-
 fn read_pid(file: &mut File) -> Option<u32> {
     let mut text = String::new();
     file.take(16).read_to_string(&mut text).ok()?;
@@ -145,6 +138,8 @@ fn write_pid(file: &mut File) -> io::Result<()> {
 
 #[cfg(test)]
 mod unit_tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

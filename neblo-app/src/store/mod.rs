@@ -9,16 +9,19 @@ mod schema;
 mod settings;
 
 use std::{
-    fs, io,
+    io,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
+use neblo_platform::{
+    file_id::{Id, identify, identify_open},
+    paths::{decode_path, encode_path},
+    rights::create_private_options,
+};
 use parking_lot::{Mutex, MutexGuard};
 use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, Transaction, TransactionBehavior, types::FromSql};
-
-use crate::content::is_same_file;
 
 pub use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
 pub(crate) use lock::is_locked;
@@ -108,7 +111,7 @@ pub struct Store {
 struct Shared {
     path: PathBuf,
     /// The file at this path when it was opened.
-    file: fs::Metadata,
+    file: Id,
     connection: Mutex<Connection>,
 }
 
@@ -140,7 +143,7 @@ impl Store {
     /// Whether the open database is still the one in the data directory. The user may have deleted it, or restored an
     /// older one.
     pub(crate) fn is_in_place(&self) -> bool {
-        is_in_place(&self.shared.path, &self.shared.file)
+        is_in_place(&self.shared.path, self.shared.file)
     }
 
     fn connection(&self) -> MutexGuard<'_, Connection> {
@@ -230,18 +233,14 @@ fn is_full(path: &Path) -> bool {
 }
 
 /// Creates the file readable only by its owner, because it holds the keys of publications.
-fn create_private(path: &Path) -> io::Result<fs::Metadata> {
-    let mut options = fs::OpenOptions::new();
-    options.read(true).write(true).create(true).truncate(false);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.open(path)?.metadata()
+fn create_private(path: &Path) -> io::Result<Id> {
+    identify_open(&create_private_options().read(true).write(true).open(path)?)
 }
 
 /// Whether the open file `ours` is still the one at `path`. It counts as such if the system does not tell.
-fn is_in_place(path: &Path, ours: &fs::Metadata) -> bool {
-    match fs::metadata(path) {
-        Ok(found) => is_same_file(&found, ours),
+fn is_in_place(path: &Path, ours: Id) -> bool {
+    match identify(path) {
+        Ok(found) => found == ours,
         Err(error) => !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory),
     }
 }
@@ -250,27 +249,6 @@ fn is_in_place(path: &Path, ours: &fs::Metadata) -> bool {
 fn unix_now() -> i64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO);
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
-}
-
-/// The exact bytes of a path.
-#[cfg(unix)]
-fn path_bytes(path: &Path) -> Vec<u8> {
-    std::os::unix::ffi::OsStrExt::as_bytes(path.as_os_str()).to_vec()
-}
-
-#[cfg(unix)]
-fn path_from(bytes: &[u8]) -> PathBuf {
-    PathBuf::from(<std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(bytes))
-}
-
-#[cfg(not(unix))]
-fn path_bytes(path: &Path) -> Vec<u8> {
-    path.to_string_lossy().into_owned().into_bytes()
-}
-
-#[cfg(not(unix))]
-fn path_from(bytes: &[u8]) -> PathBuf {
-    PathBuf::from(String::from_utf8_lossy(bytes).into_owned())
 }
 
 #[cfg(test)]

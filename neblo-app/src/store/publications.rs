@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, OptionalExtension, Params, Row, params};
 
-use super::{Store, StoreError, path_bytes, path_from, unix_now};
+use super::{Store, StoreError, decode_path, encode_path, unix_now};
 use crate::{
     cbor,
     content::{Attributes, Fingerprint, MAX_ATTRIBUTES, Root},
@@ -113,7 +113,7 @@ impl Store {
                 params![
                     (publication.row != 0).then_some(publication.row),
                     &publication.metadata.root[..],
-                    path_bytes(&publication.path),
+                    encode_path(&publication.path),
                     publication.fingerprint.mtime_ns,
                     publication.fingerprint.len.cast_signed(),
                     metadata,
@@ -122,7 +122,7 @@ impl Store {
                     if publication.created == 0 { unix_now() } else { publication.created },
                     publication.state.code(),
                     publication.allow_weak,
-                    publication.copy.as_deref().map(path_bytes),
+                    publication.copy.as_deref().map(encode_path),
                 ],
             )?;
             let row = tx.last_insert_rowid();
@@ -134,7 +134,7 @@ impl Store {
                 insert.execute(params![
                     row,
                     entry.name,
-                    path_bytes(&entry.path),
+                    encode_path(&entry.path),
                     &entry.root[..],
                     entry.fingerprint.len.cast_signed(),
                     entry.fingerprint.mtime_ns,
@@ -151,7 +151,7 @@ impl Store {
             tx.execute("UPDATE publications SET copy = NULL WHERE id = ?", [row])?;
             copy.optional()
         })?;
-        Ok(taken.flatten().map(|path| path_from(&path)))
+        Ok(taken.flatten().map(|path| decode_path(&path)))
     }
 
     /// All publications, oldest first.
@@ -171,7 +171,7 @@ impl Store {
 
     /// All publications that are read from a path, oldest first.
     pub fn publications_at(&self, path: &Path) -> Result<Vec<Publication>, StoreError> {
-        self.select_publications("WHERE path = ?", [path_bytes(path)])
+        self.select_publications("WHERE path = ?", [encode_path(path)])
     }
 
     /// Reads the publications that meet an SQL condition, oldest first.
@@ -322,8 +322,8 @@ impl Store {
         Ok(Publication {
             row: columns.row,
             metadata: Metadata::decode(&columns.metadata).map_err(|_| damaged())?,
-            path: path_from(&columns.path),
-            copy: columns.copy.as_deref().map(path_from),
+            path: decode_path(&columns.path),
+            copy: columns.copy.as_deref().map(decode_path),
             fingerprint: columns.fingerprint,
             secret_key: columns.secret_key,
             expiry_day: columns.expiry_day,
@@ -370,7 +370,7 @@ fn read_columns(row: &Row<'_>) -> rusqlite::Result<Columns> {
 fn read_entry(row: &Row<'_>) -> rusqlite::Result<Entry> {
     Ok(Entry {
         name: row.get(0)?,
-        path: path_from(&row.get::<_, Vec<u8>>(1)?),
+        path: decode_path(&row.get::<_, Vec<u8>>(1)?),
         root: row.get(2)?,
         fingerprint: Fingerprint { len: row.get::<_, i64>(3)?.cast_unsigned(), mtime_ns: row.get(4)? },
     })

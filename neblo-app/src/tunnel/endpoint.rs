@@ -1,12 +1,12 @@
 //! Local addresses at both ends of a tunnel.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io, str::FromStr};
 
+use neblo_platform::socket;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio::net::{TcpListener, TcpStream};
 
 use crate::problem::Problem;
 
@@ -17,7 +17,7 @@ pub enum Endpoint {
     Localhost(u16),
     /// A TCP port at one address.
     Tcp(SocketAddr),
-    /// A Unix socket.
+    /// A Unix socket. On Windows it is a named pipe, which only NEBLO can use.
     Unix(PathBuf),
 }
 
@@ -46,7 +46,7 @@ impl FromStr for Endpoint {
     type Err = EndpointError;
 
     fn from_str(text: &str) -> Result<Self, EndpointError> {
-        if let Some(path) = text.strip_prefix("unix:").filter(|path| path.starts_with('/')) {
+        if let Some(path) = text.strip_prefix("unix:").filter(|path| Path::new(path).is_absolute()) {
             return Ok(Self::Unix(path.into()));
         }
         // A browser shows the address as `http://localhost:8080/`.
@@ -73,7 +73,7 @@ impl LocalStream for TcpStream {
     }
 }
 
-impl LocalStream for UnixStream {
+impl LocalStream for socket::Stream {
     /// A Unix socket cannot show a break.
     fn reset(&self) {}
 }
@@ -117,7 +117,7 @@ impl Endpoint {
                 Err(refused) => prepare(TcpStream::connect((Ipv6Addr::LOCALHOST, *port)).await.map_err(|_| refused)?),
             },
             Self::Tcp(address) => prepare(TcpStream::connect(address).await?),
-            Self::Unix(path) => Ok(Box::new(UnixStream::connect(path).await?)),
+            Self::Unix(path) => Ok(Box::new(socket::Stream::connect(path).await?)),
         }
     }
 
@@ -135,20 +135,14 @@ impl Endpoint {
 }
 
 /// Opens a Unix socket. It replaces one that a crashed program left behind.
-async fn bind_socket(path: &Path) -> io::Result<UnixListener> {
-    match UnixListener::bind(path) {
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse && is_abandoned(path).await => {
+async fn bind_socket(path: &Path) -> io::Result<socket::Listener> {
+    match socket::Listener::bind(path) {
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse && socket::is_abandoned(path).await => {
             fs::remove_file(path)?;
-            UnixListener::bind(path)
+            socket::Listener::bind(path)
         }
         bound => bound,
     }
-}
-
-/// Returns whether `path` is a socket at which nobody listens.
-async fn is_abandoned(path: &Path) -> bool {
-    fs::symlink_metadata(path).is_ok_and(|found| found.file_type().is_socket())
-        && UnixStream::connect(path).await.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
 /// Listens at an endpoint.
@@ -157,7 +151,7 @@ pub enum Listener {
     /// At a TCP port.
     Tcp(TcpListener),
     /// At a Unix socket. Dropping this removes its file.
-    Unix(UnixListener, PathBuf),
+    Unix(socket::Listener, PathBuf),
 }
 
 impl Listener {

@@ -26,6 +26,17 @@ impl Drive {
         drive.mount().then_some(drive)
     }
 
+    /// A USB stick with exFAT. `None` if the machine has no driver for it, or does not allow to mount it.
+    fn plug_in_stick(net: &Net) -> Option<Self> {
+        let stick = Self { folder: net.path("stick-image"), at: net.path("stick") };
+        fs::File::create(&stick.folder).unwrap().set_len(16 * MIB).unwrap();
+        fs::create_dir(&stick.at).unwrap();
+        let works = |command: &mut Command| command.output().is_ok_and(|output| output.status.success());
+        let is_mounted = works(Command::new("mkfs.exfat").arg(&stick.folder))
+            && works(Command::new("mount").args(["-t", "exfat-fuse", "-o", "loop"]).args([&stick.folder, &stick.at]));
+        is_mounted.then_some(stick)
+    }
+
     fn mount(&self) -> bool {
         let mounted = Command::new("mount").arg("--bind").args([&self.folder, &self.at]).output();
         mounted.is_ok_and(|mounted| mounted.status.success())
@@ -185,4 +196,39 @@ fn a_network_drive_that_is_off_stops_only_its_own_files() {
         let listed = node.run(&["list", "--json"]).expect(0).json();
         listed.iter().all(|it| it["state"] == "offered").then_some(())
     });
+}
+
+#[test]
+fn names_that_a_stick_cannot_have_become_others_there_and_nowhere_else() {
+    let net = Net::with_config(5, 12, CONFIG);
+    let Some(stick) = Drive::plug_in_stick(&net) else { return eprintln!("SKIPPED: it needs root and exfat-fuse") };
+    net.wait_ready(SOON);
+    let names = [
+        ("12:30", "12_30 (2)"),
+        ("12_30", "12_30"),
+        ("NUL.txt", "_NUL.txt"),
+        ("a./b", "a_/b"),
+        ("c", "c"),
+        ("c ", "c_"),
+    ];
+    let (source, home) = (net.path("odd"), net.path("home"));
+    fs::create_dir_all(source.join("a.")).unwrap();
+    for (name, _) in names {
+        fs::write(source.join(name), name).unwrap();
+    }
+    let link = net.nodes[1].publish(&source, &[]);
+    let get = |link: &str, to: &Path| net.nodes[2].run(&["get", link, "-o", to.to_str().unwrap()]).expect(0).stderr;
+    assert_eq!(get(&link, &stick.at).matches("some names are not safe").count(), 1);
+    assert!(!get(&link, &home).contains("not safe"));
+    let copy = stick.at.join("odd");
+    for (name, on_stick) in names {
+        assert_eq!(fs::read_to_string(copy.join(on_stick)).unwrap(), name);
+        assert_eq!(fs::read_to_string(home.join(name)).unwrap(), name);
+    }
+    net.nodes[2].run(&["verify", copy.to_str().unwrap(), &link]).expect(0);
+    // A second download finds all files, and adds none.
+    get(&link, &stick.at);
+    assert_eq!(fs::read_dir(&copy).unwrap().count(), names.len());
+    assert!(get(&format!("{link}/12:30"), &stick.at).contains(r#""12:30" becomes "12_30""#));
+    assert_eq!(fs::read_to_string(stick.at.join("12_30")).unwrap(), "12:30");
 }

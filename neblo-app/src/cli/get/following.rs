@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use neblo_platform::signals::Signals;
 use tokio::time::sleep;
 
 use super::Get;
@@ -10,7 +11,6 @@ use crate::{
     cli::{Env, wanted::find_latest},
     codes::follow::FollowLink,
     problem::{Code, Problem},
-    signals::Signals,
 };
 
 /// The pause between two looks begins here after each change, because more changes often follow.

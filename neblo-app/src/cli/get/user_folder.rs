@@ -4,15 +4,22 @@
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::ops::ControlFlow;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::Access;
+use neblo_platform::{
+    attributes::mark_as_downloaded,
+    disks::open_folder,
+    durable::sync,
+    paths::ends_in_separator,
+    rename::{rename_new, rename_over},
+    rights::{check_writable, use_usual_rights},
+};
 use tempfile::{Builder, NamedTempFile};
 
 use crate::{
     api::{FileId, UserFolder},
-    content::{Root, rename_new, rename_over, through_links, verify_file},
+    content::{Root, through_links, verify_file},
+    names::windows::join_name,
     problem::Problem,
 };
 
@@ -31,16 +38,15 @@ pub(super) struct Destination {
 impl Destination {
     /// Looks at the place that the user named. Blocks on the disk.
     pub(super) fn look(into: &Path) -> Result<Self, Problem> {
-        let is_folder = into.as_os_str().as_encoded_bytes().ends_with(b"/") || into.is_dir();
+        let is_folder = ends_in_separator(into) || into.is_dir();
         let path = if is_folder { into.to_owned() } else { through_links(into) };
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
         let folder = if is_folder { path.clone() } else { parent.unwrap_or(Path::new(".")).to_owned() };
-        let open = File::open(&folder).ok();
+        let open = open_folder(&folder).ok();
         let seen = match fs::metadata(&folder) {
-            Ok(found) if found.is_dir() => Some(UserFolder {
-                id: FileId::of(&found),
-                is_writable: rustix::fs::access(&folder, Access::WRITE_OK | Access::EXEC_OK).is_ok(),
-            }),
+            Ok(found) if found.is_dir() => {
+                FileId::of(&folder).ok().map(|id| UserFolder { id, is_writable: check_writable(&folder).is_ok() })
+            }
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Err(Problem::usage(format!("the folder {} does not exist", folder.display()))
                     .hint("create it, or choose another with -o"));
@@ -58,14 +64,13 @@ impl Destination {
 
     /// The path of the file, whose publisher calls it `name`.
     pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.name.clone().unwrap_or_else(|| self.folder.join(name))
+        self.name.clone().unwrap_or_else(|| join_name(&self.folder, name))
     }
 
     /// Creates a file for the data. It is deleted unless it gets its name. Blocks on the disk.
     pub(super) fn create_file(&self) -> Result<NamedTempFile, Problem> {
         let mut builder = Builder::new();
-        // The system removes the rights that the user does not want to give.
-        builder.prefix(".").suffix(".neblo-part").permissions(fs::Permissions::from_mode(0o666));
+        use_usual_rights(builder.prefix(".").suffix(".neblo-part"));
         builder.tempfile_in(&self.folder).map_err(|error| {
             Problem::failed(format!("cannot write to the folder {}: {error}", self.folder.display()))
                 .hint("choose another with -o, or allow writing")
@@ -95,15 +100,16 @@ pub(super) fn is_there(path: &Path, root: &Root, overwrite: bool) -> Result<bool
 /// Gives a complete file its name. Blocks on the disk.
 pub(super) fn finish(file: NamedTempFile, path: &Path, overwrite: bool) -> Result<(), Problem> {
     let place = || -> io::Result<()> {
-        file.as_file().sync_all()?;
-        let temporary = file.into_temp_path();
+        let _not_on_every_disk = mark_as_downloaded(file.as_file(), file.path());
+        sync(file.as_file())?;
+        let mut temporary = file.into_temp_path();
         if overwrite && path.exists() {
             rename_over(&temporary, path)?
         } else {
             rename_new(&temporary, path)?
         }
         // It has another name now.
-        temporary.keep()?;
+        temporary.disable_cleanup(true);
         Ok(())
     };
     place().map_err(|error| {

@@ -2,10 +2,10 @@
 //! another file under the same name. Also writes to folders that the node cannot see.
 
 use std::fs;
-use std::os::fd::AsFd;
 use std::path::Path;
 
 use data_encoding::BASE64;
+use neblo_platform::{paths::is_special, stdio};
 use tempfile::NamedTempFile;
 use tokio::fs::File;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
@@ -39,7 +39,7 @@ impl Writer {
                 .hint("leave out --json, or write the file elsewhere with -o"));
         }
         let (name, opened) = if is_stdout {
-            (STDOUT.to_owned(), std::io::stdout().as_fd().try_clone_to_owned().map(|it| File::from_std(it.into())))
+            (STDOUT.to_owned(), stdio::open(&std::io::stdout()).map(File::from_std))
         } else {
             // The shell may have opened the file with `>>`, so append to it. A pipe opens only once it has a reader.
             let is_file = fs::metadata(place).is_ok_and(|found| found.is_file());
@@ -75,28 +75,6 @@ impl Writer {
         let written = async { self.writer.write_all(&bytes).await.and(self.writer.flush().await) };
         check_write(written.await, &self.name)
     }
-}
-
-/// Whether `place` is neither a file nor a folder, or names an open file of this process, such as `/dev/fd/63`.
-fn is_special(place: &Path) -> bool {
-    let is_other = fs::metadata(place).is_ok_and(|found| !found.is_file() && !found.is_dir());
-    is_other || is_own(place)
-}
-
-/// Whether the path leads to an open file of this process.
-fn is_own(place: &Path) -> bool {
-    let mut place = place.to_owned();
-    // Linux follows this many, too.
-    for _ in 0..40 {
-        let folder = place.parent().and_then(|folder| fs::canonicalize(folder).ok());
-        if folder.as_ref().is_some_and(|folder| folder.starts_with("/proc") || folder.starts_with("/dev/fd")) {
-            return true;
-        }
-        let Ok(target) = fs::read_link(&place) else { return false };
-        // `join` discards the folder if the target is absolute.
-        place = folder.unwrap_or_default().join(target);
-    }
-    false
 }
 
 #[cfg(test)]

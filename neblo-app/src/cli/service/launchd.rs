@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::{Manager, Step, Unit};
 
-pub(super) const MANAGER: Manager = Manager { file, text, install, remove };
+pub(super) const MANAGER: Manager = Manager { when: "when you log in", file, text, install, remove };
 
 fn label(unit: &Unit) -> String {
     if unit.is_default { "neblo.node".to_owned() } else { format!("neblo.node.{}", unit.network) }

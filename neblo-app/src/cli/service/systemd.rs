@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::{Manager, Step, Unit};
 
-pub(super) const MANAGER: Manager = Manager { file, text, install, remove };
+pub(super) const MANAGER: Manager = Manager { when: "with the computer", file, text, install, remove };
 
 /// The unit that packages install. The unit of a node differs only in its command.
 const PACKAGED: &str = include_str!("../../../packaging/neblo.service");

@@ -188,9 +188,9 @@ fn a_locked_file_is_never_opened_again() {
 #[test]
 fn a_length_that_the_disk_cannot_take_is_refused_without_writing() {
     let file = tempfile::tempfile().unwrap();
-    check_length(&file, 5 << 30).unwrap();
+    check_length(&file, &std::env::temp_dir(), 5 << 30).unwrap();
     // Some file systems take any length.
-    if let Err(error) = check_length(&file, MAX_CONTENT_LEN) {
+    if let Err(error) = check_length(&file, &std::env::temp_dir(), MAX_CONTENT_LEN) {
         assert_eq!(error.kind(), io::ErrorKind::FileTooLarge);
     }
     assert_eq!(file.metadata().unwrap().len(), 0);

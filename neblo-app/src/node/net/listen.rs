@@ -1,12 +1,13 @@
 //! Opens the listeners of a node.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::StreamExt;
 use libp2p::{Multiaddr, Swarm, core::transport::ListenerId, multiaddr::Protocol, swarm::SwarmEvent};
 use neblo_behaviour::swarm::address::{ip, is_v6};
-use socket2::{Domain, Socket, Type};
+use neblo_platform::ports::{self, find_error_kind};
 
 use super::{
     Net,
@@ -74,16 +75,17 @@ pub(super) async fn listen(
     }
 }
 
-/// Whether another program listens there.
+/// Whether another program has a port that the node once had. Windows also keeps changing ranges of ports for itself.
 fn is_taken(error: &str) -> bool {
-    error.contains("in use")
+    matches!(find_error_kind(error), Some(ErrorKind::AddrInUse | ErrorKind::PermissionDenied))
 }
 
 /// Suggests what to do if the system refuses an address.
 fn next_step(error: &str) -> &'static str {
-    if error.contains("assign requested address") {
+    let kind = find_error_kind(error);
+    if kind == Some(ErrorKind::AddrNotAvailable) {
         "this machine has no such address: leave out --listen, and name a router's address with --announce"
-    } else if error.contains("denied") {
+    } else if kind == Some(ErrorKind::PermissionDenied) {
         "choose a port above 1023: the system keeps the others for its administrator"
     } else {
         "stop the program that has this port, or listen elsewhere: --listen /ip4/0.0.0.0/tcp/0 takes a free port"
@@ -137,16 +139,7 @@ async fn listen_on(
 /// The system would then let two nodes of one user share the port, and split the connections between them.
 fn check_free(address: &Multiaddr) -> std::io::Result<()> {
     let (Some(ip), Some(Protocol::Tcp(port @ 1..))) = (ip(address), address.iter().nth(1)) else { return Ok(()) };
-    let at = SocketAddr::new(ip, port);
-    let socket = Socket::new(Domain::for_address(at), Type::STREAM, None)?;
-    if at.is_ipv6() {
-        // This node may listen on the same port over IPv4.
-        socket.set_only_v6(true)?;
-    }
-    // Recently closed connections must not block the port.
-    socket.set_reuse_address(true)?;
-    socket.bind(&at.into())?;
-    socket.listen(1)
+    ports::check_free(SocketAddr::new(ip, port))
 }
 
 fn find_port(address: &Multiaddr) -> Option<u16> {

@@ -1,16 +1,16 @@
 //! Recognises the folder of a download or a publication. After a restart, its drive may not be mounted yet, or another
 //! drive may have its path.
 
-use std::fs::{self, Metadata};
+use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
+use neblo_platform::{
+    disks::{find_disk_id, is_mount_point},
+    file_id::identify,
+};
 use serde::{Deserialize, Serialize};
-
-/// Linux lists the disks here by the ids of their file systems.
-const DISKS: &str = "/dev/disk/by-uuid";
 
 /// Tells a folder from others that may have its path at another time.
 ///
@@ -36,8 +36,8 @@ impl Place {
         let found = fs::metadata(&real)?;
         let created = found.created().ok().and_then(|created| created.duration_since(UNIX_EPOCH).ok());
         Ok(Self {
-            disk: find_disk(&found),
-            inode: found.ino(),
+            disk: find_disk_id(&real),
+            inode: identify(&real)?.1,
             created: created.map(|since| since.as_secs()),
             mounts: real.ancestors().filter(|folder| is_mount_point(folder)).count(),
             part: None,
@@ -51,7 +51,7 @@ impl Place {
 
     /// Adds the part file of a download.
     pub(super) fn with_part(self, part: &Path) -> Self {
-        Self { part: fs::metadata(part).ok().map(|found| found.ino()), ..self }
+        Self { part: identify(part).ok().map(|(_, inode)| inode), ..self }
     }
 
     /// Whether both are the same folder, or at least on the same disk. USB sticks give their folders new numbers each time.
@@ -69,43 +69,15 @@ impl Place {
     }
 }
 
-/// The id of the file system on which a file is.
-fn find_disk(found: &Metadata) -> Option<String> {
-    let mut disks = fs::read_dir(DISKS).ok()?.filter_map(Result::ok);
-    let disk = disks.find(|disk| fs::metadata(disk.path()).is_ok_and(|disk| disk.rdev() == found.dev()))?;
-    disk.file_name().into_string().ok()
-}
-
-/// Whether a file system is mounted at `folder`.
-fn is_mount_point(folder: &Path) -> bool {
-    let Some(parent) = folder.parent() else { return true };
-    let is_other_device = || {
-        let device = |path: &Path| fs::metadata(path).map(|found| found.dev());
-        matches!((device(folder), device(parent)), (Ok(one), Ok(other)) if one != other)
-    };
-    is_mount_root(folder).unwrap_or_else(is_other_device)
-}
-
-/// The answer of the system, which knows folders mounted from the same disk too. `None` before Linux 5.8.
-#[cfg(target_os = "linux")]
-fn is_mount_root(folder: &Path) -> Option<bool> {
-    use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
-    let found = statx(CWD, folder, AtFlags::empty(), StatxFlags::TYPE).ok()?;
-    let is_known = found.stx_attributes_mask.contains(StatxAttributes::MOUNT_ROOT);
-    is_known.then(|| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn is_mount_root(_: &Path) -> Option<bool> {
-    None
-}
-
 /// Explains why a published source is gone, if its drive is.
 pub(super) fn explain_lost(path: &Path, before: Option<&Place>) -> Option<String> {
     let before = before?;
-    let folder = path.ancestors().find(|folder| folder.is_dir())?;
-    let now = Place::of(folder).ok()?;
-    (now.mounts < before.mounts).then(|| "its drive is not there".to_owned())
+    let is_lost = match path.ancestors().find(|folder| folder.is_dir()) {
+        Some(folder) => Place::of(folder).ok()?.mounts < before.mounts,
+        // On Windows, the letter of a drive goes with it.
+        None => true,
+    };
+    is_lost.then(|| "its drive is not there".to_owned())
 }
 
 pub(super) fn is_empty_folder(path: &Path) -> bool {

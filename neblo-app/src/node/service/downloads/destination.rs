@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::{fs::Access, io::Errno};
+use neblo_platform::{paths::ends_in_separator, rights::check_writable};
 
 use super::request::DownloadRequest;
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
         CollectionError, Extras, Manifest, ManifestEntry, PartError, PartFile, Reason, empty_root, part_file,
         part_folder, through_links, verify_file,
     },
-    names::is_hidden,
+    names::{is_hidden, windows::join_name},
     node::service::place::is_empty_folder,
     problem::Problem,
     store::Download,
@@ -34,15 +34,17 @@ pub(super) fn choose_destination(output: &str, name: &str, hidden: bool) -> Resu
     if !path.is_absolute() {
         return Err(Problem::usage("the node needs an absolute path"));
     }
-    if !output.ends_with('/') && !path.is_dir() {
-        return Ok(through_links(path));
+    if !ends_in_separator(path) && !path.is_dir() {
+        // The page makes such a path from the publisher's name.
+        let named = path.parent().zip(path.file_name().and_then(|name| name.to_str()));
+        return Ok(through_links(&named.map_or_else(|| path.to_owned(), |(folder, name)| join_name(folder, name))));
     }
     // Programs trust hidden files: shells run `.bash_profile`, and `.ssh` lets others log in.
     if is_hidden(name) && !hidden {
         return Err(Problem::usage(format!("the publisher named it {name}, which would be a hidden file in {output}"))
             .hint("choose a name yourself with -o NAME, or accept this one with --hidden"));
     }
-    Ok(through_links(&path.join(name)))
+    Ok(through_links(&join_name(path, name)))
 }
 
 /// A folder, as the node sees it in comparison with the user.
@@ -59,14 +61,10 @@ pub(super) enum View {
 /// Compares the folder above `destination` with the one that the user sees there. Blocks on the disk.
 pub(super) fn compare_views(destination: &Path, seen: &UserFolder) -> View {
     let folder = destination.parent().unwrap_or(destination);
-    if fs::metadata(folder).map_or(true, |found| FileId::of(&found) != seen.id) {
+    if FileId::of(folder).ok() != Some(seen.id) {
         return View::Other;
     }
-    let refused = rustix::fs::access(folder, Access::WRITE_OK | Access::EXEC_OK);
-    match refused {
-        Err(Errno::ACCESS | Errno::ROFS) if seen.is_writable => View::ReadOnly,
-        _ => View::Shared,
-    }
+    if seen.is_writable && check_writable(folder).is_err() { View::ReadOnly } else { View::Shared }
 }
 
 /// Path of the partial data.
@@ -164,10 +162,7 @@ fn check_folder(folder: &Path, missing: &io::Error) -> Result<(), Problem> {
         }
     }
     // Otherwise the download of a folder would first wait for its publisher.
-    match rustix::fs::access(folder, Access::WRITE_OK | Access::EXEC_OK) {
-        Err(error @ (Errno::ACCESS | Errno::ROFS)) => refuse(&error.into()),
-        _ => Ok(()),
-    }
+    check_writable(folder).or_else(|error| refuse(&error))
 }
 
 /// Removes the empty folders of a download.

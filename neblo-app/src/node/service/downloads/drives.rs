@@ -2,18 +2,20 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use rustix::fs::{Mode, OFlags};
+use neblo_platform::{
+    disks::{find_covered, open_folder},
+    file_id::{identify, leads_to},
+};
 use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{destination::find_size, progress::DownloadProgress, request::DownloadRequest};
 use crate::{
     codes::link::Kind,
-    content::{Root, is_same_file, list_parts},
+    content::{Root, list_parts},
     disks::Disk,
     node::service::{Service, failure::cancelled, place::Place},
     problem::{Code, Problem},
@@ -21,12 +23,6 @@ use crate::{
 
 /// Interval at which a download looks for its drive. Tuned by hand: looking costs little.
 const WAIT_FOR_DRIVE: Duration = Duration::from_secs(2);
-
-/// Opens a folder to identify it, without a right to read it.
-#[cfg(target_os = "linux")]
-const IDENTIFY: OFlags = OFlags::PATH;
-#[cfg(not(target_os = "linux"))]
-const IDENTIFY: OFlags = OFlags::RDONLY;
 
 /// The open folder of a download. It notices when its path leads to another one.
 #[derive(Debug)]
@@ -41,10 +37,7 @@ impl OpenFolder {
     /// Opens the folder above `destination`, which is on this disk. Blocks on it.
     pub(super) fn above(destination: &Path, disk: Disk) -> io::Result<Self> {
         let path = destination.parent().unwrap_or(destination).to_owned();
-        // The user may write to the folder without reading it.
-        let flags = OFlags::DIRECTORY | OFlags::CLOEXEC | IDENTIFY;
-        let folder = rustix::fs::open(&path, flags, Mode::empty())?;
-        Ok(Self { path, disk, folder: folder.into() })
+        Ok(Self { folder: open_folder(&path)?, path, disk })
     }
 
     /// Runs `work`, which uses files in it, on a thread that may block. Fails if their drive does not answer.
@@ -57,15 +50,12 @@ impl OpenFolder {
 
     /// Whether its path still leads to it.
     pub(super) fn is_in_place(&self) -> bool {
-        let ours = self.folder.metadata();
-        fs::metadata(&self.path).is_ok_and(|found| ours.is_ok_and(|ours| is_same_file(&found, &ours)))
+        leads_to(&self.path, &self.folder)
     }
 
     /// Deletes the partial data of a download after a drive was mounted over it. Only Linux gives a way to it.
     pub(super) fn discard_covered(&self, download: &DownloadRequest) {
-        use std::os::fd::AsRawFd;
-        let folder = Path::new("/proc/self/fd").join(self.folder.as_raw_fd().to_string());
-        let Some(name) = download.destination.file_name() else { return };
+        let (Some(folder), Some(name)) = (find_covered(&self.folder), download.destination.file_name()) else { return };
         for part in list_parts(&folder.join(name), &download.link.root) {
             let removed = if part.is_dir() { fs::remove_dir_all(&part) } else { fs::remove_file(&part) };
             if let Err(error) = removed {
@@ -188,7 +178,7 @@ fn is_complete(download: &DownloadRequest, before: Option<&Place>) -> bool {
     // The user may have edited the file since.
     let is_renamed = || {
         let part = before.and_then(|before| before.part);
-        part.is_some() && fs::metadata(path).is_ok_and(|found| found.is_file() && Some(found.ino()) == part)
+        path.is_file() && identify(path).is_ok_and(|(_, inode)| Some(inode) == part)
     };
     link.kind == Kind::File && is_renamed() || find_size(link, path).is_some()
 }
@@ -253,7 +243,7 @@ mod tests {
         assert!(!folder.is_in_place());
         fs::create_dir(&here).unwrap();
         assert!(!folder.is_in_place());
-        if cfg!(target_os = "linux") {
+        if find_covered(&folder.folder).is_some() {
             folder.discard_covered(&download(&here.join("a"), true));
             assert_eq!(fs::read_dir(&away).unwrap().count(), 0);
         }

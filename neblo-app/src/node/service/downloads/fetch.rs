@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_platform::umask::apply_umask;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +23,6 @@ use crate::{
     node::service::{Service, failure::cancelled, place::Place},
     problem::{Code, Problem},
     transfer::{FetchError, FetchOptions, Fetcher},
-    umask::apply_umask,
     units::human,
 };
 

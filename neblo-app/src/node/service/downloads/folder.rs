@@ -11,6 +11,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_platform::{
+    disks::has_windows_names,
+    umask::{apply_umask, apply_umask_to_all},
+};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -29,7 +33,6 @@ use crate::{
     node::service::{Service, run_blocking},
     problem::{Code, Problem},
     transfer::{FetchError, Fetcher, Progress, Status, fetch_with_attributes},
-    umask::{apply_umask, apply_umask_to_all},
 };
 
 /// Time to find another publisher for a refused file.
@@ -70,8 +73,10 @@ impl Service {
         progress: &watch::Sender<DownloadProgress>,
         cancel: &CancellationToken,
     ) -> Result<PathBuf, FetchFailure> {
+        let folder = staging.parent().unwrap_or(staging).to_owned();
+        let adapts_names = above.run(move || Ok(has_windows_names(&folder))).await?;
         let Choice { items, empty_folders, folders, .. } =
-            self.choose_files(fetcher, download, progress, cancel).await?;
+            self.choose_files(fetcher, download, adapts_names, progress, cancel).await?;
         let all = items.len();
         let total = items.iter().map(|item| item.entry.len).sum();
         self.set_total(total, all.saturating_add(folders), staging, progress).await?;
@@ -142,11 +147,13 @@ impl Service {
         }
     }
 
-    /// Fetches the list of files, and chooses the files to fetch. The user learns which hidden ones are left out.
+    /// Fetches the list of files, and chooses the files to fetch. The user learns which hidden ones are left out, and which get
+    /// other names.
     async fn choose_files(
         &self,
         fetcher: &mut Fetcher<Publishers>,
         download: &DownloadRequest,
+        adapts_names: bool,
         progress: &watch::Sender<DownloadProgress>,
         cancel: &CancellationToken,
     ) -> Result<Choice, FetchFailure> {
@@ -163,7 +170,7 @@ impl Service {
             if let Err(error) = service.0.offers.outboards.save_manifest(&list) {
                 tracing::debug!(target: "neblo", %error, "cannot save the list of a folder's files");
             }
-            read_list(list, &attributes, hidden)
+            read_list(list, &attributes, hidden, adapts_names)
         })
         .await?;
         drop(publishing);
@@ -173,6 +180,9 @@ impl Service {
                 return Err(Problem::usage(left_out).hint(hint).into());
             }
             progress.send_modify(|progress| progress.warnings.push(format!("{left_out}; {hint}")));
+        }
+        if let Some(renamed) = &chosen.renamed {
+            progress.send_modify(|progress| progress.warnings.push(renamed.clone()));
         }
         Ok(chosen)
     }

@@ -20,6 +20,7 @@ use crate::{
         link::{Inside, Kind, Link, Target, Wanted},
     },
     content::Root,
+    names::windows::{adapt_name, describe_change, explain_renaming},
     node::service::Service,
     problem::{Code, Problem},
     store::Store,
@@ -111,6 +112,9 @@ impl Service {
             self.check_nodes("fetch", download.allow_weak).await?;
         }
         self.send_warning(&events).await?;
+        if let Some(message) = describe_new_name(&download) {
+            let _reader_gone = events.send(GetEvent::Warning { message }).await;
+        }
         for message in self.describe_other_versions(download.link.root, &download.destination).await? {
             let _reader_gone = events.send(GetEvent::Warning { message }).await;
         }
@@ -206,6 +210,12 @@ impl Service {
                 .hint("check the root; its publisher may come back: try again later")),
         }
     }
+}
+
+/// Tells the user if the disk cannot have the publisher's name.
+fn describe_new_name(download: &DownloadRequest) -> Option<String> {
+    let (old, new) = (&download.link.name, download.destination.file_name()?.to_str()?);
+    (old != new && adapt_name(old) == new).then(|| explain_renaming(&describe_change(old, new)))
 }
 
 /// Waits for `looking`. If it takes long, the command learns which drive it waits for.

@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures::{Stream, StreamExt};
+use neblo_platform::{disks::has_windows_names, paths::allow_long};
 use parking_lot::Mutex;
 
 use crate::{
     content::{sync, write_sparse},
+    names::windows::{adapt_name, is_storable},
     node::service::run_blocking,
     problem::{Code, Problem},
 };
@@ -24,6 +26,7 @@ const DRAFT_LIFETIME: Duration = Duration::from_secs(86_400);
 #[derive(Debug)]
 pub(super) struct Copies {
     dir: PathBuf,
+    has_windows_names: bool,
     /// Copies that are not published yet, with the times when they began. Each lies in a folder of its own.
     drafts: Mutex<BTreeMap<u32, (PathBuf, Instant)>>,
 }
@@ -32,7 +35,7 @@ impl Copies {
     pub(super) fn open(data_dir: &Path) -> Result<Self, Problem> {
         let dir = data_dir.join("copies");
         fs::create_dir_all(&dir).map_err(|error| failed(&dir, &error))?;
-        Ok(Self { dir, drafts: Mutex::default() })
+        Ok(Self { has_windows_names: has_windows_names(&dir), dir, drafts: Mutex::default() })
     }
 
     /// Whether `path` is a copy, not a file of the user.
@@ -40,9 +43,15 @@ impl Copies {
         path.starts_with(&self.dir)
     }
 
+    /// Whether a copy can have this name.
+    pub(super) fn can_store(&self, name: &str) -> bool {
+        !self.has_windows_names || is_storable(name)
+    }
+
     /// Chooses the path for a new copy, in a folder of its own.
     pub(super) fn choose_path(&self, name: &str) -> PathBuf {
-        self.dir.join(hex::encode(rand::random::<[u8; 8]>())).join(name)
+        let name = if self.can_store(name) { name.into() } else { adapt_name(name) };
+        self.dir.join(hex::encode(rand::random::<[u8; 8]>())).join(&*name)
     }
 
     pub(super) fn begin_draft(&self, name: &str) -> Result<u32, Problem> {
@@ -96,6 +105,7 @@ impl Copies {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
+        let path = allow_long(&path).map_err(|error| failed(&path, &error))?;
         let file = self.write(path.parent().unwrap_or(&self.dir).to_owned(), bytes).await?;
         run_blocking(move || {
             let dated = modified.map_or(Ok(()), |modified| file.as_file().set_modified(modified));

@@ -40,6 +40,9 @@ impl Service {
     {
         let source = self.0.offers.copies.find_draft(draft)?;
         let (folder, inside) = (source.parent().unwrap_or(&source), Path::new(&file.path));
+        if let Some(name) = file.path.split(['/', '\\']).find(|name| !self.0.offers.copies.can_store(name)) {
+            return Err(Problem::usage(format!("the node's disk does not allow the name {name:?}")).hint("rename it"));
+        }
         let path = folder.join(inside);
         if !inside.components().all(|part| matches!(part, Component::Normal(_))) || !path.starts_with(&source) {
             return Err(Problem::usage(format!("{:?} is not inside this draft", file.path)));

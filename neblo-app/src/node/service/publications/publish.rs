@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::Stream;
+use neblo_platform::{paths::is_process_path, rights::check_readable};
 use parking_lot::Mutex;
-use rustix::{fs::Access, io::Errno};
 use tokio::sync::{RwLockReadGuard, mpsc};
 
 use super::{
@@ -19,7 +19,6 @@ use crate::{
     codes::link::Target,
     content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root, is_partial},
     metadata::Metadata,
-    names::is_process_path,
     node::service::{Service, failure, place::Place},
     problem::{Code, Problem},
     store::{Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
@@ -320,14 +319,13 @@ fn create_metadata(request: ExtendedPublishRequest) -> Result<(Metadata, FileId)
         )),
         None => problem,
     })?;
-    let seen = FileId::of(&found);
+    let seen = FileId::of(path).map_err(|error| Problem::failed(format!("cannot read {}: {error}", path.display())))?;
     // `/dev/fd/5` and the like mean another file in each process.
     if file.map_or_else(|| is_process_path(path), |file| file != seen) {
         return Err(Problem::usage(format!("the node sees another file at {}", path.display()))
             .hint(format!("send it to the node: {}", write_copy_command(path))));
     }
-    let needed = if found.is_dir() { Access::READ_OK | Access::EXEC_OK } else { Access::READ_OK };
-    if file.is_some() && rustix::fs::access(path, needed).is_err_and(|error| error == Errno::ACCESS) {
+    if file.is_some() && check_readable(path).is_err() {
         return Err(Problem::failed(format!("the node may not read {}", path.display()))
             .hint(format!("let it read that path, or send it to the node: {}", write_copy_command(path))));
     }

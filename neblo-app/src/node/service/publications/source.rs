@@ -4,6 +4,8 @@ use std::fs::{self, Metadata};
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use neblo_platform::disks::open_folder;
+
 use crate::{
     api::FileId,
     content::{self, Attributes, ContentError, Extras, Fingerprint, KnownFiles, Outboards, Root},
@@ -98,7 +100,7 @@ impl Source {
         progress: &mut dyn FnMut(u64, u64) -> ControlFlow<()>,
     ) -> Result<Self, Problem> {
         // Some network drives give a folder another inode number when no program has it open.
-        let _open = fs::File::open(path);
+        let _open = open_folder(path);
         let collection = extras.walk(path).map_err(failed)?.with_known(known);
         let (device, inode) = collection.id();
         let sizes = collection.files.iter().filter_map(|(_, file)| Some(fs::metadata(file).ok()?.len()));

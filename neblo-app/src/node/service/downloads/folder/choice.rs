@@ -10,9 +10,11 @@ use std::{
 use super::{Item, contents::decode_list};
 use crate::{
     content::{Attributes, ManifestEntry, consume},
-    names,
+    names::{
+        self, fold,
+        windows::{adapt_paths, describe_change, explain_renaming},
+    },
     problem::Problem,
-    spelling::compose,
 };
 
 /// Most files in one group of small files.
@@ -30,6 +32,8 @@ pub(super) struct Choice {
     pub(super) folders: usize,
     /// Names the hidden files that are left out, for the user.
     pub(super) left_out: Option<String>,
+    /// Names the files that get other names, for the user.
+    pub(super) renamed: Option<String>,
 }
 
 /// The places of items that have the same [folded](fold) path.
@@ -38,18 +42,33 @@ struct Alike {
     last: usize,
 }
 
-/// Reads the list of a folder's files. This takes long for a large folder.
-pub(super) fn read_list(list: Vec<u8>, attributes: &[Attributes], hidden: bool) -> Result<Choice, Problem> {
+/// Reads the list of a folder's files. This takes long for a large folder. `adapts_names` is for a disk with the rules of Windows.
+pub(super) fn read_list(
+    list: Vec<u8>,
+    attributes: &[Attributes],
+    hidden: bool,
+    adapts_names: bool,
+) -> Result<Choice, Problem> {
     let manifest = decode_list(list)?;
     let folders = manifest.folders();
-    let is_wanted = |path: &&String| hidden || !is_hidden(path);
-    let empty_folders = manifest.empty_folders().iter().filter(is_wanted).cloned().collect();
-    let (items, skipped) = choose(manifest.into_files(), attributes, hidden);
+    let mut empty_folders = manifest.empty_folders().to_vec();
+    let mut files = manifest.into_files();
+    let mut changes = Vec::new();
+    if adapts_names {
+        // Only the first ones are shown.
+        let record = |old: &str, new: &str| {
+            changes.push(if changes.len() < NAMED { describe_change(old, new) } else { String::new() })
+        };
+        adapt_paths(files.iter_mut().map(|file| &mut file.path).chain(&mut empty_folders), record);
+    }
+    let renamed = (!changes.is_empty()).then(|| explain_renaming(&list_names(&changes)));
+    empty_folders.retain(|path| hidden || !is_hidden(path));
+    let (items, skipped) = choose(files, attributes, hidden);
     let left_out = (!skipped.is_empty()).then(|| {
         let number = count_files(skipped.len());
         format!("left out {number} that programs may run without asking: {}", list_names(&skipped))
     });
-    Ok(Choice { items, empty_folders, folders, left_out })
+    Ok(Choice { items, empty_folders, folders, left_out, renamed })
 }
 
 /// Returns the files to fetch and the names of skipped hidden files.
@@ -98,14 +117,6 @@ fn find_folders_alike(items: &mut [Item], places: &BTreeMap<u64, Alike>, hasher:
         }
         before = path;
     }
-}
-
-/// The path as some file systems compare it. They ignore case, how accents are encoded, and dots and spaces at
-/// the end of names.
-fn fold(path: &str) -> String {
-    let lower = compose(&path.to_lowercase());
-    let names: Vec<_> = lower.split('/').map(|name| name.trim_end_matches(['.', ' '])).collect();
-    names.join("/")
 }
 
 /// Folders that may be git repositories without being hidden, [folded](fold). Shells often run git in each folder that

@@ -4,12 +4,16 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use neblo_platform::{
+    disks::check_length,
+    durable::{sync_all_below, sync_folder_of},
+    file_id::identify,
+    rename::{rename, rename_new, rename_over},
+};
+
 use super::{super::destination::is_file, Item, Missing};
 use crate::{
-    content::{
-        MAX_SMALL, PartFile, check_length, check_space, consume, is_same_file, is_unsupported, rename_new, rename_over,
-        sync_folder_of,
-    },
+    content::{MAX_SMALL, PartFile, check_space, consume},
     node::service::{downloads::drives::OpenFolder, place::is_empty_folder},
     problem::{Code, Problem},
 };
@@ -109,7 +113,7 @@ pub(super) fn find_obstacle(item: &Item, folder: &Path) -> Option<String> {
         return None;
     }
     let tried = made.and_then(|()| File::create_new(&path)).and_then(|file| {
-        let checked = check_length(&file, len);
+        let checked = check_length(&file, &path, len);
         fs::remove_file(&path).and(checked)
     });
     match tried.map_err(|error| error.kind()) {
@@ -125,10 +129,11 @@ pub(super) fn find_obstacle(item: &Item, folder: &Path) -> Option<String> {
 /// The reason why a file would replace another one with nearly the same name.
 fn find_twin(item: &Item, folder: &Path) -> Option<String> {
     let alike = item.alike.as_ref()?;
-    let (one, other) = (fs::metadata(folder.join(alike)).ok()?, fs::metadata(folder.join(&item.entry.path)).ok()?);
+    let (one, other) = (folder.join(alike), folder.join(&item.entry.path));
     // Folders have folded names here. So `make` may be the name of this file and stand for the folder `MAKE`.
     let is_itself = *alike == item.entry.path && !other.is_dir();
-    (!is_itself && is_same_file(&one, &other)).then(|| format!("this disk cannot tell it from {alike}"))
+    (!is_itself && identify(&one).ok()? == identify(&other).ok()?)
+        .then(|| format!("this disk cannot tell it from {alike}"))
 }
 
 /// Renames the staging folder, or moves its files into the existing destination. Both are in the folder `above`. Blocks on
@@ -140,7 +145,8 @@ pub(super) fn put_in_place(
     completes: bool,
     overwrite: bool,
 ) -> Result<PathBuf, Problem> {
-    sync(staging).map_err(|error| {
+    // Otherwise a crash could leave empty files under the final name.
+    sync_all_below(staging).map_err(|error| {
         Problem::new(Code::Partial, format!("the disk lost a part of {}: {error}", staging.display()))
             .hint("check that the disk has room and works, then run the same command again")
     })?;
@@ -151,7 +157,7 @@ pub(super) fn put_in_place(
         add_files(staging, &destination, overwrite)
     } else {
         // `rename` never replaces a folder that has files. They may exist nowhere else.
-        fs::rename(staging, &destination)
+        rename(staging, &destination)
     };
     sync_folder_of(&destination);
     placed.map(|()| destination.clone()).map_err(|error| {
@@ -165,30 +171,6 @@ pub(super) fn put_in_place(
         )
         .hint("move away what has that name, then run the same command again")
     })
-}
-
-/// Writes all files to the disk. Otherwise a crash could leave empty files under the final name.
-fn sync(folder: &Path) -> io::Result<()> {
-    match File::open(folder) {
-        Ok(folder) => sync_disk(&folder),
-        // Nothing was fetched.
-        Err(_) => Ok(()),
-    }
-}
-
-/// Syncs the whole disk once, which is faster than syncing each file.
-#[cfg(target_os = "linux")]
-fn sync_disk(folder: &File) -> io::Result<()> {
-    match rustix::fs::syncfs(folder).map_err(io::Error::from) {
-        Err(error) if is_unsupported(&error) => Ok(()),
-        synced => synced,
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-fn sync_disk(_: &File) -> io::Result<()> {
-    rustix::fs::sync();
-    Ok(())
 }
 
 /// Moves files into a folder. Replaces existing ones only with `overwrite`.

@@ -1,33 +1,44 @@
 //! Gives new files the mode that they would have if their user had made them. A node may run as a service with another umask.
 
-use std::{
-    fs::{self, Permissions},
-    io,
-    os::unix::fs::PermissionsExt,
-    path::Path,
-    sync::OnceLock,
-};
+use std::{fs, io, path::Path};
+#[cfg(unix)]
+use std::{fs::Permissions, os::unix::fs::PermissionsExt};
 
-use rustix::{fs::Mode, process::umask};
-
-/// The umask of this process: the rights that its new files do not give.
-pub(crate) fn read_umask() -> u32 {
-    static UMASK: OnceLock<u32> = OnceLock::new();
-    *UMASK.get_or_init(|| {
-        // The system tells it only when it changes. Files that other threads create at this moment are private.
-        let mask = umask(Mode::RWXG | Mode::RWXO);
-        umask(mask);
-        mask.bits() as _
-    })
+/// The umask of this process: the rights that its new files do not give. Windows has none.
+pub fn read_umask() -> Option<u32> {
+    #[cfg(unix)]
+    {
+        use rustix::{fs::Mode, process::umask};
+        static UMASK: std::sync::OnceLock<u32> = std::sync::OnceLock::new();
+        Some(*UMASK.get_or_init(|| {
+            // The system tells it only when it changes. Files that other threads create at this moment are private.
+            let mask = umask(Mode::RWXG | Mode::RWXO);
+            umask(mask);
+            mask.bits() as _
+        }))
+    }
+    #[cfg(windows)]
+    {
+        None
+    }
 }
 
 /// Changes a new file or folder of this process to the mode that `wanted` would have given it. Others stay as they are, and
 /// so does everything in a folder with rules of its own.
-pub(crate) fn apply_umask(path: &Path, wanted: u32) -> io::Result<()> {
-    let own = read_umask();
-    if wanted == own {
-        return Ok(());
+pub fn apply_umask(path: &Path, wanted: u32) -> io::Result<()> {
+    match read_umask() {
+        Some(own) if own != wanted => change_mode(path, own, wanted),
+        _ => Ok(()),
     }
+}
+
+#[cfg(windows)]
+fn change_mode(_: &Path, _: u32, _: u32) -> io::Result<()> {
+    Ok(())
+}
+
+#[cfg(unix)]
+fn change_mode(path: &Path, own: u32, wanted: u32) -> io::Result<()> {
     let found = fs::symlink_metadata(path)?;
     let mode = found.permissions().mode() & 0o777;
     let full = if found.is_dir() { 0o777 } else { 0o666 };
@@ -44,8 +55,8 @@ pub(crate) fn apply_umask(path: &Path, wanted: u32) -> io::Result<()> {
 }
 
 /// Does the same for a folder with all that is in it.
-pub(crate) fn apply_umask_to_all(folder: &Path, wanted: u32) -> io::Result<()> {
-    if wanted == read_umask() {
+pub fn apply_umask_to_all(folder: &Path, wanted: u32) -> io::Result<()> {
+    if read_umask().is_none_or(|own| own == wanted) {
         return Ok(());
     }
     for entry in fs::read_dir(folder)? {
@@ -59,7 +70,7 @@ pub(crate) fn apply_umask_to_all(folder: &Path, wanted: u32) -> io::Result<()> {
     apply_umask(folder, wanted)
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use super::*;
 
@@ -68,7 +79,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let [file, program, private, folder] = ["a", "b", "c", "d"].map(|name| dir.path().join(name));
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
-        let own = read_umask();
+        let own = read_umask().unwrap();
         for path in [&file, &program, &private] {
             fs::write(path, "x").unwrap();
         }
@@ -82,6 +93,6 @@ mod tests {
         assert_eq!(mode(&program), 0o777 & !wanted);
         assert_eq!(mode(&private), 0o400);
         assert_eq!(mode(&folder), 0o777 & !wanted);
-        assert_eq!(read_umask(), own);
+        assert_eq!(read_umask(), Some(own));
     }
 }

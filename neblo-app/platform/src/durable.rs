@@ -1,0 +1,106 @@
+//! Makes written data and renames durable, on any file system.
+
+use std::{fs::File, io, path::Path};
+
+/// Whether the file system cannot do this at all. Then another way may work.
+pub(crate) fn is_unsupported(error: &io::Error) -> bool {
+    #[cfg(unix)]
+    {
+        use rustix::io::Errno;
+        // On macOS, `NOTSUP` has a number of its own, and the standard library has no kind for it.
+        let unsupported = [Errno::INVAL, Errno::NOSYS, Errno::NOTSUP, Errno::OPNOTSUPP];
+        if unsupported.into_iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error())) {
+            return true;
+        }
+    }
+    #[cfg(windows)]
+    {
+        use crate::win32::{ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED, is_error};
+        if is_error(error, ERROR_INVALID_FUNCTION) || is_error(error, ERROR_NOT_SUPPORTED) {
+            return true;
+        }
+    }
+    matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::InvalidInput)
+}
+
+fn accept_unsupported(done: io::Result<()>) -> io::Result<()> {
+    done.or_else(|error| if is_unsupported(&error) { Ok(()) } else { Err(error) })
+}
+
+/// Syncs the data to disk, if the file system supports that.
+pub fn sync(file: &File) -> io::Result<()> {
+    let synced = file.sync_data();
+    // On macOS, `sync_data` also empties the cache of the disk. Network drives refuse that, but write the data.
+    #[cfg(unix)]
+    if synced.as_ref().is_err_and(is_unsupported) {
+        return accept_unsupported(rustix::fs::fsync(file).map_err(io::Error::from));
+    }
+    accept_unsupported(synced)
+}
+
+/// Makes a rename to `path` durable. Windows and some file systems cannot sync a folder, but the rename is complete.
+pub fn sync_folder_of(path: &Path) {
+    if let Some(dir) = path.parent()
+        && let Ok(dir) = File::open(if dir.as_os_str().is_empty() { Path::new(".") } else { dir })
+    {
+        let _ = dir.sync_all();
+    }
+}
+
+/// Syncs all files below `folder`, if it exists.
+pub fn sync_all_below(folder: &Path) -> io::Result<()> {
+    // Syncing the whole disk once is faster than syncing each file.
+    #[cfg(target_os = "linux")]
+    {
+        File::open(folder).map_or(Ok(()), |folder| accept_unsupported(rustix::fs::syncfs(folder).map_err(Into::into)))
+    }
+    #[cfg(all(unix, not(target_os = "linux")))]
+    {
+        if folder.exists() {
+            rustix::fs::sync();
+        }
+        Ok(())
+    }
+    // Only an administrator may do that here.
+    #[cfg(windows)]
+    {
+        for entry in std::fs::read_dir(folder).into_iter().flatten() {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                sync_all_below(&entry.path())?;
+            } else {
+                sync(&crate::rename::repeat_while_held(|| File::options().write(true).open(entry.path()))?)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_with_long_paths_are_renamed_and_synced() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut folder = dir.path().to_owned();
+        for _ in 0..40 {
+            folder.push("a folder");
+            std::fs::create_dir(&folder).unwrap();
+            std::fs::write(folder.join("a.part"), "x").unwrap();
+            crate::rename::rename_new(&folder.join("a.part"), &folder.join("a")).unwrap();
+        }
+        sync_all_below(dir.path()).unwrap();
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn both_numbers_of_what_a_disk_cannot_do_are_known() {
+        use rustix::io::Errno;
+        // They differ on macOS.
+        for errno in [Errno::NOTSUP, Errno::OPNOTSUPP] {
+            assert!(is_unsupported(&errno.into()));
+        }
+        assert!(!is_unsupported(&Errno::IO.into()));
+    }
+}

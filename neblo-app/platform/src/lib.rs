@@ -1,0 +1,42 @@
+#![doc = include_str!("../README.md")]
+#![deny(missing_docs)]
+
+pub mod attributes;
+pub mod descriptors;
+pub mod desktop;
+pub mod disks;
+pub mod durable;
+pub mod file_id;
+pub mod paths;
+pub mod ports;
+pub mod positioned;
+pub mod process;
+pub mod rename;
+pub mod rights;
+pub mod shell;
+pub mod signals;
+pub mod socket;
+pub mod stdio;
+pub mod umask;
+#[cfg(windows)]
+mod win32;
+
+/// An operating system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum System {
+    /// Linux, or another Unix than macOS.
+    Linux,
+    /// macOS.
+    MacOs,
+    /// Windows.
+    Windows,
+}
+
+/// The system that this program was built for.
+pub const SYSTEM: System = if cfg!(windows) {
+    System::Windows
+} else if cfg!(target_os = "macos") {
+    System::MacOs
+} else {
+    System::Linux
+};

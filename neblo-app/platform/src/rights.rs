@@ -1,0 +1,115 @@
+//! Who may read and write a file. On Windows, a new file has the rights that its folder passes on.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::path::Path;
+
+/// Creates a folder that only its owner can open, unless it exists.
+pub fn create_private_folder(path: &Path) -> io::Result<()> {
+    #[cfg(unix)]
+    {
+        std::os::unix::fs::DirBuilderExt::mode(&mut fs::DirBuilder::new(), 0o700).recursive(true).create(path)
+    }
+    #[cfg(windows)]
+    {
+        let is_new = !path.exists();
+        fs::create_dir_all(path)?;
+        let is_private = crate::desktop::find_data_folder().is_some_and(|private| path.starts_with(private));
+        if is_new
+            && !is_private
+            && let Err(error) = keep_others_out(path)
+        {
+            tracing::warn!(target: "neblo", %error, "other users of this computer may be able to read the data directory");
+        }
+        Ok(())
+    }
+}
+
+/// Replaces the access list of a folder by one that names only the owner.
+#[cfg(windows)]
+fn keep_others_out(folder: &Path) -> io::Result<()> {
+    use std::os::windows::process::CommandExt;
+    use windows_sys::Win32::System::Threading::CREATE_NO_WINDOW;
+    let windows = std::env::var_os("SystemRoot").ok_or(io::ErrorKind::NotFound)?;
+    let mut command = std::process::Command::new(Path::new(&windows).join(r"System32\icacls.exe"));
+    // Files and folders inherit the full rights of their owner.
+    command.arg(folder).args(["/inheritance:r", "/grant:r", &format!("*{}:(OI)(CI)F", crate::win32::OWNER)]);
+    let status = command.creation_flags(CREATE_NO_WINDOW).output()?.status;
+    if status.success() { Ok(()) } else { Err(io::Error::other(format!("icacls ended with {status}"))) }
+}
+
+/// Options that create a file for its owner alone, in a private folder.
+pub fn create_private_options() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.create(true).truncate(false);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options
+}
+
+/// Gives temporary files the rights of any other new file of this user.
+pub fn use_usual_rights(builder: &mut tempfile::Builder<'_, '_>) {
+    // The system removes the rights that the user does not want to give.
+    #[cfg(unix)]
+    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o666));
+    #[cfg(windows)]
+    let _ = builder;
+}
+
+/// Copies owner and permissions from the file to be replaced, so that a private file stays private.
+pub fn keep_permissions(file: &File, replaced: &Path) -> io::Result<()> {
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+        let (old, new) = (fs::metadata(replaced)?, file.metadata()?);
+        let mut mode = old.mode() & 0o777;
+        if (old.uid(), old.gid()) != (new.uid(), new.gid()) && fchown(file, Some(old.uid()), Some(old.gid())).is_err() {
+            // The new file has another group, which must not get the old group's rights.
+            mode &= !0o070;
+        }
+        if mode == new.mode() & 0o777 { Ok(()) } else { file.set_permissions(fs::Permissions::from_mode(mode)) }
+    }
+    #[cfg(windows)]
+    {
+        let _ = (file, replaced);
+        Ok(())
+    }
+}
+
+/// Fails if this process may not create files in the folder. If the system cannot tell, it may.
+pub fn check_writable(folder: &Path) -> io::Result<()> {
+    #[cfg(unix)]
+    let asked = {
+        use rustix::fs::{Access, access};
+        access(folder, Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from)
+    };
+    #[cfg(windows)]
+    let asked = {
+        use windows_sys::Win32::Storage::FileSystem::{FILE_ADD_FILE, FILE_ADD_SUBDIRECTORY};
+        // Everybody may create folders in `C:\`, but no files.
+        crate::win32::open_with(folder, FILE_ADD_FILE)
+            .or_else(|_| crate::win32::open_with(folder, FILE_ADD_SUBDIRECTORY))
+            .map(drop)
+    };
+    keep_refusal(asked)
+}
+
+/// Fails if this process may not read the file or folder. If the system cannot tell, it may.
+pub fn check_readable(path: &Path) -> io::Result<()> {
+    #[cfg(unix)]
+    let asked = {
+        use rustix::fs::{Access, access};
+        access(path, if path.is_dir() { Access::READ_OK | Access::EXEC_OK } else { Access::READ_OK })
+            .map_err(Into::into)
+    };
+    #[cfg(windows)]
+    let asked = crate::win32::open_with(path, windows_sys::Win32::Storage::FileSystem::FILE_READ_DATA).map(drop);
+    keep_refusal(asked)
+}
+
+fn keep_refusal(asked: io::Result<()>) -> io::Result<()> {
+    asked.or_else(|error| match error.kind() {
+        io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => Err(error),
+        _ => Ok(()),
+    })
+}

@@ -1,0 +1,38 @@
+//! A script in the user's Startup folder, on Windows. It needs no administrator, and the Task Manager lists it.
+
+use std::path::{Path, PathBuf};
+
+use super::{Manager, Step, Unit};
+
+pub(super) const MANAGER: Manager = Manager { when: "when you log in", file, text, install, remove };
+
+fn file(home: &Path, unit: &Unit) -> PathBuf {
+    let roaming = std::env::var_os("APPDATA").map_or_else(|| home.join(r"AppData\Roaming"), PathBuf::from);
+    let name = if unit.is_default { "NEBLO.cmd".to_owned() } else { format!("NEBLO-{}.cmd", unit.network) };
+    roaming.join(r"Microsoft\Windows\Start Menu\Programs\Startup").join(name)
+}
+
+fn list_words(unit: &Unit) -> Vec<String> {
+    [vec![unit.program.display().to_string()], unit.args.clone(), vec!["--background".to_owned()]].concat()
+}
+
+fn text(unit: &Unit) -> String {
+    let command: Vec<_> = list_words(unit).iter().map(|word| quote(word)).collect();
+    // Code page 65001 is UTF-8. After an error, the window stays until the user has read it.
+    format!("@echo off\r\nchcp 65001 >nul\r\n{}\r\nif errorlevel 1 pause\r\n", command.join(" "))
+}
+
+/// Quotes a word for a script. Paths on Windows have no quotes.
+fn quote(word: &str) -> String {
+    // A backslash would escape the last quote.
+    let end = if word.ends_with('\\') { "\\" } else { "" };
+    format!("\"{}{end}\"", word.replace('%', "%%"))
+}
+
+fn install(_: &Path, unit: &Unit) -> Vec<Step> {
+    vec![Step { command: list_words(unit), is_optional: false }]
+}
+
+fn remove(_: &Path, _: &Unit) -> Vec<Step> {
+    Vec::new()
+}
