@@ -1,0 +1,52 @@
+# Gives a Linux machine the tools that compile for Windows. The other scripts of this folder read this file.
+
+target_dir=${CARGO_TARGET_DIR:-$PWD/target}
+
+# Installs Debian's packages, unless the command of the first argument is there.
+install_missing() {
+    command -v "$1" >/dev/null && return
+    if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
+        echo "$1 is missing. On Debian and Ubuntu: sudo apt-get install ${*:2}" >&2
+        return 1
+    fi
+    { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "${@:2}"; } >&2
+}
+
+# Lets cargo find Rust's standard library for a target. It comes from rustup, or else from conda-forge.
+add_target() {
+    local target=$1 version sysroot
+    [ -d "$(rustc --print target-libdir --target "$target")" ] && return
+    version=$(rustc --version | cut -d' ' -f2)
+    sysroot=$target_dir/sysroot/$version-$target
+    if [ ! -d "$sysroot" ]; then
+        rustup target add "$target" >&2 && return
+        if ! command -v micromamba >/dev/null; then
+            echo "Rust's standard library for $target is missing. Install rustup or micromamba." >&2
+            return 1
+        fi
+        rm -rf "$sysroot.new"
+        case $target in
+            *-msvc) fetch_from_conda "rust-std-$target=$version" "$sysroot.new" ;;
+            *) build_standard_library "$target" "$version" "$sysroot.new" ;;
+        esac
+        mv "$sysroot.new" "$sysroot"
+    fi
+    export "CARGO_TARGET_$(echo "$target" | tr a-z- A-Z_)_RUSTFLAGS=--sysroot=$sysroot"
+}
+
+fetch_from_conda() {
+    micromamba create --quiet --yes --no-deps --override-channels --channel conda-forge --prefix "$2" "$1" >&2
+}
+
+# conda-forge has the library for MinGW only as source code.
+build_standard_library() {
+    local target=$1 sysroot=$3
+    local libraries=$sysroot/lib/rustlib/$target/lib
+    fetch_from_conda "rust-src=$2" "$sysroot"
+    RUSTC_BOOTSTRAP=1 RUSTFLAGS="-Zforce-unstable-if-unmarked --cap-lints allow" cargo build --release --locked \
+        --manifest-path "$sysroot/lib/rustlib/src/rust/library/sysroot/Cargo.toml" --features "backtrace panic-unwind" \
+        --target "$target" --target-dir "$sysroot/build" >&2
+    mkdir -p "$libraries"
+    cp "$sysroot/build/$target"/release/deps/*.{rlib,rmeta} "$libraries"
+    rm -rf "$sysroot/build"
+}
