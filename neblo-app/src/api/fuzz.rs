@@ -36,7 +36,7 @@ fn fuzz(run: Run) {
     let folder = Some(UserFolder { id: FileId { device: 1, inode: 2 }, is_writable: true });
     fuzz_json(run, "request to fetch", &[CommandGetRequest { request, folder, umask: Some(0o22), waits: true }]);
     let search = SearchRequest { query: name(), limit: 9, timeout_ms: 7_000, allow_weak: false };
-    fuzz_json(run, "request to search", &[CommandSearchRequest { request: search, numbered: true }]);
+    fuzz_json(run, "request to search", &[CommandSearchRequest { numbered: true, preview: 3, ..search.into() }]);
     let connect = ConnectRequest { link: name(), at: "9090".into(), allow_weak: false, once: true };
     fuzz_json(run, "request to connect", &[connect]);
     let hashing = PublishEvent::Hashing { done: 1, total: 2 };
@@ -52,7 +52,12 @@ fn fuzz(run: Run) {
         link: name(),
         tags: BTreeMap::from([("year".into(), "2026".into())]),
     };
-    let found = CommandSearchEvent { event: SearchEvent::Hit(hit), since_day: Some(20_808), is_outdated: true };
+    let found = CommandSearchEvent {
+        since_day: Some(20_808),
+        inside: Some(name()),
+        first_files: vec![(name(), 5)],
+        ..SearchEvent::Hit(hit).into()
+    };
     fuzz_json(run, "events of a search", &[found, SearchEvent::Error(problem()).into()]);
     fuzz_json(run, "files of a folder", &[FolderListing { link: name(), files: vec![(name(), 5)] }]);
     fuzz_json(run, "events of a service", &[ConnectEvent::Listening { at: name() }, ConnectEvent::Failed(problem())]);

@@ -297,7 +297,8 @@ mod tests {
             (hit("photos", "inode/directory", true), Some(100), "  1     2.6 MiB  today         folder  photos/"),
             (hit("a.PDF", "application/pdf", false), None, "  1     2.6 MiB                pdf     a.PDF"),
         ] {
-            assert_eq!(describe_in_line(1, &hit, since_day, 100), line);
+            let shown = ShownHit { hit: &hit, since_day, inside: None, first_files: Vec::new() };
+            assert_eq!(describe_in_line(1, &shown, 100), line);
         }
         assert_eq!([1, 20, 400].map(describe_age), ["yesterday", "2 weeks ago", "13 months ago"]);
     }

@@ -8,6 +8,7 @@
 //! | dials others through relays | `relay_client`, `circuit_queue` |
 //! | relays for others, and tells them whether they are dialable | `relay_server`, `relay_limits`, `dial_back` |
 //! | replaces circuits by direct connections | `hole_punching` |
+//! | dials from another port if its listen port is refused | `shared_port` |
 //! | looks up host names through the system | `host_names` |
 //! | dials no private address that a stranger names | `public_only`, `host_names` |
 //! | calls libp2p's behaviours where it changes nothing | `delegate` |
@@ -24,6 +25,7 @@ mod public_only;
 mod relay_client;
 mod relay_limits;
 mod relay_server;
+mod shared_port;
 
 use std::time::Duration;
 
@@ -54,6 +56,7 @@ use self::public_only::PublicOnly;
 use self::relay_client::RelayClient;
 use self::relay_limits::relay_config;
 use self::relay_server::RelayServer;
+use self::shared_port::SharedPort;
 use super::muxer::MuxerConfig;
 use crate::{config::Config, problem::Problem};
 
@@ -159,11 +162,15 @@ pub(super) fn build_swarm(
         Either::Left((peer, connection)) => (peer, StreamMuxerBox::new(connection)),
         Either::Right(connected) => connected,
     });
+    let tcp = SharedPort::new(tcp_config())
+        .upgrade(Version::V1Lazy)
+        .authenticate(noise::Config::new(&key).map_err(|error| failed(&error))?)
+        .multiplex(yamux_config());
     let swarm = SwarmBuilder::with_existing_identity(key)
         .with_tokio()
-        .with_tcp(tcp_config(), noise::Config::new, yamux_config)
-        .map_err(|error| failed(&error))?
         .with_quic_config(|config| quic_config(config, windows))
+        .with_other_transport(|_| tcp)
+        .map_err(|error| failed(&error))?
         // TCP and QUIC leave circuits and names to them.
         .with_other_transport(|_| others)
         .map_err(|error| failed(&error))?
