@@ -140,7 +140,7 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("forward tunnel proxy port host", "`neblo expose PORT` lets others use a local port"),
     ("unexpose close hide", "`neblo unpublish PORT` stops sharing a local port"),
     ("gui web ui page window browser", "`neblo open` shows your node's page in a browser"),
-    ("reach visit browse", "`neblo connect LINK PORT` makes somebody's service available on a local port"),
+    ("reach visit", "`neblo connect LINK PORT` makes somebody's service available on a local port"),
     ("routes circuits path", "`neblo paths` shows your node's paths"),
     ("version", "`neblo --version` prints it"),
     ("config configure settings set options", "settings are in neblo.toml, see `neblo up --help`"),

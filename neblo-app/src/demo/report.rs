@@ -43,7 +43,7 @@ pub enum Step {
         /// Number of the node that searched.
         node: usize,
         query: String,
-        /// Leaders that answered.
+        /// Leaders that answered. The catalogue counts as one.
         answered: u32,
         /// Leaders that were asked.
         asked: u32,
@@ -152,8 +152,8 @@ impl Step {
             Self::Published { node, link, bytes } => {
                 format!("published  {} by #{node}\n           {}", human(*bytes), to_short(link))
             }
-            Self::Found { node, query, answered, asked, milliseconds } => format!(
-                "found      by #{node}, in another subgroup, asking for '{query}': {answered} of {asked} leaders answered, {}",
+            Self::Found { node, query, milliseconds, .. } => format!(
+                "found      by #{node}, in another subgroup, searching its own catalogue for '{query}': {}",
                 seconds(*milliseconds)
             ),
             Self::Path(path) => format!("path       {}", path.text()),

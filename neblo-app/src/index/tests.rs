@@ -320,7 +320,8 @@ fn a_user_finds_parts_of_words_and_files_inside_folders() {
     for (query, names) in [
         ("photo", &["photo.jpg", "Telephoto lens.pdf", "photos 2024.zip", "notes on photos.txt"][..]),
         ("photo NOT lens type:zip", &["photos 2024.zip"]),
-        ("\"photo\"", &["photo.jpg"]),
+        ("\"telephoto lens\"", &["Telephoto lens.pdf"]),
+        ("\"photo lens\"", &[]),
         ("track 1", &["track 1.mp3"]),
         ("tr", &["track 12.mp3", "track 1.mp3", "Trips"]),
         ("img_204", &["coast/IMG_2041.jpg"]),
