@@ -14,7 +14,15 @@ const CONFIG: &str = "join_cost = 3\n[paths]\nreturn_within = 0\n";
 #[track_caller]
 fn wait_for_hits(node: &Node, args: &[&str], count: usize) -> Vec<Value> {
     let args = [args, &["--json", "--allow-weak"]].concat();
-    wait_until(SOON, &args.join(" "), || Some(node.run(&args).json()).filter(|hits| hits.len() == count))
+    wait_until(SOON, &args.join(" "), || {
+        let ran = node.run(&args);
+        let hits = match ran.code {
+            Some(0) => ran.json(),
+            Some(4) => Vec::new(),
+            _ => return None,
+        };
+        (hits.len() == count).then_some(hits)
+    })
 }
 
 fn list_names(hits: &[Value]) -> Vec<&str> {
