@@ -69,7 +69,9 @@ fn complete_nodes_reveal_as_much_as_their_paths_alone() {
         let found = first_predecessor_of_nodes(seed, 37, 6, 60);
         (seen, right, members) = (seen + found.seen, right + found.right, found.members);
     }
-    let wanted = Walk::counted(members, 6).posterior();
+    // A path never turns back. So only a first relay has the owner before it, and later relays are drawn from one member less.
+    let [first, later] = [1, 2].map(|left_out| 6.0 / f64::from(members - left_out));
+    let wanted = first / (1.0 - (1.0 - first) * (1.0 - later).powi(2));
     near(&format!("{members} members, 6 collude"), right as f64 / seen as f64, wanted, 0.03);
 }
 
