@@ -26,7 +26,7 @@ fn firewall() {
         let names_it = status["reachability"]["to_do"].as_str()?.contains("through the firewall");
         (names_it && status["reachability"]["state"] == "relayed").then_some(status)
     });
-    // The others may have lost the host while they dialled its own address in vain.
+    // The others may have lost the host while their dials to its own address failed.
     wait_until(WITHIN, "all four are ready, and in one ring and subgroup", || {
         let all: Vec<_> = net.nodes.iter().map(Node::status).collect();
         let is_whole = all.iter().all(|status| status["ready"] == true && status["subgroup"]["members"] == 4);

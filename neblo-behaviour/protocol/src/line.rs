@@ -27,7 +27,7 @@ const MEASURE_AGAIN_AFTER: Duration = Duration::from_secs(600);
 const MEASURE_EVERY: Duration = Duration::from_secs(3 * 86_400);
 /// Pause after a peer has sent no echo.
 const RETRY_AFTER: Duration = Duration::from_secs(20);
-/// Measurements of which the fastest counts. A busy line or a lying peer only makes one slower.
+/// Measurements that the node keeps. The fastest counts, because a busy line makes one slower.
 const KEPT_MEASUREMENTS: usize = 3;
 /// The speeds that a node states, in KiB a second: 1.75 to 56 Mbit/s. Usual lines of 5, 10, 20, 40 and 50 Mbit/s lie well between two.
 const STATED_SPEEDS: [u32; 6] = [214, 427, 854, 1_709, 3_418, 6_836];
@@ -68,7 +68,7 @@ pub enum LineEvent {
 struct Measurement<P> {
     peer: P,
     id: u64,
-    /// Frames of the last burst. The first one has none, and gives the round trip.
+    /// Frames of the last burst. The first two have none, and give the round trip.
     frames: u32,
     sent: Time,
     round_trip: Duration,
@@ -145,7 +145,7 @@ impl<P: Peer> Line<P> {
             self.frames = FIRST_BURST;
             return self.schedule(ctx, RETRY_AFTER);
         }
-        self.send_burst(ctx, peer, 0, Duration::ZERO);
+        self.send_burst(ctx, peer, 0, Duration::MAX);
     }
 
     fn schedule(&mut self, ctx: &mut LineCtx<'_, P>, after: Duration) {
@@ -183,11 +183,12 @@ impl<P: Peer> Line<P> {
             return self.on_watched_echo(ctx.now, from, echo.id);
         };
         let took = ctx.now.since(last.sent);
-        if last.frames == 0 {
-            return self.send_burst(ctx, from, self.frames, took);
-        }
-        // The empty burst may have waited for its substream, or behind other frames.
+        // An empty burst may have waited for its substream, or behind other frames. The line would then look faster than it is.
         let round_trip = last.round_trip.min(took);
+        if last.frames == 0 {
+            let is_first = last.round_trip == Duration::MAX;
+            return self.send_burst(ctx, from, if is_first { 0 } else { self.frames }, round_trip);
+        }
         let sending = took - round_trip;
         if sending < LONG_ENOUGH && last.frames < LARGEST_BURST {
             return self.send_burst(ctx, from, last.frames * 2, round_trip);

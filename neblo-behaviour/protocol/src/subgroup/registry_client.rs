@@ -29,7 +29,7 @@ const ROUNDS_PER_RENEWAL: u32 = registry::BUCKETS as u32;
 const ALL_ROWS_EVERY: u32 = 2;
 /// Every so many rounds (two minutes), a leader checks whether somebody else has registered its subgroup.
 ///
-/// That is often enough, because its requests to the buckets reveal a rival too.
+/// This is often enough, because its requests to the buckets reveal a rival too.
 const RIVAL_CHECK_EVERY: u32 = 8;
 /// Length of a settled leader's round.
 pub(super) const ROUND_LASTS: Duration =
