@@ -77,10 +77,9 @@ fn relayed_friends() {
     let took = [2, 3].map(|number| fetch(&net, number, &photo));
     println!("a relayed photo took {took:.1?}");
     assert!(!net.list_indirect().is_empty());
-    // On a busy machine, echoes come late, and relays leave most of their line free.
     let film = net.publish(2, 64 << 20, Instant::now() + READY).unwrap();
     let began = Instant::now();
-    net.fetch(3, &film, began + 8 * READY).result.unwrap();
+    net.fetch(3, &film, began + 2 * READY).result.unwrap();
     println!("64 MiB took {:.1?}", began.elapsed());
 }
 
