@@ -98,6 +98,8 @@ pub struct Paths {
     pub search_anew: u64,
     /// After a start, earlier publications, downloads and exposed services return within so many seconds, at random
     /// times. The leader sees who joins meanwhile. A longer time hides this node among more of them.
+    ///
+    /// If a circle no longer lists a publication or service, it returns within two minutes, unless this is 0.
     pub return_within: u64,
     /// Whether to share while fewer than four computers are here. The others can then tell what this node does. Without a value, commands
     /// in a terminal ask once.

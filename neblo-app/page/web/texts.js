@@ -207,7 +207,7 @@ export const texts = {
     hiding: 'Are you hidden?',
     hidden: {
       none: { title: () => 'No, there are too few of you', text: 'With fewer than four people, the others can tell what you do. People outside cannot read it.' },
-      some: { title: among => `A little: you hide among ${among}`, text: 'In a small circle, others may guess that it was you. Each friend who joins hides you better. Thirteen are a good number.' },
+      some: { title: among => `A little: you hide among ${among}`, text: 'Others may guess that it was you. Each friend hides you better, above all with a fast line and an open port. Thirteen are a good number.' },
       well: { title: among => `Yes, you hide among ${among}`, text: 'Somebody who watches both ends, or runs many of the computers, can still find you. Nobody has audited NEBLO.' },
     },
     reach: 'Can friends reach you?',

@@ -16,6 +16,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, timeout};
+use tokio_util::sync::CancellationToken;
 
 use self::{
     events::record_event,
@@ -93,6 +94,8 @@ struct SwarmState {
     /// Nodes found on the home network.
     neighbours: BTreeSet<Multiaddr>,
     paths_lost: u64,
+    /// Cancelled and replaced when paths have become faster.
+    faster_paths: CancellationToken,
     /// When a connection last opened.
     connected_at: Option<Instant>,
     /// When peers last reported another node with this identity.
@@ -222,6 +225,11 @@ impl Net {
     /// Paths lost since the start.
     pub fn paths_lost(&self) -> u64 {
         self.state().paths_lost
+    }
+
+    /// Returns a token that is cancelled as soon as a new stream may be faster than one that opens now.
+    pub(crate) fn watch_faster_paths(&self) -> CancellationToken {
+        self.state().faster_paths.clone()
     }
 
     /// Whether a peer has answered within this time.

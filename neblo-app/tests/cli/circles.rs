@@ -196,3 +196,37 @@ fn a_circle_counts_people_and_takes_codes_back() {
     second.run(&[&["join", &founder.invite(&[]), "--background"][..], &LISTEN].concat()).expect(0);
     first.wait_for_members(4, 4);
 }
+
+#[test]
+fn rows_that_a_circle_has_lost_return_one_by_one() {
+    const FILES: usize = 40;
+    let dir = tempdir().unwrap();
+    let dir = dir.path();
+    let (founder, _) = Member::start(dir, "founder", &["new", "night"]);
+    let friends = ["first", "second", "third"].map(|name| Member::join(dir, name, &founder.invite(&[])));
+    let (all, publisher) = (|| [&founder].into_iter().chain(&friends), &friends[0]);
+    all().for_each(|member| member.wait_for_members(4, 4));
+    let files: Vec<_> = (0..FILES).map(|number| dir.join(format!("{number}.txt")).display().to_string()).collect();
+    files.iter().for_each(|file| fs::write(file, file).unwrap());
+    publisher.ask(&["publish"].into_iter().chain(files.iter().map(String::as_str)).collect::<Vec<_>>());
+    let start = |member: &Member| drop(member.run(&[&["up", "--background"][..], &LISTEN].concat()).expect(0));
+    // Returns how many files are offered, and how many wait for their time.
+    let count = || {
+        let list = publisher.ask(&["list"]);
+        let waits = |it: &&serde_json::Value| it["reason"].as_str().is_some_and(|why| why.contains("random time"));
+        (list.iter().filter(|it| it["state"] == "offered").count(), list.iter().filter(waits).count())
+    };
+
+    // The others still list the rows, so nobody sees them return.
+    publisher.run(&["stop"]).expect(0);
+    start(publisher);
+    wait_until(3 * SOON, "all are back", || {
+        let (offered, waiting) = count();
+        assert_eq!(waiting, 0);
+        (offered == FILES).then_some(())
+    });
+
+    all().for_each(|member| drop(member.run(&["stop"]).expect(0)));
+    all().for_each(start);
+    wait_until(3 * SOON, "some are back, and others wait", || matches!(count(), (1.., 1..)).then_some(()));
+}

@@ -73,6 +73,8 @@ pub enum Event {
     /// Another node runs with the identity of this one, as after copying a machine. They cut each other off. Peers report it again and
     /// again until one of the two has ended.
     Twin,
+    /// Members have replaced the paths that may have a slow relay. A stream keeps its relays, so open a long one again.
+    FasterPaths,
 }
 
 /// An event of a [`Lookup`](super::Lookup).

@@ -20,8 +20,10 @@ const card = (title, mood, verdict, ...more) =>
 
 function hidingCard() {
   const { people } = countOthers();
-  const [level, mood] = people < HIDES_AMONG ? ['none', 'warn'] : people < ADVISED ? ['some', 'warn'] : ['well', 'good'];
-  return card(words.hiding, mood, words.hidden[level].title(Math.min(people, state.status.anonymity_set)), h('p.note', {}, words.hidden[level].text));
+  // The leader is no first relay.
+  const isWeak = Math.min(people, state.status.anonymity_set + 1) < ADVISED;
+  const [level, mood] = people < HIDES_AMONG ? ['none', 'warn'] : isWeak ? ['some', 'warn'] : ['well', 'good'];
+  return card(words.hiding, mood, words.hidden[level].title(people), h('p.note', {}, words.hidden[level].text));
 }
 
 function reachCard() {

@@ -110,6 +110,7 @@ fn read_network_hash(protocol: &str) -> Option<&str> {
 fn record_protocol_event(net: &Net, data: &DataDir, state: &mut SwarmState, event: Event) {
     match event {
         Event::PathLost(_) => state.paths_lost = state.paths_lost.saturating_add(1),
+        Event::FasterPaths => std::mem::take(&mut state.faster_paths).cancel(),
         Event::Twin => state.twin_reported = Some(Instant::now()),
         Event::FirstRelays(relays) => data.remember(|remembered| {
             let relays = relays.iter().map(|(group, peer)| (group.to_string(), peer.to_string()));

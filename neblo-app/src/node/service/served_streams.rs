@@ -18,6 +18,9 @@ use tokio_util::sync::CancellationToken;
 
 /// Most streams, unless more are busy. Tuned by hand: relays carry 32 streams of this node, and its own requests need the others.
 const STREAMS: usize = 24;
+/// Most downloads of one publication. Somebody who takes them all leaves as many to another one, and so cannot tell that both have
+/// one owner.
+const STREAMS_PER_PUBLICATION: usize = STREAMS / 2;
 /// Idle streams that stay while all others are busy. Tuned by hand: a new requester needs a moment to ask for something.
 const NEWCOMERS: usize = 4;
 /// Silence after which a download counts as idle. Requesters replace a silent stream after 16 s at most.
@@ -88,14 +91,12 @@ impl ServedStream {
 pub(super) struct ServedStreams(Mutex<Vec<ServedStream>>);
 
 impl ServedStreams {
-    /// Returns whether this publication may have another download. It leaves a quarter of the room to others, so that many readers of one
-    /// publication do not stop all.
+    /// Returns whether this publication may have another download.
     pub(super) fn has_room(&self, publication: PublicationId, now: Instant) -> bool {
         let streams = self.lock();
-        let is_busy = |stream: &&ServedStream| stream.cut_tunnel().is_none() && stream.is_busy(now);
-        let busy: Vec<_> = streams.iter().filter(is_busy).map(|stream| stream.publication).collect();
-        let same = busy.iter().filter(|other| **other == publication).count();
-        same < STREAMS.saturating_sub(busy.len()).saturating_mul(3)
+        let busy = || streams.iter().filter(|stream| stream.cut_tunnel().is_none() && stream.is_busy(now));
+        let same = busy().filter(|stream| stream.publication == publication).count();
+        same < STREAMS_PER_PUBLICATION && busy().count() < STREAMS
     }
 
     /// Adds a stream. If there are too many, idle ones end.
@@ -261,9 +262,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_publication_leaves_room_for_others() {
+    async fn a_full_publication_leaves_another_one_its_whole_limit() {
         let (streams, now) = (ServedStreams::default(), Instant::now());
-        assert_eq!([1, 2, 3, 4].map(|id| fill(&streams, id, now)), [18, 5, 1, 0]);
+        assert_eq!([1, 2, 3, 4].map(|id| fill(&streams, id, now)), [12, 12, 0, 0]);
     }
 
     #[tokio::test]
@@ -272,10 +273,10 @@ mod tests {
         let later = start + Duration::from_secs(1);
         let first = open(&streams, 0, data_at(start), None, start);
         // Slow readers of several publications take all places.
-        assert_eq!([1, 2, 3, 4].map(|id| fill(&streams, id, later)), [18, 4, 1, 0]);
+        assert_eq!([1, 2, 3, 4].map(|id| fill(&streams, id, later)), [12, 11, 0, 0]);
         assert_eq!(fill(&streams, 5, start + IDLE_AFTER), 1);
         // Now all are idle but the new one.
-        assert_eq!([6, 7, 8, 9].map(|id| fill(&streams, id, later + IDLE_AFTER)), [18, 4, 1, 0]);
+        assert_eq!([6, 7, 8, 9].map(|id| fill(&streams, id, later + IDLE_AFTER)), [12, 11, 0, 0]);
         wait_for_end(first).await;
         assert_eq!(streams.lock().len(), STREAMS + NEWCOMERS);
     }
@@ -289,10 +290,9 @@ mod tests {
         let others: Vec<_> = (0..STREAMS).map(|_| open_silent()).collect();
         wait_for_end(first).await;
         assert_eq!(streams.lock().len(), STREAMS);
-        assert_eq!(fill(&streams, 1, now), 17);
+        assert_eq!(fill(&streams, 1, now), 11);
         // A new requester has a moment to ask, even if all others are busy.
-        assert_eq!(fill(&streams, 2, now), 5);
-        assert_eq!(fill(&streams, 3, now), 1);
+        assert_eq!(fill(&streams, 2, now), 12);
         let newcomers: Vec<_> = (0..NEWCOMERS).map(|_| open_silent()).collect();
         for other in others {
             wait_for_end(other).await;

@@ -89,7 +89,10 @@ impl Service {
         }
         let mut is_new = false;
         self.0.data.remember(|remembered| is_new = remembered.warned.insert(self.config().network.clone()));
-        Ok(is_new
-            .then(|| format!("weak anonymity: with fewer than {WARN_BELOW} here, others may guess that it is you")))
+        let why = match status.anonymity_set < WARN_BELOW {
+            true => format!("with fewer than {WARN_BELOW} here"),
+            false => "with few fast computers that yours can reach".to_owned(),
+        };
+        Ok(is_new.then(|| format!("weak anonymity: {why}, others may guess that it is you")))
     }
 }

@@ -39,8 +39,6 @@ const MAX_ATTEMPTS: u8 = 4;
 const STREAMS_PER_PEER: Limit = Limit { per_second: 20, burst: 100 };
 /// Streams of one asker to one publication. So it cannot use its whole rate against one publisher.
 const STREAMS_PER_ROW: Limit = Limit { per_second: 10, burst: 64 };
-/// Streams to prepare for all askers together that this leader does not know as leaders. News of a new one arrive within a second.
-const STREAMS_FOR_UNKNOWN: Limit = Limit { per_second: 1, burst: 16 };
 
 /// A stream in preparation.
 #[derive(Debug)]
@@ -87,17 +85,11 @@ pub(super) struct StreamRequests<P> {
     open: BTreeMap<[u8; 16], StreamRequest<P>>,
     rate: Rates<Party<P>>,
     row_rate: Rates<(Party<P>, u64)>,
-    unknown_rate: Rates<()>,
 }
 
 impl<P: Peer> Default for StreamRequests<P> {
     fn default() -> Self {
-        Self {
-            open: BTreeMap::new(),
-            rate: Rates::new(STREAMS_PER_PEER),
-            row_rate: Rates::new(STREAMS_PER_ROW),
-            unknown_rate: Rates::new(STREAMS_FOR_UNKNOWN),
-        }
+        Self { open: BTreeMap::new(), rate: Rates::new(STREAMS_PER_PEER), row_rate: Rates::new(STREAMS_PER_ROW) }
     }
 }
 
@@ -241,7 +233,8 @@ impl<P: Peer> Directory<P> {
         }
     }
 
-    /// Counts a request of another leader. Returns false if it is one too many, or if this peer does not lead that subgroup.
+    /// Counts a request of another leader. Returns false if it is one too many, comes from no known leader, or if this peer
+    /// does not lead that subgroup.
     fn admit_ask(
         &mut self,
         ctx: &mut DirectoryCtx<'_, P>,
@@ -256,8 +249,8 @@ impl<P: Peer> Directory<P> {
             ctx.send(&Contact::bare(from), DirectoryMessage::ResolveAnswer(answer));
             return false;
         }
-        (is_known || self.streams.unknown_rate.take(ctx.now, (), 1))
-            && self.streams.admit(ctx.now, Party::Node(from), None)
+        // News of a new leader arrives within a second, and the requester asks again.
+        is_known && self.streams.admit(ctx.now, Party::Node(from), None)
     }
 
     /// Looks for the successor of a dead leader, which then gets the open requests.

@@ -78,6 +78,8 @@ pub enum Event<P> {
     PathReady(Purpose),
     /// A path broke, and the node rebuilds it.
     PathLost(Purpose),
+    /// Members have replaced the paths that may have a slow relay. A stream keeps its relays, so open a long one again.
+    FasterPaths,
     /// A leader holds this publication. This ends when the publishing path breaks.
     Held(PublicationId),
     /// The first relays in use. Save them for the next start.

@@ -165,6 +165,7 @@ impl<P: Peer> Node<P> {
                 part!(self, step, keyless | ctx | self.links.expect_answer(ctx, peer));
                 self.refresh_soon(step);
             }
+            PathEvent::Faster => Self::emit(step, Event::FasterPaths),
             PathEvent::FirstRelaysChanged => Self::emit(step, Event::FirstRelays(self.paths.first_relays().all())),
         }
     }

@@ -2,7 +2,6 @@
 
 use super::first_relays::Candidates;
 use super::own_paths::OwnPath;
-use super::speeds::FIRST_RELAYS_REMAIN;
 use super::{FirstRelays, Paths};
 use crate::context::Peer;
 use crate::interface::{Purpose, Status};
@@ -91,13 +90,13 @@ impl<P: Peer> Paths<P> {
         self.people.count(view.relays.iter().map(|relay| relay.peer).chain(leader).chain([self.me]))
     }
 
-    /// Returns the number of people that can relay this peer's paths. Its own user, the leader's and those with slow lines do not
-    /// count.
+    /// Returns the number of people that can relay this peer's paths. Its own user and the leader's do not count. Neither do people
+    /// with slow lines, or those that it cannot connect to.
     pub fn carriers(&self) -> usize {
         let Some(view) = &self.own_view else { return 0 };
         let candidates = Candidates::new(view, &self.backed_off, &self.people, self.reach);
-        let slow = self.speeds.find_slow(candidates.list(), &self.people, FIRST_RELAYS_REMAIN);
-        let fast = view.relays.iter().map(|relay| relay.peer).filter(|peer| !slow.contains(peer));
+        let slow = self.speeds.find_slow_first(&candidates, &self.people);
+        let fast = candidates.list().map(|relay| relay.peer).filter(|peer| !slow.contains(peer));
         let leader = Some(view.leader.peer).filter(|leader| *leader != self.me);
         let people = self.people.count(fast.chain(leader).chain([self.me]));
         people.saturating_sub(if self.people.is_same(view.leader.peer, self.me) { 1 } else { 2 })

@@ -107,6 +107,10 @@ pub enum PathTimer {
     RetryRepair(u64),
     /// Report delayed breaks.
     ReportBreaks,
+    /// Replace the paths that may have a slow relay.
+    ReplaceSlowed,
+    /// Report that all members have done so.
+    ReportFaster,
 }
 
 /// Events of paths.
@@ -168,6 +172,8 @@ pub enum PathEvent<P> {
     AwaitsAnswer(P),
     /// The same, because the setup of an own path has begun there.
     SetupBegan(P),
+    /// Members have replaced the paths that may have a slow relay.
+    Faster,
 }
 
 /// Path requests that one previous hop may send.
@@ -304,6 +310,8 @@ impl<P: Peer> Paths<P> {
             | PathTimer::RetryReplacement(_)
             | PathTimer::StartPath(_)
             | PathTimer::ReplacePath(_)
+            | PathTimer::ReplaceSlowed
+            | PathTimer::ReportFaster
                 if !self.timers.expire(ctx.now, timer) => {}
             PathTimer::RetryPath(purpose) => self.retry_path(ctx, purpose),
             PathTimer::RetryReplacement(purpose) => self.retry_replacement(ctx, purpose),
@@ -314,6 +322,8 @@ impl<P: Peer> Paths<P> {
             PathTimer::RefuseEarly => self.refuse_early(ctx),
             PathTimer::RetryRepair(generation) => self.retry_repair(ctx, generation),
             PathTimer::ReportBreaks => self.report_breaks(ctx),
+            PathTimer::ReplaceSlowed => self.replace_slowed(ctx),
+            PathTimer::ReportFaster => ctx.out.emit(PathEvent::Faster),
         }
     }
 

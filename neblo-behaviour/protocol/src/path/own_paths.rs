@@ -19,7 +19,6 @@ use super::breaks::DOUBTED_AFTER;
 use super::first_relays::Candidates;
 use super::reach::Reach;
 use super::relay_table::LinkEnd;
-use super::speeds::FIRST_RELAYS_REMAIN;
 use super::{Open, PathCtx, PathEvent, PathMessage, PathTimer, Paths, RELAYS, View, send_broken_to_leader};
 use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
@@ -273,7 +272,7 @@ impl<P: Peer> Paths<P> {
     ) -> Option<OwnPath<P>> {
         let view = self.own_view.clone()?;
         let candidates = Candidates::new(&view, &self.backed_off, &self.people, self.reach);
-        let slow = self.speeds.find_slow(candidates.list(), &self.people, FIRST_RELAYS_REMAIN);
+        let slow = self.speeds.find_slow_first(&candidates, &self.people);
         let candidates = candidates.without(&slow);
         let order = self.first_relays.all();
         let first = self.first_relays.choose(ctx.rng, ctx.now, candidates, purpose == Purpose::PublishingAgain);

@@ -14,7 +14,6 @@ use std::cell::LazyCell;
 use super::reach::Reach;
 use super::relay_table::{MAX_RELAYED, PathKey, RelayState, RelayedPath};
 use super::repair::next_secret;
-use super::speeds::LATER_RELAYS_REMAIN;
 use super::{
     Open, Opened, PathCtx, PathEvent, PathMessage, Paths, RELAYS, View, send_broken_to_leader, send_broken_to_owner,
 };
@@ -106,7 +105,7 @@ impl<P: Peer> Paths<P> {
         };
         let best = LazyCell::new(|| relays.iter().map(rank_reach).max());
         let reachable = relays.iter().filter(|relay| Some(rank_reach(relay)) == *best);
-        let slow = self.speeds.find_slow(reachable, &self.people, LATER_RELAYS_REMAIN);
+        let slow = self.speeds.find_slow_later(reachable.map(|relay| relay.peer), &self.people);
         self.backed_off.choose_best(ctx.rng, ctx.now, relays, &self.people, |relay| {
             let is_other = [previous, self.me].map(|peer| !self.people.is_same(peer, relay.peer));
             (rank_reach(relay), is_other, !slow.contains(&relay.peer))

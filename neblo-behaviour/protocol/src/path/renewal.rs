@@ -110,7 +110,13 @@ impl<P: Peer> Paths<P> {
         let Some(interval) = self.replacement_interval(purpose) else {
             return self.open_next(ctx, purpose, false);
         };
-        if self.own.get_mut(purpose).is_some_and(OwnPath::hasten) {
+        let is_slowed = self.own.get(purpose).is_some_and(|path| self.speeds.is_slowed(path.set_up_at));
+        if purpose == Purpose::Downloading && is_slowed {
+            // The next download opens another path. Streams keep this one.
+            let old = self.own.take_used(purpose);
+            self.postpone(ctx, purpose);
+            old.into_iter().for_each(|old| self.close_later(ctx, old, Some(interval)));
+        } else if self.own.get_mut(purpose).is_some_and(OwnPath::hasten) {
             let (wait, timer) = (draw_wait(ctx, interval / STAYS_PER_INTERVAL), PathTimer::ReplacePath(purpose));
             if self.timers.get(timer).is_none_or(|at| at > ctx.now + wait) {
                 self.timers.set(ctx, wait, timer);

@@ -279,3 +279,42 @@ fn a_leader_cannot_find_out_early_who_has_left() {
     let out = at(&mut relay, 60, |relay, ctx| relay.on_timer(ctx, PathTimer::ReportBreaks));
     assert!(matches!(&out.sent[..], [(0, PathMessage::Broken(broken))] if broken.up && broken.id == id));
 }
+
+/// Slow lines state their speeds last, one after another, and the owner hears of each before some relays do.
+#[test]
+fn paths_are_replaced_once_all_members_know_the_slow_ones() {
+    let (mut owner, relays): (_, Vec<u32>) = (paths(1), (2..=13).collect());
+    owner.config.search_anew = Some(Duration::from_secs(3_600));
+    let state_up_to = |owner: &mut Paths<u32>, second, last: u32| {
+        owner.set_speeds((1..=last).map(|peer| (peer, if peer <= 7 { 3_418 } else { 427 })).collect());
+        at(owner, second, |owner, ctx| owner.set_views(ctx, vec![view(1, 0, &relays)], Some(OverlayAddr(1)), None))
+    };
+    let confirm = |owner: &mut Paths<u32>, second, out: &Out| {
+        let opens = out.sent.iter().filter_map(|(first, message)| match message {
+            PathMessage::Open(open) => Some((*first, PathMessage::Opened(Opened { id: open.id }))),
+            _ => None,
+        });
+        let confirm = |(first, opened)| at(owner, second, |owner, ctx| owner.on_message(ctx, &[0; 32], first, opened));
+        opens.map(confirm).count()
+    };
+    let expire = |owner: &mut Paths<u32>, second, timer| at(owner, second, |owner, ctx| owner.on_timer(ctx, timer));
+    state_up_to(&mut owner, 0, 7);
+    let purposes = [Purpose::Publishing, Purpose::Downloading];
+    let out = at(&mut owner, 0, |owner, ctx| purposes.into_iter().for_each(|purpose| owner.open_path(ctx, purpose)));
+    assert_eq!(confirm(&mut owner, 0, &out), 2);
+
+    // Too few have stated a speed.
+    assert!(state_up_to(&mut owner, 1, 9).sent.is_empty() && owner.timers.get(PathTimer::ReplaceSlowed).is_none());
+    assert!(state_up_to(&mut owner, 2, 10).sent.is_empty());
+    owner.last_number += 1;
+    let out = expire(&mut owner, 3, PathTimer::ReplaceSlowed);
+    assert_eq!(confirm(&mut owner, 3, &out), 1);
+    assert_eq!((owner.ready(), owner.later()), (vec![Purpose::Publishing], vec![Purpose::Downloading]));
+    assert!(owner.first_link(Purpose::Publishing).is_some_and(|(first, _)| first <= 7 || first > 10));
+    assert_eq!(expire(&mut owner, 4, PathTimer::ReportFaster).events, [PathEvent::Faster]);
+
+    // Relays have left out the last three already. Only a first relay among them needs another path.
+    let has_slow_first = owner.own.iter().any(|path| path.first().is_some_and(|first| first.peer > 10));
+    state_up_to(&mut owner, 5, 13);
+    assert_eq!(owner.timers.get(PathTimer::ReplaceSlowed).is_some(), has_slow_first);
+}

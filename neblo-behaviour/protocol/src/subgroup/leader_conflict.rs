@@ -148,7 +148,7 @@ impl<P: Peer> Subgroups<P> {
 
     /// Shows another leader that this peer leads the subgroup.
     fn send_leader_hello(&self, ctx: &mut SubgroupCtx<'_, P>, to: &Contact<P>) {
-        if let Some(row) = self.own_row(ctx.keys) {
+        if let Some(row) = self.own_row(ctx) {
             ctx.out.send(to, SubgroupMessage::LeaderHello(LeaderHello { row, answer: true }));
         }
     }

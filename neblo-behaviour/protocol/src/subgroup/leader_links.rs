@@ -96,7 +96,7 @@ impl<P: Peer> Subgroups<P> {
 
     /// Greets all neighbours. A leader that was silent for a moment shows them that it still leads.
     pub fn greet_linked_leaders(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
-        if let (Some(leading), Some(row)) = (&self.leading, self.own_row(ctx.keys)) {
+        if let (Some(leading), Some(row)) = (&self.leading, self.own_row(ctx)) {
             for linked in leading.links.contacts() {
                 let hello = LeaderHello { row: row.clone(), answer: false };
                 ctx.out.send(linked, SubgroupMessage::LeaderHello(hello));
@@ -118,7 +118,7 @@ impl<P: Peer> Subgroups<P> {
         let mut others: Vec<_> = self.leaders().map(|other| other.statement.contact.clone()).collect();
         others.retain(|other| !links.contains(other.peer) && !links.open_greetings.contains(&other.peer));
         shuffle(ctx.rng, &mut others);
-        let Some(row) = self.own_row(ctx.keys).filter(|_| !others.is_empty()) else { return };
+        let Some(row) = self.own_row(ctx).filter(|_| !others.is_empty()) else { return };
         let Some(leading) = &mut self.leading else { return };
         for other in others.into_iter().take(room) {
             leading.links.open_greetings.push(other.peer);
@@ -140,7 +140,7 @@ impl<P: Peer> Subgroups<P> {
             self.tell_leaders(ctx, from, &hello.row);
         }
         self.report_found_leaders(ctx);
-        let Some(row) = self.own_row(ctx.keys) else { return };
+        let Some(row) = self.own_row(ctx) else { return };
         if row.statement.subgroup == statement.subgroup {
             return self.on_rival(ctx, statement.subgroup, statement.contact.clone(), hello.row.term);
         }
@@ -173,7 +173,7 @@ impl<P: Peer> Subgroups<P> {
     ///
     /// Otherwise, each lookup would wait for its answer until the registration expires. A row with a size of 0 means the end.
     pub(super) fn announce_end(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
-        if let Some(row) = self.own_row(ctx.keys) {
+        if let Some(row) = self.own_row(ctx) {
             self.tell_leaders(ctx, self.me.peer, &LeaderRow { size: 0, ..row }.sign(ctx.keys));
         }
     }

@@ -13,15 +13,20 @@ use derive_where::derive_where;
 
 use super::leader_search::{LeaderSearch, WantedLeader};
 use super::membership::{Membership, Stage};
-use super::message::{FindRows, LeaderRow, MAX_ROWS, RegistryRequest, Rows};
+use super::message::{FindRows, LeaderRow, MAX_ROWS, RegistryRequest, Rows, Statement};
 use super::registry::{ALL_COPIES, COPIES};
 use super::{Place, SubgroupCtx, SubgroupEvent, Subgroups, registry};
 use crate::address::OverlayAddr;
 use crate::codec::{from_bytes, to_bytes};
 use crate::context::Peer;
+use crate::cost::{STATEMENT_LASTS, week_of};
 use crate::interface::{Failure, Recipients};
-use crate::seal::Keys;
 
+/// Seconds for which a row is valid. Anybody can register a dead leader's row again until then. Nodes of release 0.1 judge this by their
+/// own clocks, so a shorter time would exclude some.
+const ROW_LASTS: u64 = 3_600;
+/// Seconds after which a leader signs its row with a later time.
+const SIGN_ROW_EVERY: u64 = 900;
 /// Rounds in which a settled leader asks each bucket once and renews its row.
 const ROUNDS_PER_RENEWAL: u32 = registry::BUCKETS as u32;
 /// Every second request to a bucket asks for all rows, because a subgroup's size does not count as news. Tuned by hand: every two
@@ -51,14 +56,25 @@ pub(super) struct RegistryRequests<P> {
 
 impl<P: Peer> Subgroups<P> {
     /// Returns this leader's row for the registry.
-    pub(super) fn own_row(&self, keys: &dyn Keys<P>) -> Option<LeaderRow<P>> {
-        Some(self.unsigned_row()?.sign(keys))
+    pub(super) fn own_row(&self, ctx: &SubgroupCtx<'_, P>) -> Option<LeaderRow<P>> {
+        Some(self.unsigned_row(ctx)?.sign(ctx.keys))
     }
 
-    fn unsigned_row(&self) -> Option<LeaderRow<P>> {
+    /// Signs this leader's statement again, so that it expires within [`ROW_LASTS`].
+    fn shorten_statement(&self, ctx: &SubgroupCtx<'_, P>, statement: &Statement<P>) -> Option<Statement<P>> {
+        // Leaders compare these times, so they must grow with each new statement.
+        let age = ctx.unix.saturating_sub(statement.expires.saturating_sub(STATEMENT_LASTS));
+        let expires = (ctx.unix - age % SIGN_ROW_EVERY).saturating_add(ROW_LASTS);
+        let paid = ctx.keys.find_join_proof(&self.config.cost, week_of(expires))?;
+        Some(Statement { expires, paid, ..statement.clone() }.sign(ctx.keys))
+    }
+
+    fn unsigned_row(&self, ctx: &SubgroupCtx<'_, P>) -> Option<LeaderRow<P>> {
         let (home, _) = (self.home()?, self.leading.as_ref()?);
+        let statement = home.leader()?;
         Some(LeaderRow {
-            statement: home.leader()?.clone(),
+            // On the last day of a week, the proof of work for the shorter one may take a moment.
+            statement: self.shorten_statement(ctx, statement).map_or_else(|| statement.clone(), Into::into),
             term: home.list.term,
             size: u16::try_from(home.list.size()).unwrap_or(u16::MAX),
             full: u16::try_from(self.config.full).unwrap_or(u16::MAX),
@@ -91,7 +107,7 @@ impl<P: Peer> Subgroups<P> {
 
     /// Renews this leader's row, at the subgroup's address and in its bucket, if it is due or has changed.
     fn register(&mut self, ctx: &mut SubgroupCtx<'_, P>, due: bool) {
-        let Some(row) = self.unsigned_row() else { return };
+        let Some(row) = self.unsigned_row(ctx) else { return };
         let Some(leading) = &mut self.leading else { return };
         let digest = registry::digest(std::iter::once(&row));
         if leading.registered.replace(digest) == Some(digest) && !due {

@@ -166,3 +166,19 @@ fn unsigned_news_of_a_leader_is_ignored() {
         assert_eq!(known == liar, believed, "{from}");
     }
 }
+
+/// Anybody can keep a leader's row, and register it again when that leader is gone.
+#[test]
+fn a_row_is_valid_for_an_hour_at_most() {
+    let mut sim = start_network(1_330, 16, 8);
+    sim.model_idle_links(true);
+    sim.keep_events(false);
+    assert!(sim.run_until(Duration::from_secs(60), |sim| all_in_subgroups(sim) && leaders_know_each_other(sim)));
+    let read_row = |sim: &Simulation| sim.node(leaders(sim)[0]).subgroups().leaders().next().unwrap().clone();
+    let cost = neblo_protocol::cost::JoinCost::new("test", 0);
+    let is_valid = |sim: &Simulation, row: &LeaderRow<u32>| row.is_valid(&StandInKeys::new(0), &cost, sim.unix());
+    let kept = read_row(&sim);
+    assert!(is_valid(&sim, &kept));
+    sim.run(Duration::from_secs(3_600));
+    assert!(!is_valid(&sim, &kept) && is_valid(&sim, &read_row(&sim)) && leaders_know_each_other(&sim));
+}

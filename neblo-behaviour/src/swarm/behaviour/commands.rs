@@ -181,6 +181,7 @@ impl Behaviour {
                 Event::SubgroupChanged { subgroup, leader, is_leader, members }
             }
             NodeEvent::PathReady(purpose) => Event::PathReady(purpose),
+            NodeEvent::FasterPaths => Event::FasterPaths,
             NodeEvent::PathLost(purpose) => {
                 if purpose == Purpose::Publishing {
                     self.shared.offers.lock().on_path_lost();

@@ -6,6 +6,7 @@
 //! | starts, resumes and ends downloads | `running`, `disk_limit` |
 //! | runs one | `fetch`, `folder`; `standard_output` sends it to a command |
 //! | finds its publishers, or waits for them | `publishers`, `lookups`, `away` |
+//! | moves it to a faster path | `moving_stream` |
 //! | waits for its drive | `drives` |
 //! | lists and stops downloads | `transfers`, `progress` |
 
@@ -18,6 +19,7 @@ mod folder;
 mod get;
 mod latest;
 mod lookups;
+mod moving_stream;
 mod progress;
 pub(super) mod publishers;
 mod request;

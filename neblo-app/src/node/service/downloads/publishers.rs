@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use super::{
     lookups::{Found, WINDOW, WINDOW_AGAIN, explain_lookup},
+    moving_stream::{MovingStream, has_moved},
     progress::DownloadProgress,
     request::DownloadRequest,
 };
@@ -161,7 +162,7 @@ impl Publishers {
 }
 
 impl Sources for Publishers {
-    type Stream = AnonymousStream;
+    type Stream = MovingStream<AnonymousStream>;
 
     async fn wait_for_turn(&mut self) {
         if self.turn.is_some() {
@@ -181,17 +182,20 @@ impl Sources for Publishers {
         self.turn.is_some()
     }
 
-    async fn open(&mut self) -> Result<AnonymousStream, NoMoreSources> {
+    async fn open(&mut self) -> Result<Self::Stream, NoMoreSources> {
         self.open_stream(&[]).await.map(|(stream, _)| stream)
     }
 
-    async fn open_early(&mut self, first: &EarlyRequest) -> Result<(AnonymousStream, bool), NoMoreSources> {
+    async fn open_early(&mut self, first: &EarlyRequest) -> Result<(Self::Stream, bool), NoMoreSources> {
         // Publishers know only the root of the publication.
         let early = if *first.root() == self.root { first.encode() } else { Vec::new() };
         self.open_stream(&early).await
     }
 
     fn report_end(&mut self, end: &StreamEnd) {
+        if has_moved(end) {
+            return;
+        }
         let at_fault = end.is_publishers_fault();
         self.progress.send_modify(|progress| {
             if at_fault { progress.record_wait(end.to_string()) } else { progress.record_break(end.to_string()) }
@@ -209,8 +213,9 @@ impl Publishers {
     /// Opens a stream with early data. Also returns whether the publisher has accepted that.
     ///
     /// It fails without a `problem` if it gave up its turn.
-    async fn open_stream(&mut self, early: &[u8]) -> Result<(AnonymousStream, bool), NoMoreSources> {
+    async fn open_stream(&mut self, early: &[u8]) -> Result<(MovingStream<AnonymousStream>, bool), NoMoreSources> {
         loop {
+            let faster_paths = self.service.0.net.watch_faster_paths();
             self.finder.set_weak_anonymity(self.allows_weak());
             if !self.finder.has_next() {
                 self.look_up(early).await.map_err(|problem| self.end(problem))?;
@@ -219,10 +224,10 @@ impl Publishers {
                 self.progress.send_modify(|progress| progress.record_step("a path to its publisher is being built"));
             }
             match self.finder.connect(early).await {
-                Some((_, Ok(opened))) => {
+                Some((_, Ok((stream, is_sent)))) => {
                     self.failures = 0;
                     self.progress.send_modify(DownloadProgress::record_connected);
-                    return Ok(opened);
+                    return Ok((MovingStream::new(stream, faster_paths), is_sent));
                 }
                 Some((_, Err(failure))) => self.check_failure(&failure)?,
                 None => {}

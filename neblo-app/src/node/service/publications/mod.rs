@@ -4,6 +4,7 @@
 //! |---|---|
 //! | publishes a file or folder | `publish`, `source`, `copies`, `cleaned`; `drafts` takes those of the page |
 //! | keeps publications announced | `offers`, `rows`, `announcements` |
+//! | brings them back after a start | `returning` |
 //! | checks their sources | `source_check`, `lost_sources` |
 //! | publishes new versions of them | `new_versions` |
 //! | serves their bytes to others, until they end | `serve`, `endings` |
@@ -19,6 +20,7 @@ mod lost_sources;
 mod new_versions;
 pub(super) mod offers;
 mod publish;
+mod returning;
 mod rows;
 mod serve;
 mod source;

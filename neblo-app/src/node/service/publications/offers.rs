@@ -15,6 +15,7 @@ use super::{
     announcements::Announcements,
     copies::Copies,
     endings::Endings,
+    returning::RETURNS_LATER,
     source_check::{EditedFiles, SourceState, check_source},
 };
 use crate::{
@@ -43,7 +44,7 @@ const PAUSE_FACTOR: u32 = 20;
 /// Interval at which the node looks for drives that have come back. Tuned by hand: looking costs little.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Sources that are checked at once.
-const MAX_CHECKS: usize = 4;
+pub(super) const MAX_CHECKS: usize = 4;
 
 /// The current publications.
 #[derive(Debug)]
@@ -59,6 +60,8 @@ pub(in crate::node::service) struct Offers {
     source_problems: Mutex<BTreeMap<PublicationRow, String>>,
     /// Missing files that may come back with their drive, one for each lost publication.
     gone: Mutex<BTreeMap<PublicationRow, PathBuf>>,
+    /// Publications that wait for their time to return after a start.
+    pub(super) returning: Mutex<BTreeSet<PublicationRow>>,
     /// Publications whose source has gone since the last warning.
     newly_lost: AtomicUsize,
     /// Publications that have changed since the last warning, so that their user can publish the new version.
@@ -81,6 +84,7 @@ impl Offers {
             endings: Endings::default(),
             source_problems: Mutex::default(),
             gone: Mutex::default(),
+            returning: Mutex::default(),
             newly_lost: AtomicUsize::new(0),
             newly_changed: AtomicUsize::new(0),
             check_micros: AtomicU64::new(0),
@@ -116,6 +120,7 @@ impl Offers {
         let reason = self.source_problems().get(&row).cloned();
         reason.or_else(|| match self.announcements.state(row) {
             OfferState::Failed(failure) => Some(failure::describe(&failure)),
+            OfferState::Announcing if self.returning.lock().contains(&row) => Some(RETURNS_LATER.to_owned()),
             _ => None,
         })
     }
@@ -217,9 +222,11 @@ impl Service {
 
     /// Announces, checks and renews publications until the node stops.
     pub(in crate::node::service) async fn keep_offering(self) {
-        if !self.read_publications().await.is_empty() {
-            self.wait_after_start().await;
-        }
+        let returning = self.hold_back_lost_rows(self.read_publications().await).await;
+        tokio::join!(self.return_rows(returning), self.keep_checking());
+    }
+
+    async fn keep_checking(&self) {
         loop {
             self.check_publications().await;
             // Thousands are lost at once when a disk is removed.
@@ -350,6 +357,9 @@ impl Service {
     /// Offers a publication if it has no offer, or expires soon.
     async fn offer_if_due(&self, mut publication: Publication) {
         let (row, announcements) = (publication.row, &self.0.offers.announcements);
+        if self.0.offers.returning.lock().contains(&row) {
+            return;
+        }
         let before = announcements.list(row);
         let old = publication.expiry_day <= self.today().saturating_add(RENEWAL_DAYS);
         // The last announcement of a lost source says that it has changed.

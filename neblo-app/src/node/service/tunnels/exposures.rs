@@ -176,7 +176,14 @@ impl Service {
     }
 
     async fn offer_after_start(self, key: String) {
-        if self.0.stopping.run_until_cancelled(self.wait_after_start()).await.is_some() {
+        let wait = async {
+            self.wait_after_start().await;
+            let row = self.0.exposures.lock().get(&key).map(|exposed| ((), exposed.announcement.key()));
+            for (at, ()) in self.draw_return_times(row.into_iter().collect()).await {
+                tokio::time::sleep_until(at).await;
+            }
+        };
+        if self.0.stopping.run_until_cancelled(wait).await.is_some() {
             self.offer_exposure(&key);
         }
     }

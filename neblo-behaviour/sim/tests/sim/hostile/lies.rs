@@ -95,13 +95,22 @@ fn a_search_takes_no_more_hits_than_it_asked_for() {
     assert!(hits.iter().any(|hit| *hit.payload == *b"picture"));
 }
 
-/// Each answer names the last relay of a publisher's path. The limit applies to each peer, whether it leads or only claims to.
+/// Each answer names the last relay of a publisher's path. Only leaders get one, and only so many a second.
 #[test]
 fn one_peer_learns_last_relays_at_a_limited_rate() {
-    let (mut sim, publisher, requester, mapper) = start_with_liar(795);
+    assert_eq!(count_named_last_relays(false), 0);
+    let named = count_named_last_relays(true);
+    println!("2,000 asked for in 2 s by one leader: {named} named");
+    assert!((1..=145).contains(&named), "{named}");
+}
+
+fn count_named_last_relays(as_leader: bool) -> u32 {
+    let (mut sim, publisher, requester, liar) = start_with_liar(795);
     let (hits, ..) = look_up(&mut sim, requester, b"picture");
     let hit = hits.into_iter().find(|hit| *hit.payload == *b"picture").unwrap();
     let leader = sim.node(publisher).subgroups().home().unwrap().leader().unwrap().contact.peer;
+    let member = sim.living().into_iter().find(|peer| !sim.node(*peer).subgroups().leads()).unwrap();
+    let mapper = if as_leader { liar } else { member };
     let named = Rc::new(Cell::new(0));
     let count = named.clone();
     sim.watch_frames(move |sent| {
@@ -118,7 +127,6 @@ fn one_peer_learns_last_relays_at_a_limited_rate() {
         sim.run(Duration::from_millis(1));
     }
     sim.run(Duration::from_secs(1));
-    println!("2,000 asked for in 2 s by one peer: {} named", named.get());
-    assert!((1..=145).contains(&named.get()), "{}", named.get());
     assert!(connect(&mut sim, requester, &hit).is_ok());
+    named.get()
 }
