@@ -308,13 +308,22 @@ fn is_binary_key(bytes: &[u8]) -> bool {
         [0x30, 0x82, _, _, key @ ..] | [0x30, 0x81, _, key @ ..] | [0x30, 0..=0x7f, key @ ..] => {
             matches!(key, [2, 1, 0, 0x30 | 2, ..] | [2, 1, 1, 0x30 | 4, ..])
         }
-        // A packet of `gpg --export-secret-keys`: its length, the version, a date and the algorithm.
-        [0x94, _, key @ ..]
-        | [0x95, _, _, key @ ..]
-        | [0xc5, 0..=0xbf, key @ ..]
-        | [0xc5, 0xc0..=0xdf, _, key @ ..] => matches!(key, [4..=6, _, _, _, _, 1..=3 | 16..=28, ..]),
+        // A packet of `gpg --export-secret-keys`, in each of the ways to give its length.
+        [0x94, len, key @ ..] | [0xc5, len @ 0..=0xbf, key @ ..] => is_key_packet(key, usize::from(*len)),
+        [0x95, high @ 0..=0x1f, low, key @ ..] => is_key_packet(key, u16::from_be_bytes([*high, *low]).into()),
+        [0xc5, high @ 0xc0..=0xdf, low, key @ ..] => {
+            is_key_packet(key, usize::from(u16::from_be_bytes([*high & 0x1f, *low])).saturating_add(192))
+        }
         _ => false,
     }
+}
+
+/// Whether an OpenPGP packet of this length holds a key: it has a version, a date and an algorithm.
+///
+/// One in 120,000 encrypted files begins like that too. So the next packet must be a user id, a signature, a subkey or a trust packet.
+fn is_key_packet(packets: &[u8], len: usize) -> bool {
+    let is_next = |tag: &u8| matches!(tag, 0xb4 | 0xb5 | 0xcd | 0x88 | 0x89 | 0xc2 | 0x9c | 0x9d | 0xc7 | 0xb0 | 0xcc);
+    matches!(packets, [4..=6, _, _, _, _, 1..=3 | 16..=28, ..]) && packets.get(len).is_none_or(is_next)
 }
 
 #[cfg(test)]
@@ -348,6 +357,17 @@ mod tests {
             quoted.as_bytes(),
         ] {
             assert_eq!(find_secret(Path::new("notes.txt"), bytes), Some("a private key"));
+        }
+    }
+
+    #[test]
+    fn random_bytes_that_begin_like_a_key_of_gpg_are_none() {
+        let find = |header: &[u8], len: usize, next: u8| {
+            let packet = [&b"\x04\x65\x00\x00\x00\x16"[..], &vec![7; len - 6]].concat();
+            find_secret(Path::new("backup.bin"), &[header, &packet, &[next, 9, 9]].concat())
+        };
+        for (header, len) in [(&b"\x94\x58"[..], 88), (b"\x95\x03\xc6", 966), (b"\xc5\xc3\x06", 966)] {
+            assert_eq!((find(header, len, 0xb4), find(header, len, 7)), (Some(KEY), None));
         }
     }
 

@@ -15,7 +15,7 @@ const READY: Duration = Duration::from_secs(30);
 
 /// Starts the first friend, and others at home. Each of them reaches the first one over one transport.
 fn meet(homes: &[(Kind, &str)]) -> Option<Net> {
-    let mut net = Net::start(Lab::open()?, &[Kind::Open]);
+    let mut net = Net::start(Lab::open_alone()?, &[Kind::Open]);
     for (kind, transport) in homes {
         net.add(*kind, transport);
     }

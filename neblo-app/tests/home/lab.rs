@@ -69,7 +69,7 @@ impl Lab {
         Some(Self { _shared: Some(shared), ..Self::make_or_explain()? })
     }
 
-    /// The same, but no other lab runs meanwhile.
+    /// The same, but no other lab runs meanwhile. Use it for nodes with deadlines: several such labs starve each other on two cores.
     pub(crate) fn open_alone() -> Option<Self> {
         let alone = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
         Some(Self { _alone: Some(alone), ..Self::make_or_explain()? })
