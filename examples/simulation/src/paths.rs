@@ -304,8 +304,8 @@ impl PathLayer {
         let (now, part) = (self.network.now, place.part);
         let mut out = Outbox { network: &mut self.network, happened: &mut self.happened, peer, part };
         let unix = BEGINS + now.0 / 1_000_000;
-        let keys = StandInKeys::new(peer);
-        let mut ctx = KeyCtx { now, unix, rng: &mut self.protocol, keys: &keys, out: &mut out };
+        let (keys, me) = (StandInKeys::new(peer), Contact::bare(peer));
+        let mut ctx = KeyCtx { now, unix, rng: &mut self.protocol, keys: &keys, me: &me, out: &mut out };
         place.paper.as_mut().map(|paper| what(paper, &mut ctx))
     }
 
@@ -355,7 +355,7 @@ impl PathLayer {
         place.stay += 1;
         let new = place.paper.is_none();
         if new {
-            place.paper = Some(Box::new(Paper::new(config, Contact::bare(peer))));
+            place.paper = Some(Box::new(Paper::new(config, peer)));
         }
         self.ask_later(peer);
         new

@@ -191,7 +191,7 @@ impl Subgroup {
             Ttl::Fixed(_) | Ttl::Between(..) => 1.0,
         };
         let config = PaperConfig { p, ttl, falls, timer: PathPolicy::paper().timer, restoration };
-        Member::Paper(Box::new(Paper::new(config, Contact::bare(peer))))
+        Member::Paper(Box::new(Paper::new(config, peer)))
     }
 
     /// Replaces the state of all members. They forget their paths.
@@ -249,7 +249,7 @@ impl Subgroup {
         let Some((last, name)) = self.last_link(owner) else { return };
         self.act(LEADER, |member, mut ctx| {
             if let Member::Hardened(paths) = member {
-                paths.close_end(&mut ctx.path(), PathEnd { last_relay: last, id: name });
+                paths.close_end(&mut ctx.lend(), PathEnd { last_relay: last, id: name });
             }
         });
     }
@@ -262,11 +262,11 @@ impl Subgroup {
                 let leader_key = ctx.keys.public(&SECRET);
                 let view = View { subgroup: SUBGROUP, leader: leader.clone(), leader_key, relays: relays() };
                 let leads = (peer == LEADER).then_some(SUBGROUP);
-                paths.set_views(&mut ctx.path(), vec![view], (peer != LEADER).then_some(SUBGROUP), leads);
+                paths.set_views(&mut ctx.lend(), vec![view], (peer != LEADER).then_some(SUBGROUP), leads);
             }
             Member::Paper(paper) => {
                 let members = Members { subgroup: SUBGROUP, leader: leader.clone(), list: list.clone() };
-                paper.set_members(&mut ctx.paper(), Some(members));
+                paper.set_members(&mut ctx.lend(), Some(members));
             }
         });
     }
@@ -277,7 +277,7 @@ impl Subgroup {
         let Network { now, queue, log, arrived, rng } = &mut self.network;
         let mut outbox = Outbox { peer, sent: Vec::new(), armed: Vec::new(), arrived: Vec::new() };
         let keys = StandInKeys::new(peer);
-        call(member, Context { now: *now, rng, keys: &keys, outbox: &mut outbox });
+        call(member, Context { now: *now, rng, keys: &keys, me: Contact::bare(peer), outbox: &mut outbox });
         let knows_count = |peer: u32| peer == LEADER || peer > self.setting.uncounted;
         for (to, mut message) in outbox.sent {
             if let Message::Path(PathMessage::Open(open)) = &mut message {
@@ -306,12 +306,12 @@ impl Subgroup {
     /// Builds a path for a purpose. The `paper()` mechanism has one path for all purposes.
     pub fn open_for(&mut self, owner: u32, purpose: Purpose) {
         self.act(owner, |member, mut ctx| match member {
-            Member::Hardened(paths) => paths.open_path(&mut ctx.path(), purpose),
+            Member::Hardened(paths) => paths.open_path(&mut ctx.lend(), purpose),
             Member::Paper(paper) => {
                 let announcement =
                     Announcement { secret: [1; 32], payload: owner.to_le_bytes().to_vec(), expiry_day: EXPIRY_DAY };
                 // This fails only if the subgroup has too few members.
-                let _ = paper.announce(&mut ctx.paper(), u64::from(owner), true, announcement);
+                let _ = paper.announce(&mut ctx.lend(), u64::from(owner), true, announcement);
             }
         });
     }
@@ -320,10 +320,10 @@ impl Subgroup {
     pub fn rebuild_path(&mut self, owner: u32) {
         self.act(owner, |member, mut ctx| match member {
             Member::Hardened(paths) => {
-                paths.leave(&mut ctx.path());
-                paths.open_path(&mut ctx.path(), Purpose::Publishing);
+                paths.leave(&mut ctx.lend());
+                paths.open_path(&mut ctx.lend(), Purpose::Publishing);
             }
-            Member::Paper(paper) => paper.on_timer(&mut ctx.paper(), PaperTimer::Republish),
+            Member::Paper(paper) => paper.on_timer(&mut ctx.lend(), PaperTimer::Republish),
         });
     }
 
@@ -423,26 +423,26 @@ impl Subgroup {
         match due {
             Due::Message { from, to, message } => self.act(to, |member, mut ctx| match (member, message) {
                 (Member::Hardened(paths), Message::Path(message)) => {
-                    paths.on_message(&mut ctx.path(), &SECRET, from, message);
+                    paths.on_message(&mut ctx.lend(), &SECRET, from, message);
                 }
                 (Member::Paper(paper), Message::Paper(message)) => {
-                    paper.on_message(&mut ctx.paper(), from, message);
+                    paper.on_message(&mut ctx.lend(), from, message);
                 }
                 _ => {}
             }),
             Due::Path(peer, timer) => self.act(peer, |member, mut ctx| {
                 if let Member::Hardened(paths) = member {
-                    paths.on_timer(&mut ctx.path(), timer);
+                    paths.on_timer(&mut ctx.lend(), timer);
                 }
             }),
             Due::Paper(peer, timer) => self.act(peer, |member, mut ctx| {
                 if let Member::Paper(paper) = member {
-                    paper.on_timer(&mut ctx.paper(), timer);
+                    paper.on_timer(&mut ctx.lend(), timer);
                 }
             }),
             Due::Dead { peer, gone } => self.act(peer, |member, mut ctx| {
                 if let Member::Hardened(paths) = member {
-                    paths.on_peer_dead(&mut ctx.path(), gone);
+                    paths.on_peer_dead(&mut ctx.lend(), gone);
                 }
             }),
         }

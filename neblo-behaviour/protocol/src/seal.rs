@@ -7,7 +7,7 @@ use std::fmt;
 
 use rand::Rng;
 
-use super::context::{Part, Peer, Sink, Time};
+use super::context::{Contact, Part, Peer, Sink, Time};
 use super::cost::JoinCost;
 
 /// Bytes that sealing adds: an ephemeral X25519 key and a tag (Noise pattern N).
@@ -77,7 +77,7 @@ pub trait Keys<P: Peer>: Send {
     }
 }
 
-/// The environment of a part that signs or seals: a [`Ctx`](super::context::Ctx) with the node's keys.
+/// The environment of a part that signs or seals: a [`Ctx`](super::context::Ctx) with the node's keys and addresses.
 pub struct KeyCtx<'a, P: Peer, X: Part<P> + ?Sized> {
     /// The current time.
     pub now: Time,
@@ -87,6 +87,8 @@ pub struct KeyCtx<'a, P: Peer, X: Part<P> + ?Sized> {
     pub rng: &'a mut dyn Rng,
     /// The node's keys.
     pub keys: &'a dyn Keys<P>,
+    /// This peer, with its current addresses.
+    pub me: &'a Contact<P>,
     /// The sink for outputs.
     pub out: &'a mut dyn Sink<P, X>,
 }

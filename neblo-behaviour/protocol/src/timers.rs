@@ -25,6 +25,18 @@ impl<T: Copy + PartialEq> TimerTable<T> {
         ctx.out.arm(after, timer);
     }
 
+    /// Sets a timer, unless an equal one is set.
+    pub(crate) fn start<P: Peer, X: Part<P, Timer = T>>(
+        &mut self,
+        ctx: &mut KeyCtx<'_, P, X>,
+        after: Duration,
+        timer: T,
+    ) {
+        if self.get(timer).is_none() {
+            self.set(ctx, after, timer);
+        }
+    }
+
     /// Stops a timer. Returns whether it was set.
     pub(crate) fn stop(&mut self, timer: T) -> bool {
         self.0.extract_if(.., |(other, _)| *other == timer).count() > 0
@@ -47,7 +59,7 @@ mod tests {
     use rand::rngs::StdRng;
 
     use super::*;
-    use crate::context::Outputs;
+    use crate::context::{Contact, Outputs};
     use crate::path::{PathTimer, Paths};
     use crate::stand_in::StandInKeys;
 
@@ -55,12 +67,16 @@ mod tests {
     fn only_the_latest_of_equal_timers_expires() {
         let (mut timers, timer) = (TimerTable::default(), PathTimer::ExpireTickets);
         let (mut rng, mut out) = (StdRng::seed_from_u64(1), Outputs::<u32, Paths<u32>>::default());
-        let keys = &StandInKeys::new(0);
-        let mut ctx = KeyCtx { now: Time(0), unix: 0, rng: &mut rng, keys, out: &mut out };
+        let (keys, me) = (&StandInKeys::new(0), &Contact::bare(0));
+        let mut ctx = KeyCtx { now: Time(0), unix: 0, rng: &mut rng, keys, me, out: &mut out };
         for seconds in [1, 2] {
             timers.set(&mut ctx, Duration::from_secs(seconds), timer);
         }
         assert_eq!([1, 2, 2].map(|seconds| timers.expire(Time(seconds * 1_000_000), timer)), [false, true, false]);
+        for seconds in [1, 2] {
+            timers.start(&mut ctx, Duration::from_secs(seconds), timer);
+        }
+        assert!(timers.expire(Time(1_000_000), timer), "a running timer keeps its time");
         timers.set(&mut ctx, Duration::ZERO, timer);
         assert!(timers.stop(timer) && !timers.expire(Time(0), timer));
     }

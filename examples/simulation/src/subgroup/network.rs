@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use neblo_protocol::context::{Contact, Sink, Time};
+use neblo_protocol::context::{Contact, Part, Sink, Time};
 use neblo_protocol::leader_rpc::{Envelope, LeaderRequest};
 use neblo_protocol::paper::{Paper, PaperEvent, PaperMessage, PaperTimer};
 use neblo_protocol::path::{PathEvent, PathMessage, PathTimer, Paths};
@@ -93,27 +93,16 @@ pub(super) struct Context<'a> {
     pub(super) now: Time,
     pub(super) rng: &'a mut ChaCha8Rng,
     pub(super) keys: &'a StandInKeys,
+    pub(super) me: Contact<u32>,
     pub(super) outbox: &'a mut Outbox,
 }
 
 impl Context<'_> {
-    pub(super) fn path(&mut self) -> KeyCtx<'_, u32, Paths<u32>> {
-        KeyCtx {
-            now: self.now,
-            unix: BEGINS + self.now.0 / 1_000_000,
-            rng: &mut *self.rng,
-            keys: self.keys,
-            out: &mut *self.outbox,
-        }
-    }
-
-    pub(super) fn paper(&mut self) -> KeyCtx<'_, u32, Paper<u32>> {
-        KeyCtx {
-            now: self.now,
-            unix: BEGINS + self.now.0 / 1_000_000,
-            rng: &mut *self.rng,
-            keys: self.keys,
-            out: &mut *self.outbox,
-        }
+    pub(super) fn lend<X: Part<u32>>(&mut self) -> KeyCtx<'_, u32, X>
+    where
+        Outbox: Sink<u32, X>,
+    {
+        let Self { now, rng, keys, me, outbox } = self;
+        KeyCtx { now: *now, unix: BEGINS + now.0 / 1_000_000, rng: &mut **rng, keys: *keys, me, out: &mut **outbox }
     }
 }

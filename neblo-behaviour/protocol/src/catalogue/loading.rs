@@ -140,8 +140,8 @@ impl<P: Peer> Catalogue<P> {
                 ctx.out.send(&neighbour.map_or_else(|| leader.clone(), Contact::bare), CatalogueMessage::AskPage(ask));
             }
         }
-        if waits && timers.get(CatalogueTimer::Load).is_none() {
-            timers.set(ctx, PAUSE, CatalogueTimer::Load);
+        if waits {
+            timers.start(ctx, PAUSE, CatalogueTimer::Load);
         }
     }
 

@@ -108,7 +108,15 @@ fn at(owner: &mut Owner, second: u64, act: impl FnOnce(&mut Client<u32>, &mut Cl
     let links = PURPOSES.map(|purpose| (purpose, paths.first_link(purpose)));
     act(
         client,
-        &mut PathUserCtx { now: Time(second * 1_000_000), unix: second, rng: &mut rng, keys, out: &mut out, paths },
+        &mut PathUserCtx {
+            now: Time(second * 1_000_000),
+            unix: second,
+            rng: &mut rng,
+            keys,
+            me: &Contact::bare(0),
+            out: &mut out,
+            paths,
+        },
     );
     for (relay, message) in &out.frames {
         let PathMessage::Up(Up { id, sealed, .. }) = message else { continue };

@@ -86,9 +86,6 @@ impl<P: Peer> Follower<P> {
 #[derive_where(Default)]
 pub(super) struct TableCopies<P> {
     followers: Vec<Follower<P>>,
-    /// Whether changes are being collected.
-    is_collecting: bool,
-    resend_timer: Option<u64>,
     /// Secret for the labels of copied paths. This leader keeps it as long as it leads, and tells nobody.
     label_key: [u8; 32],
 }
@@ -112,7 +109,7 @@ impl<P: Peer> Directory<P> {
     fn label(&self, end: PathEnd<P>) -> PathEnd<P> {
         let mut hasher = hasher!("neblo 1 copied path");
         hasher.update(&self.copies.label_key).update(&end.id.to_be_bytes()).update(&end.last_relay.to_bytes());
-        PathEnd { last_relay: self.me.peer, id: u64::from_be_bytes(finish(&hasher)) }
+        PathEnd { last_relay: self.me, id: u64::from_be_bytes(finish(&hasher)) }
     }
 
     fn all_parts(&self) -> BTreeSet<TablePart<P>> {
@@ -156,21 +153,7 @@ impl<P: Peer> Directory<P> {
     }
 
     fn send_changes_soon(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
-        if !std::mem::replace(&mut self.copies.is_collecting, true) {
-            ctx.arm(COLLECT_CHANGES_FOR, DirectoryTimer::SendChanges);
-        }
-    }
-
-    pub(super) fn send_changes(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
-        self.copies.is_collecting = false;
-        self.send_table_copies(ctx);
-    }
-
-    pub(super) fn resend_pieces(&mut self, ctx: &mut DirectoryCtx<'_, P>, generation: u64) {
-        if self.copies.resend_timer == Some(generation) {
-            self.copies.resend_timer = None;
-            self.send_table_copies(ctx);
-        }
+        self.timers.start(&mut ctx.without_paths(), COLLECT_CHANGES_FOR, DirectoryTimer::SendChanges);
     }
 
     /// Restarts all copies.
@@ -183,7 +166,7 @@ impl<P: Peer> Directory<P> {
     }
 
     /// Sends each candidate its next piece, or an unanswered one again.
-    fn send_table_copies(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
+    pub(super) fn send_table_copies(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
         let Some(Leadership { subgroup, .. }) = self.leads else { return };
         let mut followers = std::mem::take(&mut self.copies.followers);
         let mut waits = false;
@@ -207,10 +190,8 @@ impl<P: Peer> Directory<P> {
             }
         }
         self.copies.followers = followers;
-        if waits && self.copies.resend_timer.is_none() {
-            let timer = self.next_number();
-            self.copies.resend_timer = Some(timer);
-            ctx.arm(RESEND_PIECE_AFTER, DirectoryTimer::ResendPieces(timer));
+        if waits {
+            self.timers.start(&mut ctx.without_paths(), RESEND_PIECE_AFTER, DirectoryTimer::ResendPieces);
         }
     }
 
@@ -295,7 +276,7 @@ mod tests {
 
     #[test]
     fn a_path_keeps_its_label_under_a_new_table_key() {
-        let mut directory = Directory::new(Contact::bare(1u32), Duration::from_secs(60));
+        let mut directory = Directory::new(1u32, Duration::from_secs(60));
         directory.copies.label_key = [1; 32];
         let [end, other] = [70, 71].map(|id| PathEnd { last_relay: 7, id });
         let label = directory.label(end);

@@ -243,7 +243,7 @@ impl<P: Peer> Directory<P> {
         };
         let window = Duration::from_millis(u64::from(lookup.window)).min(LONGEST_WINDOW);
         let leader_lookup = LeaderLookup {
-            asker: self.me.clone(),
+            asker: ctx.me.clone(),
             identity: Blob::new(ctx.keys.identity()).unwrap_or_default(),
             subgroup,
             term,
@@ -277,7 +277,7 @@ impl<P: Peer> Directory<P> {
     fn ask_all_leaders(&mut self, ctx: &mut DirectoryCtx<'_, P>, others: OtherLeaders<P>, mut lookup: MemberLookup<P>) {
         let nonce = draw(ctx.rng);
         *lookup.leader_lookup = LeaderLookup { nonce, sent: ctx.unix, ..*lookup.leader_lookup }.sign(ctx.keys);
-        let this_leader = SubgroupLeader { subgroup: lookup.leader_lookup.subgroup, contact: self.me.clone() };
+        let this_leader = SubgroupLeader { subgroup: lookup.leader_lookup.subgroup, contact: ctx.me.clone() };
         lookup.leaders = others.leaders.into_iter().chain([this_leader]).collect();
         if ctx.now.since(others.changed_at) < ANNOUNCED_AGAIN_WITHIN || self.is_new(ctx.now, ANNOUNCED_AGAIN_WITHIN) {
             lookup.on_leaders_changed();
@@ -360,7 +360,7 @@ impl<P: Peer> Directory<P> {
         if ctx.now.since(others.changed_at) < ANNOUNCED_AGAIN_WITHIN {
             lookup.on_leaders_changed();
         }
-        let me = self.me.peer;
+        let me = self.me;
         let MemberLookup { leaders, answered, .. } = lookup;
         // A subgroup has ended if nobody expects a leader there any more.
         leaders.retain(|leader| {
@@ -482,7 +482,7 @@ mod tests {
         answers: &[SubgroupLeader<u32>],
         keep_changing: bool,
     ) -> (usize, Vec<Hits>) {
-        let mut directory = Directory::new(Contact::bare(0), Duration::from_secs(60));
+        let mut directory = Directory::new(0, Duration::from_secs(60));
         let others =
             |now| OtherLeaders { leaders: leaders.to_vec(), changed_at: if keep_changing { now } else { Time(0) } };
         let from = ReturnPath { end: END, reply: [0; 32] };

@@ -51,6 +51,7 @@ use super::context::{Contact, Part, Peer, Time};
 use super::interface::Event;
 use super::leader_rpc::{Envelope, LeaderReply, LeaderRequest, PathEnd, prove_ownership};
 use super::path::PathUserCtx;
+use super::timers::TimerTable;
 use crate::address::OverlayAddr;
 
 former_names!(directory);
@@ -59,7 +60,7 @@ former_names!(directory);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DirectoryTimer {
     /// Remove expired rows and paths.
-    RemoveExpired(u64),
+    RemoveExpired,
     /// Send a lookup directly to the leaders that have not answered.
     AskSilentLeaders([u8; 16]),
     /// Report the number of answers without hits.
@@ -73,7 +74,7 @@ pub enum DirectoryTimer {
     /// Send the collected changes of the table.
     SendChanges,
     /// Resend unanswered pieces of the table.
-    ResendPieces(u64),
+    ResendPieces,
     /// Ask the members for the key of the copy again.
     AskForTableKey(u64),
     /// Take rows off the shelf whose paths nobody has repaired.
@@ -145,7 +146,7 @@ struct ReturnPath<P> {
 /// The directory of one leader.
 #[derive(Debug)]
 pub struct Directory<P> {
-    me: Contact<P>,
+    me: P,
     /// How long a row stays without renewal.
     row_lifetime: Duration,
     /// Contacts of the subgroup's members.
@@ -159,8 +160,6 @@ pub struct Directory<P> {
     rows: Rows<P>,
     /// Rows that have changed since the catalogue last took them.
     changed_rows: BTreeSet<u64>,
-    /// Whether the timer for unreachable rows is running.
-    checks_broken: bool,
     repairable: RepairablePaths<P>,
     /// Lookups of members, until all leaders have answered.
     lookups: MemberLookups<P>,
@@ -186,10 +185,8 @@ pub struct Directory<P> {
     /// Keys that this member keeps for the copies of its leaders.
     kept_keys: VecDeque<TableKey>,
 
-    /// The last number given to a search or a timer.
-    last_number: u64,
-    /// Number of the current timer for expired rows. Earlier timers are ignored.
-    sweep: u64,
+    /// The timers that concern no single lookup or stream.
+    timers: TimerTable<DirectoryTimer>,
 }
 
 impl<P: Peer> Part<P> for Directory<P> {
@@ -205,7 +202,7 @@ const SWEEP_EVERY: Duration = Duration::from_secs(30);
 
 impl<P: Peer> Directory<P> {
     /// Creates the directory of a peer that does not lead yet. A row stays for the time `lasts` without renewal.
-    pub fn new(me: Contact<P>, lasts: Duration) -> Self {
+    pub fn new(me: P, lasts: Duration) -> Self {
         Self {
             me,
             row_lifetime: lasts,
@@ -215,7 +212,6 @@ impl<P: Peer> Directory<P> {
             guests: BTreeSet::new(),
             rows: Rows::default(),
             changed_rows: BTreeSet::new(),
-            checks_broken: false,
             repairable: RepairablePaths::default(),
             lookups: MemberLookups::default(),
             searches: IndexSearches::default(),
@@ -228,8 +224,7 @@ impl<P: Peer> Directory<P> {
             early: VecDeque::new(),
             kept_keys: VecDeque::new(),
             sealed: BTreeMap::new(),
-            last_number: 0,
-            sweep: 0,
+            timers: TimerTable::default(),
         }
     }
 
@@ -290,29 +285,26 @@ impl<P: Peer> Directory<P> {
         timer: DirectoryTimer,
     ) {
         match timer {
-            DirectoryTimer::RemoveExpired(generation) => self.remove_expired(ctx, generation),
             DirectoryTimer::EndLookup(nonce) => self.end_lookup(ctx, nonce),
             DirectoryTimer::ReportCount(nonce) => self.report_count(ctx, nonce),
             DirectoryTimer::AskSilentLeaders(nonce) => self.ask_silent_leaders(ctx, others, nonce),
-            DirectoryTimer::EndSearches => self.end_searches(ctx),
-            DirectoryTimer::SendChanges => self.send_changes(ctx),
-            DirectoryTimer::ResendPieces(generation) => self.resend_pieces(ctx, generation),
             DirectoryTimer::AskForTableKey(asked) => self.ask_for_table_key(ctx, asked),
             DirectoryTimer::AbandonStream(id) => self.abandon_stream(ctx, id),
+            _ if !self.timers.expire(ctx.now, timer) => {}
+            DirectoryTimer::EndSearches => self.end_searches(ctx),
+            DirectoryTimer::RemoveExpired => self.remove_expired(ctx),
+            DirectoryTimer::SendChanges | DirectoryTimer::ResendPieces => self.send_table_copies(ctx),
             DirectoryTimer::HideUnreachable => self.hide_unreachable(ctx),
         }
     }
 
     /// Removes expired rows, and paths that nobody has repaired in time.
-    fn remove_expired(&mut self, ctx: &mut DirectoryCtx<'_, P>, generation: u64) {
-        if generation != self.sweep || self.leads.is_none() {
-            return;
-        }
+    fn remove_expired(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
         self.remove_stale_rows(ctx);
         for end in self.repairable.remove_stale(ctx.now) {
             self.mark_changed(ctx, TablePart::Path(end));
         }
-        ctx.arm(SWEEP_EVERY, DirectoryTimer::RemoveExpired(generation));
+        self.timers.set(&mut ctx.without_paths(), SWEEP_EVERY, DirectoryTimer::RemoveExpired);
     }
 
     /// Starts or stops leading a subgroup.
@@ -341,19 +333,15 @@ impl<P: Peer> Directory<P> {
         self.leads_since = ctx.now;
         if let Some(Leadership { subgroup, .. }) = leads {
             self.take_over(ctx, subgroup);
-            self.sweep = self.next_number();
-            ctx.arm(SWEEP_EVERY, DirectoryTimer::RemoveExpired(self.sweep));
+            self.timers.set(&mut ctx.without_paths(), SWEEP_EVERY, DirectoryTimer::RemoveExpired);
+        } else {
+            self.timers.stop(DirectoryTimer::RemoveExpired);
         }
     }
 
     /// Returns whether this leader has taken over from another one within this time. It may lack something that the former one knew.
     fn is_new(&self, now: Time, within: Duration) -> bool {
         self.leads.is_some_and(|leads| leads.term > 1) && now.since(self.leads_since) < within
-    }
-
-    /// Updates this peer's own addresses.
-    pub fn set_contact(&mut self, me: Contact<P>) {
-        self.me = me;
     }
 
     /// Returns the number of rows.
@@ -364,11 +352,6 @@ impl<P: Peer> Directory<P> {
     /// Sets the subgroup's members, and which of them are guests. Their addresses are needed to name a last relay.
     pub fn set_members(&mut self, members: Vec<Contact<P>>, guests: BTreeSet<P>) {
         (self.members, self.guests) = (members, guests);
-    }
-
-    fn next_number(&mut self) -> u64 {
-        self.last_number += 1;
-        self.last_number
     }
 }
 

@@ -236,7 +236,7 @@ mod tests {
             paths_gone: List::default(),
             whole: true,
         };
-        let mut candidate = Directory::new(Contact::bare(1), Duration::from_secs(60));
+        let mut candidate = Directory::new(1, Duration::from_secs(60));
         let out = run_at(Time(0), &mut candidate, |candidate, ctx| {
             candidate.follow(ctx, led_by(2), None);
             candidate.on_table_copy(ctx, 3, piece);

@@ -187,7 +187,7 @@ impl<P: Peer> Directory<P> {
         let nonce = nonce.unwrap_or_else(|| draw(ctx.rng));
         ctx.arm(PREPARED_WITHIN, DirectoryTimer::AbandonStream(nonce));
         if is_own {
-            *leader = Some(self.me.peer);
+            *leader = Some(self.me);
         } else if let Some(other) = others().leaders.into_iter().find(|other| other.subgroup == subgroup) {
             *leader = Some(other.contact.peer);
             send_resolve_ask(ctx, &other.contact, nonce, target, subgroup);
@@ -259,7 +259,7 @@ impl<P: Peer> Directory<P> {
         for stream in self.streams.open.values_mut() {
             if let StreamRequest::Member { leader, subgroup, .. } = stream
                 && *leader == Some(peer)
-                && peer != self.me.peer
+                && peer != self.me
             {
                 *leader = None;
                 seek.push(*subgroup);
@@ -330,7 +330,7 @@ impl<P: Peer> Directory<P> {
         let answer = ResolveAnswer { nonce: asker.nonce, next, ticket, elsewhere: false };
         match asker.peer {
             Some(leader) => ctx.send(&Contact::bare(leader), DirectoryMessage::ResolveAnswer(answer)),
-            None => self.on_resolve_answer(ctx, self.me.peer, answer),
+            None => self.on_resolve_answer(ctx, self.me, answer),
         }
     }
 
@@ -451,7 +451,7 @@ mod tests {
         let leaders = vec![SubgroupLeader { subgroup: other, contact: Contact::bare(2u32) }];
         let others = || OtherLeaders { leaders: leaders.clone(), changed_at: Time(0) };
         let resolve = Resolve { request: 1, subgroup: other, row: 5, ticket: [9; 16], nonce: Some([3; 16]) };
-        let mut directory = Directory::new(Contact::bare(1), Duration::from_secs(60));
+        let mut directory = Directory::new(1, Duration::from_secs(60));
         let asked = run_at(Time(0), &mut directory, |directory, ctx| {
             directory.lead(ctx, Some(Leadership { subgroup: led, term: 1 }));
             let end = PathEnd { last_relay: 7, id: 70 };

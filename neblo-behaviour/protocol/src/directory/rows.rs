@@ -489,7 +489,7 @@ mod tests {
 
     #[test]
     fn a_resent_announcement_removes_no_newer_row() {
-        let mut directory = Directory::new(Contact::bare(1u32), Duration::from_secs(60));
+        let mut directory = Directory::new(1u32, Duration::from_secs(60));
         for (request, registration) in [(2, [2; 16]), (1, [1; 16])] {
             let payload = Blob::new(b"picture".to_vec()).unwrap();
             let announce =

@@ -53,8 +53,8 @@ struct IndexSearch<P> {
 #[derive(Debug)]
 pub(super) struct IndexSearches<P> {
     open: BTreeMap<u64, IndexSearch<P>>,
-    /// Whether the timer for the application's answers is running.
-    is_timed: bool,
+    /// The number of the last search.
+    last_ask: u64,
     /// Lookups that wait until this new leader can read the copied table.
     delayed: Vec<IndexQuery<P>>,
     /// Recently seen lookups.
@@ -68,7 +68,7 @@ impl<P: Peer> Default for IndexSearches<P> {
     fn default() -> Self {
         Self {
             open: BTreeMap::new(),
-            is_timed: false,
+            last_ask: 0,
             delayed: Vec::new(),
             seen: Seen::new(MAX_SEEN, SEEN_FOR),
             leader_rate: Rates::new(LOOKUPS_PER_LEADER),
@@ -142,7 +142,7 @@ impl<P: Peer> Directory<P> {
             return Verdict::Ignore;
         }
         self.searches.seen.insert(ctx.now, lookup.nonce);
-        if self.leads.is_some() && asker != self.me.peer {
+        if self.leads.is_some() && asker != self.me {
             let (nonce, query, limit) = (lookup.nonce, lookup.query.into_inner(), lookup.limit);
             self.search(ctx, IndexQuery { nonce, asker: Some(lookup.asker), query, limit });
         }
@@ -154,10 +154,11 @@ impl<P: Peer> Directory<P> {
         if self.awaits_table_key(ctx.now) && self.searches.delayed.len() < MAX_SEARCHES {
             return self.searches.delayed.push(query);
         }
-        let ask = self.next_number();
         let IndexQuery { nonce, asker, query, limit } = query;
         let limit = limit.min(MAX_HITS);
         let searches = &mut self.searches;
+        searches.last_ask += 1;
+        let ask = searches.last_ask;
         searches.open.insert(ask, IndexSearch { nonce, asker, limit, until: ctx.now + ANSWER_WITHIN });
         if self.rows.is_empty() || searches.open.len() > MAX_SEARCHES {
             return self.answer(ctx, ask, &[]);
@@ -166,19 +167,16 @@ impl<P: Peer> Directory<P> {
             let rows: Vec<_> = self.rows.owned_by(key).take(usize::from(limit)).collect();
             return self.answer(ctx, ask, &rows);
         }
-        if !std::mem::replace(&mut searches.is_timed, true) {
-            ctx.arm(ANSWER_WITHIN, DirectoryTimer::EndSearches);
-        }
+        self.timers.start(&mut ctx.without_paths(), ANSWER_WITHIN, DirectoryTimer::EndSearches);
         ctx.emit(DirectoryEvent::Application(Event::DirectoryAsked { ask, query, limit }));
     }
 
     /// Ends searches that the application has not answered in time. Later ones keep waiting.
     pub(super) fn end_searches(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
-        self.searches.is_timed = false;
         while let Some((ask, until)) = self.searches.open.first_key_value().map(|(ask, search)| (*ask, search.until)) {
             if until > ctx.now {
-                self.searches.is_timed = true;
-                return ctx.arm(until.since(ctx.now), DirectoryTimer::EndSearches);
+                let wait = until.since(ctx.now);
+                return self.timers.set(&mut ctx.without_paths(), wait, DirectoryTimer::EndSearches);
             }
             self.answer(ctx, ask, &[]);
         }
@@ -221,7 +219,7 @@ impl<P: Peer> Directory<P> {
             let hits = LeaderHits { nonce: search.nonce, subgroup, hits: List::chop(batch), last: at + 1 == count };
             match &search.asker {
                 Some(asker) => ctx.send(asker, DirectoryMessage::Hits(hits)),
-                None => self.on_leader_hits(ctx, self.me.peer, hits),
+                None => self.on_leader_hits(ctx, self.me, hits),
             }
         }
     }

@@ -26,15 +26,13 @@ impl<P: Peer> Directory<P> {
 
     /// Checks later whether the publishers behind broken paths have come back. In a circle, their rows stay in any case.
     pub(super) fn check_broken_later(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
-        if !self.rows.is_empty() && !ctx.paths.people().is_circle() && !std::mem::replace(&mut self.checks_broken, true)
-        {
-            ctx.arm(CHECK_BROKEN_EVERY, DirectoryTimer::HideUnreachable);
+        if !self.rows.is_empty() && !ctx.paths.people().is_circle() {
+            self.timers.start(&mut ctx.without_paths(), CHECK_BROKEN_EVERY, DirectoryTimer::HideUnreachable);
         }
     }
 
     /// Takes rows off the shelf whose publishers are out of reach.
     pub(super) fn hide_unreachable(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
-        self.checks_broken = false;
         let is_broken = |number: &u64| self.rows.get(*number).is_some_and(|row| !row.has_working_path());
         for number in self.rows.numbers().filter(is_broken).collect::<Vec<_>>() {
             self.mark_for_shelf(ctx, number);

@@ -89,7 +89,7 @@ impl<P: Peer> Directory<P> {
     ///
     /// A member further down becomes a candidate later. Guests never do, but they may leave soon.
     fn possible_keepers(&self) -> impl Iterator<Item = &Contact<P>> {
-        let others = || self.members.iter().filter(|member| member.peer != self.me.peer);
+        let others = || self.members.iter().filter(|member| member.peer != self.me);
         let (guests, at_home): (Vec<_>, Vec<_>) = others().partition(|member| self.guests.contains(&member.peer));
         let at_home = at_home.into_iter().take(CONSIDERED_KEEPERS).rev();
         at_home.chain(guests.into_iter().take(CONSIDERED_KEEPERS))
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn no_member_gets_both_the_key_and_a_copy() {
-        let mut leader = Directory::new(Contact::bare(0), Duration::from_secs(60));
+        let mut leader = Directory::new(0, Duration::from_secs(60));
         run_at(Time(0), &mut leader, |leader, ctx| {
             leader.lead(ctx, Some(Leadership { subgroup: SUBGROUP, term: 1 }));
         });
@@ -189,7 +189,7 @@ mod tests {
     fn a_guest_keeps_a_key_that_came_before_the_news_of_its_leader() {
         let led_by = |peer: u32| Some(SubgroupLeader { subgroup: SUBGROUP, contact: Contact::bare(peer) });
         let key = |byte| TableKey { subgroup: SUBGROUP, key: [byte; 32] };
-        let mut guest = Directory::new(Contact::bare(1), Duration::from_secs(60));
+        let mut guest = Directory::new(1, Duration::from_secs(60));
         let out = run_at(Time(0), &mut guest, |guest, ctx| {
             guest.follow(ctx, None, led_by(2));
             guest.on_table_key(ctx, 3, key(3));

@@ -51,8 +51,8 @@ pub(super) fn run_at(
         PathConfig { p: 0.7, search_anew: None, max_streams: 9, max_streams_per_neighbour: 9, carry_rate: 1 << 30 };
     let (mut out, mut paths) = (Done::default(), Paths::new(config, 0));
     let mut rng: StdRng = SeedableRng::seed_from_u64(now.0);
-    let keys = &StandInKeys::new(0);
-    let mut ctx = DirectoryCtx { now, unix: 0, rng: &mut rng, keys, out: &mut out, paths: &mut paths };
+    let (keys, me) = (&StandInKeys::new(0), &Contact::bare(directory.me));
+    let mut ctx = DirectoryCtx { now, unix: 0, rng: &mut rng, keys, me, out: &mut out, paths: &mut paths };
     ctx.on_paths(|paths, ctx| {
         let subgroup = OverlayAddr(0);
         let relays = vec![Contact::bare(END.last_relay)];

@@ -8,8 +8,13 @@ use crate::directory::DirectoryMessage;
 use crate::interface::{Answer, CatalogueState, Command, Event, Purpose, Search, Status, StreamHeader, Verdict};
 use crate::path::PathMessage;
 
+/// The usual mechanism.
+pub(super) struct HardenedPaths;
+
+impl<P: Peer> Anonymity<P> for HardenedPaths {}
+
 /// A mechanism that hides this peer's user. By default, its methods use the parts `path`, `client` and `directory`.
-pub(super) trait Anonymity<P: Peer> {
+pub(super) trait Anonymity<P: Peer>: Sync {
     /// Handles a message of another peer with the same mechanism.
     fn on_frame(&self, node: &mut Node<P>, step: &mut Step<'_, P>, from: P, frame: Frame<P>) {
         match frame {
@@ -73,9 +78,8 @@ pub(super) trait Anonymity<P: Peer> {
         node.update_paths(step, refresh);
     }
 
-    /// Updates this peer's own addresses.
+    /// Handles a change of this peer's own addresses.
     fn on_addresses(&self, node: &mut Node<P>, step: &mut Step<'_, P>) {
-        node.directory.set_contact(node.me.clone());
         if node.paths.set_contact(&node.me) {
             part!(node, step, |ctx| node.paths.check_own(ctx));
         }
@@ -142,7 +146,7 @@ pub(super) trait Anonymity<P: Peer> {
 impl<P: Peer> Node<P> {
     /// Returns whether a path for this purpose is ready.
     pub fn is_ready(&self, purpose: Purpose) -> bool {
-        self.mechanism().is_ready(self, purpose)
+        self.mechanism.is_ready(self, purpose)
     }
 
     /// Returns whether this leader knows a peer as the leader of another subgroup.

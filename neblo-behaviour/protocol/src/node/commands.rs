@@ -15,7 +15,7 @@ impl<P: Peer> Node<P> {
             Command::AddKnownPeers { known } => self.add_known_peers(known),
             Command::AllowWeak => {
                 self.allows_weak = true;
-                self.mechanism().on_members_changed(self, step, false);
+                self.mechanism.on_members_changed(self, step, false);
             }
             Command::Leave { token } => self.leave(step, token),
             Command::Send { token, recipients, port, to, payload } => {
@@ -58,7 +58,7 @@ impl<P: Peer> Node<P> {
             | Command::Connect { .. }
             | Command::DirectoryAnswer { .. }
             | Command::FollowCatalogue { .. }
-            | Command::ReplayRows => self.mechanism().on_command(self, step, command),
+            | Command::ReplayRows => self.mechanism.on_command(self, step, command),
             Command::Status { token } => {
                 let status = self.status();
                 Self::answer(step, token, Answer::Status(Box::new(status)));
@@ -98,7 +98,7 @@ impl<P: Peer> Node<P> {
         if self.subscription.token == Some(token) {
             self.stop_joining(step);
         }
-        self.mechanism().on_command(self, step, Command::Cancel { token });
+        self.mechanism.on_command(self, step, Command::Cancel { token });
     }
 
     pub(super) fn answer(step: &mut Step<'_, P>, token: Token, answer: Answer) {

@@ -29,7 +29,7 @@ impl<P: Peer> Node<P> {
                 PartEvent::Line(event) => self.on_line_event(step, event),
                 PartEvent::Paper(event) => self.on_paper_event(step, event),
                 PartEvent::ToSelf(message) => {
-                    self.mechanism().on_frame(self, step, self.me.peer, Frame::Path(message));
+                    self.mechanism.on_frame(self, step, self.me.peer, Frame::Path(message));
                 }
             }
         }

@@ -35,7 +35,7 @@ impl<P: Peer> Node<P> {
         members.sort_unstable();
         let before = std::mem::replace(&mut self.fellow_members, members);
         let refresh = leader || self.subgroups.leads() || self.is_connected_to_changed(&before);
-        self.mechanism().on_members_changed(self, step, refresh);
+        self.mechanism.on_members_changed(self, step, refresh);
     }
 
     /// Returns whether this peer holds a connection to a member that has joined or left since `before`. Usually it holds none.

@@ -26,7 +26,7 @@
 //! | moves data when a range gets another owner | `ranges` |
 //! | sends requests, and answers them | `ports`, `ring_port` |
 //! | learns who is in its subgroups | `members` |
-//! | hides its user | `anonymity`, `mechanism`; under the paper's policy, `paper` |
+//! | hides its user | `anonymity`; under the paper's policy, `paper` |
 //! | keeps the catalogue | `catalogue` |
 //! | measures its line | `line` |
 //! | holds connections, and handles lost ones | `connections` |
@@ -43,7 +43,6 @@ mod input;
 mod known_peers;
 mod line;
 mod log;
-mod mechanism;
 mod members;
 mod other_rings;
 mod output;
@@ -79,6 +78,7 @@ use super::seal::Keys;
 use super::subgroup::{SubgroupMessage, Subgroups};
 use crate::address::OverlayAddr;
 use admission::HeldFrames;
+use anonymity::{Anonymity, HardenedPaths};
 use connections::Connections;
 pub use frame::{Frame, Hello};
 pub use input::Input;
@@ -86,6 +86,7 @@ use known_peers::KnownPeers;
 use members::{other_leaders, subgroup_config};
 use other_rings::OtherRings;
 pub use output::Output;
+use paper::PaperPaths;
 #[doc(hidden)]
 pub use ports::check_port;
 use ports::{Handlers, ReplyTo};
@@ -129,11 +130,12 @@ macro_rules! part {
     ($node:ident, $step:ident, over_paths |$ctx:ident| $body:expr) => {
         part!(@ $node, $step, $ctx, $body, $crate::path::PathUserCtx {
             keys: &*$node.keys,
+            me: &$node.me,
             paths: &mut $node.paths,
         })
     };
     ($node:ident, $step:ident, |$ctx:ident| $body:expr) => {
-        part!(@ $node, $step, $ctx, $body, $crate::seal::KeyCtx { keys: &*$node.keys })
+        part!(@ $node, $step, $ctx, $body, $crate::seal::KeyCtx { keys: &*$node.keys, me: &$node.me })
     };
     (@ $node:ident, $step:ident, $ctx:ident, $body:expr, $($context:ident)::+ { $($keys:tt)* }) => {{
         let random = $step.rng.next_u64();
@@ -202,6 +204,8 @@ pub struct Node<P: Peer> {
     keys: Box<dyn Keys<P>>,
     /// The X25519 secret that opens requests to this node, if it leads a subgroup.
     leader_secret: [u8; 32],
+    /// All nodes of a network hide their users in the same way.
+    mechanism: &'static dyn Anonymity<P>,
 
     // The parts
     links: Links<P>,
@@ -264,7 +268,6 @@ impl<P: Peer> std::fmt::Debug for Node<P> {
 impl<P: Peer> Node<P> {
     /// Creates a node that has not joined yet. `rng` draws its key for sealed messages.
     pub fn new(me: P, config: Config, keys: Box<dyn Keys<P>>, rng: &mut dyn Rng) -> Self {
-        let contact = Contact::bare(me);
         let (secret, public) = keys.generate(rng);
         let path_config = PathConfig {
             p: config.path_policy.p,
@@ -274,7 +277,7 @@ impl<P: Peer> Node<P> {
             carry_rate: config.carry_rate,
         };
         let PathPolicy { acknowledged_within, second_path, .. } = config.path_policy;
-        let mut subgroups = Subgroups::new(subgroup_config(&config), contact.clone(), public);
+        let mut subgroups = Subgroups::new(subgroup_config(&config), me, public);
         if let Some(circle) = &config.circle {
             subgroups.enter_circle(&*keys, circle);
         }
@@ -283,6 +286,7 @@ impl<P: Peer> Node<P> {
         Self {
             keys,
             leader_secret: secret,
+            mechanism: if config.path_policy.is_paper() { &PaperPaths } else { &HardenedPaths },
 
             links: Links::new(config.probe_after),
             ring: Ring::new(config.probe_after + DEATHS_NOTICED_WITHIN),
@@ -290,11 +294,11 @@ impl<P: Peer> Node<P> {
             messaging: Messaging::new(config.return_way, config.carry_rate),
             subgroups,
             paths,
-            directory: Directory::new(contact.clone(), acknowledged_within),
+            directory: Directory::new(me, acknowledged_within),
             client: Client::new(acknowledged_within, second_path),
             catalogue: Catalogue::new(me, public),
             line: Line::new(config.resources.bandwidth.filter(|_| !config.path_policy.is_paper())),
-            paper: paper::create_paper(config.path_policy, contact.clone()),
+            paper: paper::create_paper(config.path_policy, me),
             queue: VecDeque::new(),
 
             subscription: Subscription::default(),
@@ -319,7 +323,7 @@ impl<P: Peer> Node<P> {
             counters: BTreeMap::new(),
 
             config,
-            me: contact,
+            me: Contact::bare(me),
         }
     }
 
@@ -365,11 +369,11 @@ impl<P: Peer> Node<P> {
             Input::Addresses(addresses) => self.on_addresses(step, addresses),
             Input::CircuitRelays(relays) => self.set_circuit_relays(step, relays),
             Input::Multicast { message, from, bytes } => {
-                let verdict = self.mechanism().on_multicast(self, step, &bytes);
+                let verdict = self.mechanism.on_multicast(self, step, &bytes);
                 step.out.push(Output::MulticastVerdict { message, from, verdict });
             }
             Input::StreamAsked { stream, from, header } => {
-                self.mechanism().on_stream_request(self, step, stream, from, &header);
+                self.mechanism.on_stream_request(self, step, stream, from, &header);
                 self.refresh_soon(step);
             }
             Input::StreamEnded { stream, .. } => {
@@ -404,7 +408,7 @@ impl<P: Peer> Node<P> {
                 part!(self, step, |ctx| self.subgroups.on_message(ctx, from, message));
             }
             frame @ (Frame::Path(_) | Frame::Directory(_) | Frame::Paper(_)) => {
-                self.mechanism().on_frame(self, step, from, frame);
+                self.mechanism.on_frame(self, step, from, frame);
             }
         }
     }
@@ -424,8 +428,8 @@ impl<P: Peer> Node<P> {
     fn on_addresses(&mut self, step: &mut Step<'_, P>, addresses: Vec<Vec<u8>>) {
         self.me = Contact::new(self.me.peer, addresses);
         part!(self, step, keyless | ctx | self.ring.set_contact(ctx, self.me.clone()));
-        part!(self, step, |ctx| self.subgroups.set_contact(ctx, self.me.clone()));
-        self.mechanism().on_addresses(self, step);
+        part!(self, step, |ctx| self.subgroups.on_addresses(ctx));
+        self.mechanism.on_addresses(self, step);
         // This machine may be back on a network.
         self.upkeep.search_soon();
         // The members of a small ring learn the addresses in the next rounds.

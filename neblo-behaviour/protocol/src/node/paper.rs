@@ -2,7 +2,7 @@
 
 use super::{Frame, Node, Output, Step, anonymity::Anonymity, part};
 use crate::client::AnonymitySet;
-use crate::context::{Contact, Peer};
+use crate::context::Peer;
 use crate::interface::{Answer, CatalogueState, Command, Event, Purpose, Search, Status, StreamHeader, Verdict};
 use crate::paper::{Members, Paper, PaperConfig, PaperEvent};
 use crate::policy::PathPolicy;
@@ -53,9 +53,7 @@ impl<P: Peer> Anonymity<P> for PaperPaths {
         node.refresh_soon(step);
     }
 
-    fn on_addresses(&self, node: &mut Node<P>, _: &mut Step<'_, P>) {
-        node.paper.set_contact(node.me.clone());
-    }
+    fn on_addresses(&self, _: &mut Node<P>, _: &mut Step<'_, P>) {}
 
     fn on_command(&self, node: &mut Node<P>, step: &mut Step<'_, P>, command: Command<P>) {
         match command {
@@ -113,7 +111,7 @@ impl<P: Peer> Anonymity<P> for PaperPaths {
 }
 
 /// Creates the part for the paper's mechanism.
-pub(super) fn create_paper<P: Peer>(policy: PathPolicy, me: Contact<P>) -> Paper<P> {
+pub(super) fn create_paper<P: Peer>(policy: PathPolicy, me: P) -> Paper<P> {
     let PathPolicy { p, ttl, timer, .. } = policy;
     Paper::new(PaperConfig { p, ttl, falls: 1.0, timer, restoration: true }, me)
 }

@@ -110,7 +110,7 @@ impl<P: Peer> Node<P> {
             copied_rows: self.directory.copied_rows(),
             counters: self.counters.iter().map(|(name, count)| (*name, *count)).collect(),
         };
-        self.mechanism().complete_status(self, status)
+        self.mechanism.complete_status(self, status)
     }
 
     /// Returns the size of another subgroup, including this peer, where this leader would become a guest.

@@ -322,7 +322,7 @@ impl<P: Peer> Node<P> {
         if let Some(token) = self.subscription.token.take() {
             Self::answer(step, token, Answer::Failed(Failure::Left));
         }
-        self.mechanism().leave(self, step);
+        self.mechanism.leave(self, step);
         part!(self, step, |ctx| self.subgroups.leave(ctx));
         part!(self, step, keyless | ctx | self.ring.leave(ctx));
         self.on_subgroups_changed(step, true);

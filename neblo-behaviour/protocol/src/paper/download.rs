@@ -39,14 +39,14 @@ impl<P: Peer> Paper<P> {
         if !self.is_leader(entry.next) {
             return self.send(ctx, entry.next, PaperMessage::DownloadRequest(request));
         }
-        let requester_last = Some(self.me.clone());
+        let requester_last = Some(ctx.me.clone());
         self.send_across(ctx, DownloadRequest { requester_last, ..request });
     }
 
     /// Sends a request from the last peer of the requester's path to the last peer of the owner's path.
     pub(super) fn send_across(&mut self, ctx: &mut PaperCtx<'_, P>, mut request: DownloadRequest<P>) {
-        request.requester_last.get_or_insert_with(|| self.me.clone());
-        if request.owner_last.peer == self.me.peer {
+        request.requester_last.get_or_insert_with(|| ctx.me.clone());
+        if request.owner_last.peer == self.me {
             self.on_request_down(ctx, None, request);
         } else {
             ctx.out.send(&request.owner_last.clone(), PaperMessage::RequestCrosses(request));
@@ -74,8 +74,11 @@ impl<P: Peer> Paper<P> {
         let publication = PublicationId(request.content);
         let (Some(secret), Some(requester_last)) = (self.secret(&publication), request.requester_last) else { return };
         let Some(entry) = self.table.by_previous(&request.owner, None) else { return };
-        let (next, section) =
-            if self.is_leader(entry.next) { (requester_last.clone(), OVER) } else { (self.contact(entry.next), UP) };
+        let (next, section) = if self.is_leader(entry.next) {
+            (requester_last.clone(), OVER)
+        } else {
+            (self.contact(ctx, entry.next), UP)
+        };
         let (content, requester, owner) = (request.content, request.requester, request.owner);
         let header = Download { content, requester, owner, requester_last }.header(section);
         let stream = OWN_STREAMS | self.next_number();
@@ -109,10 +112,10 @@ impl<P: Peer> Paper<P> {
             return ctx.out.emit(PaperEvent::RefuseStream { stream, reason: Refusal::Unknown });
         };
         if !self.is_leader(next) {
-            let next = self.contact(next);
+            let next = self.contact(ctx, next);
             return ctx.out.emit(PaperEvent::ForwardStream { stream, next, header: header.clone() });
         }
-        if download.requester_last.peer == self.me.peer {
+        if download.requester_last.peer == self.me {
             return self.forward_stream_down(ctx, stream, None, &download, header);
         }
         let header = StreamHeader { ticket: OVER, ..header.clone() };
@@ -130,7 +133,7 @@ impl<P: Peer> Paper<P> {
     ) {
         match self.find_towards_owner(&download.requester, from).map(|entry| entry.previous) {
             Some(Some(previous)) => {
-                let next = self.contact(previous);
+                let next = self.contact(ctx, previous);
                 let header = StreamHeader { ticket: DOWN, ..header.clone() };
                 ctx.out.emit(PaperEvent::ForwardStream { stream, next, header });
             }

@@ -114,7 +114,7 @@ impl<P: Peer> Paper<P> {
             return;
         }
         self.leader.ends.insert(connection, last);
-        let table_row = TableRow { connection, last: self.contact(last), content: Some(content.clone()) };
+        let table_row = TableRow { connection, last: self.contact(ctx, last), content: Some(content.clone()) };
         if let Entry::Vacant(entry) = self.leader.by_content.entry((connection, content.id())) {
             let row = u64::from_be_bytes(draw(ctx.rng));
             entry.insert(row);
@@ -165,11 +165,11 @@ impl<P: Peer> Paper<P> {
             return;
         }
         if self.leader.ends.insert(connection, from).is_none() {
-            let table_row = TableRow { connection, last: self.contact(from), content: None };
+            let table_row = TableRow { connection, last: self.contact(ctx, from), content: None };
             self.copy_changes(ctx, &[table_row], &[]);
         }
         let cast = PaperCast {
-            asker: self.me.clone(),
+            asker: ctx.me.clone(),
             identity: Blob::new(ctx.keys.identity()).unwrap_or_default(),
             lookup: lookup.clone(),
             nonce: draw(ctx.rng),
@@ -191,7 +191,7 @@ impl<P: Peer> Paper<P> {
             return Verdict::Reject;
         }
         self.seen.insert(ctx.now, cast.nonce);
-        if self.leads() && cast.asker.peer != self.me.peer {
+        if self.leads() && cast.asker.peer != self.me {
             self.search(ctx, Some(cast.asker), cast.lookup);
         }
         Verdict::Accept
@@ -217,7 +217,7 @@ impl<P: Peer> Paper<P> {
             let Some(found) = self.leader.rows.get(row) else { continue };
             let owner = found.connection;
             let found = Match { search: search.clone(), content: found.content.clone() };
-            if self.leader.end(&owner) == Some(self.me.peer) || !self.config.restoration {
+            if self.leader.end(&owner) == Some(self.me) || !self.config.restoration {
                 self.send_lookup_response(ctx, &owner, found);
             } else {
                 self.check_owner_path(ctx, owner, found);
@@ -243,12 +243,12 @@ impl<P: Peer> Paper<P> {
     }
 
     fn send_lookup_response(&mut self, ctx: &mut PaperCtx<'_, P>, owner: &Connection, found: Match<P>) {
-        let Some(last) = self.leader.end(owner).map(|last| self.contact(last)) else { return };
+        let Some(last) = self.leader.end(owner).map(|last| self.contact(ctx, last)) else { return };
         let Match { search, content } = found;
         let response = LookupResponse { requester: search.requester, content, owner: *owner, last };
         match search.leader {
             Some(leader) => ctx.out.send(&leader, PaperMessage::LookupResponse(response)),
-            None => self.on_lookup_response(ctx, self.me.peer, response),
+            None => self.on_lookup_response(ctx, self.me, response),
         }
     }
 
@@ -265,7 +265,7 @@ impl<P: Peer> Paper<P> {
         let Some(connection) = found.map(|(connection, _)| *connection) else { return };
         self.path_checks.remove(&connection);
         self.forget_path(ctx, &connection);
-        for other in self.members.iter().flat_map(|members| members.others(self.me.peer)) {
+        for other in self.members.iter().flat_map(|members| members.others(self.me)) {
             ctx.out.send(other, PaperMessage::PathFailed(PathFailed { connection }));
         }
     }
@@ -278,7 +278,7 @@ impl<P: Peer> Paper<P> {
             Some(None) => self.on_own_response(ctx, response),
             Some(Some(previous)) => self.send(ctx, previous, PaperMessage::LookupResponse(response)),
             None => match self.leader.end(&requester).filter(|_| self.leads()) {
-                Some(last) if last == self.me.peer => self.on_own_response(ctx, response),
+                Some(last) if last == self.me => self.on_own_response(ctx, response),
                 Some(last) => self.send(ctx, last, PaperMessage::LookupResponse(response)),
                 None => {}
             },
@@ -288,12 +288,12 @@ impl<P: Peer> Paper<P> {
     // ---- copies of the table ---------------------------------------------------------------------------------
 
     fn candidates(&self) -> Vec<Contact<P>> {
-        self.members.iter().flat_map(|members| members.others(self.me.peer).take(TABLE_COPIES).cloned()).collect()
+        self.members.iter().flat_map(|members| members.others(self.me).take(TABLE_COPIES).cloned()).collect()
     }
 
-    fn whole_table(&self) -> Vec<TableRow<P>> {
+    fn whole_table(&self, ctx: &PaperCtx<'_, P>) -> Vec<TableRow<P>> {
         let row = |connection: Connection, content| {
-            let last = self.leader.end(&connection).map(|last| self.contact(last))?;
+            let last = self.leader.end(&connection).map(|last| self.contact(ctx, last))?;
             Some(TableRow { connection, last, content })
         };
         let contents = self.leader.rows.values().filter_map(|found| row(found.connection, Some(found.content.clone())));
@@ -325,7 +325,7 @@ impl<P: Peer> Paper<P> {
     }
 
     pub(super) fn send_table(&self, ctx: &mut PaperCtx<'_, P>, to: &Contact<P>) {
-        for table in Table::whole(&self.whole_table()) {
+        for table in Table::whole(&self.whole_table(ctx)) {
             ctx.out.send(to, PaperMessage::Table(table));
         }
     }
@@ -354,7 +354,7 @@ impl<P: Peer> Paper<P> {
 
     /// Turns the copy of the table into this new leader's own table.
     pub(super) fn adopt_table_copy(&mut self, ctx: &mut PaperCtx<'_, P>) {
-        let me = self.me.peer;
+        let me = self.me;
         for row in std::mem::take(&mut self.table_copy) {
             if self.leader.ends.contains_key(&row.connection) && row.content.is_none() {
                 continue;

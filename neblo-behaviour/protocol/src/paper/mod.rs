@@ -135,7 +135,7 @@ pub enum PaperEvent<P> {
 /// A peer as in the paper: publisher, requester, relay and leader.
 pub struct Paper<P> {
     config: PaperConfig,
-    me: Contact<P>,
+    me: P,
     members: Option<Members<P>>,
     own: Own,
     table: RoutingTable<P>,
@@ -176,7 +176,7 @@ type PaperCtx<'a, P> = KeyCtx<'a, P, Paper<P>>;
 
 impl<P: Peer> Paper<P> {
     /// Creates a peer without a subgroup.
-    pub fn new(config: PaperConfig, me: Contact<P>) -> Self {
+    pub fn new(config: PaperConfig, me: P) -> Self {
         Self {
             config,
             me,
@@ -249,11 +249,6 @@ impl<P: Peer> Paper<P> {
         }
     }
 
-    /// Updates this peer's own addresses.
-    pub fn set_contact(&mut self, me: Contact<P>) {
-        self.me = me;
-    }
-
     /// Returns the number of paths that this peer relays.
     pub fn relayed(&self) -> usize {
         self.table.relayed()
@@ -282,7 +277,7 @@ impl<P: Peer> Paper<P> {
 
     /// Returns the number of peers in the subgroup, including this one. 0 without a subgroup.
     pub fn members(&self) -> usize {
-        let me = self.me.peer;
+        let me = self.me;
         self.members.as_ref().map_or(0, |members| members.others(me).count() + 1 + usize::from(!self.leads()))
     }
 
@@ -297,7 +292,7 @@ impl<P: Peer> Paper<P> {
     }
 
     fn leads(&self) -> bool {
-        self.is_leader(self.me.peer)
+        self.is_leader(self.me)
     }
 
     fn is_leader(&self, peer: P) -> bool {
@@ -305,9 +300,9 @@ impl<P: Peer> Paper<P> {
     }
 
     /// Returns a peer's contact from the member list.
-    fn contact(&self, peer: P) -> Contact<P> {
+    fn contact(&self, ctx: &PaperCtx<'_, P>, peer: P) -> Contact<P> {
         let members = self.members.iter().flat_map(|members| members.list.iter().chain([&members.leader]));
-        std::iter::once(&self.me)
+        std::iter::once(ctx.me)
             .chain(members)
             .find(|contact| contact.peer == peer)
             .cloned()

@@ -186,10 +186,10 @@ impl<P: Peer> Paper<P> {
 
     /// Sends a message to the first hop of this peer's path. For a leader, this may be the leader itself.
     fn send_own(&mut self, ctx: &mut PaperCtx<'_, P>, next: P, message: PaperMessage<P>) {
-        if next != self.me.peer {
+        if next != self.me {
             return self.send(ctx, next, message);
         }
-        let me = self.me.peer;
+        let me = self.me;
         match message {
             PaperMessage::Publish(publish) => self.on_publish(ctx, me, publish),
             PaperMessage::TotalPing(ping) => self.on_total_ping(ctx, me, &ping),
@@ -291,7 +291,7 @@ impl<P: Peer> Paper<P> {
         let Some(connection) = self.own.connection else { return };
         let next = self.table.by_previous(&connection, None).map(|entry| entry.next);
         match next {
-            Some(next) if next == self.me.peer => self.remove_path_end(ctx, &connection, next),
+            Some(next) if next == self.me => self.remove_path_end(ctx, &connection, next),
             Some(next) => {
                 let failure = message::Failure { connection, to_leader: true };
                 self.send(ctx, next, PaperMessage::Failure(failure));
@@ -337,7 +337,7 @@ impl<P: Peer> Paper<P> {
         let (connection, ttl) = (self.own_connection(ctx), self.config.ttl);
         let Some(next) = self.extend_path(ctx, &connection, None, ttl) else { return };
         let lookup = Lookup { connection, ttl, query };
-        if next == self.me.peer {
+        if next == self.me {
             self.on_lookup(ctx, next, lookup);
         } else {
             self.send(ctx, next, PaperMessage::Lookup(lookup));
@@ -392,7 +392,7 @@ impl<P: Peer> Paper<P> {
         let mut asked = DownloadRequest { content, requester, owner, owner_last, requester_last: None };
         if self.is_leader(next) {
             // The path has no other peer, so this one is its last.
-            asked.requester_last = Some(self.me.clone());
+            asked.requester_last = Some(ctx.me.clone());
             self.send_across(ctx, asked);
         } else {
             self.send_own(ctx, next, PaperMessage::DownloadRequest(asked));

@@ -90,7 +90,7 @@ impl<P: Peer> Paper<P> {
         if ttl <= 1 || !chance(ctx.rng, self.config.p) {
             return Some(members.leader.peer);
         }
-        let (me, leader) = (self.me.peer, members.leader.peer);
+        let (me, leader) = (self.me, members.leader.peer);
         let fresh = |peer: P| peer != me && peer != leader && self.table.by_next(connection, peer).is_none();
         // The first or second draw is almost always valid. Only small subgroups need the list below.
         for _ in 0..DRAWS {
@@ -132,6 +132,6 @@ impl<P: Peer> Paper<P> {
 
     /// Sends a message to a peer on a path.
     pub(super) fn send(&mut self, ctx: &mut PaperCtx<'_, P>, to: P, message: PaperMessage<P>) {
-        ctx.out.send(&self.contact(to), message);
+        ctx.out.send(&self.contact(ctx, to), message);
     }
 }

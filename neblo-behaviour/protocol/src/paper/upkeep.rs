@@ -22,7 +22,7 @@ impl<P: Peer> Paper<P> {
             return;
         }
         ctx.out.arm(self.config.timer, PaperTimer::PingNeighbours);
-        let me = self.me.peer;
+        let me = self.me;
         let entries = self.table.all().flat_map(|(connection, entry)| {
             [entry.previous, Some(entry.next)].into_iter().flatten().map(move |peer| (connection, peer))
         });
@@ -126,7 +126,7 @@ impl<P: Peer> Paper<P> {
         let connection = ping.connection;
         if ping.answer {
             self.send_waiting_responses(ctx, &connection);
-        } else if last == self.me.peer {
+        } else if last == self.me {
             self.on_own_path_checked(ctx);
         } else {
             let answer = TotalPing { connection, to_leader: false, answer: true };
@@ -180,7 +180,7 @@ impl<P: Peer> Paper<P> {
         let entries: Vec<_> = self.table.all().map(|(connection, entry)| (connection, entry.clone())).collect();
         for (connection, entry) in entries {
             if let Some(previous) = entry.previous {
-                let (before, after) = (self.contact(previous), self.contact(entry.next));
+                let (before, after) = (self.contact(ctx, previous), self.contact(ctx, entry.next));
                 let to_previous = Replace { connection, next: true, by: after };
                 self.send(ctx, previous, PaperMessage::Replace(to_previous));
                 let to_next = Replace { connection, next: false, by: before };
@@ -192,7 +192,7 @@ impl<P: Peer> Paper<P> {
     }
 
     fn first_candidate(&self) -> Option<Contact<P>> {
-        self.members.as_ref().and_then(|members| members.others(self.me.peer).next()).cloned()
+        self.members.as_ref().and_then(|members| members.others(self.me).next()).cloned()
     }
 
     pub(super) fn on_replace(&mut self, ctx: &mut PaperCtx<'_, P>, from: P, replace: Replace<P>) {
@@ -211,7 +211,7 @@ impl<P: Peer> Paper<P> {
         };
         let shares_link = |other: &Entry<P>| other.next == changed.next || other.previous == changed.previous;
         let uses_link_twice = self.table.entries_of(&connection).any(shares_link);
-        let leads_nowhere = changed.next == self.me.peer && !self.leads() || changed.previous == Some(self.me.peer);
+        let leads_nowhere = changed.next == self.me && !self.leads() || changed.previous == Some(self.me);
         if !uses_link_twice && !leads_nowhere {
             self.table.insert(connection, changed);
         } else if next {
@@ -230,7 +230,7 @@ impl<P: Peer> Paper<P> {
     pub(super) fn on_leader_change(&mut self, ctx: &mut PaperCtx<'_, P>, before: Option<&Members<P>>) {
         let now = self.members.clone();
         let in_same_subgroup = before.zip(now.as_ref()).filter(|(before, now)| before.subgroup == now.subgroup);
-        let was_leader = before.is_some_and(|before| before.leader.peer == self.me.peer);
+        let was_leader = before.is_some_and(|before| before.leader.peer == self.me);
         if was_leader && !self.leads() {
             if let Some((_, now)) = in_same_subgroup {
                 self.send_table(ctx, &now.leader);

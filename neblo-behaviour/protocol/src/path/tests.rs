@@ -41,6 +41,7 @@ fn at(paths: &mut Paths<u32>, second: u64, act: impl FnOnce(&mut Paths<u32>, &mu
             unix: second,
             rng: &mut rng,
             keys: &StandInKeys::new(0),
+            me: &Contact::bare(0),
             out: &mut out,
         },
     );

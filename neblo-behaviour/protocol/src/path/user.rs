@@ -26,6 +26,8 @@ pub struct PathUserCtx<'a, P: Peer, X: Part<P>> {
     pub rng: &'a mut dyn Rng,
     /// The node's keys.
     pub keys: &'a dyn Keys<P>,
+    /// This peer, with its current addresses.
+    pub me: &'a Contact<P>,
     /// The sink for outputs.
     pub out: &'a mut dyn PathUserSink<P, X>,
     /// This peer's paths.
@@ -54,9 +56,15 @@ impl<P: Peer, X: Part<P>> PathUserCtx<'_, P, X> {
         Sink::<P, X>::emit(self.out, event);
     }
 
+    /// Returns the environment without the paths.
+    pub(crate) fn without_paths(&mut self) -> KeyCtx<'_, P, X> {
+        let Self { now, unix, rng, keys, me, out, .. } = self;
+        KeyCtx { now: *now, unix: *unix, rng: &mut **rng, keys: *keys, me, out: &mut **out }
+    }
+
     /// Lets the paths do something.
     pub fn on_paths<T>(&mut self, act: impl FnOnce(&mut Paths<P>, &mut PathCtx<'_, P>) -> T) -> T {
-        let Self { now, unix, rng, keys, out, paths } = self;
-        act(paths, &mut KeyCtx { now: *now, unix: *unix, rng: &mut **rng, keys: *keys, out: &mut **out })
+        let Self { now, unix, rng, keys, me, out, paths } = self;
+        act(paths, &mut KeyCtx { now: *now, unix: *unix, rng: &mut **rng, keys: *keys, me, out: &mut **out })
     }
 }

@@ -57,7 +57,7 @@ impl<P: Peer> Subgroups<P> {
     /// Makes this peer a member of a circle.
     pub fn enter_circle(&mut self, keys: &dyn Keys<P>, circle: &Circle) {
         self.circle = Some(Admission {
-            roster: Roster::new(keys, self.me.peer, circle),
+            roster: Roster::new(keys, self.me, circle),
             polls: Polls::default(),
             heard: BTreeSet::new(),
             asked: BTreeMap::new(),
@@ -118,11 +118,9 @@ impl<P: Peer> Subgroups<P> {
             _ => circle.asked.entry(peer).or_insert(Asked { first: ctx.now, last: ctx.now }).last = ctx.now,
         }
         let friends = circle.asks_for_friends > 0;
-        let ask = AskPasses { proof: self.prove_secret(self.me.peer, peer), friends, peers: List::default() };
+        let ask = AskPasses { proof: self.prove_secret(self.me, peer), friends, peers: List::default() };
         ctx.out.send(&Contact::bare(peer), SubgroupMessage::AskPasses(ask));
-        if self.timers.get(SubgroupTimer::ExpelStrangers).is_none() {
-            self.timers.set(ctx, SHOWN_WITHIN, SubgroupTimer::ExpelStrangers);
-        }
+        self.timers.start(ctx, SHOWN_WITHIN, SubgroupTimer::ExpelStrangers);
     }
 
     /// Expels the peers that have shown no pass in time.
@@ -153,13 +151,13 @@ impl<P: Peer> Subgroups<P> {
     /// Shows this peer's pass. A member also gets the others that it asks for.
     pub(super) fn on_ask_passes(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, ask: &AskPasses) {
         // A comparison of hashes takes the same time wherever they differ.
-        let knows_secret = blake3::hash(&ask.proof) == blake3::hash(&self.prove_secret(from, self.me.peer));
+        let knows_secret = blake3::hash(&ask.proof) == blake3::hash(&self.prove_secret(from, self.me));
         let Some(circle) = self.circle.as_mut().filter(|_| knows_secret) else { return };
         let people = circle.roster.people();
         if !circle.checks.take(ctx.now, people.party(from), 1) {
             return;
         }
-        let mut peers = vec![self.me.peer];
+        let mut peers = vec![self.me];
         let is_member = people.admits(from);
         if is_member && (ask.friends || !ask.peers.is_empty()) && circle.answers.take(ctx.now, people.party(from), 1) {
             peers.extend(ask.peers.iter().filter_map(|peer| P::from_bytes(peer)));
@@ -174,8 +172,8 @@ impl<P: Peer> Subgroups<P> {
     /// Sends the passes of these peers, as far as they are known. In an open network, it does nothing.
     pub(super) fn send_passes(&self, ctx: &mut SubgroupCtx<'_, P>, to: &Contact<P>, peers: Vec<P>) {
         let Some(circle) = &self.circle else { return };
-        let find = |peer| match peer == self.me.peer {
-            true => Some(circle.roster.sign_pass(ctx.keys, &self.me, ctx.unix)),
+        let find = |peer| match peer == self.me {
+            true => Some(circle.roster.sign_pass(ctx.keys, ctx.me, ctx.unix)),
             false => circle.roster.pass(peer).cloned(),
         };
         let passes: Vec<_> = peers.into_iter().filter(|peer| *peer != to.peer).filter_map(find).collect();
@@ -190,7 +188,7 @@ impl<P: Peer> Subgroups<P> {
         let missing = self.list_members().into_iter().filter(|peer| !self.admits(*peer));
         let peers = List::chop(missing.filter_map(|peer| Blob::new(peer.to_bytes())).collect());
         if !peers.is_empty() && !self.leads() {
-            let ask = AskPasses { proof: self.prove_secret(self.me.peer, leader.contact.peer), friends: false, peers };
+            let ask = AskPasses { proof: self.prove_secret(self.me, leader.contact.peer), friends: false, peers };
             ctx.out.send(&leader.contact, SubgroupMessage::AskPasses(ask));
         }
     }
@@ -227,8 +225,8 @@ impl<P: Peer> Subgroups<P> {
         if is_listed {
             ctx.out.emit(SubgroupEvent::Changed { guest: false, leader: false });
         }
-        if is_changed && self.timers.get(SubgroupTimer::SaveCircle).is_none() {
-            self.timers.set(ctx, SAVE_AFTER, SubgroupTimer::SaveCircle);
+        if is_changed {
+            self.timers.start(ctx, SAVE_AFTER, SubgroupTimer::SaveCircle);
         }
     }
 
@@ -246,7 +244,7 @@ impl<P: Peer> Subgroups<P> {
     pub fn remove_code(&mut self, ctx: &mut SubgroupCtx<'_, P>, code: &CodeKey) -> bool {
         let Some(circle) = &self.circle else { return false };
         let removal = circle.roster.sign_removal(ctx.keys, code.clone());
-        self.add_removals(ctx, self.me.peer, vec![removal]);
+        self.add_removals(ctx, self.me, vec![removal]);
         self.circle.as_ref().is_some_and(|circle| circle.roster.has_removed(code))
     }
 
@@ -283,10 +281,9 @@ impl<P: Peer> Subgroups<P> {
             return;
         }
         let mut others: BTreeMap<_, _> = circle.heard.iter().map(|peer| (*peer, Contact::bare(*peer))).collect();
-        let listed = self.home().filter(|_| from == self.me.peer).into_iter().flat_map(|home| home.list.members.iter());
+        let listed = self.home().filter(|_| from == self.me).into_iter().flat_map(|home| home.list.members.iter());
         others.extend(listed.map(|member| (member.contact.peer, member.contact.clone())));
-        for (_, other) in others.iter().filter(|(peer, _)| ![from, self.me.peer].contains(peer) && self.admits(**peer))
-        {
+        for (_, other) in others.iter().filter(|(peer, _)| ![from, self.me].contains(peer) && self.admits(**peer)) {
             send_removals(ctx, other, &removals);
         }
         self.save_circle(ctx);

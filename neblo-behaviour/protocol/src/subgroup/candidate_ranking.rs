@@ -205,9 +205,8 @@ impl<P: Peer> Subgroups<P> {
         let Some(home) = self.led_subgroup() else { return };
         if home.leader().is_some_and(|me| !self.observations.is_dialable(me))
             && home.list.members.iter().any(|member| !member.guest && self.observations.is_dialable(member))
-            && self.timers.get(SubgroupTimer::MakeWay).is_none()
         {
-            self.timers.set(ctx, REPLACES_UNDIALABLE_AFTER, SubgroupTimer::MakeWay);
+            self.timers.start(ctx, REPLACES_UNDIALABLE_AFTER, SubgroupTimer::MakeWay);
         }
     }
 
@@ -302,7 +301,7 @@ mod tests {
 
     fn subgroups(policy: LeaderPolicy) -> Subgroups<u32> {
         let config = SubgroupConfig { policy, ..SubgroupConfig::new("test", 8) };
-        Subgroups::new(config, Contact::bare(0), [0; 32])
+        Subgroups::new(config, 0, [0; 32])
     }
 
     #[test]

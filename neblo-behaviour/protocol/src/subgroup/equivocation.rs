@@ -121,12 +121,12 @@ impl<P: Peer> Subgroups<P> {
         self.comparison.checked.clear();
         self.renew_statements(ctx);
         let Some(home) = self.home() else { return };
-        let leader = home.leader().filter(|leader| leader.contact.peer != self.me.peer);
+        let leader = home.leader().filter(|leader| leader.contact.peer != self.me);
         let other = match leader.filter(|_| self.comparison.is_turn_of_leader()) {
             Some(leader) => Some(leader.contact.clone()),
             None => {
-                let count = home.relays(self.me.peer).count();
-                home.relays(self.me.peer).nth(below(ctx.rng, count)).cloned()
+                let count = home.relays(self.me).count();
+                home.relays(self.me).nth(below(ctx.rng, count)).cloned()
             }
         };
         self.comparison.count_round();
@@ -208,7 +208,7 @@ impl<P: Peer> Subgroups<P> {
         }
         if leader.contact == new.contact
             && list.term == home.list.term
-            && list.member(self.me.peer).is_some()
+            && list.member(self.me).is_some()
             && self.are_statements_valid(ctx.unix, ctx.keys, list.subgroup, &list.members)
         {
             return self.set_membership(ctx, Place::Home, Membership { list, root });
@@ -218,7 +218,7 @@ impl<P: Peer> Subgroups<P> {
         if self.is_leader_alive(Place::Home, leader.peer) {
             return self.verify_claim(ctx, Place::Home, leader, None);
         }
-        if list.member(self.me.peer).is_none() {
+        if list.member(self.me).is_none() {
             return self.rejoin(ctx, Place::Home, list.subgroup, leader);
         }
         self.ask_leader(ctx, Place::Home, list.subgroup, leader);
@@ -244,7 +244,7 @@ impl<P: Peer> Subgroups<P> {
             return;
         }
         for member in home.list.members.iter().map(|member| &member.contact) {
-            if member.peer != self.me.peer && Some(member.peer) != from {
+            if member.peer != self.me && Some(member.peer) != from {
                 ctx.out.send(member, SubgroupMessage::EquivocationProof(proof.clone()));
             }
         }

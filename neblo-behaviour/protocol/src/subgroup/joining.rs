@@ -9,7 +9,6 @@ use super::{Place, SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
 use crate::address::OverlayAddr;
 use crate::context::{Contact, Peer, draw};
 use crate::cost::{STATEMENT_LASTS, week_at};
-use crate::seal::Keys;
 
 /// Wait before retrying a step of joining.
 const RETRY_STEP_AFTER: Duration = Duration::from_millis(400);
@@ -86,7 +85,7 @@ impl<P: Peer> Subgroups<P> {
 
     /// Looks for a place from the start: at home through known peers, or as a guest.
     pub(super) fn start_joining(&mut self, ctx: &mut SubgroupCtx<'_, P>, place: Place) {
-        if self.proof(ctx.unix, ctx.keys).is_none() {
+        if self.proof(ctx).is_none() {
             // No leader accepts a peer without proof of work, so wait for it.
             let state = self.state_mut(place);
             state.leaderless_since = state.leaderless_since.map(|_| ctx.now);
@@ -170,7 +169,7 @@ impl<P: Peer> Subgroups<P> {
             self.home.steps = START_OVER_EVERY_FINDING - 1;
             return self.find_leader(ctx, Place::Home, former);
         }
-        let Some(leader) = leader.filter(|leader| leader.peer != self.me.peer) else {
+        let Some(leader) = leader.filter(|leader| leader.peer != self.me) else {
             return self.find_leader(ctx, Place::Home, subgroup);
         };
         // The answering peer may be the leader itself. Use the address at which it was reached.
@@ -250,14 +249,14 @@ impl<P: Peer> Subgroups<P> {
             // The leader would list this peer as a guest instead of a member.
             return self.start_over_soon(ctx, place);
         }
-        let Some(statement) = self.statement(ctx.unix, ctx.keys, subgroup, place) else {
+        let Some(statement) = self.statement(ctx, subgroup, place) else {
             // A new week has begun, so retry with its proof of work.
             let state = self.state_mut(place);
             state.stage = Stage::Joining { subgroup, leader };
             state.steps += 1;
             return self.retry_soon(ctx, place);
         };
-        self.send_passes(ctx, &leader, vec![self.me.peer]);
+        self.send_passes(ctx, &leader, vec![self.me]);
         ctx.out.send(&leader, SubgroupMessage::Join(JoinSubgroup { statement }));
         self.start_stage(ctx, place, Stage::Joining { subgroup, leader });
     }
@@ -275,21 +274,20 @@ impl<P: Peer> Subgroups<P> {
     }
 
     /// Returns the proof of work that a statement needs now, if it is ready.
-    pub(super) fn proof(&self, unix: u64, keys: &dyn Keys<P>) -> Option<u64> {
-        keys.find_join_proof(&self.config.cost, week_at(unix))
+    fn proof(&self, ctx: &SubgroupCtx<'_, P>) -> Option<u64> {
+        ctx.keys.find_join_proof(&self.config.cost, week_at(ctx.unix))
     }
 
     pub(super) fn statement(
         &self,
-        unix: u64,
-        keys: &dyn Keys<P>,
+        ctx: &SubgroupCtx<'_, P>,
         subgroup: OverlayAddr,
         place: Place,
     ) -> Option<Statement<P>> {
-        let proof = self.proof(unix, keys)?;
-        let expires = unix.saturating_add(STATEMENT_LASTS);
+        let proof = self.proof(ctx)?;
+        let expires = ctx.unix.saturating_add(STATEMENT_LASTS);
         let (guest, resources) = (place == Place::Guest, self.config.resources);
-        Some(Statement::new(keys, &self.me, self.sealing, subgroup, expires, guest, (resources, proof)))
+        Some(Statement::new(ctx.keys, ctx.me, self.sealing, subgroup, expires, guest, (resources, proof)))
     }
 
     /// Schedules another start of joining.

@@ -51,7 +51,7 @@ impl<P: Peer> Subgroups<P> {
         let state = self.state(place);
         let leader = state.membership.as_ref().and_then(Membership::leader).map(|leader| leader.contact.peer);
         let lost = state.leaderless_since.is_some() || place == Place::Home && self.succession.is_running();
-        leader.is_some_and(|leader| leader != except && leader != self.me.peer) && !lost
+        leader.is_some_and(|leader| leader != except && leader != self.me) && !lost
     }
 
     /// Asks the current leader whether another one has taken over.
@@ -143,7 +143,7 @@ impl<P: Peer> Subgroups<P> {
     }
 
     fn own_rank(&self, led: &Membership<P>) -> LeaderRank<P> {
-        LeaderRank::new(led.list.term, self.me.peer)
+        LeaderRank::new(led.list.term, self.me)
     }
 
     /// Shows another leader that this peer leads the subgroup.
@@ -162,7 +162,7 @@ impl<P: Peer> Subgroups<P> {
         term: u64,
     ) {
         let Some(home) = self.led_subgroup().filter(|home| home.subgroup() == subgroup) else { return };
-        if rival.peer == self.me.peer || self.observations.is_deposed(rival.peer) {
+        if rival.peer == self.me || self.observations.is_deposed(rival.peer) {
             return;
         }
         if self.circle.is_some() {
@@ -197,7 +197,7 @@ impl<P: Peer> Subgroups<P> {
 
     /// Handles a member's answer about its subgroup and leader.
     pub(super) fn on_rival_answer(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, answer: &SubgroupInfo<P>) {
-        let (me, ours) = (self.me.peer, self.home().map(Membership::subgroup));
+        let (me, ours) = (self.me, self.home().map(Membership::subgroup));
         let rival = self.leading.as_mut().and_then(|leading| leading.rival.as_mut());
         let Some(rival) = rival.filter(|rival| rival.request == answer.request && rival.voters.contains(&from)) else {
             return;
@@ -243,7 +243,7 @@ impl<P: Peer> Subgroups<P> {
         };
         let list = apply_change(&home.list, &change).sign(ctx.keys);
         change.signature = list.signature.clone();
-        for member in home.relays(self.me.peer) {
+        for member in home.relays(self.me) {
             ctx.out.send(member, SubgroupMessage::Change(change.clone()));
         }
         self.set_membership(ctx, Place::Home, list.into());
@@ -255,7 +255,7 @@ impl<P: Peer> Subgroups<P> {
     pub(super) fn step_down_for(&mut self, ctx: &mut SubgroupCtx<'_, P>, other: Contact<P>) {
         let Some(home) = self.home.membership.take() else { return };
         let subgroup = home.subgroup();
-        for member in home.relays(self.me.peer).filter(|member| **member != other) {
+        for member in home.relays(self.me).filter(|member| **member != other) {
             ctx.out.send(member, SubgroupMessage::MoveTo(MoveTo::new_leader(subgroup, other.clone())));
         }
         if self.is_leaving() {

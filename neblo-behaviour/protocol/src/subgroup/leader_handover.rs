@@ -129,7 +129,7 @@ impl<P: Peer> Subgroups<P> {
         self.handover = None;
         if let Some(membership) = self.home.membership.take() {
             let leave = SubgroupMessage::Leave(LeaveSubgroup { subgroup: membership.subgroup() });
-            for member in membership.relays(self.me.peer) {
+            for member in membership.relays(self.me) {
                 ctx.out.send(member, leave.clone());
             }
         }
@@ -149,7 +149,7 @@ impl<P: Peer> Subgroups<P> {
         // The new leader's list lacks the members that joined during the handover. They know no other leader.
         if let Some(home) = self.home() {
             let move_to = MoveTo::new_leader(home.subgroup(), handover.to.clone());
-            for member in home.relays(self.me.peer).filter(|member| list.member(member.peer).is_none()) {
+            for member in home.relays(self.me).filter(|member| list.member(member.peer).is_none()) {
                 ctx.out.send(member, SubgroupMessage::MoveTo(move_to.clone()));
             }
         }
@@ -162,7 +162,7 @@ impl<P: Peer> Subgroups<P> {
     pub(super) fn on_lead(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, lead: &Lead) {
         let Some(home) = self.home() else { return };
         let by_leader = home.is_led_by(from) && !self.leads();
-        let member = home.list.member(self.me.peer).is_some_and(|me| !me.guest);
+        let member = home.list.member(self.me).is_some_and(|me| !me.guest);
         if by_leader && member && home.subgroup() == lead.subgroup && home.list.term == lead.term {
             self.take_over(ctx, if lead.leaving { FormerLeader::Leaves } else { FormerLeader::Stays });
         }

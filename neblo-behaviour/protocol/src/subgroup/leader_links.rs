@@ -174,7 +174,7 @@ impl<P: Peer> Subgroups<P> {
     /// Otherwise, each lookup would wait for its answer until the registration expires. A row with a size of 0 means the end.
     pub(super) fn announce_end(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
         if let Some(row) = self.own_row(ctx) {
-            self.tell_leaders(ctx, self.me.peer, &LeaderRow { size: 0, ..row }.sign(ctx.keys));
+            self.tell_leaders(ctx, self.me, &LeaderRow { size: 0, ..row }.sign(ctx.keys));
         }
     }
 

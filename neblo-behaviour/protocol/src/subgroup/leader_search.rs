@@ -134,7 +134,7 @@ impl<P: Peer> Subgroups<P> {
         for place in Place::BOTH {
             let is_awaited = matches!(self.state(place).stage, Stage::Finding { search, .. } if search == number);
             if is_awaited {
-                let me = self.me.peer;
+                let me = self.me;
                 let leaders = named.iter().map(|(_, row)| (subgroup, row.statement.contact.clone()));
                 self.state_mut(place).named_leaders = leaders.filter(|(_, leader)| leader.peer != me).collect();
                 if !self.ask_next_named(ctx, place, subgroup) {

@@ -65,7 +65,7 @@ pub(super) struct Leading<P> {
 impl<P: Peer> Subgroups<P> {
     /// Creates a subgroup and leads it.
     pub(super) fn create(&mut self, ctx: &mut SubgroupCtx<'_, P>, subgroup: OverlayAddr) {
-        let Some(mine) = self.statement(ctx.unix, ctx.keys, subgroup, Place::Home) else {
+        let Some(mine) = self.statement(ctx, subgroup, Place::Home) else {
             return self.start_over_soon(ctx, Place::Home);
         };
         let list = MemberList {
@@ -218,8 +218,8 @@ impl<P: Peer> Subgroups<P> {
     }
 
     fn schedule_commit(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
-        if self.leading.is_some() && self.timers.get(SubgroupTimer::SendListChange).is_none() {
-            self.timers.set(ctx, COLLECT_CHANGES_FOR, SubgroupTimer::SendListChange);
+        if self.leading.is_some() {
+            self.timers.start(ctx, COLLECT_CHANGES_FOR, SubgroupTimer::SendListChange);
         }
     }
 
@@ -253,7 +253,7 @@ impl<P: Peer> Subgroups<P> {
         }
         let list = apply_change(&home.list, &change).sign(ctx.keys);
         change.signature = list.signature.clone();
-        for member in home.relays(self.me.peer) {
+        for member in home.relays(self.me) {
             if newcomer.is_none_or(|newcomer| newcomer.peer != member.peer) {
                 self.send_passes(ctx, member, added_peers.clone());
                 ctx.out.send(member, SubgroupMessage::Change(change.clone()));

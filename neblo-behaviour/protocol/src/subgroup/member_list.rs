@@ -96,7 +96,7 @@ impl<P: Peer> Subgroups<P> {
         } else if self.leads() && is_newer {
             return self.on_rival(ctx, list.subgroup, leader, list.term);
         }
-        if list.member(self.me.peer).is_none() {
+        if list.member(self.me).is_none() {
             let is_removed_guest =
                 self.guest().is_some_and(|guest| guest.is_led_by(from) && guest.is_older_than(&list, from));
             if is_removed_guest && matches!(self.guest.stage, Stage::Joined) {
@@ -134,7 +134,7 @@ impl<P: Peer> Subgroups<P> {
             && state.leaderless_since.is_some()
             && membership.is_none_or(|home| home.subgroup() != list.subgroup)
             // A list with this peer as a guest is for its guest place.
-            && list.member(self.me.peer).is_some_and(|me| !me.guest)
+            && list.member(self.me).is_some_and(|me| !me.guest)
         {
             Some(ListReason::Late)
         } else {
@@ -237,32 +237,24 @@ impl<P: Peer> Subgroups<P> {
         let due = ctx.unix + STATEMENT_LASTS / 2;
         for place in Place::BOTH {
             let Some(membership) = &self.state(place).membership else { continue };
-            let own = membership.list.member(self.me.peer);
+            let own = membership.list.member(self.me);
             let is_right = |own: &Statement<P>| {
                 let has_new_speed = self.config.resources.bandwidth.is_some_and(|speed| own.bandwidth != Some(speed));
-                own.guest == (place == Place::Guest) && !self.has_new_addresses(own) && !has_new_speed
+                own.guest == (place == Place::Guest) && !has_new_addresses(ctx.me, own) && !has_new_speed
             };
             if own.is_none_or(|own| own.expires > due && is_right(own)) {
                 continue;
             }
             let membership = membership.clone();
-            let Some(statement) = self.statement(ctx.unix, ctx.keys, membership.subgroup(), place) else { return };
+            let Some(statement) = self.statement(ctx, membership.subgroup(), place) else { return };
             if let Some(leading) = self.leading.as_mut().filter(|_| place == Place::Home) {
                 leading.added.push(statement.into());
                 self.commit(ctx, None);
             } else if let Some(leader) = membership.leader() {
-                self.send_passes(ctx, &leader.contact, vec![self.me.peer]);
+                self.send_passes(ctx, &leader.contact, vec![self.me]);
                 ctx.out.send(&leader.contact, SubgroupMessage::Join(JoinSubgroup { statement }));
             }
         }
-    }
-
-    /// Returns whether this peer's addresses differ from those in its statement. A peer without addresses keeps the old ones.
-    fn has_new_addresses(&self, own: &Statement<P>) -> bool {
-        let stated: Vec<_> = own.contact.addresses().collect();
-        let current: Vec<_> = stated_addresses(&self.me).collect();
-        let is_same = current.len() == stated.len() && current.iter().all(|address| stated.contains(address));
-        !current.is_empty() && !is_same
     }
 
     /// Sends the list to a present or former member. Any member may do so.
@@ -320,7 +312,7 @@ impl<P: Peer> Subgroups<P> {
         let list = MemberList { signature: change.signature.clone(), ..apply_change(&old.list, change) };
         let root = list.list_root();
         let leader = list.leader().filter(|leader| old.is_led_by(leader.contact.peer))?;
-        let is_accepted = root.is_valid(keys, leader) && list.member(self.me.peer).is_some();
+        let is_accepted = root.is_valid(keys, leader) && list.member(self.me).is_some();
         is_accepted.then_some(Membership { list, root })
     }
 }
@@ -352,6 +344,14 @@ pub(super) fn apply_change<P: Peer>(old: &MemberList<P>, change: &MemberChange<P
     }
 }
 
+/// Returns whether this peer's addresses differ from those in its statement. A peer without addresses keeps the old ones.
+fn has_new_addresses<P: Peer>(me: &Contact<P>, own: &Statement<P>) -> bool {
+    let stated: Vec<_> = own.contact.addresses().collect();
+    let current: Vec<_> = stated_addresses(me).collect();
+    let is_same = current.len() == stated.len() && current.iter().all(|address| stated.contains(address));
+    !current.is_empty() && !is_same
+}
+
 #[cfg(test)]
 mod tests {
     use rand::SeedableRng;
@@ -371,10 +371,11 @@ mod tests {
         let forged = Statement { contact: Contact::bare(1), ..leader.clone() };
         let members = List::chop(vec![leader.into(), forged.into()]);
         let list = MemberList { subgroup, term: 1, version: 1, members, signature: Default::default() }.sign(&keys);
-        let mut member = Subgroups::new(SubgroupConfig::new("test", 75), Contact::bare(1), [0; 32]);
+        let mut member = Subgroups::new(SubgroupConfig::new("test", 75), 1, [0; 32]);
         let (mut out, mut rng) = (Outputs::<_, Subgroups<u32>>::default(), StdRng::seed_from_u64(1));
         let keys = StandInKeys::new(9);
-        let mut ctx = KeyCtx { now: Time(0), unix: 0, rng: &mut rng, keys: &keys, out: &mut out };
+        let me = &Contact::bare(1);
+        let mut ctx = KeyCtx { now: Time(0), unix: 0, rng: &mut rng, keys: &keys, me, out: &mut out };
         member.on_members(&mut ctx, 9, list);
         assert!(matches!(&out.sent[..], [(9, SubgroupMessage::Leave(_))]));
     }

@@ -77,7 +77,7 @@ impl<P: Peer> Subgroups<P> {
         self.announce_end(ctx);
         // Guests now look elsewhere, and other leaders stop asking.
         let linked = self.leading.iter().flat_map(|leading| leading.links.contacts());
-        for member in home.relays(self.me.peer).chain(linked) {
+        for member in home.relays(self.me).chain(linked) {
             ctx.out.send(member, SubgroupMessage::Leave(LeaveSubgroup { subgroup }));
         }
         self.leaders.closed_here = Some(subgroup);
@@ -94,7 +94,7 @@ impl<P: Peer> Subgroups<P> {
     /// Handles the leader's request to join another subgroup, or another leader of this one.
     pub(super) fn on_move_to(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, move_to: MoveTo<P>) {
         // In a circle, no leader can send its members elsewhere.
-        if move_to.leader.peer == self.me.peer || self.circle.is_some() && move_to.to != move_to.subgroup {
+        if move_to.leader.peer == self.me || self.circle.is_some() && move_to.to != move_to.subgroup {
             return;
         }
         for place in Place::BOTH {

@@ -181,7 +181,7 @@ impl SubgroupConfig {
 /// The subgroups of one peer: its home, and the one in which it is a guest.
 pub struct Subgroups<P> {
     config: SubgroupConfig,
-    me: Contact<P>,
+    me: P,
     /// This peer's public X25519 key.
     sealing: [u8; 32],
     /// Passes, removals and polls, if the network is a circle.
@@ -229,7 +229,7 @@ type SubgroupCtx<'a, P> = KeyCtx<'a, P, Subgroups<P>>;
 
 impl<P: Peer> Subgroups<P> {
     /// Creates a peer without a subgroup. `sealing` is its public X25519 key.
-    pub fn new(config: SubgroupConfig, me: Contact<P>, sealing: [u8; 32]) -> Self {
+    pub fn new(config: SubgroupConfig, me: P, sealing: [u8; 32]) -> Self {
         Self {
             config,
             me,
@@ -361,9 +361,8 @@ impl<P: Peer> Subgroups<P> {
         }
     }
 
-    /// Updates this peer's own addresses. The next round of comparing lists renews the statement.
-    pub fn set_contact(&mut self, ctx: &mut SubgroupCtx<'_, P>, me: Contact<P>) {
-        self.me = me;
+    /// Handles a change of this peer's own addresses. The next round of comparing lists renews the statement.
+    pub fn on_addresses(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
         self.restart_fast_rounds(ctx);
     }
 
@@ -410,7 +409,7 @@ impl<P: Peer> Subgroups<P> {
 
     /// Returns the peers to stay connected to: the leaders, and for a leader its members and multicast neighbours.
     pub fn neighbours(&self) -> impl Iterator<Item = &Contact<P>> {
-        let me = self.me.peer;
+        let me = self.me;
         let leaders = [&self.home, &self.guest].into_iter().filter_map(|state| state.membership.as_ref()?.leader());
         let leaders = leaders.map(|leader| &leader.contact).filter(move |leader| leader.peer != me);
         let led = self.leading.as_ref().zip(self.home()).into_iter();

@@ -134,7 +134,7 @@ impl<P: Peer> Subgroups<P> {
         let Some(circle) = &self.circle else { return tally };
         let voters = circle.polls.voters.iter().filter(|(_, vote)| with_silent || vote.is_some());
         let votes = voters.map(|(peer, vote)| (*peer, vote.as_ref().and_then(Vote::choice)));
-        let own = self.write_vote(false).choice().map(|choice| (self.me.peer, Some(choice)));
+        let own = self.write_vote(false).choice().map(|choice| (self.me, Some(choice)));
         let (peers, choices): (Vec<_>, Vec<_>) = votes.chain(own).unzip();
         for (choice, weight) in choices.into_iter().zip(circle.roster.people().weigh(&peers)) {
             *tally.entry(choice).or_default() += weight;
@@ -156,7 +156,7 @@ impl<P: Peer> Subgroups<P> {
         let best =
             choices.filter(|(_, (_, leader))| !self.observations.is_deposed(*leader)).max().map(|(_, best)| best);
         let own = self.write_vote(false).choice();
-        let other = best.filter(|best| Some(*best) != own && best.1 != self.me.peer);
+        let other = best.filter(|best| Some(*best) != own && best.1 != self.me);
         let other = other.and_then(|(subgroup, leader)| Some((subgroup, self.find_voted(leader)?)));
         let is_searching = matches!(self.home.stage, Stage::Asking { .. }) && own.is_none();
         let is_settled = matches!(self.home.stage, Stage::Joined) && own.is_some() && self.handover.is_none();

@@ -228,7 +228,8 @@ mod tests {
     fn ask_at<T: Wire>(registry: &mut Registry<u32>, at: OverlayAddr, request: &T) -> Option<Vec<u8>> {
         let (mut rng, mut out) = (rand_chacha::ChaCha8Rng::seed_from_u64(1), Outputs::<_, Subgroups<u32>>::default());
         let keys = StandInKeys::new(9);
-        let mut ctx = KeyCtx { now: Time(0), unix: 0, rng: &mut rng, keys: &keys, out: &mut out };
+        let me = &Contact::bare(1);
+        let mut ctx = KeyCtx { now: Time(0), unix: 0, rng: &mut rng, keys: &keys, me, out: &mut out };
         let config = SubgroupConfig::new("test", 75);
         registry.on_request(&mut ctx, &config, at, &to_bytes(request))
     }

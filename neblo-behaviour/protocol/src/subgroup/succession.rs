@@ -88,7 +88,7 @@ impl<P: Peer> Subgroups<P> {
 
     /// Returns this peer's rank among the candidates, from 1.
     pub fn candidate_rank(&self) -> Option<usize> {
-        self.candidates().iter().position(|candidate| candidate.peer == self.me.peer).map(|at| at + 1)
+        self.candidates().iter().position(|candidate| candidate.peer == self.me).map(|at| at + 1)
     }
 
     /// Handles a lost leader. It gets a moment to return before this peer tries the candidates.
@@ -140,12 +140,12 @@ impl<P: Peer> Subgroups<P> {
             let subgroup = self.random_subgroup(ctx);
             return self.create(ctx, subgroup);
         }
-        let statement = self.statement(ctx.unix, ctx.keys, home.subgroup(), Place::Home);
+        let statement = self.statement(ctx, home.subgroup(), Place::Home);
         match self.candidates().get(tried) {
-            Some(candidate) if candidate.peer == self.me.peer && self.succession.was_asleep(ctx.now) => {
+            Some(candidate) if candidate.peer == self.me && self.succession.was_asleep(ctx.now) => {
                 self.try_candidate(ctx, tried + 1);
             }
-            Some(candidate) if candidate.peer == self.me.peer => self.take_over(ctx, FormerLeader::Dead),
+            Some(candidate) if candidate.peer == self.me => self.take_over(ctx, FormerLeader::Dead),
             Some(candidate) => {
                 self.succession.next = Some(tried + 1);
                 let suspect = Suspect { subgroup: home.subgroup(), term: home.list.term };
@@ -200,7 +200,7 @@ impl<P: Peer> Subgroups<P> {
             let is_gone = home.is_led_by(peer) && former != FormerLeader::Stays;
             !is_gone && !self.observations.is_deposed(peer) && self.admits(peer)
         });
-        let Some(mine) = members.iter().position(|member| member.contact.peer == self.me.peer) else { return };
+        let Some(mine) = members.iter().position(|member| member.contact.peer == self.me) else { return };
         let mine = members.remove(mine);
         self.observations.put_dialable_first(&mut members, &self.people());
         members.insert(0, mine);
@@ -215,7 +215,7 @@ impl<P: Peer> Subgroups<P> {
         self.home.stage = Stage::Joined;
         self.lead(ctx, list);
         let Some(led) = self.home() else { return };
-        for member in led.relays(self.me.peer).chain(leaving) {
+        for member in led.relays(self.me).chain(leaving) {
             ctx.out.send(member, SubgroupMessage::Members(led.list.clone()));
         }
     }

@@ -41,7 +41,7 @@ impl<P: Peer> Subgroups<P> {
     ///
     /// A leader also watches members whose neighbours report nobody. `reports` tells which peers do. Those of releases 0.1 and 0.2 do not.
     pub fn watched(&self, reports: impl Fn(P) -> bool) -> Vec<&Contact<P>> {
-        let me = self.me.peer;
+        let me = self.me;
         let mut watched = Vec::new();
         for place in self.memberships() {
             let circle = Circle::new(&place.list);
@@ -58,7 +58,7 @@ impl<P: Peer> Subgroups<P> {
 
     /// Reports a silent neighbour: to the leader, or to the first candidate if it is the leader.
     pub fn report_silent(&self, ctx: &mut SubgroupCtx<'_, P>, peer: P) {
-        let me = self.me.peer;
+        let me = self.me;
         for place in
             self.memberships().filter(|place| Circle::new(&place.list).neighbours(me).any(|it| it.peer == peer))
         {
@@ -75,7 +75,7 @@ impl<P: Peer> Subgroups<P> {
     pub(super) fn report_leader_to_all(&self, ctx: &mut SubgroupCtx<'_, P>) {
         let Some((home, leader)) = self.home().and_then(|home| Some((home, home.leader()?))) else { return };
         let silent = SilentMember { subgroup: home.subgroup(), member: Contact::bare(leader.contact.peer) };
-        for member in home.relays(self.me.peer) {
+        for member in home.relays(self.me) {
             ctx.out.send(member, SubgroupMessage::SilentMember(silent.clone()));
         }
     }
