@@ -4,29 +4,21 @@ use serde::{Deserialize, Serialize};
 
 /// The reason why encoding or decoding failed.
 #[derive(Debug, thiserror::Error)]
-pub enum CborError {
-    /// The value cannot be encoded.
-    #[error("cannot encode: {0}")]
-    Encode(String),
-    /// The bytes do not encode a value of this type.
-    #[error("malformed CBOR: {0}")]
-    Decode(String),
-    /// Other bytes follow the value.
-    #[error("malformed CBOR: bytes follow after the value")]
-    Trailing,
-    /// Longer than the limit.
-    #[error("{len} bytes are too many; the limit is {max}")]
-    TooLong {
-        /// Bytes received.
-        len: usize,
-        /// Bytes allowed.
-        max: usize,
-    },
+#[error("{0}")]
+pub struct CborError(String);
+
+impl CborError {
+    pub(crate) fn malformed(reason: impl std::fmt::Display) -> Self {
+        Self(format!("malformed CBOR: {reason}"))
+    }
 }
+
+/// The reason for refusing a value with other bytes behind it.
+pub(crate) const TRAILING: &str = "bytes follow after the value";
 
 /// Encodes `value`, which must fit in `max` bytes.
 pub(crate) fn encode<T: Serialize>(value: &T, max: usize) -> Result<Vec<u8>, CborError> {
-    let bytes = cbor4ii::serde::to_vec(Vec::new(), value).map_err(|e| CborError::Encode(e.to_string()))?;
+    let bytes = cbor4ii::serde::to_vec(Vec::new(), value).map_err(|e| CborError(format!("cannot encode: {e}")))?;
     check_len(bytes.len(), max)?;
     Ok(bytes)
 }
@@ -36,17 +28,17 @@ pub(crate) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8], max: usize) -> Res
     use cbor4ii::core::{dec::Read, utils::SliceReader};
     check_len(bytes.len(), max)?;
     let mut deserializer = cbor4ii::serde::Deserializer::new(SliceReader::new(bytes));
-    let value = T::deserialize(&mut deserializer).map_err(|e| CborError::Decode(e.to_string()))?;
+    let value = T::deserialize(&mut deserializer).map_err(CborError::malformed)?;
     let mut rest = deserializer.into_inner();
     match rest.fill(1) {
         Ok(left) if left.as_ref().is_empty() => Ok(value),
-        _ => Err(CborError::Trailing),
+        _ => Err(CborError::malformed(TRAILING)),
     }
 }
 
-fn check_len(len: usize, max: usize) -> Result<(), CborError> {
+pub(crate) fn check_len(len: usize, max: usize) -> Result<(), CborError> {
     if len > max {
-        return Err(CborError::TooLong { len, max });
+        return Err(CborError(format!("{len} bytes are too many; the limit is {max}")));
     }
     Ok(())
 }
@@ -83,11 +75,11 @@ mod tests {
     fn bytes_after_the_value_are_refused() {
         let mut bytes = encode(&7u8, 16).unwrap();
         bytes.push(0);
-        assert!(matches!(decode::<u8>(&bytes, 16), Err(CborError::Trailing)));
+        assert!(decode::<u8>(&bytes, 16).unwrap_err().0.ends_with(TRAILING));
     }
 
     #[test]
     fn too_many_bytes_are_refused_before_they_are_read() {
-        assert!(matches!(decode::<u8>(&[0; 17], 16), Err(CborError::TooLong { len: 17, max: 16 })));
+        assert_eq!(decode::<u8>(&[0; 17], 16).unwrap_err().0, "17 bytes are too many; the limit is 16");
     }
 }

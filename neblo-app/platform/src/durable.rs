@@ -2,26 +2,7 @@
 
 use std::{fs::File, io, path::Path};
 
-/// Whether the file system cannot do this at all. Then another way may work.
-pub(crate) fn is_unsupported(error: &io::Error) -> bool {
-    #[cfg(unix)]
-    {
-        use rustix::io::Errno;
-        // On macOS, `NOTSUP` has a number of its own, and the standard library has no kind for it.
-        let unsupported = [Errno::INVAL, Errno::NOSYS, Errno::NOTSUP, Errno::OPNOTSUPP];
-        if unsupported.into_iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error())) {
-            return true;
-        }
-    }
-    #[cfg(windows)]
-    {
-        use crate::win32::{ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED, is_error};
-        if is_error(error, ERROR_INVALID_FUNCTION) || is_error(error, ERROR_NOT_SUPPORTED) {
-            return true;
-        }
-    }
-    matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::InvalidInput)
-}
+use crate::refusals::is_unsupported;
 
 fn accept_unsupported(done: io::Result<()>) -> io::Result<()> {
     done.or_else(|error| if is_unsupported(&error) { Ok(()) } else { Err(error) })
@@ -69,7 +50,7 @@ pub fn sync_all_below(folder: &Path) -> io::Result<()> {
             if entry.file_type()?.is_dir() {
                 sync_all_below(&entry.path())?;
             } else {
-                sync(&crate::rename::repeat_while_held(|| File::options().write(true).open(entry.path()))?)?;
+                sync(&crate::refusals::repeat_while_held(|| File::options().write(true).open(entry.path()))?)?;
             }
         }
         Ok(())
@@ -91,16 +72,5 @@ mod tests {
             crate::rename::rename_new(&folder.join("a.part"), &folder.join("a")).unwrap();
         }
         sync_all_below(dir.path()).unwrap();
-    }
-
-    #[cfg(unix)]
-    #[test]
-    fn both_numbers_of_what_a_disk_cannot_do_are_known() {
-        use rustix::io::Errno;
-        // They differ on macOS.
-        for errno in [Errno::NOTSUP, Errno::OPNOTSUPP] {
-            assert!(is_unsupported(&errno.into()));
-        }
-        assert!(!is_unsupported(&Errno::IO.into()));
     }
 }

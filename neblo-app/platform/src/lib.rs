@@ -11,6 +11,7 @@ pub mod paths;
 pub mod ports;
 pub mod positioned;
 pub mod process;
+mod refusals;
 pub mod rename;
 pub mod rights;
 pub mod shell;

@@ -2,6 +2,8 @@
 
 use std::{fs, io, path::Path};
 
+use crate::refusals::{is_unsupported, repeat_while_held};
+
 /// Renames a file or folder. It replaces a file or an empty folder.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     repeat_while_held(|| fs::rename(from, to))
@@ -19,7 +21,7 @@ pub fn rename_over(from: &Path, to: &Path) -> io::Result<()> {
 /// Renames a file without replacing another. A separate check before the rename could miss a file created in between.
 pub fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
     match rename_exclusively(from, to) {
-        Err(error) if crate::durable::is_unsupported(&error) => rename_by_name(from, to),
+        Err(error) if is_unsupported(&error) => rename_by_name(from, to),
         renamed => renamed,
     }
 }
@@ -55,22 +57,6 @@ fn claim_new(from: &Path, to: &Path) -> io::Result<()> {
     })
 }
 
-/// Repeats `work` for up to three seconds while another program has its file open. On Windows, virus scanners and the search index
-/// open each new file, and nobody can rename it or its folder meanwhile.
-pub(crate) fn repeat_while_held<T>(work: impl Fn() -> io::Result<T>) -> io::Result<T> {
-    #[cfg(windows)]
-    for pause in [10, 40, 150, 400, 800, 1600] {
-        use crate::win32::{ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION, is_error};
-        match work() {
-            Err(error) if is_error(&error, ERROR_SHARING_VIOLATION) || is_error(&error, ERROR_ACCESS_DENIED) => {
-                std::thread::sleep(std::time::Duration::from_millis(pause));
-            }
-            done => return done,
-        }
-    }
-    work()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -91,19 +77,5 @@ mod tests {
             assert_eq!(fs::read(&to).unwrap(), b"new");
             assert!(!from.exists());
         }
-    }
-
-    #[cfg(windows)]
-    #[test]
-    fn a_rename_waits_for_a_scanner() {
-        use std::os::windows::fs::OpenOptionsExt;
-        let dir = tempfile::tempdir().unwrap();
-        let (from, to) = (dir.path().join("from"), dir.path().join("to"));
-        let scanner = fs::File::options().write(true).create_new(true).share_mode(0).open(&from).unwrap();
-        let scanner = std::cell::Cell::new(Some(scanner));
-        let failures = std::cell::Cell::new(0);
-        let count = |_: &io::Error| failures.set(failures.get() + usize::from(scanner.take().is_some()));
-        repeat_while_held(|| fs::rename(&from, &to).inspect_err(count)).unwrap();
-        assert_eq!((failures.get(), to.exists()), (1, true));
     }
 }

@@ -128,13 +128,11 @@ impl Manifest {
 
     /// Decodes and checks an untrusted manifest. It frees the bytes as it reads them, because both are large.
     pub(crate) fn decode_and_free(bytes: Vec<u8>) -> Result<Self, ManifestError> {
-        if bytes.len() > MAX_MANIFEST {
-            return Err(CborError::TooLong { len: bytes.len(), max: MAX_MANIFEST }.into());
-        }
+        cbor::check_len(bytes.len(), MAX_MANIFEST)?;
         let mut deserializer = cbor4ii::serde::Deserializer::new(IoReader::new(consume_bytes(bytes)));
-        let manifest = Self::deserialize(&mut deserializer).map_err(|error| CborError::Decode(error.to_string()))?;
+        let manifest = Self::deserialize(&mut deserializer).map_err(CborError::malformed)?;
         if !matches!(deserializer.into_inner().into_inner().fill_buf(), Ok([])) {
-            return Err(CborError::Trailing.into());
+            return Err(CborError::malformed(cbor::TRAILING).into());
         }
         manifest.check()?;
         Ok(manifest)
@@ -317,8 +315,8 @@ mod tests {
         assert_eq!(Manifest::decode_and_free(bytes.clone()).unwrap(), manifest);
         bytes.push(0);
         let refused = |bytes| Manifest::decode_and_free(bytes).unwrap_err();
-        assert!(matches!(refused(bytes), ManifestError::Cbor(CborError::Trailing)));
-        assert!(matches!(refused(vec![0; MAX_MANIFEST + 1]), ManifestError::Cbor(CborError::TooLong { .. })));
+        assert!(refused(bytes).to_string().ends_with(cbor::TRAILING));
+        assert!(refused(vec![0; MAX_MANIFEST + 1]).to_string().contains("bytes are too many"));
     }
 
     proptest! {

@@ -15,7 +15,6 @@ use super::{
     announcements::Announcements,
     copies::Copies,
     endings::Endings,
-    returning::RETURNS_LATER,
     source_check::{EditedFiles, SourceState, check_source},
 };
 use crate::{
@@ -45,6 +44,8 @@ const PAUSE_FACTOR: u32 = 20;
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Sources that are checked at once.
 pub(super) const MAX_CHECKS: usize = 4;
+/// The reason why a publication is not offered yet after a start.
+const RETURNS_LATER: &str = "it returns within two minutes, at a random time; this hides that it is yours";
 
 /// The current publications.
 #[derive(Debug)]

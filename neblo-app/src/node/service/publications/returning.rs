@@ -10,9 +10,6 @@ use crate::{
     store::{Publication, PublicationRow},
 };
 
-/// The reason why such a publication is not offered yet.
-pub(super) const RETURNS_LATER: &str = "it returns within two minutes, at a random time; this hides that it is yours";
-
 impl Service {
     /// Waits until earlier publications may return. Returns those that must wait longer, with their times.
     pub(super) async fn hold_back_lost_rows(&self, earlier: Vec<Publication>) -> Vec<(Instant, PublicationRow)> {
