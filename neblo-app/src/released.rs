@@ -1,12 +1,25 @@
-//! Methods that only programs for releases 0.1 and 0.2 call. No other module uses them.
+//! Methods and traits that only programs for releases 0.1 and 0.2 need. No other module uses them.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::time::Duration;
 
 use crate::{
-    content::Root,
-    store::{Entry, PublicationRow, Store, StoreError},
-    transfer::{Fetcher, Sources},
+    content::{MemoryTarget, OrderedTarget, PartFile, Root},
+    index::Index,
+    node::{DataDir, Net},
+    store::{DataDirLock, Entry, PublicationRow, Store, StoreError},
+    transfer::{Fetcher, RateLimiter, Sources},
 };
+
+/// Programs pass these types into `catch_unwind`. The locks of `parking_lot` inside them would forbid that.
+macro_rules! unwind_safe {
+    ($($name:ty),*) => {$(
+        impl UnwindSafe for $name {}
+        impl RefUnwindSafe for $name {}
+    )*};
+}
+
+unwind_safe!(DataDir, DataDirLock, Index, MemoryTarget, Net, OrderedTarget, PartFile, RateLimiter, Store);
 
 impl<S: Sources> Fetcher<S> {
     /// The former name of [`set_no_progress_limit`](Self::set_no_progress_limit).

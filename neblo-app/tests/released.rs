@@ -7,7 +7,7 @@ use neblo_app::api::{GetEvent, GetRequest, PublishEvent, PublishRequest};
 use neblo_app::config::{Config, Overrides, Paths, Policy};
 use neblo_app::content::{Content, ContentError, Outboards, PartFile, Root, SourceFile, hash_file};
 use neblo_app::invitation::{Invitation, InvitedPeer};
-use neblo_app::node::{DataDir, Node};
+use neblo_app::node::{DataDir, Node, Remembered};
 use neblo_app::output::Output;
 use neblo_app::problem::Problem;
 use neblo_app::transfer::{Catalogue, FetchOptions, Fetcher, NoMoreSources, ServeOptions, Sources, fetch_bytes, serve};
@@ -108,4 +108,20 @@ fn an_invitation_has_the_fields_of_version_0_2() {
     let (network, policy) = ("chess".to_owned(), Policy::Hardened);
     let invitation = Invitation { network, join_cost: 20, policy, subgroup_size: 75, peers: vec![peer] };
     assert_eq!(invitation.to_string().parse(), Ok(invitation));
+}
+
+#[test]
+fn a_store_and_its_options_outlive_a_panic() {
+    let folder = tempfile::tempdir().unwrap();
+    let (data, options) = (DataDir::open(folder.path()).unwrap(), (FetchOptions::default(), ServeOptions::default()));
+    let caught = std::panic::catch_unwind(|| std::panic::resume_unwind(Box::new(format!("{data:?} {options:?}"))));
+    assert!(caught.is_err() && data.store().publications().unwrap().is_empty());
+}
+
+#[test]
+fn a_program_replaces_what_a_node_remembers() {
+    let folder = tempfile::tempdir().unwrap();
+    let (data, ports) = (DataDir::open(folder.path()).unwrap(), [("tcp".to_owned(), 7)].into());
+    data.remember(|remembered| *remembered = Remembered { ports, ..Remembered::default() });
+    assert_eq!(data.remembered().ports["tcp"], 7);
 }

@@ -41,13 +41,13 @@ pub struct Remembered {
     pub seen: BTreeMap<String, BTreeMap<String, u64>>,
     /// Friends and removals of this node's circle, in hex digits.
     #[serde(skip_serializing_if = "str::is_empty")]
-    pub(super) circle: Arc<str>,
+    pub circle: Arc<str>,
     /// Public relays that have kept a place for this node, the latest last. They lead into the DHT if its bootstrap peers are gone.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) ipfs_hosts: Vec<Multiaddr>,
+    pub ipfs_hosts: Vec<Multiaddr>,
     /// The members of a small network that are here now.
     #[serde(skip)]
-    pub(super) present: BTreeSet<String>,
+    pub present: BTreeSet<String>,
 }
 
 impl Remembered {
