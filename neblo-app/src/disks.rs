@@ -21,7 +21,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::{content::PartError, problem::Problem};
+use crate::{content::PartError, problem::Problem, tasks};
 
 /// Most threads that use one drive. Tuned by hand: more make no drive faster, and all could be lost to it.
 const AT_ONCE: usize = 16;
@@ -218,7 +218,7 @@ impl Disk {
     ) -> Result<T, DiskError> {
         let stopped = |error: tokio::task::JoinError| DiskError::Stopped(error.to_string());
         let Some(DriveOfFile { file, drive, threads }) = &self.0 else {
-            return tokio::task::spawn_blocking(work).await.map_err(stopped);
+            return tasks::spawn_blocking(work).await.map_err(stopped);
         };
         let silent = || DiskError::Silent(drive.path.clone());
         if drive.is_silent() {
@@ -230,7 +230,7 @@ impl Disk {
                 let _turn = turn;
                 work()
             };
-            threads.spawn_blocking(work).await.map_err(stopped)
+            tasks::spawn_blocking_on(threads, work).await.map_err(stopped)
         };
         let asking = async {
             loop {

@@ -20,7 +20,7 @@ use crate::{
     codes::link::Target,
     node::Node,
     problem::{Code, Problem},
-    query,
+    query, tasks,
 };
 
 pub use options::Options;
@@ -262,7 +262,7 @@ where
     W: Future<Output = Result<(), Problem>> + Send + 'static,
 {
     let (sender, mut events) = mpsc::channel(EVENTS);
-    let task = tokio::spawn(call(sender));
+    let task = tasks::spawn(call(sender));
     while let Some(event) = events.recv().await {
         take(event);
     }

@@ -24,6 +24,7 @@ pub mod query;
 mod released;
 mod spelling;
 pub mod store;
+mod tasks;
 mod traces;
 pub mod transfer;
 pub mod tunnel;

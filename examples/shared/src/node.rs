@@ -1,7 +1,7 @@
 //! A node in this process: a swarm with only NEBLO, driven by a task.
 
 use anyhow::{Context, Result};
-use futures::StreamExt;
+use futures::{StreamExt, future::BoxFuture};
 use libp2p::swarm::SwarmEvent;
 use libp2p::{Multiaddr, Swarm, SwarmBuilder, noise, tcp, yamux};
 use neblo_behaviour::{Behaviour, Config, Handle, OverlayAddr};
@@ -40,7 +40,12 @@ impl Node {
     /// # Errors
     ///
     /// Fails if the address is in use or belongs to another machine.
-    pub async fn start_on(listen: Multiaddr, config: Config) -> Result<Self> {
+    pub fn start_on(listen: Multiaddr, config: Config) -> BoxFuture<'static, Result<Self>> {
+        // In a box, the swarm compiles once and not for each example.
+        Box::pin(Self::run_swarm(listen, config))
+    }
+
+    async fn run_swarm(listen: Multiaddr, config: Config) -> Result<Self> {
         let mut swarm = SwarmBuilder::with_new_identity()
             .with_tokio()
             .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)?

@@ -25,6 +25,7 @@ use super::{
     socket_path,
 };
 use crate::problem::{Code, ErrorObject, Problem, quote};
+use crate::tasks;
 
 /// Buffer size for uploads.
 const UPLOAD_BUFFER: usize = 256 * 1024;
@@ -110,7 +111,7 @@ impl Client {
             Stream::connect(socket_path(&self.data_dir)).await.map_err(|error| no_node(&self.data_dir, &error))?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await.map_err(|_| cut_off())?;
         // The connection task ends when both sender and body are dropped. They get its errors too.
-        tokio::spawn(connection);
+        tasks::spawn(connection);
         sender.send_request(request).await.map_err(|_| cut_off())
     }
 

@@ -12,6 +12,7 @@ use serde::Serialize;
 use tokio::sync::mpsc;
 
 use crate::problem::{Code, ErrorObject, Problem};
+use crate::tasks;
 
 /// Events that wait for a slow reader.
 const MAX_EVENTS: usize = 64;
@@ -45,7 +46,7 @@ where
 {
     let (sender, receiver) = mpsc::channel(MAX_EVENTS);
     let work = work(sender.clone());
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         if let Err(problem) = work.await {
             let _reader_gone = sender.send(error(problem)).await;
         }

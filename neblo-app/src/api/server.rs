@@ -30,6 +30,7 @@ use super::{
 use crate::{
     node::{DataDir, Service},
     problem::{Code, Problem},
+    tasks,
 };
 
 /// The error for an unknown path.
@@ -305,7 +306,7 @@ async fn download(State(service): State<Service>, Json(request): Json<CommandGet
 
 async fn transfers(State(service): State<Service>) -> Result<Json<Vec<ListedTransfer>>, ErrorResponse> {
     // The database may wait for the disk.
-    let listed = tokio::task::spawn_blocking(move || service.list_transfers()).await.map_err(Problem::from)?;
+    let listed = tasks::spawn_blocking(move || service.list_transfers()).await.map_err(Problem::from)?;
     Ok(Json(listed?))
 }
 

@@ -31,6 +31,7 @@ use crate::{
         link::{Target, Wanted},
     },
     problem::{Code, Problem},
+    tasks,
 };
 
 /// Time for the node to stop a download.
@@ -304,7 +305,7 @@ impl Get {
     /// Looks at the destination. If its drive takes long to answer, the user learns the reason.
     async fn look_at(&self, env: &Env, into: &Path) -> Result<Destination, Problem> {
         let path = into.to_owned();
-        let looking = tokio::task::spawn_blocking(move || Destination::look(&path));
+        let looking = tasks::spawn_blocking(move || Destination::look(&path));
         let reason = format!("waiting: the drive at {} has not answered yet", into.display());
         env.say_if_slow(&reason, looking).await?
     }

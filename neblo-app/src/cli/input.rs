@@ -10,6 +10,7 @@ use crate::{
     codes::link::{self, LinkError, Target},
     output::Output,
     problem::{Code, Problem},
+    tasks,
 };
 
 /// Explains why a source cannot be read.
@@ -38,7 +39,7 @@ pub(super) async fn read_input(out: Output, asking: &str, count: usize) -> Resul
     if io::stdin().is_terminal() {
         out.say(asking);
     }
-    let reading = tokio::task::spawn_blocking(move || {
+    let reading = tasks::spawn_blocking(move || {
         let is_empty = |line: &io::Result<String>| line.as_ref().is_ok_and(|line| line.trim().is_empty());
         io::stdin().lines().filter(|line| !is_empty(line)).take(count).collect::<io::Result<Vec<_>>>()
     });

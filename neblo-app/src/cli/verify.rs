@@ -18,6 +18,7 @@ use crate::{
     names::{is_hidden, windows::adapt_paths},
     problem::{Code, Problem, quote},
     progress_bar::create_bar,
+    tasks,
 };
 
 /// Check that a file or folder matches a link
@@ -60,7 +61,7 @@ impl Verify {
         let (path, progress) = (self.path.clone(), bar.clone());
         // If this node has published or downloaded the folder, its manifest shows which files differ.
         let data_dir = env.data_dirs.choose_for_command(Some(&link.network)).ok();
-        let checked = tokio::task::spawn_blocking(move || compare(&path, &link, data_dir.as_deref(), &progress)).await;
+        let checked = tasks::spawn_blocking(move || compare(&path, &link, data_dir.as_deref(), &progress)).await;
         bar.finish_and_clear();
         let difference = checked.map_err(|error| Problem::failed(format!("reading stopped: {error}")))??;
         let (matches, lacks_hidden) = (difference.is_none(), difference.as_ref().is_some_and(|it| it.lacks_hidden));

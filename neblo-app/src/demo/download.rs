@@ -18,6 +18,7 @@ use crate::{
     output::Output,
     problem::{Code, Problem},
     progress_bar::create_bar,
+    tasks,
 };
 
 /// Numbers of the nodes that publish and download.
@@ -92,7 +93,7 @@ pub(super) async fn download(
     service.limit_downloads(Some((hit.size / SLOWED_TO).max(1)));
     let (sender, events) = mpsc::channel(64);
     let getter = service.clone();
-    let work = tokio::spawn(async move { getter.get(request, sender).await });
+    let work = tasks::spawn(async move { getter.get(request, sender).await });
     let bar = create_bar(out, "fetching");
     bar.set_length(hit.size);
     let mut download = Download { fleet, pair, service, out, bar, killed: None, restored: None, completed: None };
@@ -231,7 +232,7 @@ async fn has_same_bytes(a: &Path, b: &Path) -> Result<bool, Problem> {
         hasher.update_reader(std::fs::File::open(path)?)?;
         Ok(hasher.finalize())
     };
-    let same = tokio::task::spawn_blocking(move || Ok::<_, std::io::Error>(hash(&a)? == hash(&b)?));
+    let same = tasks::spawn_blocking(move || Ok::<_, std::io::Error>(hash(&a)? == hash(&b)?));
     match same.await {
         Ok(Ok(same)) => Ok(same),
         Ok(Err(error)) => Err(Problem::failed(format!("cannot compare the files: {error}"))),

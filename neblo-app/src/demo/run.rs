@@ -18,6 +18,7 @@ use crate::{
     api::{Publication, PublishEvent, PublishRequest, SearchEvent, SearchHit, SearchRequest, Status},
     output::Output,
     problem::{Code, Problem},
+    tasks,
 };
 
 /// Time for all nodes to become ready.
@@ -109,7 +110,7 @@ async fn publish(fleet: &Fleet, pair: Pair, file: &Path) -> Result<Publication, 
     };
     let service = fleet.node(pair.publisher)?.service().clone();
     let (sender, mut events) = mpsc::channel(64);
-    let work = tokio::spawn(async move { service.publish(request, sender).await });
+    let work = tasks::spawn(async move { service.publish(request, sender).await });
     let mut published = None;
     while let Some(event) = events.recv().await {
         if let PublishEvent::Published(publication) = event {
@@ -167,7 +168,7 @@ async fn ask(fleet: &Fleet, pair: Pair, publication: &Publication, query: &str) 
     let service = fleet.node(pair.requester)?.service().clone();
     let (sender, mut events) = mpsc::channel(64);
     let asked_at = Instant::now();
-    let work = tokio::spawn(async move { service.search(request, sender).await });
+    let work = tasks::spawn(async move { service.search(request, sender).await });
     let mut answer = Answer::default();
     while let Some(event) = events.recv().await {
         match event {

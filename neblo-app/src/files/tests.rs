@@ -8,6 +8,7 @@ use futures::{AsyncReadExt, AsyncWriteExt};
 
 use super::{Files, Options};
 use crate::problem::Code;
+use crate::tasks;
 
 /// Settings of a node that listens on this machine alone.
 fn options(dir: &Path, number: usize) -> Options {
@@ -57,7 +58,7 @@ async fn the_same_nodes_serve_and_open_names() {
         stream.write_all(b"hello").await?;
         stream.close().await
     });
-    tokio::spawn(service.await.unwrap());
+    tasks::spawn(service.await.unwrap());
     let mut greeting = String::new();
     nodes[4].handle().open("greet").await.unwrap().read_to_string(&mut greeting).await.unwrap();
     assert_eq!(greeting, "hello");

@@ -26,6 +26,7 @@ use self::{
 use crate::{
     metadata::Metadata,
     query::{Query, QueryError},
+    tasks,
 };
 pub(crate) use listing::{Finding, Listing, Order};
 
@@ -123,7 +124,7 @@ impl Index {
         let _place = self.0.queue.try_acquire().map_err(|_| IndexError::Busy)?;
         let _turn = self.0.turn.lock().await;
         let (shared, limit) = (self.0.clone(), limit.min(MAX_RESULTS));
-        let searching = tokio::task::spawn_blocking(move || {
+        let searching = tasks::spawn_blocking(move || {
             let (rows, matcher) = (shared.rows.read(), Matcher::new(&query, Strictness::Words));
             let found = rows.iter().filter(|(_, entry)| matcher.matches(entry)).map(|(row, _)| *row);
             match query {

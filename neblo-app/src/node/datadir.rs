@@ -10,13 +10,14 @@ use neblo_platform::{
     file_id::{identify, read_own_time},
     shell::suggest_taking_back,
 };
-use tokio::{task::spawn_blocking, time::sleep};
+use tokio::time::sleep;
 
 use super::memory::{Memory, Remembered};
 use crate::{
     content::sync,
     problem::Problem,
     store::{DataDirLock, LockError, Store, StoreError},
+    tasks,
 };
 
 /// Name of the file with the node's key. The first start creates it.
@@ -62,7 +63,7 @@ impl DataDir {
             sleep(POLL_EVERY).await;
             let data = self.clone();
             let is_kept = move || data.is_held() || data.store.is_in_place() && data.lock.renew();
-            if matches!(spawn_blocking(is_kept).await, Ok(false)) {
+            if matches!(tasks::spawn_blocking(is_kept).await, Ok(false)) {
                 return;
             }
         }

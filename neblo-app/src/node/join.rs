@@ -7,10 +7,7 @@ use std::time::Duration;
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::swarm::address::is_circuit;
 use neblo_behaviour::{protocol::interface::Failure, swarm::Handle};
-use tokio::{
-    task::spawn_blocking,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 
 use super::{
     datadir::DataDir,
@@ -18,7 +15,7 @@ use super::{
     net::Net,
     trouble::{find_local_trouble, find_trouble},
 };
-use crate::{config::Config, output::Output, problem::Problem};
+use crate::{config::Config, output::Output, problem::Problem, tasks};
 
 /// Interval between checks for new errors.
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -135,7 +132,7 @@ impl Joiner {
     async fn record_entry(&self) {
         let (data, network) = (self.data.clone(), self.config.network.clone());
         let recorded =
-            spawn_blocking(move || if data.is_only_invited(&network) { data.set_invited(None) } else { Ok(()) });
+            tasks::spawn_blocking(move || if data.is_only_invited(&network) { data.set_invited(None) } else { Ok(()) });
         if let Ok(Err(error)) = recorded.await {
             tracing::warn!(target: "neblo", %error, "cannot record that the node has joined");
         }

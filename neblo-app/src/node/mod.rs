@@ -36,6 +36,7 @@ use crate::{
     config::{CONFIG_FILE, Config, Ipfs},
     output::Output,
     problem::Problem,
+    tasks,
 };
 
 pub use datadir::DataDir;
@@ -90,7 +91,7 @@ impl Node {
             handle: self.handle.clone(),
             out: out.for_node(),
         };
-        let task = tokio::spawn(joiner.keep_joined());
+        let task = tasks::spawn(joiner.keep_joined());
         self.tasks.push(task.abort_handle());
         task
     }

@@ -10,11 +10,11 @@ use hickory_resolver::{TokioResolver, proto::rr::RData};
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use tokio::{
     sync::Semaphore,
-    task::spawn_blocking,
     time::{Instant, timeout, timeout_at},
 };
 
 use crate::config::bootstrap_peer;
+use crate::tasks;
 
 /// Time limit of a lookup.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -100,7 +100,7 @@ async fn look_up_host(address: &Multiaddr) -> Vec<Multiaddr> {
             let _turn = turn;
             (name, 0).to_socket_addrs()
         };
-        spawn_blocking(ask).await.ok()?.ok()
+        tasks::spawn_blocking(ask).await.ok()?.ok()
     };
     let Ok(Some(found)) = timeout(LOOKUP_TIMEOUT, asking).await else { return Vec::new() };
     let found = found.map(|at| at.ip()).filter(|ip| if ip.is_ipv4() { v4 } else { v6 });
@@ -136,7 +136,7 @@ mod tests {
         let server = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let mut connection = ConnectionConfig::udp();
         connection.port = server.local_addr().unwrap().port();
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             let mut buffer = [0; 1024];
             while let Ok((length, client)) = server.recv_from(&mut buffer).await {
                 let mut message = Message::from_vec(&buffer[..length]).unwrap().into_response();

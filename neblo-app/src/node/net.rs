@@ -32,6 +32,7 @@ use crate::{
     api::{Direction, Peer, ReachNotes, Reachability},
     config::{Config, Ipfs, bootstrap_peer},
     problem::Problem,
+    tasks,
 };
 
 /// Interval between checks of the node's reachability. Swarm events trigger further checks.
@@ -299,7 +300,7 @@ pub(super) async fn start(
     for address in &config.announce {
         reach.announce(&mut swarm, address.clone());
     }
-    let task = tokio::spawn(run_swarm(swarm, net.clone(), reach, data, received));
+    let task = tasks::spawn(run_swarm(swarm, net.clone(), reach, data, received));
     Ok((net, task))
 }
 

@@ -16,6 +16,7 @@ use crate::{
     config::{CONFIG_FILE, Config, Ipfs, MIN_CONNECTIONS},
     output::Output,
     problem::{Code, Problem},
+    tasks,
 };
 
 /// Runs a node until it is asked to stop.
@@ -70,10 +71,10 @@ pub(crate) async fn run_with_metrics(
     process::report_ready();
 
     let stop = CancellationToken::new();
-    let api = tokio::spawn(api::keep_serving(node.data.clone(), socket, node.service.clone(), page, stop.clone()));
-    let metrics = metrics.map(|listener| tokio::spawn(api::metrics::serve(listener, node.service.clone())));
+    let api = tasks::spawn(api::keep_serving(node.data.clone(), socket, node.service.clone(), page, stop.clone()));
+    let metrics = metrics.map(|listener| tasks::spawn(api::metrics::serve(listener, node.service.clone())));
     let mut joining = node.join(out);
-    let ready = tokio::spawn(ready::report_readiness(node.service.clone(), out));
+    let ready = tasks::spawn(ready::report_readiness(node.service.clone(), out));
     let ended = wait_for_end(&mut node, &mut joining, &mut signals, data_dir).await;
 
     let is_held = node.data.is_held();

@@ -23,6 +23,8 @@ use neblo_platform::{
 use parking_lot::{Mutex, MutexGuard};
 use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, Transaction, TransactionBehavior, types::FromSql};
 
+use crate::tasks;
+
 pub use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
 pub(crate) use lock::is_locked;
 pub use lock::{DataDirLock, LockError};
@@ -132,7 +134,7 @@ impl Store {
         T: Send + 'static,
     {
         let store = self.clone();
-        tokio::task::spawn_blocking(move || work(&store)).await.unwrap_or(Err(StoreError::Stopped))
+        tasks::spawn_blocking(move || work(&store)).await.unwrap_or(Err(StoreError::Stopped))
     }
 
     /// Path of the database.

@@ -33,6 +33,7 @@ use crate::{
     content::{
         GROUP, MAX_ATTRIBUTES, MAX_WINDOW, PartError, Sink, SliceError, ZeroGroups, max_slice_len, restore_zeros,
     },
+    tasks,
 };
 
 /// After a window that arrives within this time, the next one is larger.
@@ -369,7 +370,7 @@ impl<R: AsyncRead + Unpin> Receiver<'_, R> {
             self.spare = written?;
             // Complete windows are kept even if the stream broke after them.
             let Some(answer) = answer? else { return Ok(()) };
-            writing = Some(tokio::spawn(saving.write(move || answer.write())));
+            writing = Some(tasks::spawn(saving.write(move || answer.write())));
         }
     }
 

@@ -29,6 +29,7 @@ use tokio_util::{
 
 use super::*;
 use crate::content::{Attributes, Content, ContentError, MemoryTarget, PartFile, Root, Sink};
+use crate::tasks;
 
 type Duplex = Compat<tokio::io::DuplexStream>;
 
@@ -132,7 +133,7 @@ impl Sources for Publishers {
         let left = self.cuts.pop_front().unwrap_or(usize::MAX);
         let stream = Cut { inner: there.compat(), left, sent: self.sent.clone() };
         let options = ServeOptions { upload: RateLimiter::new(self.rate), ..ServeOptions::default() };
-        self.tasks.push(tokio::spawn(serve(stream, shelf, options)));
+        self.tasks.push(tasks::spawn(serve(stream, shelf, options)));
         Ok(here.compat())
     }
 

@@ -14,6 +14,7 @@ use tokio::time::{Interval, interval};
 use super::lasting_stream::Status;
 use super::read_ahead::ReadAhead;
 use super::{Connection, LastingStream, StreamState};
+use crate::tasks;
 
 /// Most connections in a tunnel.
 pub(super) const MAX_CONNECTIONS: usize = 256;
@@ -75,7 +76,7 @@ impl Tunnel {
             checks: interval(CHECK_INTERVAL),
             was_idle: false,
         };
-        tokio::spawn(async move { poll_fn(|cx| opener.poll(cx)).await });
+        tasks::spawn(async move { poll_fn(|cx| opener.poll(cx)).await });
         Self { requests: sender, room, status }
     }
 

@@ -17,6 +17,8 @@ use super::*;
 use crate::transfer::RateLimiter;
 use neblo_fuzz::{Run, fuzz_tests};
 
+use crate::tasks;
+
 const PASSWORD: Password = [7; 16];
 
 async fn in_time<T>(work: impl Future<Output = T>) -> T {
@@ -30,12 +32,12 @@ fn unlimited() -> Rates {
 /// Opens a tunnel to `endpoint`. The task is its other side.
 async fn tunnel(endpoint: Endpoint) -> (Tunnel, JoinHandle<()>) {
     let (here, there) = duplex(64 * 1024);
-    let serving = tokio::spawn(async move {
+    let serving = tasks::spawn(async move {
         let mut stream = there.compat();
         assert!(check_greeting(&mut stream, &PASSWORD).await.unwrap());
         accept(stream, |connection| {
             let endpoint = endpoint.clone();
-            tokio::spawn(async move { forward(connection, endpoint.connect().await?, &unlimited()).await });
+            tasks::spawn(async move { forward(connection, endpoint.connect().await?, &unlimited()).await });
         })
         .await;
     });
@@ -61,7 +63,7 @@ async fn local() -> (TcpStream, Box<dyn LocalStream>) {
 async fn connect(tunnel: &Tunnel) -> (TcpStream, JoinHandle<io::Result<()>>) {
     let (program, local) = local().await;
     let connection = tunnel.open().await.unwrap();
-    (program, tokio::spawn(async move { forward(connection, local, &unlimited()).await }))
+    (program, tasks::spawn(async move { forward(connection, local, &unlimited()).await }))
 }
 
 #[test]
@@ -171,9 +173,9 @@ async fn an_abandoned_socket_is_replaced_and_nothing_else_is() {
 async fn each_direction_ends_for_itself_and_many_connections_share_a_tunnel() {
     let (listener, endpoint) = listener().await;
     // The service answers only after the program's end.
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
-            tokio::spawn(async move {
+            tasks::spawn(async move {
                 let mut data = Vec::new();
                 stream.read_to_end(&mut data).await.unwrap();
                 stream.write_all(&data).await.unwrap();
@@ -183,7 +185,7 @@ async fn each_direction_ends_for_itself_and_many_connections_share_a_tunnel() {
     let (tunnel, _serving) = tunnel(endpoint).await;
     let clients = (0..100u8).map(|number| {
         let tunnel = tunnel.clone();
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             let (mut program, _forwarding) = connect(&tunnel).await;
             let request = vec![number; 100_000];
             program.write_all(&request).await.unwrap();
@@ -203,9 +205,9 @@ async fn a_slow_reader_holds_up_nobody_else() {
     /// More than fits into the buffers on the way.
     const LEN: usize = 32 << 20;
     let (listener, endpoint) = listener().await;
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
-            tokio::spawn(async move { stream.write_all(&vec![7; LEN]).await });
+            tasks::spawn(async move { stream.write_all(&vec![7; LEN]).await });
         }
     });
     let (tunnel, _serving) = tunnel(endpoint).await;

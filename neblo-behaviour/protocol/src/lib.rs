@@ -54,6 +54,8 @@ pub mod circle;
 pub mod client;
 #[doc(hidden)]
 pub mod codec;
+#[cfg(all(debug_assertions, not(test)))]
+mod compiled;
 pub mod config;
 pub mod context;
 pub mod cost;

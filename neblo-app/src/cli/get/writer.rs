@@ -9,12 +9,12 @@ use neblo_platform::{paths::is_special, stdio};
 use tempfile::NamedTempFile;
 use tokio::fs::File;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::task::spawn_blocking;
 
 use super::user_folder::{Destination, finish};
 use crate::{
     output::{Output, STDOUT, check_write},
     problem::Problem,
+    tasks,
 };
 
 /// Writes the bytes as they arrive.
@@ -31,7 +31,7 @@ impl Writer {
         let is_stdout = place.as_os_str() == "-";
         let path = place.to_owned();
         // A drive may not answer.
-        if !is_stdout && !spawn_blocking(move || is_special(&path)).await.unwrap_or(false) {
+        if !is_stdout && !tasks::spawn_blocking(move || is_special(&path)).await.unwrap_or(false) {
             return Ok(None);
         }
         if is_stdout && out.json() {

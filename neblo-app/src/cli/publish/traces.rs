@@ -10,7 +10,7 @@ use crate::{
     },
     content::Extras,
     problem::{Code, Problem},
-    traces,
+    tasks, traces,
     units::human,
 };
 
@@ -29,7 +29,7 @@ pub(super) async fn ask_about_traces(
         return Ok(false);
     }
     let path = path.to_owned();
-    let checking = tokio::task::spawn_blocking(move || {
+    let checking = tasks::spawn_blocking(move || {
         let name = name.unwrap_or_else(|| path.file_name().unwrap_or_default().to_string_lossy().into_owned());
         // The node explains why a folder cannot be read.
         let files = extras.walk(&path).map(|folder| folder.files).unwrap_or_default();

@@ -94,7 +94,7 @@ mod tests {
             }
         };
         let circuit = address.clone().with(Protocol::P2p(*relay.local_peer_id())).with(Protocol::P2pCircuit);
-        tokio::spawn(relay.for_each(|_| std::future::ready(())));
+        crate::tasks::spawn(relay.for_each(|_| std::future::ready(())));
         let mut home = SwarmBuilder::with_new_identity()
             .with_tokio()
             .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)

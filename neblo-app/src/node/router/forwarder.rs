@@ -10,11 +10,11 @@ use neblo_behaviour::protocol::backoff::Backoff;
 use neblo_behaviour::swarm::address::{ip, is_link_local, is_public, is_public_ip, is_tcp, is_v6, port};
 use route_manager::RouteManager;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Answer, Failure, Lease, Port, Report, Wish, pcp, upnp};
 use crate::node::name_lookup::find_source;
+use crate::tasks;
 
 /// The address at which UPnP clients search for routers.
 const ROUTERS: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);
@@ -219,7 +219,7 @@ fn list_ports(listening: &[Multiaddr], host: Option<IpAddr>) -> Vec<Port> {
 /// Returns the router through which this machine reaches the internet.
 async fn find_gateway(host: IpAddr) -> Option<IpAddr> {
     let far: IpAddr = if host.is_ipv4() { FAR_V4.into() } else { FAR_V6.into() };
-    let route = spawn_blocking(move || RouteManager::new()?.find_route(&far)).await;
+    let route = tasks::spawn_blocking(move || RouteManager::new()?.find_route(&far)).await;
     route.ok()?.ok()??.gateway().filter(|gateway| !gateway.is_unspecified())
 }
 

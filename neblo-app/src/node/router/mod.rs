@@ -21,6 +21,7 @@ use tokio::task::AbortHandle;
 
 use self::answer::Answer;
 use self::forwarder::Forwarder;
+use crate::tasks;
 
 /// Lifetime that the node asks for. Ports of a node that has crashed close after it.
 const LEASE_SECONDS: u32 = 3_600;
@@ -85,7 +86,7 @@ impl Router {
         let (reports, mut report) = watch::channel(Report { v4: Answer::Awaited, ..Report::default() });
         report.mark_changed();
         let (closing, closed) = oneshot::channel();
-        let task = tokio::spawn(async move {
+        let task = tasks::spawn(async move {
             let [mut v4, mut v6] = [false, true].map(|is_v6| Forwarder::new(is_v6, secret));
             let forwarding = async {
                 tokio::join!(v4.keep_forwarded(wished.clone(), &reports), v6.keep_forwarded(wished.clone(), &reports))

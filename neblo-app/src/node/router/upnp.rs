@@ -131,7 +131,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let router = describe(listener.local_addr().unwrap());
         let routes = axum::Router::new().route("/", axum::routing::post(answer));
-        tokio::spawn(axum::serve(listener, routes).into_future());
+        crate::tasks::spawn(axum::serve(listener, routes).into_future());
         (router, requests)
     }
 

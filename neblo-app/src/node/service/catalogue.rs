@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{Service, run_blocking};
-use crate::{index::Listing, problem::Problem};
+use crate::{index::Listing, problem::Problem, tasks};
 
 /// Name of the saved catalogue in the data directory.
 const FILE: &str = "catalogue";
@@ -130,7 +130,7 @@ impl Service {
 
     pub(super) async fn save_catalogue(&self) {
         let service = self.clone();
-        let saving = tokio::task::spawn_blocking(move || {
+        let saving = tasks::spawn_blocking(move || {
             let catalogue = service.handle().catalogue();
             // The user may have replaced the data directory.
             let may_save = catalogue.state() != CatalogueState::Loading && service.store().is_in_place();

@@ -7,7 +7,7 @@ use neblo_behaviour::swarm::{DirectoryEvent, ExactIndex};
 use tokio::sync::Semaphore;
 
 use super::Service;
-use crate::{index::Index, metadata::Metadata, query::Query};
+use crate::{index::Index, metadata::Metadata, query::Query, tasks};
 
 /// Searches in progress at once. The index runs them one at a time.
 const SEARCHES: usize = 32;
@@ -46,7 +46,7 @@ impl Service {
                         continue;
                     };
                     let (service, index) = (self.clone(), index.clone());
-                    tokio::spawn(async move {
+                    tasks::spawn(async move {
                         let rows = index.search(search, usize::from(limit)).await;
                         let rows = rows.unwrap_or_else(|error| {
                             tracing::debug!(target: "neblo", %error, "a search was not answered");

@@ -54,6 +54,7 @@ use crate::{
     index::{Index, Location},
     problem::{Code, Problem},
     store::{Store, StoreError},
+    tasks,
     transfer::RateLimiter,
 };
 
@@ -123,10 +124,10 @@ impl Service {
         // Runs before anything is published, because publishing writes a hash tree before the row that uses it.
         service.remove_unused().await;
         let tasks = vec![
-            tokio::spawn(service.clone().keep_catalogue(service.open_catalogue().await)).abort_handle(),
-            tokio::spawn(service.clone().keep_directory(index)).abort_handle(),
-            tokio::spawn(service.clone().keep_serving()).abort_handle(),
-            tokio::spawn(service.clone().keep_offering()).abort_handle(),
+            tasks::spawn(service.clone().keep_catalogue(service.open_catalogue().await)).abort_handle(),
+            tasks::spawn(service.clone().keep_directory(index)).abort_handle(),
+            tasks::spawn(service.clone().keep_serving()).abort_handle(),
+            tasks::spawn(service.clone().keep_offering()).abort_handle(),
         ];
         if service.allows_weak() == Some(true) {
             let told = service.handle().allow_weak_anonymity().await;
@@ -227,7 +228,7 @@ impl From<StoreError> for Problem {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Problem> + Send + 'static,
 ) -> Result<T, Problem> {
-    tokio::task::spawn_blocking(work).await?
+    tasks::spawn_blocking(work).await?
 }
 
 #[cfg(test)]

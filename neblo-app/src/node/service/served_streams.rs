@@ -227,7 +227,7 @@ mod tests {
         connections: Option<usize>,
         now: Instant,
     ) -> JoinHandle<()> {
-        let task = tokio::spawn(pending::<()>());
+        let task = crate::tasks::spawn(pending::<()>());
         let tunnel = connections.map(|number| {
             let tunnel = ServedTunnel::new(now, CancellationToken::new());
             tunnel.connections.store(number, Ordering::Relaxed);

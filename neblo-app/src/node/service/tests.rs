@@ -6,6 +6,7 @@ use crate::{
     api,
     config::Config,
     node::{DataDir, Node},
+    tasks,
 };
 
 /// Starts a node without background tasks, so that a test does each step itself.
@@ -26,7 +27,7 @@ async fn a_command_reports_an_older_node() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path()).await;
     let data = node.data.path();
-    let _api = tokio::spawn(api::serve(api::bind(data).unwrap(), node.service.clone(), std::future::pending()));
+    let _api = tasks::spawn(api::serve(api::bind(data).unwrap(), node.service.clone(), std::future::pending()));
     let problem = api::Client::new(data).get::<()>("/v1/later").await.unwrap_err();
     assert!(problem.hint.unwrap().contains("older"));
 }

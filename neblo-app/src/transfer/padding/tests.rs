@@ -15,6 +15,7 @@ use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 use super::*;
 use crate::{
     content::{Content, ContentError, MemoryContent, MemoryTarget},
+    tasks,
     transfer::{
         Catalogue, FetchOptions, Fetcher, NoMoreSources, RateLimiter, ServeOptions, Sources, Status, serve,
         tests::fetch_files,
@@ -76,7 +77,7 @@ impl Sources for Publisher {
     async fn open(&mut self) -> Result<Self::Stream, NoMoreSources> {
         self.streams.fetch_add(1, Ordering::Relaxed);
         let (here, there) = tokio::io::duplex(1 << 20);
-        tokio::spawn(serve(there.compat(), self.shelf.clone(), ServeOptions::default()));
+        tasks::spawn(serve(there.compat(), self.shelf.clone(), ServeOptions::default()));
         Ok(here.compat())
     }
 }

@@ -8,6 +8,7 @@ use super::{
     *,
 };
 use crate::content::MemoryContent;
+use crate::tasks;
 
 /// Files that must be requested before the one that arrives is complete.
 const AHEAD: usize = 3;
@@ -20,7 +21,7 @@ impl Sources for Holding {
 
     async fn open(&mut self) -> Result<Duplex, NoMoreSources> {
         let (here, there) = tokio::io::duplex(64 * 1024);
-        tokio::spawn(answer(there.compat(), self.0.clone()));
+        tasks::spawn(answer(there.compat(), self.0.clone()));
         Ok(here.compat())
     }
 }

@@ -9,6 +9,7 @@ use futures::future::{BoxFuture, FutureExt};
 
 use super::*;
 use crate::content::{MemoryContent, MemoryTarget, OrderedTarget, Outboards, PartError, SourceFile, hash_file};
+use crate::tasks;
 
 /// A publisher that flips a bit in every slice.
 struct Liar(MemoryContent);
@@ -193,7 +194,7 @@ async fn nothing_more_goes_out_once_a_publication_has_ended() {
         let (here, there) = tokio::io::duplex(1_000);
         let catalogue = Arc::new(TakenBack { content: content.clone(), is_over: is_over.clone() });
         let options = ServeOptions { upload: RateLimiter::new(rate), ..ServeOptions::default() };
-        let serving = tokio::spawn(serve(there.compat(), catalogue, options));
+        let serving = tasks::spawn(serve(there.compat(), catalogue, options));
         if stop_at == 0 {
             is_over.cancel();
         }

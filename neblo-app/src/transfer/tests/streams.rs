@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::content::MemoryContent;
+use crate::tasks;
 
 /// A source with a single stream.
 struct OnlyOnce(Publishers, bool);
@@ -104,7 +105,7 @@ async fn a_complete_download_ends_even_if_nobody_reads_its_last_requests() {
             // It holds less than one request.
             let (here, there) = tokio::io::duplex(32);
             let content = self.0.clone();
-            tokio::spawn(async move {
+            tasks::spawn(async move {
                 let (mut stream, mut sent) = (there.compat(), 0);
                 while sent < content.len() {
                     let Ok(Some(wire::Request::Window(window))) = wire::read(&mut stream).await else { return };
@@ -172,7 +173,7 @@ async fn a_requester_that_leaves_or_talks_nonsense_ends_its_stream_alone() {
     use futures::io::AsyncWriteExt;
     for (said, gone) in [(&b""[..], true), (b"\0\0\0\x04evil", false), (b"\xff\xff\xff\xff", false)] {
         let (mut here, there) = tokio::io::duplex(1024);
-        let task = tokio::spawn(serve(there.compat(), Shelf::of([]), ServeOptions::default()));
+        let task = tasks::spawn(serve(there.compat(), Shelf::of([]), ServeOptions::default()));
         let mut stream = (&mut here).compat();
         stream.write_all(said).await.unwrap();
         drop(here);

@@ -9,6 +9,7 @@ use futures::{AsyncRead, AsyncWrite};
 use tokio_util::compat::Compat;
 
 use super::*;
+use crate::tasks;
 
 /// One end of a stream that is cut after it has carried some bytes. As with an anonymous stream, only `close` leads to a regular end.
 struct Cuttable {
@@ -70,9 +71,9 @@ impl Lasting {
     fn start(endpoint: Endpoint, carries: usize) -> Self {
         let (near, far) = cuttable(carries);
         let ((near, here), (far, there)) = (LastingStream::new(near), LastingStream::new(far));
-        tokio::spawn(accept(far, move |connection| {
+        tasks::spawn(accept(far, move |connection| {
             let endpoint = endpoint.clone();
-            tokio::spawn(async move { forward(connection, endpoint.connect().await?, &unlimited()).await });
+            tasks::spawn(async move { forward(connection, endpoint.connect().await?, &unlimited()).await });
         }));
         Self { tunnel: Tunnel::lasting(near), here, there }
     }
@@ -92,9 +93,9 @@ async fn connections_survive_all_cuts() {
     /// More than fits into all buffers on the way.
     const LEN: usize = 6 << 20;
     let (listener, endpoint) = listener().await;
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(async move {
+            tasks::spawn(async move {
                 let (mut from, mut to) = stream.into_split();
                 tokio::io::copy(&mut from, &mut to).await
             });
@@ -104,12 +105,12 @@ async fn connections_survive_all_cuts() {
     let tunnel = lasting.tunnel.clone();
     let clients = (0..3u8).map(|number| {
         let tunnel = tunnel.clone();
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             let (program, _forwarding) = connect(&tunnel).await;
             let request: Arc<[u8]> = (0..LEN).map(|at| (at / 251) as u8 ^ number).collect();
             let (mut from, mut to) = program.into_split();
             let sent = request.clone();
-            let sending = tokio::spawn(async move { to.write_all(&sent).await });
+            let sending = tasks::spawn(async move { to.write_all(&sent).await });
             let mut answer = Vec::new();
             from.read_to_end(&mut answer).await.unwrap();
             sending.await.unwrap().unwrap();

@@ -22,6 +22,7 @@ use crate::{
     disks::Disk,
     node::service::{Service, failure::cancelled, place::Place},
     problem::{Code, Problem},
+    tasks,
     transfer::{FetchError, FetchOptions, Fetcher},
     units::human,
 };
@@ -179,7 +180,7 @@ impl Service {
             Err(FetchFailure::Fetch(error)) => error,
             ended => {
                 // Padding and goodbye can wait. If the node crashed before it recorded the end, the download would start again.
-                tokio::spawn(fetcher.finish());
+                tasks::spawn(fetcher.finish());
                 return ended.map_err(FailedDownload::from);
             }
         };

@@ -263,7 +263,7 @@ mod tests {
         let (sender, progress) = watch::channel(progress_at(0, None));
         for _ in 0..2 {
             let (events, _received) = mpsc::channel(9);
-            let watching = tokio::spawn(watch_download(progress.clone(), events, true));
+            let watching = crate::tasks::spawn(watch_download(progress.clone(), events, true));
             while sender.receiver_count() < 2 {
                 tokio::task::yield_now().await;
             }

@@ -22,6 +22,7 @@ use crate::{
     node::service::Service,
     problem::{Code, Problem},
     store::{Download, DownloadState, NewDownload, Store, StoreError},
+    tasks,
 };
 
 /// Disk space that a file or folder may take besides its content, on most file systems.
@@ -209,7 +210,7 @@ impl Service {
         let running = Running { progress, cancel: cancel.clone(), allow_weak, references: Arc::default() };
         self.0.downloads.running().insert(to_id(row), running.clone());
         let service = self.clone();
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             let mut fetching = pin!(service.fetch(download, allowed, sender.clone(), cancel.clone()));
             let ended = tokio::select! {
                 biased;

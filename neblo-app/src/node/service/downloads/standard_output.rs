@@ -19,6 +19,7 @@ use crate::{
     content::OrderedTarget,
     node::service::Service,
     problem::Problem,
+    tasks,
     transfer::Progress,
 };
 
@@ -82,7 +83,7 @@ impl Service {
         match fetcher.fetch(target, &never, &mut record).await {
             Ok(()) => {
                 // The publisher's goodbye can wait.
-                tokio::spawn(fetcher.finish());
+                tasks::spawn(fetcher.finish());
                 Ok(())
             }
             Err(error) => {

@@ -20,6 +20,7 @@ use crate::{
     node::service::{Service, place::is_empty_folder},
     problem::Problem,
     store::{Publication, PublicationState, Store},
+    tasks,
 };
 
 /// The list does not wait longer than this for the next answer of a drive. Tuned by hand: the command says nothing for two
@@ -97,7 +98,7 @@ impl Service {
         let all = Arc::new(all);
         let looked_at = all.clone();
         // Goes on after this method has returned, and finds out which drives do not answer.
-        tokio::spawn(stream::iter(drives.into_values()).for_each_concurrent(AT_ONCE, move |(disk, places)| {
+        tasks::spawn(stream::iter(drives.into_values()).for_each_concurrent(AT_ONCE, move |(disk, places)| {
             let (all, sender) = (looked_at.clone(), sender.clone());
             async move {
                 let look = move || {

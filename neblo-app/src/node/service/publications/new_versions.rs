@@ -20,6 +20,7 @@ use crate::{
     node::service::{Service, place::Place},
     problem::{Code, Problem},
     store::{Publication, PublicationRow, Store, StoreError},
+    tasks,
 };
 
 /// A source that changed less than this time ago may still be written to. Tuned by hand: a program that copies photos writes all the
@@ -150,7 +151,7 @@ impl Service {
         };
         let (chosen, service) = (self.store().run(save).await?, self.clone());
         if follow {
-            tokio::spawn(async move {
+            tasks::spawn(async move {
                 for publication in chosen {
                     service.maintain(publication).await;
                 }

@@ -24,6 +24,7 @@ use crate::{
     },
     problem::Problem,
     store::{Entry, Publication, PublicationRow},
+    tasks,
     transfer::{Catalogue, EarlyRequest, ServeOptions, Status, serve_from},
 };
 
@@ -52,12 +53,12 @@ impl Service {
             if !served_streams.has_room(publication, now) {
                 tracing::debug!(target: "neblo", "refused a stream, because too many are open");
                 // A slow neighbour must not delay the next stream.
-                tokio::spawn(stream.refuse());
+                tasks::spawn(stream.refuse());
                 continue;
             }
             let (service, activity) = (self.clone(), Activity::new(now));
             let active = activity.clone();
-            let task = tokio::spawn(async move { service.serve_one(stream, active).await });
+            let task = tasks::spawn(async move { service.serve_one(stream, active).await });
             served_streams.add(ServedStream { publication, activity, tunnel: None, task: task.abort_handle() }, now);
         }
     }

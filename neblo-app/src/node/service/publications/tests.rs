@@ -12,6 +12,7 @@ use crate::{
     metadata::Metadata,
     node::{Node, service::tests::node},
     store::{Publication, PublicationState},
+    tasks,
     transfer::Status,
 };
 
@@ -109,7 +110,7 @@ async fn a_command_that_stops_waiting_publishes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path()).await;
     let data = node.data.path();
-    let _api = tokio::spawn(api::serve(api::bind(data).unwrap(), node.service.clone(), std::future::pending()));
+    let _api = tasks::spawn(api::serve(api::bind(data).unwrap(), node.service.clone(), std::future::pending()));
     let path = dir.path().join("a.txt");
     fs::write(&path, vec![7; 2 << 20]).unwrap();
     let request = PublishRequest {

@@ -20,6 +20,7 @@ use crate::{
     node::service::{Service, failure},
     problem::{Code, Problem},
     query::Query,
+    tasks,
     tunnel::{self, Connection, LastingStream, StreamSupply, Tunnel, TunnelId, WAIT_FOR_STREAM, send_greeting},
 };
 
@@ -156,7 +157,7 @@ impl Service {
         let id = begun.map_err(|error| explain_cut(&error))?;
         let (stream, supply) = LastingStream::new(stream);
         let keeper = TunnelKeeper { service: self.clone(), link: link.clone(), allow_weak, id, hit };
-        tokio::spawn(keeper.run(supply));
+        tasks::spawn(keeper.run(supply));
         Ok(Tunnel::lasting(stream))
     }
 

@@ -177,7 +177,7 @@ mod tests {
         let (to, rates) = (Endpoint::Tcp(listener.local_addr().unwrap()), service.rates());
         let serving = accept(there.compat(), |connection| {
             let (to, rates) = (to.clone(), rates.clone());
-            tokio::spawn(async move { forward(connection, to.connect().await?, &rates).await });
+            crate::tasks::spawn(async move { forward(connection, to.connect().await?, &rates).await });
         });
         let request = ConnectRequest { link: link.to_string(), at: "0".into(), allow_weak: true, once: false };
         let (sender, mut events) = mpsc::channel(8);

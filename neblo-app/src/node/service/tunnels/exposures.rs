@@ -17,6 +17,7 @@ use crate::{
     metadata::Metadata,
     node::service::{Service, failure},
     problem::{Code, Problem},
+    tasks,
     tunnel::Endpoint,
 };
 
@@ -104,7 +105,7 @@ impl Service {
         for exposure in saved {
             let (service, key) = (self.clone(), exposure.to.clone());
             match self.start_exposing(exposure) {
-                Ok(_) => drop(tokio::spawn(service.offer_after_start(key))),
+                Ok(_) => drop(tasks::spawn(service.offer_after_start(key))),
                 Err(problem) => tracing::warn!(target: "neblo", %problem, "cannot expose an address again"),
             }
         }
@@ -161,7 +162,7 @@ impl Service {
             self.0.served_streams.clone(),
             self.0.tunnels.orderly_end.clone(),
         ));
-        tokio::spawn(server.clone().accept_tunnels(incoming));
+        tasks::spawn(server.clone().accept_tunnels(incoming));
         all.insert(exposure.to.clone(), Exposed { exposure, announcement, offer: None, server });
         Ok(true)
     }
@@ -226,7 +227,7 @@ impl Service {
         let Some(exposed) = self.0.exposures.lock().remove(key) else { return };
         exposed.server.stop().cancel();
         let service = self.clone();
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             // A later save may have included this address. It must not return at the next start.
             if let Err(problem) = service.save_exposures().await {
                 tracing::warn!(target: "neblo", %problem, "cannot save what is exposed");
@@ -284,7 +285,7 @@ mod tests {
             assert!(!is_announced().await);
         }
         let (command, request) = (service.clone(), ExposeRequest { to: "8080".into(), allow_weak: true });
-        tokio::spawn(async move { command.expose(request).await });
+        tasks::spawn(async move { command.expose(request).await });
         let announced = async { while !is_announced().await {} };
         tokio::time::timeout(Duration::from_secs(20), announced).await.expect("in time");
     }

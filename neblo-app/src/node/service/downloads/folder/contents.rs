@@ -18,6 +18,7 @@ use crate::{
     },
     problem::{Code, Problem},
     spelling::compose,
+    tasks,
     transfer::fetch_with_attributes,
 };
 
@@ -107,7 +108,7 @@ impl Service {
             }
         };
         // The publisher's goodbye can wait.
-        tokio::spawn(fetcher.finish());
+        tasks::spawn(fetcher.finish());
         let (service, _publishing) = (self.clone(), self.0.offers.publishing.read().await);
         run_blocking(move || {
             // The user will fetch some of its files next.
