@@ -1,31 +1,45 @@
-//! Finds what files tell about their owner: places in photos, and names of authors in photos and documents.
+//! Finds and removes what files tell about their owner: places, names, devices and dates.
 //!
-//! [`inspect`] looks at one file, and [`survey`] at many. [`clean`] gives a file's bytes without its traces. Nothing here writes to a disk.
+//! [`inspect`] looks at one file, and [`survey`] at many. [`write_cleaned`] writes a copy that has only what is needed to show the file.
+//! Nothing is encoded anew, so nothing loses quality.
 //!
-//! | kind of file | found | cleaned |
-//! |---|---|---|
-//! | JPEG, PNG, WebP, HEIC, AVIF | place and author, in Exif and XMP | yes; the picture and its orientation stay |
-//! | TIFF, and raw photos that build on it | the same | no |
-//! | Office (`.docx`, `.xlsx`, `.pptx`), OpenDocument | authors, also of comments and changes; traces of the photos in it | yes |
-//! | PDF | the same | yes, unless it is encrypted |
+//! | kind of file | a cleaned copy keeps |
+//! |---|---|
+//! | JPEG, PNG, WebP, HEIC, AVIF, GIF, TIFF, JPEG XL, JPEG 2000, BMP, PSD, SVG | pixels, orientation, resolution and colour profile |
+//! | MP4, MOV, M4A, MP3, AAC, FLAC, Ogg, WAV, AIFF | picture, sound and subtitles |
+//! | Office, OpenDocument, PDF, RTF, EPUB, HTML | pages, text, comments and changes; embedded files are cleaned too |
+//! | ZIP, gzip | its files, each cleaned |
+//! | plain text | everything |
 //!
-//! The first bytes of a file decide its kind, not its name. Films, archives and the visible text of a document are not searched.
+//! All else is refused, as are raw photos, signed or encrypted documents, and files that hold any of these.
+//!
+//! The first bytes of a file decide its kind, not its name. What a reader sees or hears is not searched. So the dates beside comments and
+//! tracked changes stay. The dates at which a file was taken, made, saved or printed do not.
 
-mod office;
-mod pdf;
-mod photo;
+mod bytes;
+mod document;
+mod error;
+mod kind;
+mod media;
+mod metadata;
+mod picture;
+mod scan;
+mod text;
 mod traces;
-mod xml;
 
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, Cursor, Read, Seek};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::fs::{self, File};
+use std::io::{self, BufReader, BufWriter, Cursor, Write};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+pub use error::CleanError;
+use error::refuse;
+use scan::Scan;
 pub use traces::Traces;
 
-/// The most bytes of one file that are read, and the most that one document may unpack to. A larger file counts as not checked.
+/// The most bytes of one picture or document that are held in memory. A larger one counts as not checked.
+///
+/// Films, sound, plain text and ZIP archives may be larger, since they are read piece by piece.
 pub const MAX_BYTES: u64 = 128 << 20;
 
 /// A file that tells something.
@@ -44,7 +58,7 @@ pub struct Finding {
 pub struct Survey {
     /// The files that tell something, in the given order.
     pub findings: Vec<Finding>,
-    /// Photos and documents that may tell something: they are damaged, encrypted, too large or in an old Office format.
+    /// Files that may tell more than was found: they are damaged, encrypted, too large or in a format that is not read.
     pub unreadable: Vec<PathBuf>,
     /// The number of files whose turn came after the deadline.
     pub skipped: usize,
@@ -58,100 +72,66 @@ pub fn survey(paths: impl IntoIterator<Item = PathBuf>, deadline: Instant) -> Su
             survey.skipped += 1;
             continue;
         }
-        match inspect(&path) {
-            Ok(traces) if traces.is_empty() => {}
-            Ok(traces) => survey.findings.push(Finding { path, traces }),
-            Err(_) => survey.unreadable.push(path),
+        let Ok((traces, failure)) = open(&path).map(|mut file| Scan::find(&mut file, Some(deadline))) else {
+            survey.unreadable.push(path);
+            continue;
+        };
+        if failure.is_some() {
+            survey.unreadable.push(path.clone());
+        }
+        if !traces.is_empty() {
+            survey.findings.push(Finding { path, traces });
         }
     }
     survey
 }
 
-/// Returns the traces of a file. A file of another kind has none.
+/// Returns the traces of a file. A file of an unknown kind has none.
 ///
 /// # Errors
 ///
 /// The file cannot be read to its end, and the part that can be read has no traces.
 pub fn inspect(path: &Path) -> io::Result<Traces> {
-    find(&mut BufReader::new(open(path)?))
+    match Scan::find(&mut open(path)?, None) {
+        (traces, Some(failure)) if traces.is_empty() => Err(failure),
+        (traces, _) => Ok(traces),
+    }
 }
 
-/// Returns the bytes of a file without its traces. They are inspected again, so a trace that stays is an error.
+/// Returns the bytes that [`write_cleaned`] would write.
 ///
 /// # Errors
 ///
-/// The file is damaged, encrypted, too large or of a kind that cannot be cleaned.
+/// The file cannot be cleaned, or is larger than [`MAX_BYTES`].
 pub fn clean(path: &Path) -> io::Result<Vec<u8>> {
-    let bytes = read_bounded(open(path)?, MAX_BYTES)?;
-    let cleaned = contain_panic(|| match Kind::detect(&bytes) {
-        Kind::Photo => photo::clean(bytes),
-        Kind::Zip => office::clean(&bytes),
-        Kind::Pdf => pdf::clean(&bytes),
-        Kind::OldOffice | Kind::Other => Err(refuse("this kind of file cannot be cleaned")),
-    })?;
-    if find(&mut Cursor::new(&cleaned))?.is_empty() {
-        Ok(cleaned)
-    } else {
-        Err(refuse("some traces cannot be removed"))
-    }
+    let mut cleaned = Vec::new();
+    Scan::clean(&mut Cursor::new(bytes::read_bounded(open(path)?, MAX_BYTES)?), &mut cleaned)?;
+    Scan::verify(&mut Cursor::new(&cleaned))?;
+    Ok(cleaned)
 }
 
-enum Kind {
-    Photo,
-    Zip,
-    Pdf,
-    OldOffice,
-    Other,
-}
-
-impl Kind {
-    fn detect(start: &[u8]) -> Self {
-        match start {
-            [b'P', b'K', 3, 4, ..] => Self::Zip,
-            [b'%', b'P', b'D', b'F', b'-', ..] => Self::Pdf,
-            [0xd0, 0xcf, 0x11, 0xe0, ..] => Self::OldOffice,
-            _ if photo::is_photo(start) => Self::Photo,
-            _ => Self::Other,
-        }
-    }
+/// Writes a cleaned copy of `from` to the new file `to`. Plain text and empty files are copied as they are.
+///
+/// The same input always gives the same bytes.
+///
+/// # Errors
+///
+/// The file cannot be cleaned, or reading or writing failed. No copy is left then. A file that was at `to` before stays as it is.
+pub fn write_cleaned(from: &Path, to: &Path) -> Result<(), CleanError> {
+    let mut original = open(from).map_err(CleanError::classify)?;
+    let mut copy = BufWriter::new(File::create_new(to).map_err(CleanError::Io)?);
+    let written = Scan::clean(&mut original, &mut copy).and_then(|()| copy.flush());
+    drop(copy);
+    written.and_then(|()| Scan::verify(&mut open(to)?)).map_err(|error| {
+        let _ = fs::remove_file(to);
+        CleanError::classify(error)
+    })
 }
 
 /// Opens a regular file. Opening a pipe would wait for its writer.
-fn open(path: &Path) -> io::Result<File> {
+fn open(path: &Path) -> io::Result<BufReader<File>> {
     if !path.metadata()?.is_file() {
-        return Err(refuse("this is no regular file"));
+        return Err(refuse("it is no regular file"));
     }
-    File::open(path)
-}
-
-fn find(file: &mut (impl BufRead + Seek)) -> io::Result<Traces> {
-    let mut traces = Traces::default();
-    let read = contain_panic(|| match Kind::detect(file.fill_buf()?) {
-        Kind::Photo => photo::find(file, &mut traces),
-        Kind::Zip => office::find(file, &mut traces),
-        Kind::Pdf => pdf::find(&read_bounded(file, MAX_BYTES)?, &mut traces),
-        Kind::OldOffice => Err(refuse("old and encrypted Office files cannot be read")),
-        Kind::Other => Ok(()),
-    });
-    match read {
-        Err(error) if traces.is_empty() => Err(error),
-        _ => Ok(traces),
-    }
-}
-
-/// People publish files that strangers wrote. A parser that panics on one must not end the program.
-fn contain_panic<T>(parse: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-    catch_unwind(AssertUnwindSafe(parse)).unwrap_or_else(|_| Err(refuse("the file is damaged")))
-}
-
-fn read_bounded(from: impl Read, limit: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if from.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
-        return Err(refuse("the file is too large"));
-    }
-    Ok(bytes)
-}
-
-fn refuse(why: impl ToString) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why.to_string())
+    File::open(path).map(BufReader::new)
 }

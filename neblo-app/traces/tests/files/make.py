@@ -1,9 +1,9 @@
 """Writes the test files with real programs. All names and places in them are made up.
 
-It needs exiftool and: pip install pillow pillow-heif python-docx openpyxl odfpy pikepdf
+It needs exiftool and: pip install av pillow pillow-heif python-docx openpyxl odfpy pikepdf
 """
 import os, subprocess, zipfile
-import docx, openpyxl, pikepdf, pillow_heif
+import av, docx, openpyxl, pikepdf, pillow_heif
 from odf import dc, meta, office, opendocument, text
 from PIL import Image
 
@@ -65,3 +65,30 @@ subprocess.run(["exiftool", "-q", "-overwrite_original", "-Author=Test Writer", 
 
 with zipfile.ZipFile("plain.zip", "w") as archive:
     archive.writestr("books.xml", "<author>Test Writer</author>")
+
+# Films and sound, and the other kinds of pictures.
+def write_film(name, video=None, sound=None, **tags):
+    with av.open(name, "w", options={"fflags": "+bitexact"}) as film:
+        film.metadata.update(artist="Test Writer", creation_time="2020-02-03T04:05:06Z", **tags)
+        frames = video and film.add_stream(video, 5, width=32, height=16)
+        tones = sound and film.add_stream(sound, 8000, layout="mono")
+        if video:
+            for frame in [av.VideoFrame.from_image(picture.rotate(90 * it)) for it in range(3)] + [None]:
+                film.mux(frames.encode(frame))
+        if sound:
+            tone = av.AudioFrame("s16", "mono", 1600)
+            tone.planes[0].update(bytes(it * 7 % 251 for it in range(tone.planes[0].buffer_size)))
+            tone.sample_rate, tone.pts = 8000, 0
+            film.mux(tones.encode(tone) + tones.encode(None))
+
+write_film("place.mp4", "mpeg4", "aac", location="+12.3450-034.5670/")
+write_film("place.mov", "mpeg4", "pcm_s16le")
+subprocess.run(["exiftool", "-q", "-overwrite_original", "-Keys:GPSCoordinates=12.345, -34.567", "-Keys:Model=Test Phone", "place.mov"], check=True)
+for ending, codec in {"mp3": "mp3", "flac": "flac", "opus": "libopus", "wav": "pcm_s16le"}.items():
+    write_film(f"voice.{ending}", sound=codec)
+write_photo("xmp.gif", *XMP, "-Comment=Test Comment")
+write_photo("plain.gif")
+write_photo("iptc.jpg", "-IPTC:By-line=Test Writer", "-IPTC:City=Test Town")
+write_photo("wide.jpg", *PLACE, "-InteropIndex=R03", "-ColorSpace#=65535", "-SerialNumber=Test 1234", "-DateTimeOriginal=2020:02:03 04:05:06")
+write_photo("raw.tif", *PLACE, "-DNGVersion=1.4.0.0")
+os.replace("raw.tif", "place.dng")

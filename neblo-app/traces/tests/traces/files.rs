@@ -1,47 +1,11 @@
-//! Tests with files that real programs wrote. `files/make.py` writes them again.
+//! Tests with files that real programs wrote. `../files/make.py` writes them again.
 
-use std::io::{Cursor, Read, Write};
-use std::path::{Path, PathBuf};
+use std::io::Cursor;
 use std::time::{Duration, Instant};
 
-use neblo_traces::{MAX_BYTES, clean, inspect, survey};
-use tempfile::NamedTempFile;
+use neblo_traces::{CleanError, MAX_BYTES, clean, inspect, survey, write_cleaned};
 
-const WRITER: &str = "Test Writer";
-const READER: &str = "Test Reader";
-
-fn locate(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/files").join(name)
-}
-
-fn read(name: &str) -> Vec<u8> {
-    std::fs::read(locate(name)).unwrap()
-}
-
-fn store(bytes: &[u8]) -> NamedTempFile {
-    let mut file = NamedTempFile::new().unwrap();
-    file.write_all(bytes).unwrap();
-    file
-}
-
-fn holds(bytes: &[u8], text: &str) -> bool {
-    memchr::memmem::find(bytes, text.as_bytes()).is_some()
-}
-
-fn unpack(archive: &[u8]) -> Vec<(String, Vec<u8>)> {
-    let archive = rawzip::ZipArchive::from_slice(archive).unwrap();
-    let (mut entries, mut parts) = (archive.entries(), Vec::new());
-    while let Some(entry) = entries.next_entry().unwrap() {
-        let (part, mut bytes) = (archive.get_entry(entry.wayfinder()).unwrap(), Vec::new());
-        let reader: Box<dyn Read> = match entry.compression_method() {
-            rawzip::CompressionMethod::STORE => Box::new(part.data()),
-            _ => Box::new(flate2::read::DeflateDecoder::new(part.data())),
-        };
-        part.verifying_reader(reader).read_to_end(&mut bytes).unwrap();
-        parts.push((String::from_utf8(entry.file_path().as_ref().to_vec()).unwrap(), bytes));
-    }
-    parts
-}
+use crate::support::{READER, WRITER, holds, locate, read, scrub, store, try_cleaning, unpack};
 
 #[test]
 fn photos_tell_place_and_author_in_exif_and_xmp() {
@@ -61,7 +25,7 @@ fn documents_tell_authors_commenters_and_the_places_of_their_photos() {
         ("table.xlsx", false, &[READER, WRITER]),
         ("letter.odt", false, &[READER, WRITER]),
         ("packed.pdf", true, &[READER, WRITER]),
-        ("revised.pdf", false, &[WRITER]),
+        ("revised.pdf", false, &["Test Editor", WRITER]),
     ] {
         let mut traces = inspect(&locate(name)).unwrap();
         traces.authors.sort();
@@ -134,9 +98,39 @@ fn a_cleaned_pdf_keeps_its_page_but_no_name_of_any_version() {
 
 #[test]
 fn files_that_cannot_be_cleaned_are_refused() {
-    for name in ["place.tif", "locked.pdf", "make.py"] {
-        assert!(clean(&locate(name)).is_err(), "{name}");
+    for (bytes, why) in [
+        (read("place.dng"), "it is a raw photo"),
+        (read("locked.pdf"), "it is encrypted"),
+        (b"\x7fELF\x02\x01\x01\0".to_vec(), "it is of a kind that NEBLO cannot clean"),
+        (["text ".repeat(300_000).into_bytes(), read("place.jpg")].concat(), "it is of a kind that NEBLO cannot clean"),
+        (b"<gpx><wpt lat='1.2' lon='3.4'/></gpx>".to_vec(), "it is a list of places"),
+        (read("place.png")[..100].to_vec(), "it is damaged"),
+    ] {
+        assert_eq!(try_cleaning(&bytes).unwrap_err(), why);
     }
+    assert!(inspect(&locate("place.dng")).unwrap().place);
+}
+
+#[test]
+fn plain_text_is_copied_as_it_is() {
+    let wide = [&[0xff, 0xfe], &crate::support::widen("Grüße")[..]].concat();
+    for text in [
+        &b""[..],
+        b"BM is no picture, C:\\Users\\kim\\ no trace",
+        b"caf\xe9\r\n",
+        b"<a><author>Kim</author></a>",
+        &wide,
+    ] {
+        assert_eq!(scrub(text), text);
+    }
+}
+
+#[test]
+fn a_file_in_the_way_stays_as_it_is() {
+    let other = store(b"mine");
+    assert!(matches!(write_cleaned(&locate("place.jpg"), other.path()), Err(CleanError::Io(_))));
+    assert!(matches!(write_cleaned(&locate("missing"), other.path()), Err(CleanError::Io(_))));
+    assert_eq!(std::fs::read(other.path()).unwrap(), b"mine");
 }
 
 #[test]

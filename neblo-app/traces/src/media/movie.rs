@@ -1,0 +1,144 @@
+//! The tracks of a film, and the boxes that describe them.
+
+use std::io;
+use std::ops::Range;
+
+use super::layout::{Layout, MAX_RANGES};
+use super::{boxes, samples, tags};
+use crate::bytes::{Fields, Source, is_among};
+use crate::error::{ENCRYPTED, TOO_LARGE, require};
+use crate::scan::Scan;
+
+/// A film with many languages has dozens.
+const MAX_TRACKS: usize = 256;
+/// So many chunks of a track of text or data are searched for positions, and so many bytes of each.
+const SEARCHED: (usize, u64) = (200, 16 << 10);
+/// The box that marks a film as a sphere.
+const SPHERICAL: &[u8] = b"\xff\xcc\x82\x63\xf8\x55\x4a\x93";
+
+/// Returns the children that a box needs, if it has children.
+fn list_needed(kind: &[u8; 4]) -> Option<&'static str> {
+    Some(match kind {
+        b"moov" => "mvhd trak mvex",
+        b"trak" => "tkhd tref trgr edts tapt mdia",
+        b"mdia" => "mdhd hdlr elng minf",
+        b"minf" => "vmhd smhd nmhd sthd gmhd hdlr dinf stbl",
+        b"stbl" => "stsd stts ctts cslg stsc stsz stz2 stco co64 stss stps stsh sdtp sbgp sgpd csgp subs padb stdp",
+        b"moof" => "mfhd traf",
+        b"traf" => "tfhd tfdt trun sdtp sbgp sgpd subs",
+        _ => return None,
+    })
+}
+
+/// Cleans the body of a `moov` box, and plans which data stay. Returns whether a track was dropped.
+pub(crate) fn scrub(movie: &mut [u8], from: &mut dyn Source, layout: &mut Layout, scan: &mut Scan) -> io::Result<bool> {
+    require(boxes::find(movie, "cmov").is_err(), "it is a film with a compressed header")?;
+    let tracks: Vec<_> = boxes::list(movie).into_iter().filter(|it| &it.kind == b"trak").collect();
+    require(tracks.len() <= MAX_TRACKS, TOO_LARGE)?;
+    let (mut kept, mut starts, mut dropped) = (Vec::new(), Vec::new(), Vec::new());
+    for child in &tracks {
+        let track = &movie[child.body.clone()];
+        let chunks = samples::locate_chunks(track);
+        let found = chunks.as_deref().unwrap_or_default();
+        starts.extend(found.iter().filter(|it| !it.is_empty()).map(|it| it.start));
+        require(starts.len() <= MAX_RANGES, TOO_LARGE)?;
+        if is_needed(track, found, from, scan)? {
+            kept.extend(chunks?.into_iter().filter(|it| !it.is_empty()));
+        } else {
+            let header = boxes::find(track, "tkhd").unwrap_or_default();
+            dropped.push(header.read_be(if header.has_at(0, &[1]) { 20 } else { 12 }, 4).unwrap_or(0));
+            tags::note_box(&child.kind, track, &mut scan.traces);
+            child.blank(movie);
+        }
+    }
+    // The length of a chunk of sound may be too high. It must not reach into a dropped track.
+    starts.sort_unstable();
+    for chunk in kept {
+        let next = starts.get(starts.partition_point(|&it| it <= chunk.start));
+        layout.keep(chunk.start..next.map_or(chunk.end, |&it| it.min(chunk.end)))?;
+    }
+    tracks.iter().for_each(|it| drop_references(&mut movie[it.body.clone()], &dropped));
+    reduce(b"moov", movie, scan);
+    if !tracks.is_empty() && dropped.len() == tracks.len() {
+        scan.refuse("it has neither picture nor sound");
+    }
+    Ok(!dropped.is_empty())
+}
+
+/// Whether a track has picture, sound or subtitles. Notes the places in other tracks.
+fn is_needed(track: &[u8], chunks: &[Range<u64>], from: &mut dyn Source, scan: &mut Scan) -> io::Result<bool> {
+    let handler = boxes::find(track, "mdia/hdlr").and_then(|it| it.cut(8, 4)).unwrap_or_default();
+    let formats = boxes::find(track, "mdia/minf/stbl/stsd").unwrap_or_default().skip(8);
+    if is_among(handler, "vide soun pict auxv") {
+        if boxes::list(formats).iter().any(|it| is_among(it.kind, "encv enca drms drmi aavd")) {
+            scan.refuse(ENCRYPTED);
+        }
+        let sources = boxes::find(track, "mdia/minf/dinf/dref").unwrap_or_default().skip(8);
+        if boxes::list(sources).iter().any(|it| sources.read_be(it.body.start, 4).is_ok_and(|flags| flags & 1 == 0)) {
+            scan.refuse("it refers to other files");
+        }
+        return Ok(true);
+    }
+    // Drones and dashcams write their positions as subtitles, some of them scrambled.
+    let mut is_text = is_among(handler, "text sbtl subt clcp subp");
+    let mut has_place = formats.holds(b"location.ISO6709") || formats.has_at(4, b"camm") || formats.has_at(4, b"djmd");
+    let size = from.measure()?;
+    for chunk in chunks.iter().step_by(chunks.len().div_ceil(SEARCHED.0).max(1)) {
+        let bytes = from.read_at(chunk.start.min(size), (chunk.end - chunk.start).min(SEARCHED.1))?;
+        has_place |= tags::tells_position(&bytes);
+        is_text &= !(formats.has_at(4, b"text") || formats.has_at(4, b"tx3g")) || is_readable(&bytes);
+    }
+    scan.traces.place |= has_place;
+    Ok(is_text && !has_place)
+}
+
+/// Whether the first sample of a chunk is a length and then text.
+fn is_readable(chunk: &[u8]) -> bool {
+    let text = chunk.read_be(0, 2).and_then(|length| chunk.cut(2, length));
+    chunk.is_empty() || text.is_ok_and(crate::text::is_text)
+}
+
+fn drop_references(track: &mut [u8], dropped: &[usize]) {
+    for table in boxes::list(track).into_iter().filter(|it| &it.kind == b"tref") {
+        let references = &mut track[table.body.clone()];
+        let is_dropped = |id: &[u8]| id.read_be(0, 4).is_ok_and(|it| dropped.contains(&it));
+        let (stale, rest): (Vec<_>, Vec<_>) =
+            boxes::list(references).into_iter().partition(|it| references[it.body.clone()].chunks(4).all(is_dropped));
+        stale.iter().for_each(|it| it.blank(references));
+        if rest.is_empty() {
+            table.blank(track);
+        }
+    }
+}
+
+/// Blanks what a box does not need: children, dates, and names of devices and programs.
+pub(crate) fn reduce(kind: &[u8; 4], body: &mut [u8], scan: &mut Scan) {
+    if kind == b"mdia" && boxes::find(body, "hdlr").is_ok_and(|it| it.has_at(8, b"vide") || it.has_at(8, b"pict")) {
+        blank_encoders(body);
+    }
+    for child in list_needed(kind).map(|_| boxes::list_tidily(body)).unwrap_or_default() {
+        let inner = &mut body[child.body.clone()];
+        let is_sphere = &child.kind == b"uuid" && inner.starts_with(SPHERICAL);
+        match &child.kind {
+            _ if is_sphere => {}
+            it if !list_needed(kind).is_some_and(|needed| is_among(it, needed)) => {
+                tags::note_box(it, inner, &mut scan.traces);
+                child.blank(body);
+            }
+            b"mvhd" | b"tkhd" | b"mdhd" => inner.zero(4..if inner.has_at(0, &[1]) { 20 } else { 12 }),
+            b"hdlr" => inner.zero(12..inner.len()),
+            it => reduce(it, inner, scan),
+        }
+    }
+}
+
+/// Blanks the vendor and the name of the encoder in the formats of a video track.
+fn blank_encoders(media: &mut [u8]) {
+    let Ok(table) = boxes::locate(media, "minf/stbl/stsd") else { return };
+    let table = &mut media[table];
+    for format in boxes::list(table.skip(8)) {
+        let body = &mut table[8..][format.body];
+        body.zero(12..16);
+        body.zero(42..74);
+    }
+}

@@ -1,0 +1,201 @@
+//! One pass over a file and the files within it.
+//!
+//! Each format has one function, `scrub`. It keeps what is known to be needed, and notes the traces in all that it drops. So the warning and
+//! the cleaning cannot disagree. What is not recognised is dropped all the same.
+
+use std::io::{self, Cursor, Read, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Instant;
+
+use crate::bytes::{Source, read_bounded};
+use crate::error::{CleanError, TOO_LARGE, UNKNOWN, refuse, require};
+use crate::kind::{Kind, START};
+use crate::{MAX_BYTES, Traces, document, media, metadata, picture, text};
+
+/// Levels of files within files. A photo in a table in a letter in an archive needs 3, and each object around one of them 1 more.
+const MAX_DEPTH: usize = 8;
+/// A file may unpack to `MAX_BYTES`, and to this many times its size on top. A small archive can unpack to terabytes.
+const MAX_GROWTH: u64 = 20;
+/// So many bytes at the start of a format that is not read are searched for Exif and XMP.
+const UNREAD_WINDOW: u64 = 1 << 20;
+
+pub(crate) struct Scan {
+    pub(crate) traces: Traces,
+    /// Whether the cleaned bytes are wanted. If not, formats skip the work that finds nothing.
+    pub(crate) is_cleaning: bool,
+    depth: usize,
+    /// The bytes that may still be unpacked.
+    budget: u64,
+    deadline: Option<Instant>,
+    /// The first reason why the file cannot be cleaned.
+    refusal: Option<io::Error>,
+    /// The first reason why a part of the file was not searched.
+    failure: Option<io::Error>,
+}
+
+impl Scan {
+    /// Returns the traces of a file, and the reason if there may be more.
+    pub(crate) fn find(from: &mut dyn Source, deadline: Option<Instant>) -> (Traces, Option<io::Error>) {
+        let scan = Self::run(from, &mut io::sink(), false, deadline);
+        (scan.traces, scan.failure)
+    }
+
+    /// Writes a cleaned copy. After an error, what was written is of no use.
+    pub(crate) fn clean(from: &mut dyn Source, to: &mut dyn Write) -> io::Result<()> {
+        let scan = Self::run(from, to, true, None);
+        scan.refusal.or(scan.failure).map_or(Ok(()), Err)
+    }
+
+    /// Inspects a cleaned copy, so that a mistake of ours ends in a refusal.
+    pub(crate) fn verify(copy: &mut dyn Source) -> io::Result<()> {
+        let scan = Self::run(copy, &mut io::sink(), false, None);
+        require(scan.traces.is_empty(), "it has traces that cannot be removed")?;
+        scan.refusal.or(scan.failure).map_or(Ok(()), Err)
+    }
+
+    fn run(from: &mut dyn Source, to: &mut dyn Write, is_cleaning: bool, deadline: Option<Instant>) -> Self {
+        let budget = from.measure().unwrap_or(0).saturating_mul(MAX_GROWTH).saturating_add(MAX_BYTES);
+        let traces = Traces::default();
+        let mut scan = Self { traces, is_cleaning, depth: 0, budget, deadline, refusal: None, failure: None };
+        // People publish files that strangers wrote. A library that panics on one must not end the program.
+        let result = catch_unwind(AssertUnwindSafe(|| scan.scrub(from, to)));
+        if let Err(error) = result.unwrap_or_else(|_| Err(refuse("it made a parser fail"))) {
+            scan.fail(error);
+        }
+        scan
+    }
+
+    fn scrub(&mut self, from: &mut dyn Source, to: &mut dyn Write) -> io::Result<()> {
+        let scrub = match Kind::detect(&from.read_at(0, START)?) {
+            Kind::Jpeg => picture::jpeg::scrub,
+            Kind::Png => picture::png::scrub,
+            Kind::WebP => picture::webp::scrub,
+            Kind::Gif => picture::gif::scrub,
+            Kind::Tiff => picture::tiff::scrub,
+            Kind::Bmp => picture::bmp::scrub,
+            Kind::Psd => picture::psd::scrub,
+            Kind::BoxedJpeg => picture::boxed_jpeg::scrub,
+            Kind::Metafile => document::opaque::scrub_metafile,
+            Kind::Svg => document::svg::scrub,
+            Kind::Gzip => document::gzip::scrub,
+            Kind::Pdf => document::pdf::scrub,
+            Kind::Rtf => document::rtf::scrub,
+            Kind::Html => document::html::scrub,
+            Kind::XmlDocument => document::office::scrub_flat,
+            Kind::Ole => document::ole::scrub,
+            Kind::Mp4 => return media::mp4::scrub(from, to, self),
+            Kind::Sound => return media::sound::scrub(from, to, self),
+            Kind::Ogg => return media::ogg::scrub(from, to, self),
+            Kind::Wave => return media::wave::scrub(from, to, self),
+            Kind::Zip => return document::zip::scrub(from, to, self),
+            Kind::Text | Kind::BareJxl if !self.is_cleaning => return Ok(()),
+            Kind::Text => return text::copy(from, to),
+            Kind::BareJxl => return copy_whole(from, to),
+            // A font names its designer, not the author of the document.
+            Kind::Font if self.is_embedded() => return copy_whole(from, to),
+            Kind::Font | Kind::Unknown => {
+                self.refuse(UNKNOWN);
+                return Ok(());
+            }
+            Kind::Xmp => {
+                metadata::properties::note(&from.read_at(0, MAX_BYTES)?, &mut self.traces);
+                self.refuse("it holds nothing but metadata");
+                return Ok(());
+            }
+            Kind::Route => {
+                self.traces.place = true;
+                self.refuse("it is a list of places");
+                return Ok(());
+            }
+            Kind::Unread(why) => {
+                metadata::search(&from.read_at(0, UNREAD_WINDOW)?, &mut self.traces);
+                return Err(refuse(why));
+            }
+        };
+        let size = from.measure()?;
+        to.write_all(&scrub(from.read_at(0, size)?, self)?)
+    }
+
+    /// Cleans a file within this one. If that fails, the search goes on, and the whole is refused at its end.
+    pub(crate) fn scrub_embedded(&mut self, bytes: &[u8]) -> Vec<u8> {
+        let mut cleaned = Vec::new();
+        self.descend(|scan| scan.scrub(&mut Cursor::new(bytes), &mut cleaned));
+        cleaned
+    }
+
+    /// Notes the traces of a file that is dropped from this one. Its faults do not matter.
+    pub(crate) fn note_dropped(&mut self, bytes: &[u8]) {
+        let before = (std::mem::replace(&mut self.is_cleaning, false), self.refusal.take(), self.failure.take());
+        self.scrub_embedded(bytes);
+        (self.is_cleaning, self.refusal, self.failure) = before;
+    }
+
+    /// Runs `work` one level further down.
+    pub(crate) fn descend(&mut self, work: impl FnOnce(&mut Self) -> io::Result<()>) {
+        if self.depth == MAX_DEPTH {
+            return self.fail(refuse("it is nested too deeply"));
+        }
+        self.depth += 1;
+        if let Err(error) = work(self) {
+            self.fail(error);
+        }
+        self.depth -= 1;
+    }
+
+    pub(crate) fn is_embedded(&self) -> bool {
+        self.depth > 0
+    }
+
+    /// Records that the file cannot be cleaned. The search for traces goes on.
+    pub(crate) fn refuse(&mut self, why: &str) {
+        let why = self.word(why);
+        self.refusal.get_or_insert(why);
+    }
+
+    /// Records that a part of the file cannot be read.
+    pub(crate) fn fail(&mut self, error: io::Error) {
+        let error = match CleanError::classify(error) {
+            CleanError::Refused(why) => self.word(&why),
+            CleanError::Io(error) => error,
+        };
+        self.failure.get_or_insert(error);
+    }
+
+    fn word(&self, why: &str) -> io::Error {
+        match why.strip_prefix("it ") {
+            Some(rest) if self.is_embedded() => refuse(format!("a file in it {rest}")),
+            _ => refuse(why),
+        }
+    }
+
+    /// Fails if more work is of no use: the time is up, or there will be no copy.
+    pub(crate) fn go_on(&self) -> io::Result<()> {
+        let is_lost = self.is_cleaning && (self.refusal.is_some() || self.failure.is_some());
+        require(!is_lost && self.deadline.is_none_or(|it| Instant::now() < it), "it takes too long to read")
+    }
+
+    /// The most bytes that the next part may unpack to.
+    pub(crate) fn limit(&self) -> u64 {
+        self.budget.min(MAX_BYTES)
+    }
+
+    pub(crate) fn spend(&mut self, bytes: u64) -> io::Result<()> {
+        let rest = self.budget.checked_sub(bytes);
+        self.budget = rest.unwrap_or(0);
+        require(rest.is_some(), TOO_LARGE)
+    }
+
+    /// Reads compressed data to their end, within the budget. What was read before an error counts too.
+    pub(crate) fn unpack(&mut self, from: impl Read) -> io::Result<Vec<u8>> {
+        let limit = self.limit();
+        let mut counted = from.take(limit + 1);
+        let bytes = read_bounded(&mut counted, limit);
+        self.spend(limit + 1 - counted.limit())?;
+        bytes
+    }
+}
+
+fn copy_whole(from: &mut dyn Source, to: &mut dyn Write) -> io::Result<()> {
+    let size = from.measure()?;
+    from.copy_range(0..size, to)
+}
