@@ -1,12 +1,19 @@
-//! Methods and traits that only programs for releases 0.1 and 0.2 need. No other module uses them.
+//! The edge to programs for earlier releases. It converts their frozen types, and has the methods and traits that only they need.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::time::Duration;
 
+use tokio::sync::mpsc;
+
 use crate::{
+    api::{
+        ExtendedGetRequest, ExtendedPublishRequest, GetEvent, GetOptions, GetRequest, PublishEvent, PublishOptions,
+        PublishRequest, SearchOptions, SearchRequest,
+    },
     content::{MemoryTarget, OrderedTarget, PartFile, Root},
     index::Index,
-    node::{DataDir, Net},
+    node::{DataDir, Net, Service},
+    problem::Problem,
     store::{DataDirLock, Entry, PublicationRow, Store, StoreError},
     transfer::{Fetcher, RateLimiter, Sources},
 };
@@ -20,6 +27,51 @@ macro_rules! unwind_safe {
 }
 
 unwind_safe!(DataDir, DataDirLock, Index, MemoryTarget, Net, OrderedTarget, PartFile, RateLimiter, Store);
+
+impl From<ExtendedGetRequest> for GetOptions {
+    fn from(request: ExtendedGetRequest) -> Self {
+        let ExtendedGetRequest { request, hidden, timeout_ms, waiting, stream } = request;
+        let GetRequest { target, output, overwrite, allow_weak } = request;
+        Self { target, output, overwrite, allow_weak, hidden, timeout_ms, waiting, stream, ..Self::default() }
+    }
+}
+
+impl From<ExtendedPublishRequest> for PublishOptions {
+    fn from(request: ExtendedPublishRequest) -> Self {
+        let ExtendedPublishRequest { request, hidden, secrets, file } = request;
+        let PublishRequest { path, name, tags, allow_weak } = request;
+        Self { path, name, tags, allow_weak, hidden, secrets, file, ..Self::default() }
+    }
+}
+
+impl From<SearchRequest> for SearchOptions {
+    fn from(SearchRequest { query, limit, timeout_ms, allow_weak }: SearchRequest) -> Self {
+        Self { query, limit, timeout_ms, allow_weak, ..Self::default() }
+    }
+}
+
+impl Service {
+    /// Downloads content, or watches a running download of it. [`GetEvent`] lists the events.
+    ///
+    /// The download continues when the reader disconnects, unless its data goes to `events`.
+    pub async fn get(
+        &self,
+        request: impl Into<ExtendedGetRequest>,
+        events: mpsc::Sender<GetEvent>,
+    ) -> Result<(), Problem> {
+        self.get_with(request.into().into(), events).await
+    }
+
+    /// Publishes a file or folder. [`PublishEvent`] lists the events. If the reader disconnects, it publishes nothing,
+    /// because nobody would get the link.
+    pub async fn publish(
+        &self,
+        request: impl Into<ExtendedPublishRequest>,
+        events: mpsc::Sender<PublishEvent>,
+    ) -> Result<(), Problem> {
+        self.publish_with(request.into().into(), events).await
+    }
+}
 
 impl<S: Sources> Fetcher<S> {
     /// The former name of [`set_no_progress_limit`](Self::set_no_progress_limit).

@@ -1,17 +1,13 @@
-//! Warns of what files tell about their owner, and makes copies that do not tell it. The crate `neblo-traces` reads the formats.
+//! Warns of what files tell about their owner. The crate `neblo-traces` reads the formats.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use neblo_traces::{Finding, inspect, survey};
+use neblo_traces::{Finding, Traces, inspect, survey};
+use serde::{Deserialize, Serialize};
 
-use crate::{
-    content::Extras,
-    names::is_deceptive,
-    problem::{Code, Problem},
-};
+use crate::names::is_deceptive;
 
 /// Time for looking through a folder. Tuned by hand: it is enough for thousands of photos, and people wait for it.
 const CHECK_WITHIN: Duration = Duration::from_secs(10);
@@ -26,8 +22,36 @@ pub(crate) type Names = BTreeMap<PathBuf, String>;
 pub(crate) struct Report {
     /// Sentences for the user. They name files and people.
     pub(crate) warnings: Vec<String>,
-    /// Whether some file tells a place or a name.
-    pub(crate) has_traces: bool,
+    /// The sorts of traces in them.
+    pub(crate) sorts: Sorts,
+}
+
+/// A choice among the sorts of traces.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Sorts {
+    places: bool,
+    names: bool,
+}
+
+impl Sorts {
+    pub(crate) const ALL: Self = Self { places: true, names: true };
+
+    fn of(traces: &Traces) -> Self {
+        Self { places: traces.place, names: !traces.authors.is_empty() }
+    }
+
+    pub(crate) fn any(self) -> bool {
+        self.places || self.names
+    }
+
+    pub(crate) fn without(self, other: Self) -> Self {
+        Self { places: self.places && !other.places, names: self.names && !other.names }
+    }
+
+    /// Whether a file has traces of these sorts. Blocks on the disk.
+    pub(crate) fn are_in(self, path: &Path) -> bool {
+        self.any() && inspect(path).is_ok_and(|traces| self.without(Self::of(&traces)) != self)
+    }
 }
 
 /// Names the files of a folder as `name/path`. Without any, `path` is a single file.
@@ -46,76 +70,17 @@ pub(crate) fn check(names: &Names) -> Report {
         list(select(|it| it.traces.place)).map(|files| format!("others can see where a photo was taken in {files}"));
     let authors = list(select(|it| !it.traces.authors.is_empty())).zip(list_examples(people));
     let authors = authors.map(|(files, people)| format!("others can see names of authors ({people}) in {files}"));
+    let sorts = Sorts { places: places.is_some(), names: authors.is_some() };
     let unreadable = list(found.unreadable.iter().collect()).map(|files| {
         format!("cannot look for places and names in {files}: damaged, encrypted, too large or of an old format")
     });
     let skipped = (found.skipped > 0)
         .then(|| format!("looking for places and names took too long; files not checked: {}", found.skipped));
-    Report {
-        warnings: [places, authors, unreadable, skipped].into_iter().flatten().collect(),
-        has_traces: !found.findings.is_empty(),
-    }
-}
-
-/// Copies a file or folder to `to`, without places and names. A folder's copy lacks the files that cannot be cleaned.
-///
-/// Returns warnings, or `None` if nothing needs cleaning: it then makes no copy. Blocks on the disk.
-pub(crate) fn copy_cleaned(
-    from: &Path,
-    extras: Extras,
-    to: &Path,
-    is_stopped: impl Fn() -> bool,
-) -> Result<Option<Vec<String>>, Problem> {
-    let (files, mut warnings) = if from.is_dir() {
-        let folder = extras.walk(from).map_err(|error| Problem::failed(error.to_string()))?;
-        let warnings = folder.left_out.sentences(from);
-        (folder.files.into_iter().map(|(inside, path)| (path, to.join(inside))).collect(), warnings)
-    } else {
-        (vec![(from.to_owned(), to.to_owned())], Vec::new())
-    };
-    let is_harmless = |path: &Path| inspect(path).is_ok_and(|traces| traces.is_empty());
-    let go_on =
-        || if is_stopped() { Err(Problem::new(Code::Interrupted, "nobody waits for the copy")) } else { Ok(()) };
-    if files.iter().all(|(path, _)| !is_stopped() && is_harmless(path)) {
-        return Ok(None);
-    }
-    let mut left_out = Vec::new();
-    for (path, copy) in &files {
-        go_on()?;
-        let written = match (!is_harmless(path)).then(|| neblo_traces::clean(path)) {
-            None => create_parent(copy).and_then(|()| fs::copy(path, copy).map(drop)),
-            Some(Ok(cleaned)) => create_parent(copy).and_then(|()| fs::write(copy, cleaned)),
-            Some(Err(why)) if path == from => return Err(refuse(from, why)),
-            Some(Err(_)) => {
-                left_out.push(path.strip_prefix(from).unwrap_or(path).display().to_string());
-                continue;
-            }
-        };
-        written.map_err(|error| {
-            Problem::failed(format!("cannot make a cleaned copy of {}: {error}", path.display()))
-                .hint("check that you may read it, and that the disk of the data directory has room")
-        })?;
-    }
-    if left_out.len() == files.len() {
-        return Err(refuse(from, "none of its files can be cleaned"));
-    }
-    warnings.extend(
-        list_examples(&left_out).map(|files| format!("left out of the copy, since NEBLO cannot clean them: {files}")),
-    );
-    Ok(Some(warnings))
-}
-
-fn create_parent(path: &Path) -> std::io::Result<()> {
-    path.parent().map_or(Ok(()), fs::create_dir_all)
-}
-
-fn refuse(path: &Path, why: impl std::fmt::Display) -> Problem {
-    Problem::failed(format!("cannot clean {}: {why}", path.display()))
-        .hint("save it as JPEG, PNG or a newer kind of document, or publish it as it is")
+    Report { warnings: [places, authors, unreadable, skipped].into_iter().flatten().collect(), sorts }
 }
 
 /// Lists the first few, and counts the others.
-fn list_examples<'a>(all: impl IntoIterator<Item = &'a String>) -> Option<String> {
+pub(crate) fn list_examples<'a>(all: impl IntoIterator<Item = &'a String>) -> Option<String> {
     let mut all = all.into_iter();
     // A name with control characters could change the terminal.
     let first: Vec<_> = all.by_ref().take(MAX_EXAMPLES).map(|it| it.replace(is_deceptive, "\u{fffd}")).collect();

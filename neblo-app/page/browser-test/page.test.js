@@ -64,8 +64,7 @@ test('`neblo open` leads a browser in, and no command line or log has the token'
   sharing = await visit(`file://${entrance}`);
   await see(sharing, 'You are the only one here');
   assert.ok(![entrance, founder.log, sharing.url()].join().includes(token));
-  const [cookie] = await sharing.context().cookies();
-  assert.deepEqual([cookie.sameSite, cookie.httpOnly], ['Strict', true]);
+  assert.deepEqual(await sharing.context().cookies(), []);
 
   const second = await visit(address);
   await see(second, 'This page is locked');
@@ -168,18 +167,29 @@ test('a service is offered on one page, and reached from the other', async () =>
   await go(getting, 'Look around');
   await getting.getByRole('searchbox').fill(await readClipboard(sharing));
   await click(getting, 'Connect');
-  const address = await getting.getByRole('link', { name: 'Open as web site' }).getAttribute('href');
-  assert.equal(await (await fetch(address)).text(), 'the gallery');
+  await getting.context().addCookies([{ name: 'login', value: 'of another program', url: 'http://127.0.0.1/' }]);
+  await click(getting, 'Open as web site');
+  await see(getting, 'its owner learns your IP address');
+  const opening = getting.context().waitForEvent('page');
+  await getting.getByRole('link', { name: 'Open it anyway' }).click();
+  const site = await opening;
+  await see(site, 'the gallery');
+  assert.equal(await site.evaluate(() => document.cookie), '');
+  // It warns only once.
+  assert.equal(await getting.getByRole('link', { name: 'Open as web site' }).getAttribute('href'), site.url());
+  await site.close();
 });
 
-test('a site on another port gets the cookie, and can do nothing with it', async () => {
+test('a site on another port learns nothing, and its cookies do not lock the page', async () => {
   const { origin, port } = new URL(sharing.url());
   let cookie;
   const foreignPort = await serve((request, response) => ((cookie ??= request.headers.cookie), response.end('a foreign site')));
   const foreign = await sharing.context().newPage();
   await foreign.goto(`http://127.0.0.1:${foreignPort}/v1/`);
-  assert.match(cookie, /^neblo-/);
-  assert.equal((await fetch(`${origin}/v1/status`, { headers: { cookie } })).status, 401);
+  assert.equal(cookie, undefined);
+  await foreign.evaluate(port => [`neblo-${port}=mine; path=/v1`, 'user=Jürgen; path=/'].forEach(it => (document.cookie = it)), port);
+  await sharing.reload();
+  await see(sharing, 'Connected');
 
   const reading = foreign.evaluate(origin => fetch(`${origin}/v1/status`, { credentials: 'include' }), origin);
   await assert.rejects(reading, /Failed to fetch/);

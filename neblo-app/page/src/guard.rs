@@ -10,12 +10,11 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use headers::{Cookie, HeaderMapExt};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::sessions::{Session, Sessions};
+use crate::sessions::Sessions;
 
 /// The header with the key of a session.
 pub(crate) const KEY_HEADER: &str = "neblo-key";
@@ -55,11 +54,6 @@ impl Guard {
         format!("http://{}/#token={}", self.address, self.sessions.lock().draw_token().reveal())
     }
 
-    /// The name has the port, because the pages of two nodes share their cookies.
-    fn name_cookie(&self) -> String {
-        format!("neblo-{}", self.port())
-    }
-
     /// Whether the request is for this page, and from no other one. A web site can point its own name to loopback, but its requests then
     /// name that host.
     fn is_own_site(&self, headers: &HeaderMap) -> bool {
@@ -70,10 +64,7 @@ impl Guard {
 
     fn has_session(&self, headers: &HeaderMap) -> bool {
         let key = headers.get(KEY_HEADER).and_then(|key| key.to_str().ok());
-        let (Some(cookies), Some(key)) = (headers.typed_get::<Cookie>(), key) else { return false };
-        let (name, sessions) = (self.name_cookie(), self.sessions.lock());
-        // A server on another port may have set a cookie with the same name.
-        cookies.iter().any(|(named, cookie)| named == name && sessions.admits(cookie, key))
+        key.is_some_and(|key| self.sessions.lock().admits(key))
     }
 }
 
@@ -103,11 +94,10 @@ pub(crate) struct SessionRequest {
 }
 
 pub(crate) async fn begin_session(State(guard): State<Arc<Guard>>, Json(request): Json<SessionRequest>) -> Response {
-    let Some(Session { cookie, key }) = guard.sessions.lock().begin(&request.token) else {
+    let Some(key) = guard.sessions.lock().begin(&request.token) else {
         return refuse(StatusCode::UNAUTHORIZED, "this address was used before");
     };
-    let cookie = format!("{}={}; Path=/v1; HttpOnly; SameSite=Strict", guard.name_cookie(), cookie.reveal());
-    ([(header::SET_COOKIE, cookie)], Json(json!({ "key": key.reveal() }))).into_response()
+    Json(json!({ "key": key.reveal() })).into_response()
 }
 
 /// An error in the form that the node's API has.

@@ -1,8 +1,7 @@
 //! Sessions of the page. A browser trades the token in its address for a session, once.
 //!
-//! A session has two secrets, and a request needs both. No script can read the *cookie*, but browsers send it to every port of this
-//! computer: to servers of other users, and to strangers' services after `neblo connect`. The page keeps the *key* in storage that belongs
-//! to its port alone.
+//! A session is a *key*, which the page keeps in storage that belongs to its port alone. It is no cookie: browsers send those to every port
+//! of this computer, and every server there can overwrite them.
 
 use std::collections::VecDeque;
 
@@ -35,17 +34,11 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-#[derive(Clone, Debug)]
-pub(crate) struct Session {
-    pub(crate) cookie: Secret,
-    pub(crate) key: Secret,
-}
-
 /// They are only in memory, so they end with the node.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     tokens: VecDeque<Secret>,
-    sessions: VecDeque<Session>,
+    keys: VecDeque<Secret>,
 }
 
 impl Sessions {
@@ -53,19 +46,19 @@ impl Sessions {
         keep(&mut self.tokens, Secret::draw())
     }
 
-    /// Uses up a token. It is worthless then, also in the browser's history.
-    pub(crate) fn begin(&mut self, token: &str) -> Option<Session> {
+    /// Uses up a token, and returns the key of a new session. It is worthless then, also in the browser's history.
+    pub(crate) fn begin(&mut self, token: &str) -> Option<Secret> {
         let place = self.tokens.iter().position(|unused| unused.matches(token))?;
         self.tokens.remove(place);
-        Some(keep(&mut self.sessions, Session { cookie: Secret::draw(), key: Secret::draw() }))
+        Some(keep(&mut self.keys, Secret::draw()))
     }
 
-    pub(crate) fn admits(&self, cookie: &str, key: &str) -> bool {
-        self.sessions.iter().any(|session| session.cookie.matches(cookie) & session.key.matches(key))
+    pub(crate) fn admits(&self, key: &str) -> bool {
+        self.keys.iter().any(|known| known.matches(key))
     }
 }
 
-fn keep<T: Clone>(kept: &mut VecDeque<T>, new: T) -> T {
+fn keep(kept: &mut VecDeque<Secret>, new: Secret) -> Secret {
     if kept.len() == MAX_KEPT {
         kept.pop_front();
     }

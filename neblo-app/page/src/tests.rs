@@ -33,16 +33,14 @@ impl Site {
         self.router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap()
     }
 
-    /// Returns the cookie and the key of a new session.
-    async fn enter(&self, token: &str) -> Option<(String, String)> {
+    /// Returns the key of a new session.
+    async fn enter(&self, token: &str) -> Option<String> {
         let request = Request::post("/session").header(HOST.0, HOST.1).header("content-type", "application/json");
         let request = request.body(Body::from(json!({ "token": token }).to_string())).unwrap();
         let response = self.router.clone().oneshot(request).await.unwrap();
-        let cookie = response.headers().get(header::SET_COOKIE)?.to_str().unwrap().to_owned();
-        let (cookie, attributes) = cookie.split_once(';').unwrap();
-        assert!(attributes.contains("HttpOnly") && attributes.contains("SameSite=Strict"));
+        assert!(!response.headers().contains_key(header::SET_COOKIE));
         let body: Value = serde_json::from_slice(&to_bytes(response.into_body(), 1000).await.unwrap()).unwrap();
-        Some((cookie.to_owned(), body["key"].as_str().unwrap().to_owned()))
+        Some(body["key"].as_str()?.to_owned())
     }
 }
 
@@ -65,26 +63,29 @@ async fn only_the_latest_tokens_are_kept() {
 }
 
 #[tokio::test]
-async fn every_call_needs_cookie_and_key_of_one_session() {
+async fn every_call_needs_the_key_of_a_session_and_no_cookie_matters() {
     let site = Site::new();
-    let (cookie, key) = site.enter(&site.draw_token()).await.unwrap();
-    let (_, other_key) = site.enter(&site.draw_token()).await.unwrap();
-    let with_planted = format!("neblo-4000=planted; {cookie}");
-    let (cookie, key, other_key) = (("cookie", &*cookie), (KEY_HEADER, &*key), (KEY_HEADER, &*other_key));
+    let (key, token) = (site.enter(&site.draw_token()).await.unwrap(), site.draw_token());
+    let in_cookie = format!("neblo-4000={key}");
     for path in ["/v1/status", "/v1/qr", "/unknown"] {
-        for headers in [&[HOST][..], &[HOST, cookie], &[HOST, key], &[HOST, cookie, other_key]] {
+        for headers in
+            [&[HOST][..], &[HOST, ("cookie", &in_cookie)], &[HOST, (KEY_HEADER, &token)], &[HOST, (KEY_HEADER, "")]]
+        {
             assert_eq!(site.get(path, headers).await.status(), StatusCode::UNAUTHORIZED, "{path} {headers:?}");
         }
     }
-    for cookie in [cookie, ("cookie", &with_planted)] {
-        assert_eq!(site.get("/v1/status", &[HOST, cookie, key]).await.status(), StatusCode::OK);
+    for cookie in ["", "neblo-4000=planted", "user=J\u{fc}rgen"] {
+        assert_eq!(
+            site.get("/v1/status", &[HOST, ("cookie", cookie), (KEY_HEADER, &key)]).await.status(),
+            StatusCode::OK
+        );
     }
 }
 
 #[tokio::test]
 async fn other_hosts_and_origins_are_refused_even_with_a_session() {
     let site = Site::new();
-    let (cookie, key) = site.enter(&site.draw_token()).await.unwrap();
+    let key = site.enter(&site.draw_token()).await.unwrap();
     let foreign: [&[(&str, &str)]; 6] = [
         &[],
         &[("host", "example.org:4000")],
@@ -94,7 +95,7 @@ async fn other_hosts_and_origins_are_refused_even_with_a_session() {
         &[HOST, ("origin", "null")],
     ];
     for (path, headers) in ["/", "/v1/status"].into_iter().flat_map(|path| foreign.map(|headers| (path, headers))) {
-        let response = site.get(path, &[headers, &[("cookie", &cookie), (KEY_HEADER, &key)]].concat()).await;
+        let response = site.get(path, &[headers, &[(KEY_HEADER, &key)]].concat()).await;
         assert_eq!(response.status(), StatusCode::FORBIDDEN, "{path} {headers:?}");
         assert!(response.headers().contains_key(header::CONTENT_SECURITY_POLICY));
     }

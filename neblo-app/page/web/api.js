@@ -49,7 +49,7 @@ async function send(method, path, body, signal) {
   if (typeof body === 'string') headers['content-type'] = 'application/json';
   // This request may be the last one of a closing page.
   const keepalive = path.endsWith('/discard');
-  const response = await fetch(path, { method, headers, body, signal, keepalive }).catch(explain);
+  const response = await fetch(path, { method, headers, body, signal, keepalive, credentials: 'omit' }).catch(explain);
   if (response.ok) return response;
   if (response.status === 401) throw new Problem({ code: 'locked' });
   const answer = await response.json().catch(() => null);

@@ -98,6 +98,8 @@ export const texts = {
     cancel: 'Cancel download',
     cancelQuestion: 'This deletes the part that has arrived.',
     forget: 'Remove from this list',
+    following: 'Gets each new version',
+    unfollow: 'Stop following',
   },
 
   share: {
@@ -144,6 +146,9 @@ export const texts = {
     friendsAt: address => `A friend’s service, at ${address}`,
     whileOpen: 'Connected while this page is open',
     visit: 'Open as web site',
+    visitWarning: 'NEBLO cannot hide you from a web site. With one image from elsewhere, its owner learns your IP address, and so who you are.',
+    visitAnyway: 'Open it anyway',
+    visitNot: 'Do not open it',
     disconnect: 'Disconnect',
     tooMany: 'This page holds two services at a time. Disconnect one under Share',
   },

@@ -18,6 +18,7 @@ pub mod shell;
 pub mod signals;
 pub mod socket;
 pub mod stdio;
+pub mod terminal;
 pub mod umask;
 #[cfg(windows)]
 mod win32;

@@ -14,7 +14,7 @@ use hyper::{
     header::HeaderValue,
 };
 use hyper_util::rt::TokioIo;
-use neblo_platform::socket::Stream;
+use neblo_platform::{socket::Stream, terminal::identify_terminal};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{io::AsyncRead, time::timeout};
 use tokio_util::io::ReaderStream;
@@ -95,9 +95,9 @@ impl Client {
         self.post("/v1/transfers/cancel", &TransferId { id }).await
     }
 
-    /// The link of a hit of the last search whose hits had numbers.
+    /// The link of a hit in the last numbered list of this terminal.
     pub(crate) async fn hit(&self, number: usize) -> Result<String, Problem> {
-        self.post("/v1/search/hit", &HitNumber { number }).await
+        self.post("/v1/search/hit", &HitNumber { number, terminal: identify_terminal() }).await
     }
 
     /// Removes one transfer from the list, or all without an `id`. Unfinished ones stay. Returns the removed ones.

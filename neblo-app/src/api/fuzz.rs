@@ -6,9 +6,8 @@ use std::fmt::Debug;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    CommandGetRequest, CommandPublishRequest, CommandSearchEvent, CommandSearchRequest, ConnectEvent, ConnectRequest,
-    ExtendedGetRequest, ExtendedPublishRequest, FileId, FolderListing, GetEvent, GetRequest, PublishEvent,
-    PublishRequest, SearchEvent, SearchHit, SearchRequest, Status, UserFolder,
+    CommandSearchEvent, ConnectEvent, ConnectRequest, FileId, FolderListing, GetEvent, GetOptions, PublishEvent,
+    PublishOptions, SearchEvent, SearchHit, SearchOptions, Status, UserFolder,
 };
 use crate::problem::Problem;
 use neblo_fuzz::{Run, fuzz_tests};
@@ -28,15 +27,15 @@ fn fuzz(run: Run) {
     let name = || "holiday.mp4".to_owned();
     let problem = || Problem::usage("no link").hint("copy it again");
     fuzz_json(run, "status", &[Status { clock_ahead: -7, trouble: Some(name()), ..Status::default() }]);
-    let request = PublishRequest { path: name(), tags: vec![("year".into(), "2026".into())], ..Default::default() };
-    let request = ExtendedPublishRequest { request, file: Some(FileId { device: 1, inode: 2 }), ..Default::default() };
-    fuzz_json(run, "request to publish", &[CommandPublishRequest { request, follow: true, ..Default::default() }]);
-    let get = GetRequest { target: name(), output: "/a".into(), overwrite: true, allow_weak: false };
-    let request = ExtendedGetRequest { timeout_ms: Some(9), ..get.into() };
-    let folder = Some(UserFolder { id: FileId { device: 1, inode: 2 }, is_writable: true });
-    fuzz_json(run, "request to fetch", &[CommandGetRequest { request, folder, umask: Some(0o22), waits: true }]);
-    let search = SearchRequest { query: name(), limit: 9, timeout_ms: 7_000, allow_weak: false };
-    fuzz_json(run, "request to search", &[CommandSearchRequest { numbered: true, preview: 3, ..search.into() }]);
+    let (tags, id) = (vec![("year".into(), "2026".into())], FileId { device: 1, inode: 2 });
+    let publish = PublishOptions { path: name(), tags, file: Some(id), follow: true, ..Default::default() };
+    fuzz_json(run, "request to publish", &[publish]);
+    let (folder, umask) = (Some(UserFolder { id, is_writable: true }), Some(0o22));
+    let get =
+        GetOptions { target: name(), output: "/a".into(), timeout_ms: Some(9), folder, umask, ..Default::default() };
+    fuzz_json(run, "request to fetch", &[get]);
+    let search = SearchOptions { query: name(), limit: 9, terminal: Some(7), preview: 3, ..Default::default() };
+    fuzz_json(run, "request to search", &[search]);
     let connect = ConnectRequest { link: name(), at: "9090".into(), allow_weak: false, once: true };
     fuzz_json(run, "request to connect", &[connect]);
     let hashing = PublishEvent::Hashing { done: 1, total: 2 };

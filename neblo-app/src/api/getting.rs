@@ -46,11 +46,23 @@ impl From<GetRequest> for ExtendedGetRequest {
     }
 }
 
-/// An [`ExtendedGetRequest`] from a command, which sees the user's folders. All are fields of one JSON object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CommandGetRequest {
-    #[serde(flatten)]
-    pub(crate) request: ExtendedGetRequest,
+/// All options of a download. The public requests are frozen, so new options go here.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GetOptions {
+    pub(crate) target: String,
+    pub(crate) output: String,
+    #[serde(default)]
+    pub(crate) overwrite: bool,
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
+    #[serde(default)]
+    pub(crate) hidden: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) timeout_ms: Option<u64>,
+    #[serde(default)]
+    pub(crate) waiting: bool,
+    #[serde(default)]
+    pub(crate) stream: bool,
     /// The folder of the destination. If the node sees another one, or may not write there, it sends a file's bytes as
     /// [`GetEvent::Data`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -58,15 +70,9 @@ pub(crate) struct CommandGetRequest {
     /// The rights that new files and folders do not give, as in the shell's `umask`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) umask: Option<u32>,
-    /// Go on after the time limit, when a publisher is back. The command then ends alone.
+    /// Go on without the command: wait for a publisher who is away, and keep following a link.
     #[serde(default)]
     pub(crate) waits: bool,
-}
-
-impl From<ExtendedGetRequest> for CommandGetRequest {
-    fn from(request: ExtendedGetRequest) -> Self {
-        Self { request, folder: None, umask: None, waits: false }
-    }
 }
 
 /// A folder as the user sees it.
@@ -168,13 +174,23 @@ pub struct Transfer {
     pub reason: Option<String>,
 }
 
-/// A [`Transfer`] for the page. All are fields of one JSON object.
-#[derive(Clone, Debug, Serialize)]
+/// A [`Transfer`], as `neblo transfers` and the page list it. All are fields of one JSON object.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ListedTransfer {
     #[serde(flatten)]
     pub(crate) transfer: Transfer,
     /// Whether it is a folder.
+    #[serde(default)]
     pub(crate) collection: bool,
+    /// Whether the node fetches each new version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) follow: bool,
+    /// The `neblo-follow:` link that it follows, or has followed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) follow_link: Option<String>,
+    /// The latest conflict between a version and the user's own files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) note: Option<String>,
 }
 
 /// State of a transfer.

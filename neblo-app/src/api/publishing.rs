@@ -45,12 +45,23 @@ impl From<PublishRequest> for ExtendedPublishRequest {
     }
 }
 
-/// An [`ExtendedPublishRequest`] from a command. All are fields of one JSON object.
+/// All options of publishing. The public requests are frozen, so new options go here.
+///
+/// A choice for privacy holds for later versions too. So each has a second option that ends it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CommandPublishRequest {
-    /// The request.
-    #[serde(flatten)]
-    pub(crate) request: ExtendedPublishRequest,
+pub(crate) struct PublishOptions {
+    pub(crate) path: String,
+    pub(crate) name: Option<String>,
+    #[serde(default)]
+    pub(crate) tags: Vec<(String, String)>,
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
+    #[serde(default)]
+    pub(crate) hidden: bool,
+    #[serde(default)]
+    pub(crate) secrets: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) file: Option<FileId>,
     /// Publish each new version too, and take the last one back.
     #[serde(default)]
     pub(crate) follow: bool,
@@ -60,15 +71,22 @@ pub(crate) struct CommandPublishRequest {
     /// Publish a copy without places, names and dates.
     #[serde(default)]
     pub(crate) clean: bool,
+    #[serde(default)]
+    pub(crate) no_clean: bool,
     /// Do not tell on which days the files were last changed.
     #[serde(default)]
     pub(crate) no_dates: bool,
-}
-
-impl From<ExtendedPublishRequest> for CommandPublishRequest {
-    fn from(request: ExtendedPublishRequest) -> Self {
-        Self { request, ..Self::default() }
-    }
+    #[serde(default)]
+    pub(crate) dates: bool,
+    /// List it, although the last version was unlisted. A tag makes it unlisted.
+    #[serde(default)]
+    pub(crate) listed: bool,
+    /// Accept that it is on another drive than the last version.
+    #[serde(default)]
+    pub(crate) moved: bool,
+    /// Whether the node publishes this version by itself. Nobody can answer a question then.
+    #[serde(skip)]
+    pub(crate) is_automatic: bool,
 }
 
 /// Identifies a file on a running system.
@@ -156,9 +174,20 @@ pub(crate) struct ListedPublication {
     /// Whether its user has yet to say if the node publishes each new version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) undecided: bool,
+    /// The user's file or folder, if `path` is a cleaned copy of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) original: Option<String>,
+    /// Says what the node has left out of this version, or why it publishes no new one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) note: Option<String>,
 }
 
 impl ListedPublication {
+    /// The path that its user has published.
+    pub(crate) fn source_path(&self) -> &str {
+        self.original.as_deref().unwrap_or(&self.publication.path)
+    }
+
     pub(crate) fn write_link(&self) -> String {
         if self.share_link.is_empty() { to_short(&self.publication.link) } else { self.share_link.clone() }
     }

@@ -18,15 +18,20 @@ pub struct SearchRequest {
     pub allow_weak: bool,
 }
 
-/// A [`SearchRequest`] from a command. All are fields of one JSON object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CommandSearchRequest {
-    /// The request.
-    #[serde(flatten)]
-    pub(crate) request: SearchRequest,
+/// All options of a search. The public request is frozen, so new options go here.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SearchOptions {
+    pub(crate) query: String,
+    pub(crate) limit: usize,
+    pub(crate) timeout_ms: u64,
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
     /// Whether the command numbers the hits. The node then remembers them for `neblo get NUMBER`.
     #[serde(default)]
     pub(crate) numbered: bool,
+    /// The terminal that shows these numbers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) terminal: Option<u64>,
     #[serde(default)]
     pub(crate) order: Order,
     /// Whether files inside folders are hits too.
@@ -38,12 +43,6 @@ pub(crate) struct CommandSearchRequest {
     /// Whether the user is still typing. The node then answers at once, and asks no leader.
     #[serde(default)]
     pub(crate) is_typing: bool,
-}
-
-impl From<SearchRequest> for CommandSearchRequest {
-    fn from(request: SearchRequest) -> Self {
-        Self { request, numbered: false, order: Order::default(), looks_inside: false, preview: 0, is_typing: false }
-    }
 }
 
 /// A [`SearchEvent`] for a command. All are fields of one JSON object.

@@ -19,11 +19,10 @@ use tokio::{task::JoinSet, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    CommandGetRequest, CommandInvitation, CommandPublishRequest, CommandSearchEvent, CommandSearchRequest,
-    ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedPublishRequest, FolderListing, FolderRequest,
-    GetEvent, InviteRequest, LatestRequest, ListedCode, ListedPublication, ListedTransfer, NodeUse, Paths, Peer,
-    PublishEvent, RemoveRequest, SearchEvent, Transfer, TransferId, UnexposeRequest, UnpublishRequest, Unpublished,
-    page,
+    CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed,
+    ExtendedPublishRequest, FolderListing, FolderRequest, GetEvent, GetOptions, InviteRequest, LatestRequest,
+    ListedCode, ListedPublication, ListedTransfer, NodeUse, Paths, Peer, PublishEvent, PublishOptions, RemoveRequest,
+    SearchEvent, SearchOptions, Transfer, TransferId, UnexposeRequest, UnpublishRequest, Unpublished, page,
     responses::{ErrorResponse, stream_events},
     socket_path,
 };
@@ -145,6 +144,7 @@ pub(crate) fn build_router(service: Service) -> Router {
         .route("/v1/latest", post(latest))
         .route("/v1/folder", post(folder))
         .route("/v1/get", post(download))
+        .route("/v1/follow", post(follow))
         .route("/v1/transfers", get(transfers))
         .route("/v1/transfers/stop", post(stop))
         .route("/v1/transfers/cancel", post(cancel))
@@ -160,6 +160,9 @@ pub(crate) fn build_router(service: Service) -> Router {
 pub(crate) struct HitNumber {
     /// The number, from 1.
     pub(crate) number: usize,
+    /// The terminal in which the user has typed it.
+    #[serde(default)]
+    pub(crate) terminal: Option<u64>,
 }
 
 /// Selects the transfers to remove from the list.
@@ -220,8 +223,8 @@ async fn check_publications(State(service): State<Service>) -> Json<()> {
     Json(())
 }
 
-async fn publish(State(service): State<Service>, Json(request): Json<CommandPublishRequest>) -> Response {
-    stream_events(PublishEvent::Error, |events| async move { service.publish_for_command(request, events).await })
+async fn publish(State(service): State<Service>, Json(request): Json<PublishOptions>) -> Response {
+    stream_events(PublishEvent::Error, |events| async move { service.publish_with(request, events).await })
 }
 
 async fn choose_to_follow(
@@ -277,13 +280,13 @@ async fn connect(State(service): State<Service>, Json(request): Json<ConnectRequ
     stream_events(ConnectEvent::Error, |events| async move { service.connect(request, events).await })
 }
 
-async fn search(State(service): State<Service>, Json(request): Json<CommandSearchRequest>) -> Response {
+async fn search(State(service): State<Service>, Json(request): Json<SearchOptions>) -> Response {
     let error = |problem| CommandSearchEvent::from(SearchEvent::Error(problem));
-    stream_events(error, |events| async move { service.search_for_command(request, events).await })
+    stream_events(error, |events| async move { service.search_with(request, events).await })
 }
 
 async fn hit(State(service): State<Service>, Json(request): Json<HitNumber>) -> Result<Json<String>, ErrorResponse> {
-    Ok(Json(service.find_hit(request.number)?))
+    Ok(Json(service.find_hit(request.number, request.terminal)?))
 }
 
 async fn latest(
@@ -300,8 +303,12 @@ async fn folder(
     Ok(Json(service.list_folder(request).await?))
 }
 
-async fn download(State(service): State<Service>, Json(request): Json<CommandGetRequest>) -> Response {
-    stream_events(GetEvent::Error, |events| async move { service.get_for_command(request, events).await })
+async fn download(State(service): State<Service>, Json(request): Json<GetOptions>) -> Response {
+    stream_events(GetEvent::Error, |events| async move { service.get_with(request, events).await })
+}
+
+async fn follow(State(service): State<Service>, Json(request): Json<GetOptions>) -> Response {
+    stream_events(GetEvent::Error, |events| async move { service.follow(request, events).await })
 }
 
 async fn transfers(State(service): State<Service>) -> Result<Json<Vec<ListedTransfer>>, ErrorResponse> {

@@ -17,7 +17,7 @@ use crate::problem::{Code, Problem};
 /// Tells a process that it is the node in the background.
 const DETACHED: &str = "NEBLO_DETACHED";
 /// The file in the data directory with the messages of such a node.
-const LOG_FILE: &str = "neblo.log";
+pub(super) const LOG_FILE: &str = "neblo.log";
 /// A log of this size is put aside at the next start. A node writes a few lines a day, so this lasts for years.
 const MAX_LOG: u64 = 1 << 20;
 /// Time for a node to open its sockets. A slow disk with a large database may need most of it.

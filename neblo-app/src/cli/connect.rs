@@ -124,6 +124,9 @@ impl Connect {
                 ConnectEvent::Listening { ref at } => {
                     is_open.store(true, Ordering::Relaxed);
                     env.out.data(&event, |_| format!("connected: {at}"));
+                    if let Some(port) = at.parse::<Endpoint>().ok().and_then(|at| at.port()) {
+                        env.out.say(describe_browsing(at, port, &link));
+                    }
                 }
                 ConnectEvent::Failed(problem) => env.out.say(format_args!("warning: {problem}")),
                 ConnectEvent::Error(problem) => return Err(problem),
@@ -132,6 +135,19 @@ impl Connect {
         }
         Err(cut_off())
     }
+}
+
+/// Names an origin of this service alone, and warns of what a web site can learn.
+fn describe_browsing(at: &str, port: u16, link: &ConnectLink) -> String {
+    // Browsers keep cookies by host, whatever the port. All visitors send the same name, so it does not tell them apart.
+    let name = hex::encode(blake3::derive_key("neblo 1 service host", &link.key).get(..8).unwrap_or_default());
+    let is_shared =
+        at.parse::<std::net::SocketAddr>().is_ok_and(|at| at.ip().to_canonical() == std::net::Ipv4Addr::LOCALHOST);
+    let host = if is_shared { format!("{name}.localhost:{port}") } else { at.to_owned() };
+    format!(
+        "note: a web site can tell its owner your IP address, for example through one image; NEBLO cannot prevent that\n  \
+         if you accept that, open http://{host}/ in a private window; at 127.0.0.1 it would get the cookies of your other programs"
+    )
 }
 
 /// Parses a link, or reads it from FILE for `@FILE`. Other users of the machine can see a command's arguments.

@@ -1,6 +1,7 @@
 //! `neblo get`.
 
 mod following;
+mod pasted_links;
 mod printer;
 mod user_folder;
 mod writer;
@@ -14,6 +15,7 @@ use neblo_platform::{paths::ends_in_separator, shell::END_OF_INPUT, signals::Sig
 use tokio::time::{Instant, timeout};
 
 use self::{
+    pasted_links::find_links,
     printer::Printer,
     user_folder::{Destination, is_there},
     writer::Writer,
@@ -21,15 +23,16 @@ use self::{
 use super::{
     Env, absolute,
     batch::Batch,
-    input::{explain_target, parse_target, read_input},
+    input::{parse_target, read_input},
     wanted::{read_wanted, split_number},
 };
 use crate::{
-    api::{Client, CommandGetRequest, ExtendedGetRequest, GetEvent, GetRequest, TransferState, cut_off},
+    api::{Client, GetEvent, GetOptions, TransferState, cut_off},
     codes::{
         Scheme,
         link::{Target, Wanted},
     },
+    output::Output,
     problem::{Code, Problem},
     tasks,
 };
@@ -62,7 +65,11 @@ Files that you already have are not downloaded again. The exit code is 5 if no
 publisher answers in time, and 7 if only part of the data arrives.
 
 If the publisher is away, a download from a terminal waits for days. `neblo
-transfers` lists it.")]
+transfers` lists it.
+
+With --follow in a terminal, your node goes on by itself, also after a restart;
+`neblo transfers --cancel` ends that. In a script, it follows while the command
+runs. A file that you have edited stays, with the shared version beside it.")]
 pub(super) struct Get {
     /// Links, roots (64 hex digits) or numbers from `neblo search`; a path after them works like --output
     #[arg(required = true, value_name = "LINK|NUMBER")]
@@ -73,9 +80,12 @@ pub(super) struct Get {
     /// Replace an existing file
     #[arg(long)]
     overwrite: bool,
-    /// Download each new version of a neblo-follow: link too, until Ctrl-C; it replaces files, and deletes none
+    /// Download each new version of a neblo-follow: link too; it deletes no files, and keeps your edits
     #[arg(long)]
     follow: bool,
+    /// With --follow in a script: end after the first version, and let the node go on
+    #[arg(long, requires = "follow")]
+    background: bool,
     /// Download hidden files too; they can change what your shell or git does
     #[arg(long)]
     hidden: bool,
@@ -95,11 +105,7 @@ impl Get {
         if texts == ["-"] {
             let asking = &format!("paste links, one per line, then press {END_OF_INPUT}");
             let lines = read_input(env.out, asking, usize::MAX).await?;
-            let (followed, plain): (_, Vec<_>) = lines.into_iter().partition(|line| is_follow_link(line));
-            texts = followed;
-            if texts.is_empty() || plain.iter().any(|line| has_link(line)) {
-                targets = find_links(&plain)?;
-            }
+            (texts, targets) = find_links(&lines)?;
         }
         if self.follow {
             return match (texts.as_slice(), targets.is_empty()) {
@@ -164,10 +170,10 @@ impl Get {
         let mut signals = Signals::listen_without_hangup()
             .map_err(|error| Problem::failed(format!("cannot wait for signals: {error}")))?;
         let fetched = tokio::select! {
-            fetched = self.follow(env, &client, wanted, into, &mut printer) => fetched,
+            fetched = self.watch(env, &client, wanted, into, &mut printer) => fetched,
             () = signals.wait_for_signal() => Err(match printer.transfer {
                 None => Problem::new(Code::Interrupted, "interrupted"),
-                // `select!` has dropped `follow`, so the node sees that this command no longer waits. A second Ctrl-C ends it
+                // `select!` has dropped `watch`, so the node sees that this command no longer waits. A second Ctrl-C ends it
                 // at once.
                 Some(id) => tokio::select! {
                     stopped = stop(&client, id) => stopped,
@@ -180,7 +186,7 @@ impl Get {
     }
 
     /// Asks the node for the download, and shows its events until it is complete.
-    async fn follow(
+    async fn watch(
         &self,
         env: &Env,
         client: &Client,
@@ -193,33 +199,11 @@ impl Get {
             Some(_) => None,
             None => Some(self.look_at(env, into).await?),
         };
-        let waits =
-            self.timeout.is_none() && printer.out.interactive() && stdout().is_terminal() && !printer.out.json();
-        let timeout_after = match self.timeout {
-            Some(seconds) => Duration::from_secs_f64(seconds),
-            None if waits => PATIENCE,
-            None => TIMEOUT,
-        };
-        let request = ExtendedGetRequest {
-            request: GetRequest {
-                target: wanted.to_string(),
-                output: match &destination {
-                    Some(destination) => find_output(into, destination.is_folder())?,
-                    None => String::new(),
-                },
-                overwrite: self.overwrite,
-                allow_weak: self.allow_weak,
-            },
-            hidden: self.hidden,
-            timeout_ms: Some(timeout_after.as_millis().try_into().unwrap_or(u64::MAX)),
-            waiting: true,
+        let waits = self.timeout.is_none() && is_read_by_person(printer.out);
+        let request = GetOptions {
+            target: wanted.to_string(),
             stream: writer.is_some(),
-        };
-        let request = CommandGetRequest {
-            request,
-            folder: destination.as_ref().and_then(|destination| destination.seen),
-            umask: read_umask(),
-            waits,
+            ..self.write_options(into, destination.as_ref(), waits, if waits { PATIENCE } else { TIMEOUT })?
         };
         let mut events = client.lines("/v1/get", &request).await?;
         // The path of a file that this command writes because the node cannot.
@@ -278,6 +262,29 @@ impl Get {
         }
     }
 
+    /// Writes all options but the target. `timeout` counts unless the user has chosen one.
+    fn write_options(
+        &self,
+        into: &Path,
+        destination: Option<&Destination>,
+        waits: bool,
+        timeout: Duration,
+    ) -> Result<GetOptions, Problem> {
+        let timeout = self.timeout.map_or(timeout, Duration::from_secs_f64);
+        Ok(GetOptions {
+            output: destination.map(|it| find_output(into, it.is_folder())).transpose()?.unwrap_or_default(),
+            overwrite: self.overwrite,
+            allow_weak: self.allow_weak,
+            hidden: self.hidden,
+            timeout_ms: Some(timeout.as_millis().try_into().unwrap_or(u64::MAX)),
+            waiting: true,
+            folder: destination.and_then(|destination| destination.seen),
+            umask: read_umask(),
+            waits,
+            ..GetOptions::default()
+        })
+    }
+
     /// Returns the path of a file that this command writes itself. `None` if it is there already.
     fn begin_own_file(
         &self,
@@ -311,38 +318,13 @@ impl Get {
     }
 }
 
+/// Whether a person reads the output. The node then goes on without the command.
+fn is_read_by_person(out: Output) -> bool {
+    out.interactive() && stdout().is_terminal() && !out.json()
+}
+
 fn is_follow_link(text: &str) -> bool {
     Scheme::find(text) == Some(Scheme::Follow)
-}
-
-/// Whether a line holds a plain link or a root, possibly a damaged one.
-fn has_link(line: &str) -> bool {
-    let digits = |word: &str| word.bytes().filter(u8::is_ascii_hexdigit).count();
-    line.to_lowercase().contains("neblo:") || line.split_whitespace().any(|word| digits(word) >= 32)
-}
-
-/// Finds the plain links in lines of text, such as notes or the output of `neblo search`.
-fn find_links(lines: &[String]) -> Result<Vec<Wanted>, Problem> {
-    let read = |line: &str| Wanted::read(line).map_err(explain_target);
-    let is_root = |wanted: &Wanted| matches!(wanted, Wanted::Whole(Target::Root(_)));
-    let mut found: Vec<Wanted> = Vec::new();
-    for line in lines.iter().filter(|line| has_link(line)) {
-        let new = read(line)?;
-        // `neblo search` prints a root and then its link, which has the name too.
-        let is_same = |old: &Wanted| match (old, &new) {
-            (Wanted::Whole(old), Wanted::Whole(new)) => old.root() == new.root(),
-            (old, new) => old == new,
-        };
-        match found.iter_mut().find(|old| is_same(old)) {
-            Some(old) if *old == new || is_root(&new) => {}
-            Some(old) if is_root(old) => *old = new,
-            _ => found.push(new),
-        }
-    }
-    match lines.first() {
-        Some(first) if found.is_empty() => read(first).map(|wanted| vec![wanted]),
-        _ => Ok(found),
-    }
 }
 
 /// The absolute path to send to the node. A slash at its end marks a folder, which the node may not see.
@@ -404,17 +386,6 @@ mod tests {
         let mut get = Line::try_parse_from(std::iter::once("get".to_owned()).chain(args)).unwrap().get;
         let place = get.take_output()?;
         Ok((get.targets.len(), place.display().to_string()))
-    }
-
-    #[test]
-    fn links_are_found_between_other_lines() {
-        let (one, other) = ("ab".repeat(32), "cd".repeat(32));
-        let link = format!("neblo:{one}?net=n&len=1&name=a");
-        let text = format!("# holiday\na  1 B  text/plain\n  root {one}\n  {link}\n  year=2026\n{other}\n{one}");
-        let lines: Vec<_> = text.lines().map(str::to_owned).collect();
-        let found: Vec<_> = find_links(&lines).unwrap().iter().map(ToString::to_string).collect();
-        assert_eq!(found, [link, other]);
-        assert_eq!(find_links(&["holiday.mp4".to_owned()]).unwrap_err().code, Code::Usage);
     }
 
     #[test]

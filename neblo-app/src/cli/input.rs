@@ -1,6 +1,6 @@
 //! Reads what users give to commands: paths, links and standard input.
 
-use std::io::{self, IsTerminal};
+use std::io::{self, BufRead, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use neblo_platform::paths::decode_file_address;
@@ -11,7 +11,11 @@ use crate::{
     output::Output,
     problem::{Code, Problem},
     tasks,
+    units::human,
 };
+
+/// Most bytes of text on standard input. They hold the links of 10,000 publications several times.
+const MAX_INPUT: u64 = 8 << 20;
 
 /// Explains why a source cannot be read.
 pub(super) fn explain_unreadable(path: &Path, error: &io::Error) -> Problem {
@@ -39,15 +43,20 @@ pub(super) async fn read_input(out: Output, asking: &str, count: usize) -> Resul
     if io::stdin().is_terminal() {
         out.say(asking);
     }
-    let reading = tasks::spawn_blocking(move || {
-        let is_empty = |line: &io::Result<String>| line.as_ref().is_ok_and(|line| line.trim().is_empty());
-        io::stdin().lines().filter(|line| !is_empty(line)).take(count).collect::<io::Result<Vec<_>>>()
-    });
-    match reading.await.unwrap_or_else(|error| Err(error.into())) {
-        Ok(lines) if lines.is_empty() => Err(Problem::usage("standard input is empty").hint(asking)),
-        Ok(lines) => Ok(lines),
-        Err(error) => Err(Problem::failed(format!("cannot read standard input: {error}"))),
+    let lines = tasks::spawn_blocking(move || read_lines(io::stdin().lock(), count)).await??;
+    if lines.is_empty() { Err(Problem::usage("standard input is empty").hint(asking)) } else { Ok(lines) }
+}
+
+fn read_lines(input: impl BufRead, count: usize) -> Result<Vec<String>, Problem> {
+    let mut input = input.take(MAX_INPUT + 1);
+    let is_empty = |line: &io::Result<String>| line.as_ref().is_ok_and(|line| line.trim().is_empty());
+    let lines = input.by_ref().lines().filter(|line| !is_empty(line)).take(count).collect::<io::Result<Vec<_>>>();
+    if input.limit() == 0 {
+        let limit = human(MAX_INPUT);
+        return Err(Problem::usage(format!("standard input has more than {limit}"))
+            .hint("give it only the text with the links or the code"));
     }
+    lines.map_err(|error| Problem::failed(format!("cannot read standard input: {error}")))
 }
 
 /// Parses a link or root.
@@ -68,6 +77,15 @@ pub(super) fn explain_target(error: LinkError) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn endless_input_is_refused() {
+        for byte in [b'\n', b'a', 0] {
+            let problem = read_lines(io::BufReader::new(io::repeat(byte)), usize::MAX).unwrap_err();
+            assert!(problem.message.contains("more than 8.0 MiB"), "{problem}");
+        }
+        assert_eq!(read_lines(&b"\none\r\ntwo\n"[..], 1).unwrap(), ["one"]);
+    }
 
     #[test]
     fn an_address_of_a_file_is_a_path() {

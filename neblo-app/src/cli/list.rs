@@ -112,7 +112,7 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
     exposed.iter().for_each(|exposed| env.out.data(exposed, expose::describe));
     let changed = publications.iter().filter(|it| has_changed(it) && !it.follow).count();
     for publication in &publications {
-        env.out.data(publication, |ListedPublication { publication: it, follow, unlisted, .. }| {
+        env.out.data(publication, |ListedPublication { publication: it, follow, unlisted, original, note, .. }| {
             let state = match it.state {
                 PublicationState::Offered => "offered",
                 PublicationState::Announcing => "announcing",
@@ -120,24 +120,22 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                 PublicationState::Missing => "missing",
             };
             let reason = match it.state {
-                PublicationState::Changed if *follow => Some("your node shares the new version within minutes"),
+                PublicationState::Changed if *follow && note.is_none() => {
+                    Some("your node shares the new version within minutes")
+                }
                 _ => it.reason.as_deref(),
             };
-            let reason = reason.map(|reason| format!("\n  {reason}"));
+            let reasons: String = reason.into_iter().chain(note.as_deref()).map(|line| format!("\n  {line}")).collect();
+            let marks = [(*follow, "new versions too"), (*unlisted, "unlisted"), (original.is_some(), "cleaned")];
+            let marks: Vec<_> = marks.into_iter().filter(|(holds, _)| *holds).map(|(_, mark)| mark).collect();
             format!(
                 "{state:<10} {:>10}  {}{}\n  {}\n  {}{}",
                 human(it.size),
                 it.name,
-                if *follow {
-                    "  (new versions too)"
-                } else if *unlisted {
-                    "  (unlisted)"
-                } else {
-                    ""
-                },
-                it.path,
+                if marks.is_empty() { String::new() } else { format!("  ({})", marks.join(", ")) },
+                publication.source_path(),
                 publication.write_link(),
-                reason.unwrap_or_default()
+                reasons
             )
         });
     }

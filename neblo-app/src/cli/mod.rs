@@ -12,11 +12,13 @@ mod get;
 mod input;
 mod invite;
 mod join;
+mod last_start;
 mod list;
 mod manual;
 mod networks;
 mod new;
 mod open;
+mod other_circle;
 mod peers;
 mod publish;
 mod remove;
@@ -40,7 +42,10 @@ use clap::{CommandFactory, Parser, Subcommand};
 use neblo_platform::desktop::USUAL_DATA_FOLDER;
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
-use self::data_dir::{DataDirs, read_network};
+use self::{
+    data_dir::{DataDirs, read_network},
+    other_circle::Stake,
+};
 use crate::{
     api::Client,
     config::check_network,
@@ -122,6 +127,21 @@ impl Command {
     /// Whether it runs a node until the user stops it.
     fn runs_node(&self) -> bool {
         matches!(self, Self::Up(_) | Self::Join(_))
+    }
+
+    /// Returns the harm if it reaches another circle than its user means.
+    fn find_stake(&self) -> Stake {
+        match self {
+            Self::Publish(_) => Stake::Tells("Share with"),
+            Self::Expose(_) => Stake::Tells("Open the port to"),
+            Self::Invite(_) => Stake::Tells("Invite into"),
+            Self::Remove(_) => Stake::Tells("Go on in"),
+            Self::Browse(_) | Self::Search(_) | Self::List(_) | Self::Unpublish(_) | Self::Transfers(_) => {
+                Stake::Misleads
+            }
+            // Links and codes name their network, and the status does too.
+            _ => Stake::Nothing,
+        }
     }
 }
 
@@ -250,6 +270,7 @@ fn run(cli: Cli, out: Output) -> anyhow::Result<()> {
     let network = cli.network.map(|typed| data_dirs.find_short_name(typed));
     network.as_deref().map_or(Ok(()), check_network)?;
     let env = Env { data_dirs, network, out };
+    env.check_other_circles(cli.command.find_stake())?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("cannot start the runtime")?;
     let done = runtime.block_on(async {

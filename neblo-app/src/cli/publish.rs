@@ -21,11 +21,10 @@ use super::{
 };
 use crate::{
     api::{
-        Client, CommandPublishRequest, ExtendedPublishRequest, FileId, Lines, ListedPublication, Publication,
-        PublicationState, PublishEvent, PublishRequest, cut_off,
+        Client, ExtendedPublishRequest, FileId, Lines, ListedPublication, Publication, PublicationState, PublishEvent,
+        PublishOptions, PublishRequest, cut_off,
     },
     codes::link::to_short,
-    content::Extras,
     metadata::{check_tag, unlisted::UNLISTED_TAG},
     problem::{Code, Problem},
     progress_bar::create_bar,
@@ -51,8 +50,11 @@ The node leaves out keys, passwords, and folders where programs keep them. To
 publish them too, add --secrets. To publish hidden files in folders, add
 --hidden.
 
-It warns of places in photos and names of authors in documents. It does not
-look into films and archives, and --follow does not check later versions.")]
+It warns of places and names in photos, films and documents. With --follow,
+later files stay out if they tell a sort of thing that it has not warned of.
+
+--unlisted, --clean and --no-dates hold for each later version of a path, until
+you add --listed, --no-clean or --dates, or unpublish it.")]
 pub(super) struct Publish {
     /// Files and folders, or - for standard input
     #[arg(required_unless_present = "changed", value_name = "PATH")]
@@ -69,16 +71,27 @@ pub(super) struct Publish {
     /// Let only those find it who have the link; neither searches nor other computers see its name
     #[arg(long, conflicts_with_all = ["follow", "tags"])]
     unlisted: bool,
-
+    /// List it again, after --unlisted
+    #[arg(long, conflicts_with = "unlisted")]
+    listed: bool,
     /// Share the new versions of everything that you share and that has changed
-    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted"])]
+    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "dates", "moved"])]
     changed: bool,
-    /// Publish a copy without places in photos, names of authors, and dates of files; your files stay as they are
-    #[arg(long, conflicts_with = "follow")]
+    /// Publish a copy without places, names, devices and dates; it leaves out what it cannot clean; your files stay as they are
+    #[arg(long)]
     clean: bool,
+    /// Publish your own files again, after --clean
+    #[arg(long, conflicts_with = "clean")]
+    no_clean: bool,
     /// Do not tell on which days the files were last changed; dates inside a file stay
     #[arg(long)]
     no_dates: bool,
+    /// Tell these days again, after --no-dates or --clean
+    #[arg(long, conflicts_with_all = ["no_dates", "clean"])]
+    dates: bool,
+    /// Accept that the files are on another drive than last time
+    #[arg(long)]
+    moved: bool,
     /// Publish hidden files in folders too
     #[arg(long)]
     hidden: bool,
@@ -143,18 +156,19 @@ impl Publish {
             env.out.say("nothing that you share has changed");
         }
         let mut batch = Batch::new(env.out, changed.len());
-        for Publication { path, name, .. } in changed.into_iter().map(|it| it.publication) {
-            let request = PublishRequest {
-                path: path.clone(),
-                name: Some(name),
+        for listed in &changed {
+            let options = PublishOptions {
+                path: listed.source_path().to_owned(),
+                name: Some(listed.publication.name.clone()),
                 allow_weak: self.allow_weak,
-                ..PublishRequest::default()
+                again: true,
+                ..PublishOptions::default()
             };
-            let request = CommandPublishRequest { request: request.into(), again: true, ..Default::default() };
             let published = async {
-                show(env, client.lines("/v1/publish", &request).await?, warned).await.map(|it| print(env, &it))
+                let events = start(env, client, options, warned).await?;
+                show(env, events, warned).await.map(|it| print(env, &it))
             };
-            batch.record(path, published.await)?;
+            batch.record(listed.source_path(), published.await)?;
         }
         batch.finish("published", "see the messages above")
     }
@@ -166,34 +180,28 @@ impl Publish {
         path: &Path,
         warned: &mut BTreeSet<String>,
     ) -> Result<(), Problem> {
-        let mut request = ExtendedPublishRequest {
-            request: PublishRequest {
-                path: String::new(),
-                name: self.name.clone(),
-                tags: self.tags.clone(),
-                allow_weak: self.allow_weak,
-            },
-            hidden: self.hidden,
-            secrets: self.secrets,
-            file: None,
-        };
+        let Self { follow, hidden, secrets, allow_weak, clean, no_clean, no_dates, dates, listed, moved, .. } = *self;
+        let (name, tags) = (self.name.clone(), self.tags.clone());
         let events = match open(path).await? {
-            Source::InPlace(at, file) => {
-                request.request.path = at;
-                request.file = Some(file);
-                let (at, extras) =
-                    (Path::new(&request.request.path), Extras { hidden: self.hidden, secrets: self.secrets });
-                let clean =
-                    self.clean || ask_about_traces(env, at, self.name.clone(), extras, !self.follow, warned).await?;
-                let route = if clean || self.no_dates { "/v1/publish/discreetly" } else { "/v1/publish" };
-                let request = CommandPublishRequest {
-                    request,
-                    follow: self.follow,
-                    again: false,
+            Source::InPlace(path, file) => {
+                let options = PublishOptions {
+                    path,
+                    name,
+                    tags,
+                    allow_weak,
+                    hidden,
+                    secrets,
+                    file: Some(file),
+                    follow,
                     clean,
-                    no_dates: self.no_dates,
+                    no_clean,
+                    no_dates,
+                    dates,
+                    listed,
+                    moved,
+                    ..PublishOptions::default()
                 };
-                client.lines(route, &request).await?
+                start(env, client, options, warned).await?
             }
             Source::Stream(_) if self.clean => {
                 return Err(
@@ -205,10 +213,10 @@ impl Publish {
                     .hint("leave out --follow, or name a file or folder"));
             }
             Source::Stream(input) => {
-                let name = path.file_name().filter(|_| !is_stdin(path) && !is_process_path(path));
-                let name = name.map(|name| name.to_string_lossy().into_owned());
-                request.request.name = request.request.name.or(name);
-                client.publish_bytes(&request, input).await?
+                let own_name = path.file_name().filter(|_| !is_stdin(path) && !is_process_path(path));
+                let name = name.or(own_name.map(|name| name.to_string_lossy().into_owned()));
+                let request = PublishRequest { path: String::new(), name, tags, allow_weak };
+                client.publish_bytes(&ExtendedPublishRequest { request, hidden, secrets, file: None }, input).await?
             }
         };
         let publication = show(env, events, warned).await?;
@@ -220,6 +228,18 @@ impl Publish {
         }
         Ok(())
     }
+}
+
+/// Asks about traces, and lets the node publish a file or folder.
+async fn start(
+    env: &Env,
+    client: &Client,
+    mut options: PublishOptions,
+    warned: &mut BTreeSet<String>,
+) -> Result<Lines<PublishEvent>, Problem> {
+    options.clean = options.clean || ask_about_traces(env, client, &options, warned).await?;
+    let route = if options.clean || options.no_dates { "/v1/publish/discreetly" } else { "/v1/publish" };
+    client.lines(route, &options).await
 }
 
 /// Refuses an unlisted publication that the node would list, or that friends would ask leaders for.

@@ -4,11 +4,12 @@ use std::io::IsTerminal;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
+use neblo_platform::terminal::identify_terminal;
 use serde::Serialize;
 
 use super::{Env, input::read_input};
 use crate::{
-    api::{CommandSearchEvent, CommandSearchRequest, SearchEvent, SearchHit, SearchRequest, cut_off},
+    api::{CommandSearchEvent, SearchEvent, SearchHit, SearchOptions, cut_off},
     codes::link::to_short,
     index::Order,
     metadata::extension_of,
@@ -94,15 +95,18 @@ impl Search {
         let timeout = Duration::from_secs_f64(self.timeout);
         let is_everything = query.trim() == EVERYTHING;
         let numbered = !self.links && !env.out.json() && std::io::stdout().is_terminal();
-        let request = SearchRequest {
+        let request = SearchOptions {
             query,
             limit: usize::from(self.limit),
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             allow_weak: self.allow_weak,
+            numbered,
+            terminal: identify_terminal(),
+            order: self.browsing.unwrap_or_default(),
+            looks_inside: !is_everything,
+            preview: if self.browsing.is_some() || is_everything && numbered { PREVIEW } else { 0 },
+            is_typing: false,
         };
-        let preview = if self.browsing.is_some() || is_everything && numbered { PREVIEW } else { 0 };
-        let order = self.browsing.unwrap_or_default();
-        let request = CommandSearchRequest { numbered, order, looks_inside: !is_everything, preview, ..request.into() };
         let client = env.client()?;
         env.ask_about_new_versions(&client).await?;
         let mut events = client.lines::<CommandSearchEvent>("/v1/search", &request).await?;

@@ -6,12 +6,13 @@ mod systemd;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use neblo_platform::{SYSTEM, System, desktop::find_home};
+use neblo_platform::{SYSTEM, System, desktop::find_home, terminal::find_user_id};
 
 use super::data_dir::{claim, find_default_network, is_running, read_network};
-use super::{Env, background, stop::stop_node};
+use super::{Env, background, last_start::read_reach_args, stop::stop_node};
 use crate::{
     api::Client,
     config::{Config, Overrides},
@@ -28,7 +29,8 @@ Examples:
 
 On Linux, the service manager of your user (systemd) runs the node. On macOS,
 launchd does. On Windows, a file in your Startup folder starts it when you log
-in. Settings for the node belong in neblo.toml; see `neblo up --help`.")]
+in. The service keeps --listen and --lan of the last start. Other settings
+belong in neblo.toml; see `neblo up --help`.")]
 pub(super) struct Service {
     #[command(subcommand)]
     action: Action,
@@ -50,21 +52,32 @@ struct Unit {
     program: PathBuf,
     /// The arguments of the program.
     args: Vec<String>,
+    /// The file for its messages, unless the service manager keeps them.
+    log: PathBuf,
+    /// The id of its user, if the system has such ids.
+    user: Option<u32>,
 }
 
-/// A command of the service manager, and whether the service works without its success.
+/// A command of the service manager.
 struct Step {
     command: Vec<String>,
-    is_optional: bool,
+    on_failure: OnFailure,
+}
+
+enum OnFailure {
+    Stop,
+    /// The service works, but only while its user is logged in.
+    Warn,
+    Ignore,
 }
 
 impl Step {
     fn run(command: &[&str]) -> Self {
-        Self { command: command.iter().map(ToString::to_string).collect(), is_optional: false }
+        Self { command: command.iter().map(ToString::to_string).collect(), on_failure: OnFailure::Stop }
     }
 
-    fn try_to_run(command: &[&str]) -> Self {
-        Self { is_optional: true, ..Self::run(command) }
+    fn try_to_run(command: &[&str], on_failure: OnFailure) -> Self {
+        Self { on_failure, ..Self::run(command) }
     }
 }
 
@@ -72,6 +85,8 @@ impl Step {
 struct Manager {
     /// Completes "your node starts".
     when: &'static str,
+    /// Time to wait for the node after the steps. `None` if they wait themselves.
+    starts_within: Option<Duration>,
     file: fn(home: &Path, unit: &Unit) -> PathBuf,
     text: fn(&Unit) -> String,
     install: fn(file: &Path, unit: &Unit) -> Vec<Step>,
@@ -88,11 +103,18 @@ impl Service {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let data_dir = env.data_dirs.choose_for_node(env.network.as_deref())?;
         let network = env.network.clone().map_or_else(|| find_default_network(&data_dir), Ok)?;
+        let (dir, reach) = (path_text(&data_dir)?, read_reach_args(&data_dir));
         let unit = Unit {
             is_default: env.data_dirs.is_default(&data_dir),
             program: std::env::current_exe()
                 .map_err(|error| Problem::failed(format!("cannot find this program: {error}")))?,
-            args: vec!["up".into(), "--data-dir".into(), path_text(&data_dir)?, "--network".into(), network.clone()],
+            args: ["up", "--data-dir", &dir, "--network", &network]
+                .into_iter()
+                .map(str::to_owned)
+                .chain(reach.clone())
+                .collect(),
+            log: data_dir.join(background::LOG_FILE),
+            user: find_user_id(),
             network,
         };
         let home = find_home().ok_or_else(|| {
@@ -116,7 +138,14 @@ impl Service {
                     }
                     return Err(problem);
                 }
-                env.out.say(format_args!("your node runs, and starts {} ({})", MANAGER.when, file.display()));
+                let state = match wait_for_socket(&data_dir, MANAGER.starts_within).await {
+                    true => "runs",
+                    false => "does not answer yet",
+                };
+                env.out.say(format_args!("your node {state}, and starts {} ({})", MANAGER.when, file.display()));
+                if !reach.is_empty() {
+                    env.out.say(format_args!("it keeps the options of its last start: {}", reach.join(" ")));
+                }
             }
             Action::Remove => {
                 if !file.exists() {
@@ -135,6 +164,15 @@ impl Service {
         }
         Ok(())
     }
+}
+
+/// Returns whether the node answers in time.
+async fn wait_for_socket(data_dir: &Path, within: Option<Duration>) -> bool {
+    let Some(deadline) = within.map(|within| Instant::now() + within) else { return true };
+    while !is_running(data_dir) && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    is_running(data_dir)
 }
 
 /// Records the network of a new data directory. A running node has done it.
@@ -156,7 +194,7 @@ fn save(file: &Path, text: &str) -> Result<(), Problem> {
 }
 
 fn run_steps(env: &Env, steps: &[Step]) -> Result<(), Problem> {
-    for Step { command, is_optional } in steps {
+    for Step { command, on_failure } in steps {
         let Some((program, args)) = command.split_first() else { continue };
         let why = match Command::new(program).args(args).output() {
             Ok(output) if output.status.success() => continue,
@@ -165,11 +203,16 @@ fn run_steps(env: &Env, steps: &[Step]) -> Result<(), Problem> {
         };
         let words: Vec<_> = command.iter().map(|word| quote(Path::new(word))).collect();
         let message = format!("`{}` failed: {why}", words.join(" "));
-        if !is_optional {
-            return Err(Problem::failed(message)
-                .hint("if this computer has no such service manager, run `neblo up --background` at each login"));
+        match on_failure {
+            OnFailure::Stop => {
+                return Err(Problem::failed(message)
+                    .hint("if this computer has no such service manager, run `neblo up --background` at each login"));
+            }
+            OnFailure::Warn => {
+                env.out.say(format_args!("warning: {message}\n  next: the node starts when you log in, not before"))
+            }
+            OnFailure::Ignore => {}
         }
-        env.out.say(format_args!("warning: {message}\n  next: the node starts when you log in, not before"));
     }
     Ok(())
 }
@@ -180,7 +223,14 @@ mod tests {
 
     fn unit(network: &str, is_default: bool) -> Unit {
         let args = ["up", "--data-dir", "/home/ann/100% mine", "--network", network].map(str::to_owned).to_vec();
-        Unit { network: network.into(), is_default, program: "/usr/bin/neblo".into(), args }
+        Unit {
+            network: network.into(),
+            is_default,
+            program: "/usr/bin/neblo".into(),
+            args,
+            log: "/home/ann/neblo.log".into(),
+            user: Some(501),
+        }
     }
 
     #[test]
@@ -190,6 +240,23 @@ mod tests {
             assert_ne!(file(&unit("family", true)), file(&unit("work", false)));
             assert!(file(&unit("work", false)).starts_with("/home/ann"));
         }
+    }
+
+    #[test]
+    fn launchd_keeps_messages_and_replaces_a_loaded_job() {
+        let unit = unit("family", true);
+        assert!(
+            (launchd::MANAGER.text)(&unit).contains("<key>StandardErrorPath</key>\n  <string>/home/ann/neblo.log<")
+        );
+        let steps = (launchd::MANAGER.install)(Path::new("/a.plist"), &unit);
+        let commands: Vec<_> = steps.iter().map(|step| step.command[1..].join(" ")).collect();
+        assert_eq!(commands, ["bootout gui/501/neblo.node", "enable gui/501/neblo.node", "bootstrap gui/501 /a.plist"]);
+    }
+
+    #[test]
+    fn systemd_does_not_restart_after_an_error_in_the_settings() {
+        let line = format!("RestartPreventExitStatus={}", Code::Usage.exit());
+        assert!((systemd::MANAGER.text)(&unit("family", true)).lines().any(|it| it == line));
     }
 
     #[test]

@@ -7,14 +7,14 @@ use neblo_platform::shell;
 
 use super::Env;
 use crate::{
-    api::{Transfer, TransferState},
+    api::{ListedTransfer, Transfer, TransferState},
     codes::link::Target,
     content::list_parts,
     problem::{Problem, quote},
     units::human,
 };
 
-/// List, cancel or forget downloads
+/// List, cancel or forget downloads, and links that your node follows
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -26,7 +26,7 @@ Examples:
 --forget deletes no files, but shows how to delete what a failed download has
 left. --cancel deletes it at once.")]
 pub(super) struct Transfers {
-    /// Stop this download and delete its data
+    /// Stop this download or stop following, and delete unfinished data
     #[arg(long, value_name = "ID")]
     cancel: Option<u64>,
     /// Delete the record of this download, or of all finished ones
@@ -51,11 +51,12 @@ impl Transfers {
                 forgotten
             }
             (None, None) => {
-                let all = client.get::<Vec<Transfer>>("/v1/transfers").await?;
+                let all = client.get::<Vec<ListedTransfer>>("/v1/transfers").await?;
                 if all.is_empty() {
                     env.out.say(format_args!("no downloads; next: {}", env.write_command("get LINK")));
                 }
-                all
+                all.iter().for_each(|listed| env.out.data(listed, |listed| describe_listed(env, listed)));
+                return Ok(());
             }
         };
         for transfer in &transfers {
@@ -65,20 +66,44 @@ impl Transfers {
     }
 }
 
-fn describe(env: &Env, transfer: &Transfer) -> String {
+fn describe_listed(env: &Env, ListedTransfer { transfer, follow, follow_link, note, .. }: &ListedTransfer) -> String {
+    let Some(link) = follow_link else { return describe(env, transfer) };
+    let mut lines = vec![describe_state(transfer, *follow)];
+    lines.extend(note.clone());
+    if *follow {
+        lines.push(format!(
+            "it fetches each new version; to end that: {}",
+            env.write_command(&format!("transfers --cancel {}", transfer.id))
+        ));
+    } else if transfer.state == TransferState::Failed {
+        // Until its first version is known, it has no name, and its output is the folder.
+        let output = Path::new(&transfer.output);
+        let folder = output.parent().filter(|_| !transfer.name.is_empty()).unwrap_or(output);
+        lines.push(format!(
+            "to follow it again: {}",
+            env.write_command(&format!("get {link} --follow -o {}", quote(folder)))
+        ));
+    }
+    lines.join("\n     ")
+}
+
+fn describe_state(transfer: &Transfer, is_followed: bool) -> String {
     let state = match transfer.state {
         TransferState::Searching => "searching",
         TransferState::Running => "running",
         TransferState::Waiting => "waiting",
+        TransferState::Done if is_followed => "following",
         TransferState::Done => "done",
         TransferState::Failed => "failed",
         TransferState::Cancelled => "cancelled",
     };
-    let Transfer { id, name, root, output, reason, .. } = transfer;
-    let mut text = format!("{id:<4} {state:<10} {}  {name}\n     {output}", describe_size(transfer));
-    if let Some(reason) = reason {
-        text.push_str(&format!("\n     {reason}"));
-    }
+    let Transfer { id, name, output, reason, .. } = transfer;
+    let reason = reason.as_ref().map(|reason| format!("\n     {reason}")).unwrap_or_default();
+    format!("{id:<4} {state:<10} {}  {name}\n     {output}{reason}", describe_size(transfer))
+}
+
+fn describe(env: &Env, transfer: &Transfer) -> String {
+    let (Transfer { root, output, .. }, mut text) = (transfer, describe_state(transfer, false));
     if transfer.state == TransferState::Failed {
         // The user may have found the link in a search long ago.
         let args = format!("get {root} -o {}", quote(Path::new(output)));

@@ -76,7 +76,13 @@ async fn withdraw(env: &Env, text: &str, published: &mut Option<Vec<Publication>
         Err(wrong) if text.trim_start().starts_with("neblo:") => return Err(wrong),
         Err(_) => {
             if published.is_none() {
-                *published = Some(client.get("/v1/publications").await?);
+                let listed: Vec<ListedPublication> = client.get("/v1/publications").await?;
+                // The user knows a cleaned copy by the path of its original.
+                let spell = |it: ListedPublication| {
+                    let original = it.original.map(|path| Publication { path, ..it.publication.clone() });
+                    original.unwrap_or(it.publication)
+                };
+                *published = Some(listed.into_iter().map(spell).collect());
             }
             match find(published.as_deref().unwrap_or_default(), text) {
                 Err(problem) if problem.code == Code::NotFound => {

@@ -9,6 +9,7 @@ use super::{
     Env,
     background::{self, is_detached},
     data_dir::{claim, find_default_network},
+    last_start::{save_reach_args, write_reach_args},
 };
 use crate::{
     codes::address::{self, bootstrap_peer, check_announce, check_listen},
@@ -148,6 +149,8 @@ impl Up {
         let announced = if self.config.is_none() { self.reach.announced().to_vec() } else { Vec::new() };
         let (meets, is_own_file) = (self.reach.meet_through_ipfs, self.config.is_none());
         let file = self.config.clone().unwrap_or_else(|| data_dir.join(CONFIG_FILE));
+        let reach = self.reach.overrides();
+        let reach_args = write_reach_args(&reach);
         let config = Config::load(
             &data_dir,
             Overrides {
@@ -156,7 +159,7 @@ impl Up {
                 network: Some(network),
                 subgroup_size: self.subgroup_size,
                 path_policy: self.path_policy,
-                ..self.reach.overrides()
+                ..reach
             },
         )?;
         let mut ipfs = Ipfs::load(&file)?;
@@ -167,6 +170,7 @@ impl Up {
             settings::save_meeting(&file)?;
         }
         save_announced(&data_dir, &announced)?;
+        save_reach_args(&data_dir, &reach_args)?;
         if starts_in_background {
             return background::start(env, &data_dir, std::env::args_os().skip(1)).await;
         }

@@ -37,7 +37,7 @@ pub(super) async fn read_wanted(env: &Env, text: &str, allow_weak: bool) -> Resu
 }
 
 /// Asks the node for the latest version behind a link.
-pub(super) async fn find_latest(env: &Env, link: &FollowLink, allow_weak: bool) -> Result<Wanted, Problem> {
+async fn find_latest(env: &Env, link: &FollowLink, allow_weak: bool) -> Result<Wanted, Problem> {
     let client = env.client_for(&link.network)?;
     env.ask_about_small_circle(&client, allow_weak).await?;
     let latest: String = client.post("/v1/latest", &LatestRequest { link: link.to_string(), allow_weak }).await?;

@@ -16,6 +16,7 @@ use std::{fmt, str::FromStr};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
+pub(crate) use pasted::has_root;
 pub use pasted::read;
 pub use short::ShortLink;
 pub(crate) use wanted::{Inside, Wanted};

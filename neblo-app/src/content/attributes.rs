@@ -50,7 +50,7 @@ impl Attributes {
     }
 
     /// Sets the attributes on a complete file. An executable file becomes executable for everyone who can read it. Other mode bits stay.
-    pub(super) fn apply(self, file: &File) -> io::Result<()> {
+    pub(crate) fn apply(self, file: &File) -> io::Result<()> {
         let Self(is_executable, _) = self;
         if is_executable {
             make_executable(file)?;

@@ -11,7 +11,7 @@ use neblo_platform::{attributes::is_hidden, file_id::identify};
 
 use super::{
     ContentError, Fingerprint, Hashed, LeftOut, Manifest, ManifestEntry, ManifestError, Outboards, Reason, Root,
-    consume, find_secret_folder, hash_with, is_partial,
+    consume, find_secret_folder, hash_with, is_partial, litter::is_likely_litter,
 };
 use crate::names::check_relative_path;
 
@@ -30,7 +30,7 @@ pub struct Extras {
 }
 
 impl Extras {
-    /// Everything that can be read.
+    /// Everything that can be read, even lock files and other litter of programs.
     pub const ALL: Self = Self { hidden: true, secrets: true };
 
     /// Lists all files below `dir`. It does not follow symbolic links.
@@ -68,6 +68,10 @@ impl Extras {
                     continue;
                 };
                 let mut path = entry.path();
+                if self != Self::ALL && is_likely_litter(&entry.file_name()) {
+                    found.left_out.add_litter(&path);
+                    continue;
+                }
                 let item = inspect(&entry, &path, &prefix, self);
                 is_empty &= item.is_err();
                 match item {

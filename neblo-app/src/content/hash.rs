@@ -362,6 +362,12 @@ pub fn verify_file(
     Ok(found_len)
 }
 
+/// Returns the root of a file. `None` if it cannot be read.
+pub(crate) fn find_root(path: &Path) -> Option<Root> {
+    let (file, _) = open_regular(path).ok()?;
+    Some(hash_open(&file, &mut |_| ControlFlow::Continue(())).ok()?.0)
+}
+
 /// Hashes an open file without saving its hash tree. Returns the root and the number of bytes.
 pub(super) fn hash_open(file: &File, progress: &mut dyn FnMut(u64) -> ControlFlow<()>) -> io::Result<(Root, u64)> {
     let mut reader = Counting { inner: SparseReader::new(file), count: 0, reported: 0, progress };

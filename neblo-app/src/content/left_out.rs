@@ -33,7 +33,14 @@ const MAX_EXAMPLES: usize = 3;
 
 /// Files and folders left out, by reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LeftOut(BTreeMap<Reason, Group>);
+pub struct LeftOut(BTreeMap<Cause, Group>);
+
+/// [`Reason`] is frozen, so further reasons go here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Cause {
+    Reason(Reason),
+    Litter,
+}
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Group {
@@ -45,7 +52,19 @@ struct Group {
 impl LeftOut {
     /// Records one more.
     pub fn add(&mut self, reason: Reason, path: &Path) {
-        let group = self.0.entry(reason).or_default();
+        self.add_with(Cause::Reason(reason), path);
+    }
+
+    pub(super) fn add_litter(&mut self, path: &Path) {
+        self.add_with(Cause::Litter, path);
+    }
+
+    pub(crate) fn has_litter(&self) -> bool {
+        self.0.contains_key(&Cause::Litter)
+    }
+
+    fn add_with(&mut self, cause: Cause, path: &Path) {
+        let group = self.0.entry(cause).or_default();
         group.count = group.count.saturating_add(1);
         if group.examples.len() < MAX_EXAMPLES {
             group.examples.push(path.to_owned());
@@ -54,7 +73,7 @@ impl LeftOut {
 
     /// The number left out for this reason.
     pub fn count(&self, reason: Reason) -> usize {
-        self.0.get(&reason).map_or(0, |group| group.count)
+        self.0.get(&Cause::Reason(reason)).map_or(0, |group| group.count)
     }
 
     /// Whether nothing was left out.
@@ -65,7 +84,7 @@ impl LeftOut {
     /// One sentence for each reason, with the way to publish those files anyway. Paths are relative to `folder`.
     pub fn sentences(&self, folder: &Path) -> Vec<String> {
         let name = folder.file_name().unwrap_or(folder.as_os_str()).display();
-        let sentence = |(reason, group): (&Reason, &Group)| {
+        let sentence = |(cause, group): (&Cause, &Group)| {
             let relative = |path: &PathBuf| {
                 let path = path.strip_prefix(folder).unwrap_or(path).display().to_string();
                 // A name with control characters could change the terminal.
@@ -73,8 +92,13 @@ impl LeftOut {
             };
             let examples = group.examples.iter().map(relative).collect::<Vec<_>>().join(", ");
             let such = if group.count == group.examples.len() { "" } else { "such as " };
-            let count = reason.describe(group.count);
-            format!("left out of {name}: {count} ({such}{examples}); {}", reason.next_step())
+            let with_litter = "they may hold your name; to publish them too, add both --hidden and --secrets";
+            let (count, next) = match (cause, group.count) {
+                (Cause::Reason(reason), count) => (reason.describe(count), reason.next_step()),
+                (Cause::Litter, 1) => ("one lock file or temporary file".to_owned(), with_litter),
+                (Cause::Litter, count) => (format!("{count} lock files or temporary files"), with_litter),
+            };
+            format!("left out of {name}: {count} ({such}{examples}); {next}")
         };
         self.0.iter().map(sentence).collect()
     }

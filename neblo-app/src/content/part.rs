@@ -6,6 +6,7 @@
 mod error;
 mod finish;
 mod names;
+mod partial_data;
 
 use std::{
     fs::{self, File, OpenOptions, TryLockError},
@@ -35,6 +36,7 @@ use crate::cbor;
 pub use error::PartError;
 pub(crate) use names::{is_partial, list_parts};
 pub use names::{part_file, part_folder, through_links};
+pub(crate) use partial_data::PartialData;
 
 /// Longest ranges file accepted.
 const MAX_RANGES_FILE: usize = 2 << 20;

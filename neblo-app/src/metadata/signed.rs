@@ -20,6 +20,8 @@ use crate::{
 const DOMAIN: &[u8] = b"neblo 1 signed version";
 /// The numbers of a day begin at the day times this.
 const NUMBERS_PER_DAY: u64 = 1 << 20;
+/// Seconds in a day.
+const DAY: u64 = 86_400;
 
 /// Signs the versions of one file or folder. It is saved with the latest one.
 #[derive(Clone, Serialize, Deserialize)]
@@ -48,9 +50,21 @@ impl Signer {
         SecretKey::try_from_bytes(self.secret).expect("any 32 bytes are a key").into()
     }
 
-    /// Signs the next version. Numbers grow with the day too, so a node that was restored from a backup catches up.
-    pub(crate) fn sign(&mut self, metadata: &mut Metadata, today: u32) -> Result<(), MetadataError> {
-        self.number = self.number.saturating_add(1).max(u64::from(today) * NUMBERS_PER_DAY);
+    /// Returns the lowest number for a version at `now`, in seconds since 1970. Each day begins at a secret offset, so a number does not
+    /// show the time of day.
+    fn find_lowest_number(&self, now: u64) -> u64 {
+        let (day, mut offset) = (now / DAY, [0; 8]);
+        blake3::Hasher::new_keyed(&blake3::derive_key("neblo 1 version offset", &self.secret))
+            .update(&day.to_be_bytes())
+            .finalize_xof()
+            .fill(&mut offset);
+        day.saturating_mul(NUMBERS_PER_DAY)
+            .saturating_add(u64::from_be_bytes(offset) % (NUMBERS_PER_DAY - 2 * DAY) + now % DAY)
+    }
+
+    /// Signs the next version. Numbers grow with the clock too, so a node that was restored from a backup outranks what it has forgotten.
+    pub(crate) fn sign(&mut self, metadata: &mut Metadata, now: u64) -> Result<(), MetadataError> {
+        self.number = self.number.saturating_add(1).max(self.find_lowest_number(now));
         let signature = hex::encode(self.keypair().sign(&write_statement(metadata, self.number)));
         let key = self.key();
         metadata.tags.extend([tag_of(KEY, &key), (tag_of(SIGNED, &key).0, format!("{} {signature}", self.number))]);
@@ -69,7 +83,7 @@ pub(crate) fn find_signed(key: &FollowKey) -> Query {
 pub(crate) struct SignedVersion {
     pub(crate) number: u64,
     name: String,
-    root: Root,
+    pub(crate) root: Root,
 }
 
 impl SignedVersion {
@@ -99,7 +113,7 @@ mod tests {
 
     fn sign(signer: &mut Signer, name: &str, today: u32) -> (Metadata, SignedVersion) {
         let mut metadata = Metadata::collection(name.into(), [1; 32], 50, 900);
-        signer.sign(&mut metadata, today).unwrap();
+        signer.sign(&mut metadata, u64::from(today) * DAY).unwrap();
         let version = SignedVersion::verify(&metadata, &signer.key()).unwrap();
         (metadata, version)
     }
@@ -137,6 +151,9 @@ mod tests {
         let (_, later) = sign(&mut signer, "album", 5);
         assert!(later.may_follow(&first) && later.may_follow(&later) && !first.may_follow(&later));
         assert!(!SignedVersion { root: [2; 32], ..later.clone() }.may_follow(&later), "the number is used twice");
+        let mut same_day = backup.clone();
+        same_day.sign(&mut Metadata::file("album".into(), [1; 32], 1), 20_000 * DAY + 5).unwrap();
+        assert!(same_day.number > later.number);
         assert!(sign(&mut backup, "album", 20_001).1.may_follow(&later));
         assert!(!sign(&mut signer, "other", 20_002).1.may_follow(&later));
     }

@@ -131,7 +131,7 @@ impl Store {
         self.write(|tx| {
             let before: Option<(DownloadId, i64)> = tx
                 .query_row(
-                    "SELECT id, size FROM downloads WHERE root = ? AND destination = ? AND state <> ?",
+                    "SELECT id, size FROM downloads WHERE root = ? AND destination = ? AND state <> ? AND follow IS NULL",
                     params![&root[..], encode_path(&new.destination), DownloadState::Done.code()],
                     |row| Ok((row.get(0)?, row.get(1)?)),
                 )

@@ -3,10 +3,12 @@
 //! Methods block on the disk for a short time. Async code uses [`Store::run`].
 
 mod downloads;
+mod follows;
 mod lock;
 mod publications;
 mod schema;
 mod settings;
+mod withdrawals;
 
 use std::{
     io,
@@ -26,9 +28,12 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, Transaction, Tr
 use crate::tasks;
 
 pub use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
+pub(crate) use follows::Follow;
 pub(crate) use lock::is_locked;
 pub use lock::{DataDirLock, LockError};
+pub(crate) use publications::Details;
 pub use publications::{Entry, MAX_PUBLICATIONS, Publication, PublicationRow, PublicationState};
+pub(crate) use withdrawals::Withdrawal;
 
 /// Name of the database in the data directory.
 pub const FILE_NAME: &str = "neblo.sqlite";

@@ -8,7 +8,7 @@ use rusqlite::{Connection, OptionalExtension, Params, Row, params};
 use super::{Store, StoreError, decode_path, encode_path, unix_now};
 use crate::{
     cbor,
-    content::{Attributes, Fingerprint, MAX_ATTRIBUTES, Root},
+    content::{Attributes, Fingerprint, MAX_ATTRIBUTES, MAX_FILES, Root},
     metadata::Metadata,
 };
 
@@ -94,6 +94,26 @@ pub struct Entry {
     pub fingerprint: Fingerprint,
 }
 
+/// Further columns of a publication. [`Publication`] is frozen, so new ones go here.
+#[derive(Debug, Default)]
+pub(crate) struct Details {
+    /// The user's file or folder, if the publication is a cleaned copy of it.
+    pub(crate) original: Option<PathBuf>,
+    /// The user's path without symbolic links.
+    pub(crate) real_path: Option<PathBuf>,
+    /// Identifies the user's folder.
+    pub(crate) place: Option<String>,
+    /// The options with which the node publishes the source again.
+    pub(crate) upkeep: Option<String>,
+    /// The attributes of a folder's files, in the order of their names.
+    pub(crate) attributes: Option<Vec<Attributes>>,
+    /// The ctime of each file when it was hashed, in the same order.
+    pub(crate) change_times: Option<Vec<i64>>,
+}
+
+/// Longest encoding of the ctimes of all files in a publication. Each takes at most 9 bytes.
+const MAX_CHANGE_TIMES: usize = 9 * MAX_FILES + 16;
+
 const COLUMNS: &str =
     "id, metadata, path, mtime_ns, disk_len, secret_key, expiry_day, created, state, allow_weak, copy";
 const ENTRY_COLUMNS: &str = "name, path, root, len, mtime_ns";
@@ -101,7 +121,19 @@ const ENTRY_COLUMNS: &str = "name, path, root, len, mtime_ns";
 impl Store {
     /// Saves a publication with the files of its collection (none for a file). It replaces the row with the same id. Returns the row id.
     pub fn put_publication(&self, publication: &Publication, entries: &[Entry]) -> Result<PublicationRow, StoreError> {
+        self.put_with_details(publication, entries, &Details::default())
+    }
+
+    /// Does the same with its details, in one transaction. So no crash can lose a choice for privacy.
+    pub(crate) fn put_with_details(
+        &self,
+        publication: &Publication,
+        entries: &[Entry],
+        details: &Details,
+    ) -> Result<PublicationRow, StoreError> {
         let metadata = publication.metadata.encode().map_err(|_| self.row_error("publication"))?;
+        let attributes = details.attributes.as_ref().and_then(|all| cbor::encode(all, MAX_ATTRIBUTES).ok());
+        let change_times = details.change_times.as_ref().and_then(|all| cbor::encode(all, MAX_CHANGE_TIMES).ok());
         if publication.row == 0 && self.count_publications()? >= MAX_PUBLICATIONS {
             return Err(StoreError::TooMany { what: "publications", max: MAX_PUBLICATIONS });
         }
@@ -109,7 +141,8 @@ impl Store {
             tx.execute("DELETE FROM publications WHERE id = ?", [publication.row])?;
             tx.execute(
                 "INSERT INTO publications (id, root, path, mtime_ns, disk_len, metadata, secret_key, expiry_day, created,
-                     state, allow_weak, copy) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+                     state, allow_weak, copy, original, real_path, place, upkeep, attributes, change_times)
+                 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
                 params![
                     (publication.row != 0).then_some(publication.row),
                     &publication.metadata.root[..],
@@ -123,6 +156,12 @@ impl Store {
                     publication.state.code(),
                     publication.allow_weak,
                     publication.copy.as_deref().map(encode_path),
+                    details.original.as_deref().map(encode_path),
+                    details.real_path.as_deref().map(encode_path),
+                    details.place,
+                    details.upkeep,
+                    attributes,
+                    change_times,
                 ],
             )?;
             let row = tx.last_insert_rowid();
@@ -172,6 +211,30 @@ impl Store {
     /// All publications that are read from a path, oldest first.
     pub fn publications_at(&self, path: &Path) -> Result<Vec<Publication>, StoreError> {
         self.select_publications("WHERE path = ?", [encode_path(path)])
+    }
+
+    /// All publications of the user's file or folder, oldest first. Cleaned copies count, and so do other spellings of the path.
+    pub(crate) fn versions_of(&self, path: &Path, real_path: &Path) -> Result<Vec<Publication>, StoreError> {
+        let plain: PathBuf = path.components().collect();
+        let paths = [real_path, &plain, &plain.join("")].map(encode_path);
+        self.select_publications("WHERE real_path = ?1 OR path IN (?2, ?3) OR original IN (?2, ?3)", paths)
+    }
+
+    /// The user's file or folder, if the publication is a cleaned copy of it.
+    pub(crate) fn publication_original(&self, row: PublicationRow) -> Result<Option<PathBuf>, StoreError> {
+        let saved: Option<Vec<u8>> = self.read_value("SELECT original FROM publications WHERE id = ?", [row])?;
+        Ok(saved.as_deref().map(decode_path))
+    }
+
+    /// The ctime of each file when it was hashed, in the order of their names. Earlier releases saved none.
+    pub(crate) fn change_times(&self, row: PublicationRow) -> Result<Vec<i64>, StoreError> {
+        let saved: Option<Vec<u8>> = self.read_value("SELECT change_times FROM publications WHERE id = ?", [row])?;
+        Ok(saved.and_then(|bytes| cbor::decode(&bytes, MAX_CHANGE_TIMES).ok()).unwrap_or_default())
+    }
+
+    pub(crate) fn set_change_times(&self, row: PublicationRow, times: &[i64]) -> Result<(), StoreError> {
+        let bytes = cbor::encode(&times, MAX_CHANGE_TIMES).map_err(|_| self.row_error("list of dates"))?;
+        self.execute("UPDATE publications SET change_times = ? WHERE id = ?", params![bytes, row]).map(drop)
     }
 
     /// Reads the publications that meet an SQL condition, oldest first.
@@ -236,6 +299,7 @@ impl Store {
     }
 
     /// Saves that.
+    #[cfg(test)]
     pub(crate) fn set_publication_place(&self, row: PublicationRow, place: &str) -> Result<(), StoreError> {
         self.execute("UPDATE publications SET place = ? WHERE id = ?", params![place, row]).map(drop)
     }

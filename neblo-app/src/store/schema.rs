@@ -125,6 +125,27 @@ pub(super) const MIGRATIONS: &[&str] = &[
     -- What the node needs to publish a source again.
     ALTER TABLE publications ADD COLUMN upkeep TEXT;
 ",
+    "
+    -- The link that a download follows, and the files that it has written.
+    ALTER TABLE downloads ADD COLUMN follow TEXT;
+    ALTER TABLE downloads ADD COLUMN written BLOB;
+    -- The user's file or folder, if the publication is a cleaned copy of it.
+    ALTER TABLE publications ADD COLUMN original BLOB;
+    -- The user's path without symbolic links.
+    ALTER TABLE publications ADD COLUMN real_path BLOB;
+    -- The ctime of each file when it was hashed.
+    ALTER TABLE publications ADD COLUMN change_times BLOB;
+    CREATE INDEX publications_by_original ON publications (original);
+    CREATE INDEX publications_by_real_path ON publications (real_path);
+    -- Rows that a leader may still list. `owner` is the secret key of their publication.
+    CREATE TABLE withdrawals (
+        id INTEGER PRIMARY KEY,
+        secret_key BLOB NOT NULL UNIQUE CHECK (length(secret_key) = 32),
+        owner BLOB NOT NULL,
+        expiry_day INTEGER NOT NULL,
+        allow_weak INTEGER NOT NULL
+    ) STRICT;
+",
 ];
 
 /// Checks an opened database and migrates its schema.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use tempfile::tempdir;
 
@@ -76,9 +76,15 @@ fn people_in_two_networks_see_both_and_with_whom_they_share() {
     up("work");
     stop("family");
     let shared = publish();
+    let line = format!("'{}' publish '{}'", env!("CARGO_BIN_EXE_neblo"), file.display());
+    let mut terminal = Command::new("script");
+    terminal.args(["-qec", &line, "/dev/null"]).env("HOME", home.path()).env_remove("XDG_DATA_HOME");
+    let asked = finish(terminal.stdin(Stdio::null()).output().unwrap());
     let networks = run_at(home.path(), &["networks", "--json"]).expect(0).json();
     stop("work");
     assert!(shared.stderr.contains("sharing with network work"), "{}", shared.stderr);
+    assert!(shared.stderr.contains("warning: your node for family is off"), "{}", shared.stderr);
+    assert!(asked.stdout.contains("Share with work? [y/N]") && asked.code == Some(130), "{asked:?}");
     let listed: Vec<_> = networks.iter().map(|it| (it["network"].as_str().unwrap(), it["running"] == true)).collect();
     assert_eq!(listed, [("family", false), ("work", true)]);
 }
@@ -93,10 +99,12 @@ fn a_service_starts_the_node_with_the_computer() {
         fs::write(bin.join(name), format!("#!/bin/sh\necho {name} \"$@\" >> \"$HOME/orders\"\n")).unwrap();
         fs::set_permissions(bin.join(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
+    run_at(home.path(), &[&["up", "--background", "--network", "family"][..], &LISTEN].concat()).expect(0);
+    run_at(home.path(), &["stop"]).expect(0);
     run_at(home.path(), &["service", "install", "--network", "family"]).expect(0);
     let unit = home.path().join(".config/systemd/user/neblo.service");
     let text = fs::read_to_string(&unit).unwrap();
-    assert!(text.contains("\"--network\" \"family\""), "{text}");
+    assert!(text.contains("\"--network\" \"family\" \"--listen\" \"/ip4/127.0.0.1/tcp/0\""), "{text}");
     run_at(home.path(), &["service", "remove"]).expect(0);
     assert!(!unit.exists());
     run_at(home.path(), &["service", "remove"]).expect(4);

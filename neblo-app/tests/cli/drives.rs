@@ -232,3 +232,23 @@ fn names_that_a_stick_cannot_have_become_others_there_and_nowhere_else() {
     assert!(get(&format!("{link}/12:30"), &stick.at).contains(r#""12:30" becomes "12_30""#));
     assert_eq!(fs::read_to_string(stick.at.join("12_30")).unwrap(), "12:30");
 }
+
+#[test]
+fn a_mount_point_without_its_drive_is_never_shared() {
+    let net = Net::with_config(2, 12, "join_cost = 3\n[paths]\nallow_weak = true\n");
+    net.wait_ready(SOON);
+    let (node, music) = (&net.nodes[1], Drive::plug_in(&net, "music").unwrap());
+    let path = music.at.to_str().unwrap();
+    fs::write(music.at.join("song"), "la la").unwrap();
+    let link = node.publish(&music.at, &["--follow"]);
+    music.pull_out();
+    fs::write(music.at.join("stray"), "not for others").unwrap();
+    node.run(&["publish", "--changed"]).expect(0);
+    assert!(node.run(&["publish", path]).expect(4).stderr.contains("its drive is not there"));
+    let listed = node.run(&["list", "--json"]).json();
+    assert_eq!(
+        (listed.len(), listed[0]["link"].as_str(), listed[0]["state"].as_str()),
+        (1, Some(&*link), Some("missing"))
+    );
+    assert_ne!(node.publish(&music.at, &["--moved"]), link);
+}

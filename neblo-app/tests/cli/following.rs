@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
-use crate::harness::{Net, Signal, neblo, wait_until};
+use crate::harness::{Download, Net, Node, Signal, bytes, neblo, wait_until};
 
 const SOON: Duration = Duration::from_secs(90);
 const CONFIG: &str = "join_cost = 3\n[paths]\nreturn_within = 0\nallow_weak = true\n";
@@ -31,7 +31,7 @@ fn copy_database(from: &Path, to: &Path) {
 }
 
 #[test]
-fn one_link_leads_to_the_latest_version_and_never_back() {
+fn one_link_leads_to_the_latest_version_also_after_a_restored_backup() {
     let mut net = Net::with_config(3, 12, CONFIG);
     net.wait_ready(SOON);
     let (folder, copies, backup) = (net.path("album"), net.path("copies"), net.path("backup"));
@@ -74,12 +74,153 @@ fn one_link_leads_to_the_latest_version_and_never_back() {
     net.nodes[1].run(&["unpublish", &link]).expect(0);
     assert_eq!(net.nodes[1].run(&["list", "--json"]).expect(0).stdout, "");
 
-    // A publisher with an old database signs a number that was used before. Leaders could repeat an old version in the same way.
+    // The publisher has forgotten its last two versions, and nobody lists them any more.
     restart(&mut net, &|data| copy_database(&backup, data));
-    assert_eq!(publish(&net, "older"), link);
-    wait_until(SOON, "the older version is refused", || {
-        let got = net.nodes[2].run(&["get", &link, "--overwrite", "--timeout", "2", "-o", copies.to_str().unwrap()]);
-        got.stderr.contains("cannot follow your last one").then(|| got.expect(4))
+    assert_eq!(publish(&net, "after the backup"), link);
+    wait_until(SOON, "it outranks them", || {
+        net.nodes[2].run(&["get", &link, "--overwrite", "--timeout", "2", "-o", copies.to_str().unwrap()]);
+        (fs::read_to_string(copies.join("album/1.txt")).ok()? == "after the backup").then_some(())
     });
-    arrives("and the third");
+}
+
+fn share(node: &Node, path: &Path) -> String {
+    node.run(&["publish", path.to_str().unwrap(), "--follow"]).expect(0).stdout.trim().to_owned()
+}
+
+#[track_caller]
+fn wait_for(path: &Path, content: impl AsRef<[u8]>) {
+    let what = path.display().to_string();
+    wait_until(SOON, &what, || (fs::read(path).ok()? == content.as_ref()).then_some(()));
+}
+
+#[test]
+fn the_node_follows_by_itself_and_keeps_the_edits_of_its_user() {
+    let mut net = Net::with_config(3, 12, CONFIG);
+    net.wait_ready(SOON);
+    let (theirs, home, menu) = (net.path("trip"), net.path("home"), net.path("menu.txt"));
+    let mine = home.join("trip");
+    for new in [&theirs, &home] {
+        fs::create_dir(new).unwrap();
+    }
+    for (name, text) in [("packing.txt", "tent"), ("notes", "one"), ("gone.txt", "stays")] {
+        fs::write(theirs.join(name), text).unwrap();
+    }
+    fs::write(&menu, "soup").unwrap();
+    for source in [&theirs, &menu] {
+        let link = share(&net.nodes[1], source);
+        net.nodes[2].run(&["get", &link, "--follow", "--background", "-o", home.to_str().unwrap()]).expect(0);
+    }
+    assert_eq!(fs::read(mine.join("packing.txt")).unwrap(), b"tent");
+
+    // While the follower is off, both sides change the same files.
+    net.nodes[2].kill();
+    for own in [mine.join("packing.txt"), home.join("menu.txt")] {
+        fs::write(own, "mine").unwrap();
+    }
+    ["notes", "gone.txt"].iter().for_each(|name| fs::remove_file(theirs.join(name)).unwrap());
+    fs::create_dir(theirs.join("notes")).unwrap();
+    fs::write(theirs.join("notes/1.txt"), "one").unwrap();
+    fs::write(theirs.join("packing.txt"), "tent, map").unwrap();
+    fs::write(&menu, "cake").unwrap();
+    net.restart(2);
+    net.wait_ready(SOON);
+    [&theirs, &menu].iter().for_each(|source| drop(share(&net.nodes[1], source)));
+    wait_for(&mine.join("packing (shared version).txt"), "tent, map");
+    wait_for(&home.join("menu (shared version).txt"), "cake");
+    for (path, text) in
+        [("trip/packing.txt", "mine"), ("menu.txt", "mine"), ("trip/notes/1.txt", "one"), ("trip/gone.txt", "stays")]
+    {
+        wait_for(&home.join(path), text);
+    }
+
+    let list = || net.nodes[2].run(&["transfers", "--json"]).expect(0).json();
+    let listed =
+        wait_until(SOON, "both are complete", || Some(list()).filter(|all| all.iter().all(|it| it["state"] == "done")));
+    assert_eq!(listed.iter().map(|it| &it["follow"]).collect::<Vec<_>>(), [true, true]);
+    assert!(listed[0]["note"].as_str().unwrap().contains("trip/packing.txt"), "{listed:?}");
+    assert_eq!(fs::read_dir(&home).unwrap().count(), 3, "no partial data is left");
+    assert_eq!(net.nodes[2].run(&["transfers", "--forget", "--json"]).expect(0).stdout, "");
+    net.nodes[2].run(&["transfers", "--cancel", &listed[0]["id"].to_string()]).expect(0);
+    net.nodes[2].kill();
+    net.restart(2);
+    let listed = net.nodes[2].run(&["transfers", "--json"]).expect(0).json();
+    assert_eq!(listed.iter().map(|it| it["follow"] == true).collect::<Vec<_>>(), [false, true]);
+}
+
+#[test]
+fn a_new_version_during_a_download_reuses_its_data() {
+    const SLOW: &str = "join_cost = 3\n[limits]\ndownload_rate = \"2 MiB/s\"\n[paths]\nallow_weak = true\n";
+    let net = Net::with_config(3, 12, SLOW);
+    net.wait_ready(SOON);
+    let (album, film) = (net.path("album"), bytes(16 << 20, 1));
+    fs::create_dir(&album).unwrap();
+    fs::write(album.join("film"), &film).unwrap();
+    let link = share(&net.nodes[0], &album);
+    let mut downloads = [(1, &["get"][..]), (2, &["get", "--follow", "--background"])].map(|(number, args)| {
+        let (mut get, into) = (neblo(), net.path(&format!("into {number}")));
+        fs::create_dir(&into).unwrap();
+        get.args(args);
+        (Download::start_with(get, &net.nodes[number], &link, &into), into)
+    });
+    downloads.iter_mut().for_each(|(download, _)| download.wait_bytes(4 << 20, SOON));
+    fs::rename(album.join("film"), album.join("holiday")).unwrap();
+    share(&net.nodes[0], &album);
+    for (mut download, into) in downloads {
+        assert_eq!(download.wait_end(SOON), Some(0), "{:?}", download.error);
+        assert!(download.resumed >= Some(4 << 20), "{:?}", download.resumed);
+        assert!(fs::read(into.join("album/holiday")).unwrap() == film);
+        assert_eq!([&into, &into.join("album")].map(|folder| fs::read_dir(folder).unwrap().count()), [1, 1]);
+    }
+}
+
+#[test]
+fn a_busy_file_and_one_that_tells_a_place_hold_up_only_themselves() {
+    let net = Net::with_config(3, 12, CONFIG);
+    net.wait_ready(SOON);
+    let (node, station) = (&net.nodes[1], net.path("station"));
+    fs::create_dir(&station).unwrap();
+    fs::write(station.join("readme.txt"), "weather").unwrap();
+    let link = share(node, &station);
+    fs::write(station.join("report.txt"), "a storm").unwrap();
+    fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join("traces/tests/files/place.jpg"), station.join("mast.jpg"))
+        .unwrap();
+    let mut log = String::new();
+    let note = std::thread::scope(|threads| {
+        // Makes the node look at once.
+        threads.spawn(|| node.run(&["publish", "--changed"]).expect(0));
+        wait_until(SOON, "the node publishes a version", || {
+            log.push_str("12 degrees\n");
+            fs::write(station.join("sensor.log"), &log).unwrap();
+            node.run(&["list", "--json"]).json().iter().find_map(|it| it["note"].as_str().map(str::to_owned))
+        })
+    });
+    assert!(note.contains("writes to them: sensor.log") && note.contains("a place or a name: mast.jpg"), "{note}");
+    wait_until(SOON, "the new file is shared", || {
+        let listed = net.nodes[2].run(&["list", &link, "--json"]).json();
+        listed.iter().map(|it| &it["path"]).eq(["readme.txt", "report.txt"].iter()).then_some(())
+    });
+}
+
+#[test]
+fn a_download_whose_folder_is_renamed_ends_soon_and_keeps_its_data() {
+    const SLOW: &str = "join_cost = 3\n[limits]\ndownload_rate = \"2 MiB/s\"\n[paths]\nallow_weak = true\n";
+    let net = Net::with_config(2, 12, SLOW);
+    net.wait_ready(SOON);
+    let (film, [before, after]) = (bytes(20 << 20, 2), ["downloads", "films"].map(|name| net.path(name)));
+    fs::write(net.path("film"), &film).unwrap();
+    fs::create_dir(&before).unwrap();
+    let link = net.nodes[0].publish(&net.path("film"), &[]);
+    let mut download = Download::start(&net.nodes[1], &link, &before);
+    // Progress is saved every three seconds.
+    download.wait_bytes(10 << 20, SOON);
+    fs::rename(&before, &after).unwrap();
+    assert_eq!(download.wait_end(Duration::from_secs(30)), Some(7));
+    assert!(
+        download.error.as_ref().unwrap()["message"].as_str().unwrap().contains("was renamed"),
+        "{:?}",
+        download.error
+    );
+    let mut download = Download::start(&net.nodes[1], &link, &after);
+    assert_eq!(download.wait_end(SOON), Some(0));
+    assert!(download.resumed > Some(0) && fs::read(after.join("film")).unwrap() == film);
 }

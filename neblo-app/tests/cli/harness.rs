@@ -246,11 +246,14 @@ impl Net {
     pub(crate) fn over(transport: Transport, count: usize, subgroup_size: usize, config: &'static str) -> Self {
         let dir = TempDir::with_prefix("neblo-").unwrap();
         let mut net = Self { nodes: Vec::new(), dir, subgroup_size, config, transport };
-        for number in 0..count {
-            let node = net.launch(number);
-            net.nodes.push(node);
-        }
+        (0..count).for_each(|_| net.grow());
         net
+    }
+
+    /// Starts one more node.
+    pub(crate) fn grow(&mut self) {
+        let node = self.launch(self.nodes.len());
+        self.nodes.push(node);
     }
 
     /// Restarts a node that has ended.

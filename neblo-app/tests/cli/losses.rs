@@ -3,6 +3,8 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
+
 use crate::failures::{CONFIG, MIB, find_relay, wait_one_ring};
 use crate::harness::{Download, Net, Signal, bytes, is_member, subgroup, wait_until};
 
@@ -17,36 +19,41 @@ fn find_relays(net: &Net, except: &[usize]) -> Vec<usize> {
         .collect()
 }
 
-/// Finds a publisher, its leader and the next candidate. None of them is an end of the download, and the publisher is
-/// not the next leader.
-fn publisher_and_leaders(net: &Net, ends: &[usize; 2]) -> Option<(usize, [usize; 2])> {
-    let statuses: Vec<_> = net.nodes.iter().map(|node| node.status()).collect();
-    let place = |number: usize| statuses[number]["subgroup"]["candidate"].as_u64();
-    let placed = |home: &str, wanted: Option<u64>| {
-        (0..statuses.len()).find(|&number| {
-            let status = &statuses[number];
-            subgroup(status) == home && place(number) == wanted && is_member(status) == wanted.is_some()
-        })
-    };
-    let with_leaders = |number: usize| {
-        let home = subgroup(&statuses[number]);
-        let lost = [placed(home, None)?, placed(home, Some(1))?];
-        let stays = !lost.contains(&number) && !ends.iter().any(|end| lost.contains(end)) && number != ends[1];
-        stays.then_some((number, lost))
-    };
-    (0..statuses.len()).filter_map(with_leaders).max_by_key(|(number, _)| place(*number))
+/// The nodes that have a part in the test.
+struct Cast {
+    publisher: usize,
+    requester: usize,
+    /// The leader of the publisher's subgroup, and the next candidate.
+    leaders: [usize; 2],
+}
+
+/// Finds two ends in different subgroups. Neither is among the next leaders, because a leader publishes in another subgroup.
+fn find_cast(statuses: &[Value]) -> Option<Cast> {
+    let find = |is_meant: &dyn Fn(&Value) -> bool| statuses.iter().position(is_meant);
+    let place = |status: &Value| status["subgroup"]["candidate"].as_u64().filter(|_| is_member(status));
+    let publisher = find(&|it| place(it) > Some(2))?;
+    let home = subgroup(&statuses[publisher]);
+    let requester = find(&|it| place(it) > Some(2) && subgroup(it) != home)?;
+    let leader = find(&|it| subgroup(it) == home && !is_member(it))?;
+    let next = find(&|it| subgroup(it) == home && place(it) == Some(1))?;
+    Some(Cast { publisher, requester, leaders: [leader, next] })
+}
+
+/// Adds nodes until two subgroups are large enough. A subgroup has at most nine, so each newcomer brings that closer.
+fn arrange(net: &mut Net) -> Cast {
+    loop {
+        if let Some(cast) = find_cast(&wait_one_ring(net, &[], Duration::from_secs(90))) {
+            return cast;
+        }
+        assert!(net.nodes.len() < 4 * SUBGROUP, "no two subgroups have three candidates");
+        net.grow();
+    }
 }
 
 #[test]
 fn a_download_survives_the_loss_of_relays_and_leaders() {
-    let mut net = Net::with_config(18, SUBGROUP, CONFIG);
-    let statuses = wait_one_ring(&net, &[], Duration::from_secs(90));
-    // Neither end is the next leader, because a leader publishes in another subgroup.
-    let last = |it: &serde_json::Value| it["subgroup"]["candidate"].as_u64() > Some(2);
-    let publisher = statuses.iter().position(|it| is_member(it) && last(it)).expect("a member");
-    let elsewhere =
-        |it: &serde_json::Value| is_member(it) && last(it) && subgroup(it) != subgroup(&statuses[publisher]);
-    let requester = statuses.iter().position(elsewhere).expect("a member of another subgroup");
+    let mut net = Net::with_config(2 * SUBGROUP, SUBGROUP, CONFIG);
+    let Cast { publisher, requester, leaders } = arrange(&mut net);
     let ends = [publisher, requester];
 
     let source = net.path("holiday.bin");
@@ -56,6 +63,26 @@ fn a_download_survives_the_loss_of_relays_and_leaders() {
     let target = net.path("fetched");
     let mut download = Download::start(&net.nodes[requester], &link, &target);
     download.wait_bytes(MIB, Duration::from_secs(60));
+
+    // Kill the publisher's leader and the next candidate. This comes first, because each restart changes who they are.
+    let other = net.path("summer.txt");
+    fs::write(&other, "summer").unwrap();
+    net.nodes[publisher].publish(&other, &[]);
+    let found = |net: &Net| {
+        let found = net.nodes[requester].run(&["search", "summer", "--allow-weak", "--json", "--timeout", "3"]);
+        (found.code == Some(0)).then_some(())
+    };
+    wait_until(Duration::from_secs(30), "it is found", || found(&net));
+    for number in leaders {
+        net.nodes[number].kill();
+    }
+    let since = Instant::now();
+    wait_until(Duration::from_secs(60), "the subgroup answers again", || found(&net));
+    let took = since.elapsed().as_secs_f64();
+    println!("measured: kill -9 of a leader and of who leads next: found again after {took:.1} s");
+    download.wait_recovery(since, Duration::from_secs(60));
+    leaders.into_iter().for_each(|number| net.restart(number));
+    wait_one_ring(&net, &[], Duration::from_secs(90));
 
     // One relay leaves the network properly.
     let left = find_relay(&net, &ends);
@@ -82,28 +109,6 @@ fn a_download_survives_the_loss_of_relays_and_leaders() {
         net.restart(*relay);
     }
     wait_one_ring(&net, &[], Duration::from_secs(90));
-
-    // Kill a leader and the next candidate of a publisher's subgroup. A node that has just returned may have no members
-    // or no place among the candidates yet. So the test waits until there is such a subgroup.
-    let (third, lost) =
-        wait_until(Duration::from_secs(60), "a publisher can lose its leader and who leads next", || {
-            publisher_and_leaders(&net, &ends)
-        });
-    let other = net.path("summer.txt");
-    fs::write(&other, "summer").unwrap();
-    net.nodes[third].publish(&other, &[]);
-    let found = |net: &Net| {
-        let found = net.nodes[requester].run(&["search", "summer", "--allow-weak", "--json", "--timeout", "3"]);
-        (found.code == Some(0)).then_some(())
-    };
-    wait_until(Duration::from_secs(30), "it is found", || found(&net));
-    for number in lost {
-        net.nodes[number].kill();
-    }
-    let since = Instant::now();
-    wait_until(Duration::from_secs(60), "the subgroup answers again", || found(&net));
-    let took = since.elapsed().as_secs_f64();
-    println!("measured: kill -9 of a leader and of who leads next: found again after {took:.1} s");
     assert_eq!(download.wait_end(Duration::from_secs(120)), Some(0), "{:?}", download.error);
     assert!(fs::read(&target).unwrap() == content, "the bytes differ");
 }

@@ -3,6 +3,7 @@
 mod alone;
 mod background;
 mod catalogue;
+mod choices;
 mod circles;
 mod drives;
 mod endings;

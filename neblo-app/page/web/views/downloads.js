@@ -93,8 +93,10 @@ function describe(transfer, kind) {
     const actions = [
       OPENED.includes(kind) && button(words.open, call('show', { folder: false }), { about: name }),
       button(words.showFolder, call('show', { folder: true }), { look: OPENED.includes(kind) && 'quiet', about: name }),
+      transfer.follow && button(words.unfollow, call('cancel'), { look: 'quiet', place, about: name }),
     ];
-    return { facts: [h('span.good', {}, words.done)], actions, below: problemAt(place) };
+    const note = transfer.note && h('p.note', {}, formatSentence(transfer.note));
+    return { facts: [h('span.good', {}, words.done), transfer.follow && words.following], actions, below: [note, problemAt(place)] };
   }
   const amount = total > 0 && words.amount(formatSize(done), formatSize(total));
   const cancel = askFirst(place, { label: words.cancel, about: name, question: words.cancelQuestion, work: call('cancel') });
@@ -140,7 +142,7 @@ function transferRow(transfer) {
     kind,
     title: fileName(transfer.name),
     details: [facts(describeKind(kind), isDone && formatSize(transfer.total), shown.facts), isDone && h('p.path', { title: transfer.output }, transfer.output)],
-    actions: [shown.actions, isDone && iconButton(words.forget, 'close', forget, transfer.name)],
+    actions: [shown.actions, isDone && !transfer.follow && iconButton(words.forget, 'close', forget, transfer.name)],
     below: shown.below,
   });
 }

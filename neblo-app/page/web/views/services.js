@@ -9,23 +9,44 @@ import { askFirst, button, facts, linkTools, problemAt, row } from '../widgets.j
 
 /** Each one takes one of the browser's six connections to the node. */
 const MAX_CONNECTED = 2;
+/** Set in this browser once its user has read the warning about web sites. */
+const WARNED = 'neblo-warned-of-sites';
 
 const words = texts.services;
 let port = '';
+/** The link whose warning is open. */
+let warning = null;
 /** Open services by link. The node closes each when its request ends. */
 const connected = new Map();
+
+/** An address in 127.0.0.0/8. All visitors of a service get the same one, so it does not tell them apart. */
+async function deriveAddress(link) {
+  const [a, b, c] = new Uint8Array(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(link)));
+  return `127.${1 + (a % 254)}.${b}.${1 + (c % 254)}`;
+}
+
+async function listen(link, at, request) {
+  const events = stream('/v1/connect', { link, at }, request.signal);
+  let event;
+  do event = (await events.next()).value;
+  while (event && event.event !== 'listening');
+  if (!event) throw new Error(texts.noAnswer);
+  return { at: event.at, events };
+}
 
 export function connect(link) {
   return act(link, async () => {
     if (connected.has(link)) return;
     if (connected.size >= MAX_CONNECTED) throw new Error(words.tooMany);
     const request = new AbortController();
-    const events = stream('/v1/connect', { link, at: '0' }, request.signal);
-    let event;
-    do event = (await events.next()).value;
-    while (event && event.event !== 'listening');
-    if (!event) throw new Error(texts.noAnswer);
-    connected.set(link, { at: event.at, request });
+    // Browsers keep cookies by host, whatever the port. So each service gets a loopback address of its own. macOS has only one.
+    const own = await deriveAddress(link);
+    const { at, events } = await listen(link, `${own}:0`, request).catch(problem => {
+      if (!problem.message.startsWith('cannot listen')) throw problem;
+      return listen(link, '0', request);
+    });
+    const host = at.replace('127.0.0.1', `${own.replaceAll('.', '-')}.localhost`);
+    connected.set(link, { at, host, request });
     act(`connected ${link}`, async () => {
       try {
         for await (const _ of events);
@@ -36,16 +57,23 @@ export function connect(link) {
   });
 }
 
-function connectedRow([link, { at, request }]) {
+function connectedRow([link, { at, host, request }]) {
+  const isWarned = localStorage.getItem(WARNED);
+  const visit = (label, onclick) => h('a.button', { href: `http://${host}/`, target: '_blank', rel: 'noopener noreferrer', onclick }, label);
+  const warn = to => () => ((warning = to), redraw());
+  const accept = () => (localStorage.setItem(WARNED, 'yes'), setTimeout(warn(null)));
   return row({
     key: link,
     kind: 'service',
     title: h('span.name', {}, words.friendsAt(at)),
     details: facts(words.whileOpen),
     actions: [
-      h('a.button', { href: `http://${at}/`, target: '_blank', rel: 'noopener noreferrer' }, words.visit),
+      isWarned ? visit(words.visit) : button(words.visit, warn(link)),
       button(words.disconnect, () => request.abort(), { look: 'quiet' }),
     ],
+    below: warning === link && h('div.question', { role: 'group', 'aria-label': words.visit },
+      h('p', {}, words.visitWarning),
+      h('div.buttons', {}, visit(words.visitAnyway, accept), button(words.visitNot, warn(null)))),
   });
 }
 

@@ -1,15 +1,16 @@
 //! Asks people before `neblo publish` shares places and names.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::{
+    api::{Client, ListedPublication, PublishOptions},
     cli::{
         Env,
         ask::{Answered, ask},
     },
     content::Extras,
-    problem::{Code, Problem},
+    problem::Problem,
     tasks, traces,
     units::human,
 };
@@ -19,16 +20,22 @@ use crate::{
 /// It asks only in a terminal. Scripts get the same warnings from the node, which is why they go into `warned`.
 pub(super) async fn ask_about_traces(
     env: &Env,
-    path: &Path,
-    name: Option<String>,
-    extras: Extras,
-    can_copy: bool,
+    client: &Client,
+    options: &PublishOptions,
     warned: &mut BTreeSet<String>,
 ) -> Result<bool, Problem> {
-    if !env.out.is_watched() {
+    if !env.out.is_watched() || options.no_clean {
         return Ok(false);
     }
-    let path = path.to_owned();
+    let (path, name) = (PathBuf::from(&options.path), options.name.clone());
+    let published: Vec<ListedPublication> = client.get("/v1/publications").await?;
+    let last = published.iter().rfind(|it| Path::new(it.source_path()) == path);
+    if last.is_some_and(|last| last.original.is_some()) {
+        // The node cleans this version too.
+        return Ok(false);
+    }
+    let is_followed = options.follow || last.is_some_and(|last| last.follow);
+    let extras = Extras { hidden: options.hidden, secrets: options.secrets };
     let checking = tasks::spawn_blocking(move || {
         let name = name.unwrap_or_else(|| path.file_name().unwrap_or_default().to_string_lossy().into_owned());
         // The node explains why a folder cannot be read.
@@ -38,25 +45,16 @@ pub(super) async fn ask_about_traces(
         (traces::check(&names), size)
     });
     let (report, size) = env.say_if_slow("looking for places and names in the files", checking).await?;
-    if !report.has_traces {
+    if !report.sorts.any() {
         return Ok(false);
     }
     for warning in report.warnings {
         env.out.say(format_args!("warning: {warning}"));
         warned.insert(warning);
     }
-    let question = if can_copy {
-        format!(
-            "Share that too? If not, your node shares a cleaned copy ({}), and your files stay as they are.",
-            human(size)
-        )
-    } else {
-        "Share that too, also in later versions?".to_owned()
-    };
-    match ask(env.out, &question) {
-        Some(Answered::Yes) | None => Ok(false),
-        Some(_) if can_copy => Ok(true),
-        Some(_) => Err(Problem::new(Code::Interrupted, "not published")
-            .hint("for a cleaned copy, use --clean instead of --follow")),
-    }
+    let (later, size) = (if is_followed { ", also in later versions" } else { "" }, human(size));
+    let question = format!(
+        "Share that too{later}? If not, your node shares a cleaned copy ({size}), and your files stay as they are."
+    );
+    Ok(matches!(ask(env.out, &question), Some(Answered::No | Answered::Nothing)))
 }

@@ -1,10 +1,12 @@
 //! A user agent of launchd, on macOS.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use super::{Manager, Step, Unit};
+use super::{Manager, OnFailure, Step, Unit};
 
-pub(super) const MANAGER: Manager = Manager { when: "when you log in", file, text, install, remove };
+pub(super) const MANAGER: Manager =
+    Manager { when: "when you log in", starts_within: Some(Duration::from_secs(30)), file, text, install, remove };
 
 fn label(unit: &Unit) -> String {
     if unit.is_default { "neblo.node".to_owned() } else { format!("neblo.node.{}", unit.network) }
@@ -29,6 +31,10 @@ fn text(unit: &Unit) -> String {
   <key>ProgramArguments</key>
   <array>
 {words}  </array>
+  <key>StandardOutPath</key>
+  <string>{log}</string>
+  <key>StandardErrorPath</key>
+  <string>{log}</string>
   <key>RunAtLoad</key>
   <true/>
   <key>KeepAlive</key>
@@ -39,7 +45,8 @@ fn text(unit: &Unit) -> String {
 </dict>
 </plist>
 ",
-        label = label(unit)
+        label = label(unit),
+        log = escape(&unit.log.display().to_string())
     )
 }
 
@@ -47,11 +54,23 @@ fn escape(word: &str) -> String {
     word.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-fn install(file: &Path, unit: &Unit) -> Vec<Step> {
-    let file = file.display().to_string();
-    vec![Step::run(&["launchctl", "load", "-w", &file]), Step::run(&["launchctl", "start", &label(unit)])]
+fn name_domain(unit: &Unit) -> String {
+    format!("gui/{}", unit.user.unwrap_or_default())
 }
 
-fn remove(file: &Path, _: &Unit) -> Vec<Step> {
-    vec![Step::run(&["launchctl", "unload", "-w", &file.display().to_string()])]
+fn install(file: &Path, unit: &Unit) -> Vec<Step> {
+    let job = format!("{}/{}", name_domain(unit), label(unit));
+    let mut steps = remove(file, unit);
+    // Earlier releases have disabled the job when they removed it.
+    steps.push(Step::try_to_run(&["launchctl", "enable", &job], OnFailure::Ignore));
+    steps.push(Step::run(&["launchctl", "bootstrap", &name_domain(unit), &file.display().to_string()]));
+    steps
+}
+
+/// A loaded job would keep its old command. The step fails if there is none.
+fn remove(_: &Path, unit: &Unit) -> Vec<Step> {
+    vec![Step::try_to_run(
+        &["launchctl", "bootout", &format!("{}/{}", name_domain(unit), label(unit))],
+        OnFailure::Ignore,
+    )]
 }

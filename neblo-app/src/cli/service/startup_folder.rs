@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Manager, Step, Unit};
+use super::{Manager, OnFailure, Step, Unit};
 
-pub(super) const MANAGER: Manager = Manager { when: "when you log in", file, text, install, remove };
+pub(super) const MANAGER: Manager =
+    Manager { when: "when you log in", starts_within: None, file, text, install, remove };
 
 fn file(home: &Path, unit: &Unit) -> PathBuf {
     let roaming = std::env::var_os("APPDATA").map_or_else(|| home.join(r"AppData\Roaming"), PathBuf::from);
@@ -30,7 +31,7 @@ fn quote(word: &str) -> String {
 }
 
 fn install(_: &Path, unit: &Unit) -> Vec<Step> {
-    vec![Step { command: list_words(unit), is_optional: false }]
+    vec![Step { command: list_words(unit), on_failure: OnFailure::Stop }]
 }
 
 fn remove(_: &Path, _: &Unit) -> Vec<Step> {

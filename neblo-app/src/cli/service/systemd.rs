@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Manager, Step, Unit};
+use super::{Manager, OnFailure, Step, Unit};
 
-pub(super) const MANAGER: Manager = Manager { when: "with the computer", file, text, install, remove };
+pub(super) const MANAGER: Manager =
+    Manager { when: "with the computer", starts_within: None, file, text, install, remove };
 
 /// The unit that packages install. The unit of a node differs only in its command.
 const PACKAGED: &str = include_str!("../../../packaging/neblo.service");
@@ -45,7 +46,7 @@ fn install(file: &Path, _: &Unit) -> Vec<Step> {
         Step::run(&["systemctl", "--user", "enable", name(file)]),
         Step::run(&["systemctl", "--user", "restart", name(file)]),
         // Without it, the node starts at login and ends at logout.
-        Step::try_to_run(&["loginctl", "enable-linger"]),
+        Step::try_to_run(&["loginctl", "enable-linger"], OnFailure::Warn),
     ]
 }
 

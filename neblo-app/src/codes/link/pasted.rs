@@ -10,10 +10,14 @@ use crate::{codes::scheme::Scheme, content::Root, pasted::is_stray};
 
 /// Number of hex digits in a root.
 const DIGITS: usize = 64;
+/// Longest message around a link.
+const MAX_MESSAGE: usize = 64 << 10;
 
 /// Parses a pasted link or root.
 pub fn read(text: &str) -> Result<Target, LinkError> {
-    if text.len() > MAX_LINK {
+    if text.len() > MAX_LINK
+        && (text.len() > MAX_MESSAGE || text.split_whitespace().any(|word| word.len() > MAX_LINK) || !has_root(text))
+    {
         return Err(LinkError::TooLong(text.len()));
     }
     let mut text = crate::pasted::unescape(text);
@@ -38,11 +42,23 @@ pub fn read(text: &str) -> Result<Target, LinkError> {
     Ok(read_details(root, details).map_or(Target::Root(root), Target::Link))
 }
 
-/// Splits a text around its first `neblo:`.
+/// Splits a text around its first `neblo:` before a root, or else around its first one. A subject line may name NEBLO too.
 fn split_scheme(text: &str) -> Option<(&str, &str)> {
-    let at = text.to_ascii_lowercase().find(SCHEME)?;
-    let (before, link) = text.split_at_checked(at)?;
-    Some((before, link.get(SCHEME.len()..)?))
+    let lower = text.to_ascii_lowercase();
+    let mut all =
+        lower.match_indices(SCHEME).filter_map(|(at, _)| Some((text.get(..at)?, text.get(at + SCHEME.len()..)?)));
+    all.clone().find(|(_, link)| begins_with_root(link)).or_else(|| all.next())
+}
+
+/// Whether the text has `neblo:` before a root, possibly a damaged one.
+pub(crate) fn has_root(text: &str) -> bool {
+    split_scheme(&crate::pasted::unescape(text)).is_some_and(|(_, link)| begins_with_root(link))
+}
+
+fn begins_with_root(text: &str) -> bool {
+    // No word has so many of the letters a to f.
+    const LEAST: usize = 10;
+    text.chars().filter(|c| *c != '/' && !is_stray(*c)).take(LEAST).filter(char::is_ascii_hexdigit).count() == LEAST
 }
 
 /// Explains why a text without `neblo:` has no root. `error` says what is wrong with its start.

@@ -9,8 +9,8 @@ use std::{
 use super::PartError;
 use crate::{content::Root, names::MAX_NAME};
 
-const PART: &str = ".neblo-part";
-const RANGES: &str = ".neblo-ranges";
+pub(super) const PART: &str = ".neblo-part";
+pub(super) const RANGES: &str = ".neblo-ranges";
 /// Length of the longest suffix, that of the temporary ranges file.
 const LONGEST: usize = RANGES.len() + 1;
 

@@ -26,8 +26,7 @@ impl Service {
     /// Draws a time for each row that the circle no longer lists, because everybody sees when it returns. Rows are given with their public
     /// keys. The earliest comes first.
     pub(super) async fn draw_return_times<T>(&self, rows: Vec<(T, [u8; 32])>) -> Vec<(Instant, T)> {
-        let is_circle = self.0.membership.lock().is_some();
-        if !is_circle || self.config().paths.return_within == 0 || self.allows_weak() == Some(true) {
+        if !self.is_in_circle() || self.config().paths.return_within == 0 || self.allows_weak() == Some(true) {
             return Vec::new();
         }
         self.0.catalogue.wait_until_loaded(Instant::now() + JOINS_WITHIN).await;

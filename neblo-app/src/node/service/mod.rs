@@ -4,12 +4,14 @@
 //! |---|---|
 //! | publishes files, and serves them | `publications` |
 //! | searches in the catalogue, and at leaders if that is partial | `catalogue`, `search` |
+//! | remembers the numbers that each terminal shows | `numbered_lists` |
 //! | answers searches as a leader | `directory` |
 //! | downloads | `downloads` |
 //! | exposes local ports, and connects to those of others | `tunnels` |
 //! | hides when its publications, downloads and ports return after a start | `comeback` |
 //! | asks whether a small circle may share | `small_circle` |
 //! | recognises the folder of a download or publication | `place` |
+//! | lets one task at a time work on a path | `path_locks` |
 //! | ends idle streams when many are open | `served_streams` |
 //! | ends when a command asks for it | `shutdown` |
 //! | reports its state, and what is wrong | `status`, `failure` |
@@ -22,6 +24,8 @@ mod directory;
 mod downloads;
 mod failure;
 mod invite;
+mod numbered_lists;
+mod path_locks;
 mod place;
 mod publications;
 mod search;
@@ -35,14 +39,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use neblo_behaviour::swarm::Handle;
-use tokio::{
-    sync::{Semaphore, watch},
-    task::AbortHandle,
-};
+use tokio::{sync::watch, task::AbortHandle};
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    downloads::{publishers::MAX_AT_ONCE, running::Downloads},
+    downloads::running::Downloads,
     publications::offers::Offers,
     tunnels::{client::Tunnels, exposures::Exposures},
 };
@@ -79,9 +80,7 @@ struct Inner {
     served_streams: Arc<served_streams::ServedStreams>,
     tunnels: Tunnels,
     catalogue: catalogue::HomeCatalogue,
-    last_search: search::LastSearch,
-    /// Each running download to disk holds a permit.
-    download_turns: Arc<Semaphore>,
+    numbered_lists: numbered_lists::NumberedLists,
     upload: RateLimiter,
     download: RateLimiter,
     stopping: CancellationToken,
@@ -110,8 +109,7 @@ impl Service {
             served_streams: Arc::default(),
             tunnels: Tunnels::default(),
             catalogue: catalogue::HomeCatalogue::default(),
-            last_search: search::LastSearch::default(),
-            download_turns: Arc::new(Semaphore::new(MAX_AT_ONCE)),
+            numbered_lists: numbered_lists::NumberedLists::default(),
             upload: RateLimiter::new(config.limits.upload_rate.bytes()),
             download: RateLimiter::new(config.limits.download_rate.bytes()),
             stopping: CancellationToken::new(),
@@ -170,6 +168,10 @@ impl Service {
 
     fn config(&self) -> &Config {
         &self.0.config
+    }
+
+    fn is_in_circle(&self) -> bool {
+        self.0.membership.lock().is_some()
     }
 
     /// Parses a link or root, and checks that a link belongs to this network.

@@ -69,17 +69,50 @@ impl Place {
     }
 }
 
-/// Explains why a published source is gone, if its drive is.
-pub(super) fn explain_lost(path: &Path, before: Option<&Place>) -> Option<String> {
-    let before = before?;
-    let is_lost = match path.ancestors().find(|folder| folder.is_dir()) {
-        Some(folder) => Place::of(folder).ok()?.mounts < before.mounts,
+/// The drive of a folder, in comparison with an earlier time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Drive {
+    Same,
+    /// It is not mounted.
+    Missing,
+    /// Another drive has its path.
+    Other,
+    /// Another folder has its path, and the system does not tell whether the drive is the same.
+    Unknown,
+}
+
+impl Drive {
+    /// Compares `folder` with the place that it had. If it is gone, the nearest folder above counts. Blocks on the disk.
+    pub(super) fn compare(folder: &Path, before: &Place) -> Self {
         // On Windows, the letter of a drive goes with it.
-        None => true,
-    };
-    is_lost.then(|| "its drive is not there".to_owned())
+        let Some(nearest) = folder.ancestors().find(|folder| folder.is_dir()) else { return Self::Missing };
+        let Ok(now) = Place::of(nearest) else { return Self::Unknown };
+        if now.is_same(before) {
+            Self::Same
+        } else if before.covers(&now) {
+            Self::Missing
+        } else if now.covers(before)
+            || now.disk.is_some() && before.disk.is_some()
+            || nearest == folder && is_mount_point(folder)
+        {
+            Self::Other
+        } else {
+            Self::Unknown
+        }
+    }
 }
 
 pub(super) fn is_empty_folder(path: &Path) -> bool {
     fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())
+}
+
+/// Removes all folders without a file, also `path` itself.
+pub(super) fn remove_empty_folders(path: &Path) {
+    for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            remove_empty_folders(&entry.path());
+        }
+    }
+    // This fails if the folder is not empty.
+    let _ = fs::remove_dir(path);
 }

@@ -1,7 +1,6 @@
 //! Searches in the catalogue, and asks leaders only if that is partial. Each content becomes one hit.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -9,12 +8,11 @@ use neblo_behaviour::{
     protocol::interface::Hit,
     swarm::{CatalogueState, LookupEvent},
 };
-use parking_lot::Mutex;
 use tokio::{sync::mpsc, time::Instant};
 
-use super::{Service, failure};
+use super::{Service, failure, numbered_lists::NumberedHits};
 use crate::{
-    api::{CommandSearchEvent, CommandSearchRequest, SearchEvent, SearchHit, SearchRequest},
+    api::{CommandSearchEvent, SearchEvent, SearchHit, SearchOptions, SearchRequest},
     codes::link::{Inside, Kind},
     content::Root,
     index::Finding,
@@ -44,33 +42,6 @@ impl LeaderCount {
     }
 }
 
-/// The hits of the last search whose user saw numbers, in that order. They are only in memory, because a disk would tell
-/// what somebody looked for.
-#[derive(Debug, Default)]
-pub(super) struct LastSearch(Mutex<Option<NumberedHits>>);
-
-type NumberedHits = Arc<Mutex<Vec<String>>>;
-
-impl LastSearch {
-    /// Begins a new search, whose hits replace those of the last one.
-    fn begin(&self) -> NumberedHits {
-        self.0.lock().insert(NumberedHits::default()).clone()
-    }
-
-    fn find(&self, number: usize) -> Result<String, Problem> {
-        let refuse = |why: String| Err(Problem::new(Code::NotFound, why).hint("search again: neblo search"));
-        let Some(hits) = self.0.lock().clone() else {
-            return refuse(format!("nothing has the number {number}: nobody has searched since this node started"));
-        };
-        let hits = hits.lock();
-        match (number.checked_sub(1).and_then(|place| hits.get(place)), hits.len()) {
-            (Some(link), _) => Ok(link.clone()),
-            (None, 0) => refuse(format!("nothing has the number {number}: the last search found nothing")),
-            (None, count) => refuse(format!("nothing has the number {number}: the last search found {count}")),
-        }
-    }
-}
-
 /// Hits that the user has seen.
 #[derive(Debug, Default)]
 struct Found {
@@ -96,30 +67,33 @@ impl Service {
             {}
             drop(found);
         };
-        futures::join!(self.search_for_command(request.into(), sender), forward).0
+        futures::join!(self.search_with(request.into(), sender), forward).0
     }
 
     /// Like `search`, for a command.
-    pub(crate) async fn search_for_command(
+    pub(crate) async fn search_with(
         &self,
-        request: CommandSearchRequest,
+        request: SearchOptions,
         events: mpsc::Sender<CommandSearchEvent>,
     ) -> Result<(), Problem> {
-        let query = query::parse(&request.request.query)
+        let query = query::parse(&request.query)
             .map_err(|error| Problem::usage(error.to_string()).hint("`neblo search --help` explains queries"))?;
         // Nobody sees a search at home, so one other node is enough.
         self.check_nodes("search", true).await?;
         let began = Instant::now();
-        let mut found = Found { numbered: request.numbered.then(|| self.0.last_search.begin()), ..Found::default() };
+        let mut found = Found {
+            numbered: request.numbered.then(|| self.0.numbered_lists.begin(request.terminal)),
+            ..Found::default()
+        };
         let state = self.search_at_home(&query, &request, &events, &mut found).await?;
         // The catalogue counts as one leader.
         let mut leaders = LeaderCount { answered: u32::from(state == CatalogueState::Whole), asked: 1 };
         if state == CatalogueState::Partial && !request.is_typing && !found.exceeds_limit {
-            self.check_nodes("search", request.request.allow_weak).await?;
+            self.check_nodes("search", request.allow_weak).await?;
             if let Some(message) = self.check_anonymity().await? {
                 let _reader_gone = events.send(SearchEvent::Warning { message }.into()).await;
             }
-            let asked = self.search_at_leaders(&query, &request.request, &events, &mut found).await;
+            let asked = self.search_at_leaders(&query, &request, &events, &mut found).await;
             leaders = asked.map_err(|problem| self.find_cause("search", problem))?;
         } else if state == CatalogueState::Loading && found.count == 0 {
             let silent =
@@ -142,13 +116,13 @@ impl Service {
     async fn search_at_home(
         &self,
         query: &query::Query,
-        request: &CommandSearchRequest,
+        request: &SearchOptions,
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<CatalogueState, Problem> {
         let (catalogue, began) = (&self.0.catalogue, Instant::now());
-        let CommandSearchRequest { order, looks_inside, preview, is_typing, .. } = *request;
-        let (limit, today, window) = (clamp_limit(&request.request), self.today(), clamp_window(&request.request));
+        let SearchOptions { order, looks_inside, preview, is_typing, .. } = *request;
+        let (limit, today, window) = (clamp_limit(request), self.today(), clamp_window(request));
         let search = async || {
             let query = query.clone();
             catalogue.read(move |listing| listing.search(&query, order, limit, looks_inside, today)).await
@@ -187,7 +161,7 @@ impl Service {
     async fn search_at_leaders(
         &self,
         query: &query::Query,
-        request: &SearchRequest,
+        request: &SearchOptions,
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<LeaderCount, Problem> {
@@ -226,15 +200,15 @@ impl Service {
     }
 
     /// The link of a numbered hit.
-    pub(crate) fn find_hit(&self, number: usize) -> Result<String, Problem> {
-        self.0.last_search.find(number)
+    pub(crate) fn find_hit(&self, number: usize, terminal: Option<u64>) -> Result<String, Problem> {
+        self.0.numbered_lists.find(number, terminal)
     }
 
     /// Sends the hits of a query to the user as leaders answer.
     async fn send_hits(
         &self,
         query: &query::Query,
-        request: &SearchRequest,
+        request: &SearchOptions,
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<LeaderCount, Problem> {
@@ -254,7 +228,7 @@ impl Service {
         &self,
         query: &query::Query,
         wanted: usize,
-        request: &SearchRequest,
+        request: &SearchOptions,
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<LeaderCount, Problem> {
@@ -317,11 +291,11 @@ impl Service {
     }
 }
 
-fn clamp_limit(request: &SearchRequest) -> usize {
+fn clamp_limit(request: &SearchOptions) -> usize {
     request.limit.clamp(1, 1000)
 }
 
-fn clamp_window(request: &SearchRequest) -> Duration {
+fn clamp_window(request: &SearchOptions) -> Duration {
     Duration::from_millis(request.timeout_ms.clamp(100, 3_600_000))
 }
 

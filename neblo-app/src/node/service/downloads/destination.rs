@@ -13,8 +13,8 @@ use crate::{
     api::{FileId, UserFolder},
     codes::link::{Kind, Link, Target},
     content::{
-        CollectionError, Extras, Manifest, ManifestEntry, PartError, PartFile, Reason, empty_root, part_file,
-        part_folder, through_links, verify_file,
+        CollectionError, Extras, Manifest, ManifestEntry, PartError, PartFile, Reason, empty_root, through_links,
+        verify_file,
     },
     names::{is_hidden, windows::join_name},
     node::service::place::is_empty_folder,
@@ -67,15 +67,6 @@ pub(super) fn compare_views(destination: &Path, seen: &UserFolder) -> View {
     if seen.is_writable && check_writable(folder).is_err() { View::ReadOnly } else { View::Shared }
 }
 
-/// Path of the partial data.
-pub(super) fn part_of(destination: &Path, link: &Link) -> Result<PathBuf, Problem> {
-    let part = match link.kind {
-        Kind::File => part_file(destination, &link.root),
-        Kind::Collection => part_folder(destination, &link.root),
-    };
-    part.map_err(|error| Problem::usage(error.to_string()))
-}
-
 /// The size of the link's content if the destination has it already. Blocks on the disk.
 pub(super) fn find_size(link: &Link, destination: &Path) -> Option<u64> {
     match link.kind {
@@ -93,7 +84,7 @@ pub(super) fn find_size(link: &Link, destination: &Path) -> Option<u64> {
 /// folders are rarely read.
 fn find_folder_size(path: &Path, extras: Extras, link: &Link) -> Result<Option<u64>, CollectionError> {
     let found = extras.walk(path)?;
-    if !extras.hidden && found.left_out.count(Reason::Hidden) == 0 {
+    if !extras.hidden && found.left_out.count(Reason::Hidden) == 0 && !found.left_out.has_litter() {
         // These are the files that the search with hidden ones has hashed.
         return Ok(None);
     }
@@ -165,17 +156,6 @@ fn check_folder(folder: &Path, missing: &io::Error) -> Result<(), Problem> {
     check_writable(folder).or_else(|error| refuse(&error))
 }
 
-/// Removes the empty folders of a download.
-pub(super) fn remove_empty_folders(path: &Path) {
-    for entry in fs::read_dir(path).into_iter().flatten().flatten() {
-        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            remove_empty_folders(&entry.path());
-        }
-    }
-    // This fails if the folder is not empty.
-    let _ = fs::remove_dir(path);
-}
-
 /// Deletes the partial data of a download. Blocks on the disk.
 pub(super) fn discard(download: &Download) -> Result<(), Problem> {
     let Ok(Target::Link(link)) = download.target.parse::<Target>() else {
@@ -183,14 +163,14 @@ pub(super) fn discard(download: &Download) -> Result<(), Problem> {
     };
     let started = Instant::now();
     loop {
-        let (is_written, why) = match link.kind {
-            Kind::Collection => match fs::remove_dir_all(&download.part) {
+        let (is_written, why) = match link.kind == Kind::Collection || download.part.is_dir() {
+            true => match fs::remove_dir_all(&download.part) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     (error.kind() == io::ErrorKind::DirectoryNotEmpty, error.to_string())
                 }
                 _ => return Ok(()),
             },
-            Kind::File => match PartFile::remove(&download.destination, &link.root) {
+            false => match PartFile::remove(&download.destination, &link.root) {
                 Err(error) => (matches!(error, PartError::InUse { .. }), error.to_string()),
                 Ok(()) => return Ok(()),
             },
@@ -210,7 +190,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use crate::problem::Code;
+    use crate::{node::service::place::remove_empty_folders, problem::Code};
 
     #[test]
     fn only_the_user_gives_hidden_names() {

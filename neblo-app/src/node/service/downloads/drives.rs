@@ -17,7 +17,11 @@ use crate::{
     codes::link::Kind,
     content::{Root, list_parts},
     disks::Disk,
-    node::service::{Service, failure::cancelled, place::Place},
+    node::service::{
+        Service,
+        failure::cancelled,
+        place::{Drive, Place},
+    },
     problem::{Code, Problem},
 };
 
@@ -56,7 +60,7 @@ impl OpenFolder {
     /// Deletes the partial data of a download after a drive was mounted over it. Only Linux gives a way to it.
     pub(super) fn discard_covered(&self, download: &DownloadRequest) {
         let (Some(folder), Some(name)) = (find_covered(&self.folder), download.destination.file_name()) else { return };
-        for part in list_parts(&folder.join(name), &download.link.root) {
+        for part in list_parts(&folder.join(name), download.part_id()) {
             let removed = if part.is_dir() { fs::remove_dir_all(&part) } else { fs::remove_file(&part) };
             if let Err(error) = removed {
                 tracing::debug!(target: "neblo", %error, "cannot delete the data that a drive covers");
@@ -97,7 +101,10 @@ impl Service {
         loop {
             let (resumed, before) = (download.clone(), before.clone());
             let disk = self.0.disks.find(&download.destination);
-            let looking = disk.run(move || find_folder(&resumed, before.as_ref(), done));
+            let looking = disk.run(move || {
+                let found = find_folder(&resumed, before.as_ref(), done);
+                found.map_err(|reason| (reason, has_moved(&resumed.destination, before.as_ref())))
+            });
             let found = tokio::select! {
                 found = looking => found,
                 () = cancel.cancelled() => return Err(cancelled()),
@@ -109,7 +116,9 @@ impl Service {
                     }
                     return Ok((place, has_waited));
                 }
-                Ok(Err(reason)) => reason,
+                // Waiting would not help. After a restart, nobody would see an error.
+                Ok(Err((_, true))) if !download.after_restart => return Err(explain_move(download, id)),
+                Ok(Err((reason, _))) => reason,
                 Err(error) => error.to_string(),
             };
             // After a restart, nobody would see an error.
@@ -145,10 +154,24 @@ pub(super) fn is_elsewhere(destination: &Path, root: &Root, before: &Place) -> b
     list_parts(destination, root).is_empty() && !now.is_ok_and(|now| now.is_same(before))
 }
 
+/// Whether the folder of a download is gone, although its drive is there. Blocks on the disk.
+fn has_moved(destination: &Path, before: Option<&Place>) -> bool {
+    let folder = destination.parent().unwrap_or(destination);
+    matches!(folder.try_exists(), Ok(false))
+        && before.is_some_and(|before| matches!(Drive::compare(folder, before), Drive::Same | Drive::Unknown))
+}
+
+fn explain_move(download: &DownloadRequest, id: u64) -> Problem {
+    let folder = download.destination.parent().unwrap_or(&download.destination).display();
+    Problem::new(Code::Partial, format!("the folder {folder} was renamed, moved or deleted")).hint(format!(
+        "the data is still in it: run the same command with its new path, or give up: neblo transfers --cancel {id}"
+    ))
+}
+
 /// Finds the folder in which a download of `done` bytes may go on. `before` is the one in which it began, if it is known.
 /// The error tells the user why it must wait. Blocks on the disk.
 fn find_folder(download: &DownloadRequest, before: Option<&Place>, done: u64) -> Result<Place, String> {
-    let (path, root) = (&download.destination, &download.link.root);
+    let (path, root) = (&download.destination, download.part_id());
     let folder = path.parent().unwrap_or(path);
     let at = folder.display();
     let now = match Place::of(folder) {

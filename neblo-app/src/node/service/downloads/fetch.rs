@@ -10,17 +10,18 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    destination::{check_destination, part_of, remove_empty_folders},
-    drives::OpenFolder,
-    progress::DownloadProgress,
-    publishers::Publishers,
+    destination::check_destination, drives::OpenFolder, progress::DownloadProgress, publishers::Publishers,
     request::DownloadRequest,
 };
 use crate::{
     codes::link::Kind,
     content::{PartError, PartFile, Sink},
     disks::Disk,
-    node::service::{Service, failure::cancelled, place::Place},
+    node::service::{
+        Service,
+        failure::cancelled,
+        place::{Place, remove_empty_folders},
+    },
     problem::{Code, Problem},
     tasks,
     transfer::{FetchError, FetchOptions, Fetcher},
@@ -52,16 +53,20 @@ impl Service {
         cancel: CancellationToken,
     ) -> Result<PathBuf, Problem> {
         let id = progress.borrow().transfer.id;
-        if download.after_restart && self.is_complete(&download, id).await? {
+        // A followed link checks each file by itself, and must record what it finds.
+        let may_be_complete = download.after_restart && download.follow.is_none();
+        if may_be_complete && self.is_complete(&download, id).await? {
             return Ok(download.destination);
         }
         let (mut place, mut has_waited) = self.wait_for_folder(&download, &progress, &cancel).await?;
-        if download.after_restart {
+        if may_be_complete {
             if has_waited && self.is_complete(&download, id).await? {
                 return Ok(download.destination);
             }
             let resumed = download.clone();
             self.run_at(&download.destination, move || check_destination(&resumed, true)).await?;
+        }
+        if download.after_restart {
             tokio::select! {
                 () = cancel.cancelled() => {}
                 () = self.wait_after_start() => {}
@@ -156,18 +161,22 @@ impl Service {
     ) -> Result<PathBuf, FailedDownload> {
         // If the user accepts fewer members meanwhile, the next try uses that.
         let was_allowed = *allow_weak.borrow();
-        let (path, link) = (download.destination.clone(), download.link.clone());
-        let part = folder.run(move || part_of(&path, &link)).await?;
-        let fetcher = self.fetcher(download, allow_weak.clone(), progress, self.0.download_turns.clone());
+        let request = download.clone();
+        let part = folder.run(move || request.find_part()).await?;
+        let fetcher = self.fetcher(download, allow_weak.clone(), progress, self.0.downloads.turns.running.clone());
         let mut fetcher = fetcher.with_disk(self.0.disks.find(&download.destination));
         let fetched = match download.link.kind {
+            Kind::File if download.follow.is_some() => {
+                self.save_place(progress, place).await?;
+                self.fetch_followed_file(&mut fetcher, download, (place, &part, folder), progress, cancel).await
+            }
             Kind::File => self.fetch_file(&mut fetcher, download, (place, folder), progress, cancel).await,
             Kind::Collection => {
                 self.save_place(progress, place).await?;
                 self.fetch_folder(&mut fetcher, download, (&part, folder), progress, cancel).await
             }
         };
-        if fetched.is_err() && download.link.kind == Kind::Collection {
+        if fetched.is_err() && download.has_staging() {
             let part = part.clone();
             let removed = folder.run(move || {
                 remove_empty_folders(&part);
@@ -203,7 +212,7 @@ impl Service {
         Err(FailedDownload { problem, is_weak, is_away, cause })
     }
 
-    async fn fetch_file(
+    pub(super) async fn fetch_file(
         &self,
         fetcher: &mut Fetcher<Publishers>,
         download: &DownloadRequest,

@@ -4,8 +4,12 @@ mod choice;
 mod contents;
 mod disk;
 mod files;
+mod mirror;
+mod staging;
+mod version;
+pub(super) mod written;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -48,6 +52,14 @@ struct Item {
     alike: Option<String>,
 }
 
+#[cfg(test)]
+impl Item {
+    fn of(path: &str, bytes: &[u8]) -> Self {
+        let (root, len) = (*blake3::hash(bytes).as_bytes(), bytes.len() as u64);
+        Self { entry: ManifestEntry { path: path.into(), root, len }, attributes: None, alike: None }
+    }
+}
+
 /// A file that the finished folder lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Missing {
@@ -84,7 +96,13 @@ impl Service {
         let (folder, destination) = (staging.to_owned(), download.destination.clone());
         let overwrite = download.overwrite;
         progress.send_modify(|progress| progress.record_wait(CHECKING.to_owned()));
-        let todo = above.run(move || find_missing(items, &folder, &destination, overwrite)).await?;
+        let (todo, update) = match download.follow {
+            Some(_) => self
+                .prepare_version(download, items, (staging, above), progress)
+                .await
+                .map(|(todo, it)| (todo, Some(it)))?,
+            None => (above.run(move || find_missing(items, &folder, &destination, overwrite)).await?, None),
+        };
         progress.send_modify(|progress| {
             progress.record_resumed(todo.present);
             progress.record_connected();
@@ -124,20 +142,34 @@ impl Service {
         let (folder, destination) = (staging.to_owned(), download.destination.clone());
         let (held, umask) = (above.clone(), download.umask);
         let left: Vec<_> = refused.iter().map(|(item, _)| (folder.join(&item.entry.path), item.entry.root)).collect();
-        let path = above.run(move || {
-            // Removes partial data of refused files.
-            for (path, root) in left {
-                PartFile::remove(&path, &root).map_err(|error| Problem::failed(error.to_string()))?;
+        let staged_folders = if update.is_some() { Vec::new() } else { empty_folders.clone() };
+        let finishing = above.run({
+            let folder = folder.clone();
+            move || {
+                // Removes partial data of refused files.
+                for (path, root) in left {
+                    PartFile::remove(&path, &root).map_err(|error| Problem::failed(error.to_string()))?;
+                }
+                let missing_folders = create_folders(&folder, staged_folders);
+                if let Some(umask) = umask {
+                    // Some file systems have no modes.
+                    let _ = apply_umask_to_all(&folder, umask);
+                }
+                Ok(missing_folders)
             }
-            let missing_folders = create_folders(&folder, empty_folders);
-            if let Some(umask) = umask {
-                // Some file systems have no modes.
-                let _ = apply_umask_to_all(&folder, umask);
-            }
-            Ok((put_in_place(&folder, destination, &held, todo.completes, overwrite)?, missing_folders))
         });
-        let (path, missing_folders) = path.await?;
-        missing.extend(missing_folders);
+        missing.extend(finishing.await?);
+        let path = destination.clone();
+        match update {
+            Some(update) => {
+                let known: BTreeSet<_> = missing.iter().map(|it| it.path.clone()).collect();
+                let others = self.commit_version(update, empty_folders, above, progress).await?;
+                missing.extend(others.into_iter().filter(|it| !known.contains(&it.path)));
+            }
+            None => {
+                drop(above.run(move || put_in_place(&folder, destination, &held, todo.completes, overwrite)).await?)
+            }
+        }
         if missing.is_empty() {
             Ok(path)
         } else {
@@ -304,10 +336,7 @@ mod tests {
     #[test]
     fn only_files_that_the_disk_can_hold_are_opened() {
         let dir = tempfile::tempdir().unwrap();
-        let file = |path: &str, bytes: &[u8]| {
-            let (root, len) = (*blake3::hash(bytes).as_bytes(), bytes.len() as u64);
-            Item { entry: ManifestEntry { path: path.into(), root, len }, attributes: None, alike: None }
-        };
+        let file = Item::of;
         // No disk takes a name of 256 bytes.
         let items = [file("empty", b""), file(&"x".repeat(256), b"one"), file("a/b", b"two")];
         let opened = open_group(&items, dir.path()).ok().unwrap();

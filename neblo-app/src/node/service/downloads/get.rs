@@ -14,7 +14,7 @@ use super::{
     request::{DownloadRequest, TIMEOUT},
 };
 use crate::{
-    api::{CommandGetRequest, ExtendedGetRequest, GetEvent},
+    api::{GetEvent, GetOptions},
     codes::{
         follow::FollowLink,
         link::{Inside, Kind, Link, Target, Wanted},
@@ -30,63 +30,73 @@ use crate::{
 const SLOW: Duration = Duration::from_secs(1);
 
 impl Service {
-    /// Runs `neblo get`: downloads content, or follows a running download of it. [`GetEvent`] lists the events.
-    ///
-    /// The download continues when the reader disconnects, unless its data goes to `events`.
-    pub async fn get(
-        &self,
-        request: impl Into<ExtendedGetRequest>,
-        events: mpsc::Sender<GetEvent>,
-    ) -> Result<(), Problem> {
-        self.get_for_command(request.into().into(), events).await
+    /// Downloads content, or watches a running download of it. Behind a `neblo-follow:` link, it goes on with a version that comes
+    /// meanwhile.
+    pub(crate) async fn get_with(&self, options: GetOptions, events: mpsc::Sender<GetEvent>) -> Result<(), Problem> {
+        let Some(link) = FollowLink::find(&options.target)? else {
+            return self.get_wanted(self.parse_wanted(&options.target)?, &options, events).await;
+        };
+        let get = |version| self.get_wanted(Wanted::Whole(Target::Link(version)), &options, events.clone());
+        let mut version = self.find_latest(link.clone(), options.allow_weak).await?;
+        let mut result = get(version.clone()).await;
+        while !options.stream
+            && result.as_ref().is_err_and(|problem| matches!(problem.code, Code::NotFound | Code::Partial))
+            && let Some(newer) =
+                self.find_latest(link.clone(), options.allow_weak).await.ok().filter(|it| *it != version)
+        {
+            version = newer;
+            match get(version.clone()).await {
+                // A part of the last version has the destination now. Its problem says more.
+                Err(problem) if problem.code == Code::Usage => break,
+                newer => result = newer,
+            }
+        }
+        result
     }
 
-    /// Like `get`, for a command, which may see other folders than the node.
-    pub(crate) async fn get_for_command(
+    async fn get_wanted(
         &self,
-        request: CommandGetRequest,
+        wanted: Wanted,
+        options: &GetOptions,
         events: mpsc::Sender<GetEvent>,
     ) -> Result<(), Problem> {
-        let CommandGetRequest { request, folder, umask, waits } = request;
-        let ExtendedGetRequest { request, hidden, timeout_ms, waiting, stream } = request;
+        let GetOptions { overwrite, allow_weak, hidden, timeout_ms, waiting, stream, folder, umask, waits, .. } =
+            *options;
         let timeout = timeout_ms.map_or(TIMEOUT, Duration::from_millis);
-        let wanted = match FollowLink::find(&request.target)? {
-            Some(link) => Wanted::Whole(Target::Link(self.find_latest(link, request.allow_weak).await?)),
-            None => self.parse_wanted(&request.target)?,
-        };
         let (link, inside, known_hits) = match wanted {
             Wanted::Whole(Target::Link(link)) => (link, None, Vec::new()),
             Wanted::Whole(Target::Root(root)) => match self.find_earlier(root).await? {
                 Some((link, inside)) => (link, Some(inside), Vec::new()),
                 None => {
-                    let (link, hits) = self.find_link(root, request.allow_weak).await?;
+                    let (link, hits) = self.find_link(root, allow_weak).await?;
                     (link, None, hits)
                 }
             },
             Wanted::Inside(inside) => {
-                let (link, inside) = self.find_inside(inside, request.allow_weak, timeout).await?;
+                let (link, inside) = self.find_inside(inside, allow_weak, timeout).await?;
                 (link, Some(inside), Vec::new())
             }
         };
         let mut download = DownloadRequest {
             inside,
             destination: PathBuf::new(),
-            overwrite: request.overwrite,
+            overwrite,
             hidden,
-            allow_weak: request.allow_weak,
+            allow_weak,
             timeout,
             link,
             known_hits,
             after_restart: false,
             waits,
             umask,
+            follow: None,
         };
         if stream {
             return self.stream_file(download, events, waiting).await;
         }
-        let (name, output) = (download.link.name.clone(), PathBuf::from(&request.output));
+        let (name, text, output) = (download.link.name.clone(), options.output.clone(), PathBuf::from(&options.output));
         let choosing = self.run_at(&output, move || {
-            let destination = choose_destination(&request.output, &name, hidden)?;
+            let destination = choose_destination(&text, &name, hidden)?;
             let existed = destination.exists();
             let view = folder.map_or(View::Shared, |folder| compare_views(&destination, &folder));
             Ok((destination, existed, view))
@@ -115,7 +125,7 @@ impl Service {
         if let Some(message) = describe_new_name(&download) {
             let _reader_gone = events.send(GetEvent::Warning { message }).await;
         }
-        for message in self.describe_other_versions(download.link.root, &download.destination).await? {
+        for message in self.take_over_earlier(&download).await? {
             let _reader_gone = events.send(GetEvent::Warning { message }).await;
         }
         if events.is_closed() {
@@ -139,11 +149,7 @@ impl Service {
         waiting: bool,
     ) -> Result<(), Problem> {
         if download.link.kind == Kind::Collection {
-            let folder = download.destination.parent().unwrap_or(&download.destination).display();
-            return Err(Problem::failed(format!(
-                "the node sees another folder at {folder}: it runs in a container, or has its own /tmp"
-            ))
-            .hint("choose a folder that both can see with -o"));
+            return Err(explain_other_view(download.destination.parent().unwrap_or(&download.destination)));
         }
         self.stream_file(download, events, waiting).await
     }
@@ -211,6 +217,14 @@ impl Service {
                 .hint("check the root; its publisher may come back: try again later")),
         }
     }
+}
+
+pub(super) fn explain_other_view(folder: &Path) -> Problem {
+    Problem::failed(format!(
+        "the node sees another folder at {}: it runs in a container, or has its own /tmp",
+        folder.display()
+    ))
+    .hint("choose a folder that both can see with -o")
 }
 
 /// Tells the user if the disk cannot have the publisher's name.

@@ -81,7 +81,7 @@ impl Service {
         }
     }
 
-    async fn find_newer(&self, root: &Root, allow_weak: bool) -> Option<Metadata> {
+    pub(super) async fn find_newer(&self, root: &Root, allow_weak: bool) -> Option<Metadata> {
         let mut lookup = self.search_tag(find_newer(root), LIMIT, WINDOW_AGAIN, allow_weak);
         while let Some(LookupEvent::Hits { hits, .. }) = lookup.next().await {
             let mut found = hits.iter().filter_map(|hit| Metadata::decode(&hit.payload).ok());

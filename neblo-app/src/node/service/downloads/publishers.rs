@@ -31,7 +31,22 @@ const PAUSE: Backoff = Backoff { first: Duration::from_millis(200), longest: Dur
 const MISSES_FOR_NEWER: u32 = 3;
 /// Most downloads to disk at once. Further ones wait. Tuned by hand: relays carry 32 streams of this node, and its publications and
 /// services need the others.
-pub(in crate::node::service) const MAX_AT_ONCE: usize = 24;
+const MAX_AT_ONCE: usize = 24;
+
+/// Limits how many downloads work at once.
+#[derive(Debug)]
+pub(super) struct Turns {
+    /// For downloads that have a stream, or open their first one.
+    pub(super) running: Arc<Semaphore>,
+    /// For downloads whose publisher does not answer. They have no stream, and must not hold up the others.
+    retrying: Arc<Semaphore>,
+}
+
+impl Default for Turns {
+    fn default() -> Self {
+        Self { running: Arc::new(Semaphore::new(MAX_AT_ONCE)), retrying: Arc::new(Semaphore::new(MAX_AT_ONCE)) }
+    }
+}
 
 /// The publishers of one content.
 pub(super) struct Publishers {
@@ -46,8 +61,12 @@ pub(super) struct Publishers {
     fault: Option<Problem>,
     /// Gives it a turn.
     turns: Arc<Semaphore>,
-    /// Allows it to open streams. It keeps this until it ends, or its publishers stay away.
+    /// Allows it to use a stream.
     turn: Option<OwnedSemaphorePermit>,
+    /// Allows it to look for a publisher after a failure, in place of its turn.
+    retry_turn: Option<OwnedSemaphorePermit>,
+    /// Whether its last stream has broken, or the last try has opened none.
+    has_failed: bool,
     /// Failures since the last stream.
     failures: u32,
     /// Whether the content ever had a publisher.
@@ -82,6 +101,8 @@ impl Publishers {
             fault: None,
             turns,
             turn: None,
+            retry_turn: None,
+            has_failed: false,
             failures: 0,
             problem: None,
             is_unknown: false,
@@ -165,21 +186,25 @@ impl Sources for Publishers {
     type Stream = MovingStream<AnonymousStream>;
 
     async fn wait_for_turn(&mut self) {
-        if self.turn.is_some() {
+        if self.has_turn() {
+            return;
+        }
+        if self.has_failed {
+            // This fails only if the semaphore is closed, which never happens.
+            self.retry_turn = self.service.0.downloads.turns.retrying.clone().acquire_owned().await.ok();
             return;
         }
         self.turn = self.turns.clone().try_acquire_owned().ok();
         if self.turn.is_none() {
             let why = format!("{MAX_AT_ONCE} other downloads come first");
             self.progress.send_modify(|progress| progress.record_wait(why));
-            // This fails only if the semaphore is closed, which never happens.
             self.turn = self.turns.clone().acquire_owned().await.ok();
             self.progress.send_modify(|progress| progress.transfer.reason = None);
         }
     }
 
     fn has_turn(&self) -> bool {
-        self.turn.is_some()
+        self.turn.is_some() || self.retry_turn.is_some()
     }
 
     async fn open(&mut self) -> Result<Self::Stream, NoMoreSources> {
@@ -196,6 +221,7 @@ impl Sources for Publishers {
         if has_moved(end) {
             return;
         }
+        self.has_failed = true;
         let at_fault = end.is_publishers_fault();
         self.progress.send_modify(|progress| {
             if at_fault { progress.record_wait(end.to_string()) } else { progress.record_break(end.to_string()) }
@@ -215,6 +241,10 @@ impl Publishers {
     /// It fails without a `problem` if it gave up its turn.
     async fn open_stream(&mut self, early: &[u8]) -> Result<(MovingStream<AnonymousStream>, bool), NoMoreSources> {
         loop {
+            if self.has_failed && self.turn.is_some() {
+                self.retry_turn = self.service.0.downloads.turns.retrying.clone().try_acquire_owned().ok();
+                self.turn.take_if(|_| self.retry_turn.is_some());
+            }
             let faster_paths = self.service.0.net.watch_faster_paths();
             self.finder.set_weak_anonymity(self.allows_weak());
             if !self.finder.has_next() {
@@ -225,7 +255,11 @@ impl Publishers {
             }
             match self.finder.connect(early).await {
                 Some((_, Ok((stream, is_sent)))) => {
-                    self.failures = 0;
+                    (self.failures, self.has_failed, self.retry_turn) = (0, false, None);
+                    self.turn = self.turn.take().or_else(|| self.turns.clone().try_acquire_owned().ok());
+                    if self.turn.is_none() {
+                        return Err(NoMoreSources { why: "other downloads come first".to_owned() });
+                    }
                     self.progress.send_modify(DownloadProgress::record_connected);
                     return Ok((MovingStream::new(stream, faster_paths), is_sent));
                 }
@@ -233,10 +267,10 @@ impl Publishers {
                 None => {}
             }
             let pause = PAUSE.after(self.failures);
-            self.failures = self.failures.saturating_add(1);
+            (self.failures, self.has_failed) = (self.failures.saturating_add(1), true);
             if pause == PAUSE.longest {
                 // Its publishers stay away, so another download may start.
-                self.turn = None;
+                (self.turn, self.retry_turn) = (None, None);
                 sleep(pause).await;
                 return Err(NoMoreSources { why: "its publishers are away".to_owned() });
             }
@@ -333,7 +367,7 @@ mod tests {
         let link = Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
         let download = DownloadRequest { timeout: WINDOW, ..DownloadRequest::new(link, dir.path().join("a")) };
         let (progress, mut seen) = watch::channel(progress_at(0, None));
-        let (service, turns) = (node.service().clone(), &node.service().0.download_turns);
+        let (service, turns) = (node.service().clone(), &node.service().0.downloads.turns.running);
         let mut publishers = Publishers::new(service, &download, watch::channel(true).1, progress, turns.clone());
         let others = turns.clone().acquire_many_owned(MAX_AT_ONCE as u32).await.unwrap();
         let end_others = async {
@@ -346,18 +380,16 @@ mod tests {
             .await
             .unwrap();
         assert_eq!(seen.borrow().transfer.reason, None);
-        // It keeps its turn when a stream breaks.
         publishers.report_end(&StreamEnd::Idle(WINDOW));
         publishers.wait_for_turn().await;
         assert_eq!(turns.available_permits(), MAX_AT_ONCE - 1);
-        // It gives its turn to others while its publishers stay away.
-        publishers.failures = u32::MAX;
+        // It gives its turn to others as soon as it looks for a publisher again.
         let others = timeout(Duration::from_secs(20), turns.clone().acquire_many_owned(MAX_AT_ONCE as u32));
         tokio::select! {
             opened = publishers.open() => panic!("it has ended: {:?}", opened.err()),
             others = others => drop(others.unwrap().unwrap()),
         }
-        assert!(!publishers.has_turn());
+        assert!(publishers.turn.is_none());
         publishers.wait_for_turn().await;
         drop(publishers);
         assert_eq!(turns.available_permits(), MAX_AT_ONCE);

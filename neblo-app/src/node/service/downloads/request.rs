@@ -5,7 +5,14 @@ use std::time::Duration;
 
 use neblo_behaviour::protocol::interface::Hit;
 
-use crate::codes::link::{Inside, Link};
+use crate::{
+    codes::{
+        follow::FollowKey,
+        link::{Inside, Kind, Link},
+    },
+    content::{Root, part_file, part_folder},
+    problem::Problem,
+};
 
 /// A download ends after this time without data, unless its user chose another time.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(180);
@@ -29,6 +36,8 @@ pub(super) struct DownloadRequest {
     pub(super) waits: bool,
     /// The rights that new files do not give, if they differ from the node's.
     pub(super) umask: Option<u32>,
+    /// The link that it follows. It then replaces only the files that it has written itself.
+    pub(super) follow: Option<FollowKey>,
 }
 
 impl DownloadRequest {
@@ -46,7 +55,24 @@ impl DownloadRequest {
             after_restart: false,
             waits: false,
             umask: None,
+            follow: None,
         }
+    }
+
+    /// Names its partial data. All versions of a followed link share theirs.
+    pub(super) fn part_id(&self) -> &Root {
+        self.follow.as_ref().unwrap_or(&self.link.root)
+    }
+
+    /// Whether its partial data is a folder.
+    pub(super) fn has_staging(&self) -> bool {
+        self.link.kind == Kind::Collection || self.follow.is_some()
+    }
+
+    /// Returns the path of its partial data. Blocks on the disk.
+    pub(super) fn find_part(&self) -> Result<PathBuf, Problem> {
+        let find = if self.has_staging() { part_folder } else { part_file };
+        find(&self.destination, self.part_id()).map_err(|error| Problem::usage(error.to_string()))
     }
 
     /// The publication that has the content.

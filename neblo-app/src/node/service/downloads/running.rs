@@ -7,19 +7,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::{OwnedMutexGuard, watch};
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    destination::{check_destination, part_of},
+    destination::check_destination,
+    follow::Followers,
     progress::DownloadProgress,
+    publishers::Turns,
     request::{DownloadRequest, TIMEOUT},
 };
 use crate::{
     api::{Transfer, TransferState},
-    codes::link::{Inside, Kind, Target},
-    node::service::Service,
+    codes::{
+        follow::FollowLink,
+        link::{Inside, Kind, Target},
+    },
+    node::service::{Service, path_locks::PathLocks},
     problem::{Code, Problem},
     store::{Download, DownloadState, NewDownload, Store, StoreError},
     tasks,
@@ -29,7 +34,7 @@ use crate::{
 const BLOCK: u64 = 4096;
 
 /// The reason why a download ended, if its user wanted that.
-const STOPPED: &str = "stopped by its user";
+pub(super) const STOPPED: &str = "stopped by its user";
 
 /// Time for a download to save its data when the node stops.
 const SAVE_WITHIN: Duration = Duration::from_secs(5);
@@ -38,8 +43,10 @@ const SAVE_WITHIN: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(in crate::node::service) struct Downloads {
     running: Mutex<BTreeMap<u64, Running>>,
-    /// One lock for each destination.
-    starting: Mutex<BTreeMap<PathBuf, Arc<tokio::sync::Mutex<()>>>>,
+    /// Held while a download starts, so that identical requests share one, and while the data of one is deleted.
+    pub(super) destinations: PathLocks,
+    pub(super) turns: Turns,
+    pub(super) followers: Followers,
 }
 
 /// A running download.
@@ -74,17 +81,6 @@ impl Downloads {
     pub(in crate::node::service) fn count_active(&self) -> usize {
         self.running().values().filter(|running| running.progress.borrow().ended.is_none()).count()
     }
-
-    /// Locks a destination. Held while a download starts, so that identical requests share one, and while the data of one is
-    /// deleted. Other destinations may be on other drives, which must not wait for this one.
-    pub(super) async fn lock(&self, destination: &Path) -> OwnedMutexGuard<()> {
-        let lock = {
-            let mut starting = self.starting.lock();
-            starting.retain(|_, lock| Arc::strong_count(lock) > 1);
-            starting.entry(destination.to_owned()).or_default().clone()
-        };
-        lock.lock_owned().await
-    }
 }
 
 impl Service {
@@ -93,7 +89,9 @@ impl Service {
     pub(in crate::node::service) async fn resume_downloads(&self) -> Result<(), Problem> {
         let all = self.store().run(|store| store.downloads()).await?;
         for saved in all.into_iter().filter(|it| it.state == DownloadState::Active) {
-            if let Some(download) = self.read_request(&saved).await? {
+            if !self.resume_following(&saved).await?
+                && let Some(download) = self.read_request(&saved).await?
+            {
                 self.spawn_download(saved.id, saved.present, saved.size, saved.overhead, download);
             }
         }
@@ -102,8 +100,9 @@ impl Service {
 
     pub(super) async fn read_request(&self, saved: &Download) -> Result<Option<DownloadRequest>, Problem> {
         let (Ok(Target::Link(link)), row) = (saved.target.parse(), saved.id) else { return Ok(None) };
-        let read = move |store: &Store| Ok((store.download_umask(row)?, store.download_inside(row)?));
-        let (umask, inside) = self.store().run(read).await?;
+        let read =
+            move |store: &Store| Ok((store.download_umask(row)?, store.download_inside(row)?, store.follow(row)?));
+        let (umask, inside, follow) = self.store().run(read).await?;
         Ok(Some(DownloadRequest {
             link,
             inside: inside.and_then(|inside| Inside::read(&inside)),
@@ -116,6 +115,7 @@ impl Service {
             after_restart: true,
             waits: true,
             umask,
+            follow: follow.and_then(|follow| follow.link.parse::<FollowLink>().ok()).map(|link| link.key),
         }))
     }
 
@@ -129,7 +129,7 @@ impl Service {
 
     /// Starts a download, or finds the running one. The caller keeps the result while it waits.
     pub(super) async fn start_download(&self, download: DownloadRequest) -> Result<Running, Problem> {
-        let _one_at_a_time = self.0.downloads.lock(&download.destination).await;
+        let _one_at_a_time = self.0.downloads.destinations.lock(&download.destination).await;
         let link = &download.link;
         let output = download.destination.display().to_string();
         let root = hex::encode(link.root);
@@ -163,7 +163,7 @@ impl Service {
         };
         let checked = download.clone();
         let checking = self.run_at(&download.destination, move || {
-            let part = part_of(&checked.destination, &checked.link)?;
+            let part = checked.find_part()?;
             check_destination(&checked, before)?;
             Ok(part)
         });
@@ -190,19 +190,15 @@ impl Service {
     }
 
     /// Runs a saved download in its own task. `done` bytes are known to be on disk. `size` is its total size, if known.
-    fn spawn_download(&self, row: i64, done: u64, size: u64, overhead: u64, download: DownloadRequest) -> Running {
-        let link = &download.link;
-        let transfer = Transfer {
-            id: to_id(row),
-            name: link.name.clone(),
-            root: hex::encode(link.root),
-            output: download.destination.display().to_string(),
-            state: TransferState::Searching,
-            done,
-            total: size,
-            reason: None,
-        };
-        let mut progress = DownloadProgress::new(transfer, download.known_hits.len());
+    pub(super) fn spawn_download(
+        &self,
+        row: i64,
+        done: u64,
+        size: u64,
+        overhead: u64,
+        download: DownloadRequest,
+    ) -> Running {
+        let mut progress = DownloadProgress::new(describe_start(row, done, size, &download), download.known_hits.len());
         progress.overhead = overhead;
         let (sender, progress) = watch::channel(progress);
         let cancel = self.0.stopping.child_token();
@@ -239,6 +235,8 @@ impl Service {
             self.save_download(move |store| store.set_download_present(row, done)).await;
         }
         match &ended {
+            // Its row stays active for the next version.
+            _ if self.0.downloads.followers.has(to_id(row)) => {}
             Some(Ok(_)) => {
                 if progress.borrow().absences > 0 {
                     tracing::info!(target: "neblo", "a download that waited for its publisher is complete; see `neblo transfers`");
@@ -295,6 +293,20 @@ impl Service {
         progress.send_modify(|progress| (progress.transfer.total, progress.overhead) = (total, overhead));
         self.save_download(move |store| store.set_download_size(id.cast_signed(), total, overhead)).await;
         Ok(())
+    }
+}
+
+/// Describes a download before its first step.
+pub(super) fn describe_start(row: i64, done: u64, total: u64, download: &DownloadRequest) -> Transfer {
+    Transfer {
+        id: to_id(row),
+        name: download.link.name.clone(),
+        root: hex::encode(download.link.root),
+        output: download.destination.display().to_string(),
+        state: TransferState::Searching,
+        done,
+        total,
+        reason: None,
     }
 }
 
@@ -357,7 +369,7 @@ mod tests {
         let destination = dir.path().join("a");
         let new = NewDownload {
             target: Target::Link(link.clone()),
-            part: part_of(&destination, &link).unwrap(),
+            part: DownloadRequest::new(link.clone(), destination.clone()).find_part().unwrap(),
             destination,
             size: link.len,
             overwrite: true,
@@ -386,7 +398,7 @@ mod tests {
         std::fs::create_dir(&destination).unwrap();
         let new = NewDownload {
             target: Target::Link(link.clone()),
-            part: part_of(&destination, &link).unwrap(),
+            part: DownloadRequest::new(link.clone(), destination.clone()).find_part().unwrap(),
             destination,
             // The size of its files. The link only has the size of their list.
             size: 5_000_000,
@@ -470,7 +482,7 @@ mod tests {
             .add_download(&NewDownload {
                 target: Target::Link(link.clone()),
                 destination: download.destination.clone(),
-                part: part_of(&download.destination, &link).unwrap(),
+                part: download.find_part().unwrap(),
                 size: link.len,
                 overwrite: false,
                 hidden: false,

@@ -1,6 +1,5 @@
 //! Lists, stops, resumes and forgets downloads.
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
@@ -9,11 +8,9 @@ use super::{destination::discard, drives::is_elsewhere, request::DownloadRequest
 use crate::{
     api::{ListedTransfer, Transfer, TransferState},
     codes::link::{Kind, Target},
-    content::{Root, list_parts},
     node::service::Service,
     problem::{Code, Problem},
     store::{Download, DownloadState, Store},
-    units::human,
 };
 
 /// Time for the node to notice that a command has disconnected.
@@ -30,21 +27,33 @@ impl Service {
     /// Like `transfers`, for the API.
     pub(crate) fn list_transfers(&self) -> Result<Vec<ListedTransfer>, Problem> {
         let all = self.store().downloads()?;
-        let running = self.0.downloads.running();
-        let transfers = all.iter().map(|download| ListedTransfer {
-            transfer: match running.get(&to_id(download.id)) {
-                Some(running) => running.progress.borrow().transfer.clone(),
-                None => describe_download(download),
-            },
-            collection: matches!(download.target.parse(), Ok(Target::Link(link)) if link.kind == Kind::Collection),
-        });
-        Ok(transfers.collect())
+        let list = |download: &Download| {
+            let (id, follow) = (to_id(download.id), self.store().follow(download.id)?);
+            let running = self.0.downloads.running().get(&id).map(|running| running.progress.borrow().transfer.clone());
+            let follower = self.0.downloads.followers.describe(id);
+            let transfer = running.unwrap_or_else(|| {
+                let mut saved = download.clone();
+                if let (Some(trouble), Some(follow)) = (&follower, &follow) {
+                    saved.state = if follow.fetched == Some(saved.root) { DownloadState::Done } else { saved.state };
+                    saved.error = trouble.clone();
+                }
+                describe_download(&saved)
+            });
+            Ok(ListedTransfer {
+                transfer,
+                collection: matches!(download.target.parse(), Ok(Target::Link(link)) if link.kind == Kind::Collection),
+                follow: follower.is_some(),
+                follow_link: follow.as_ref().map(|follow| follow.link.clone()),
+                note: follow.and_then(|follow| follow.note),
+            })
+        };
+        all.iter().map(list).collect()
     }
 
     /// Goes on with a download that was stopped or has failed.
     pub(crate) async fn resume_transfer(&self, id: u64) -> Result<(), Problem> {
         let saved = self.find_transfer(id).await?;
-        if saved.state == DownloadState::Done {
+        if self.resume_following(&saved).await? || saved.state == DownloadState::Done {
             return Ok(());
         }
         let download = self.read_request(&saved).await?.ok_or_else(|| explain_missing(id))?;
@@ -53,6 +62,7 @@ impl Service {
 
     /// Stops a download and keeps its data, unless a command waits for it. The caller must have disconnected from it.
     pub async fn stop_transfer(&self, id: u64) -> Result<Transfer, Problem> {
+        self.0.downloads.followers.stop(id).await;
         let since = Instant::now();
         let mut progress = loop {
             // Locked, so that no other command joins the download before it is cancelled.
@@ -76,31 +86,36 @@ impl Service {
         ended.map(|progress| progress.transfer.clone()).map_err(|_| explain_missing(id))
     }
 
-    /// Stops a download and deletes its data.
+    /// Stops a download and deletes its data. It ends following too, and leaves the last whole version.
     pub async fn cancel_transfer(&self, id: u64) -> Result<Transfer, Problem> {
         let find_running = || {
             let running = self.0.downloads.running();
             running.get(&id).filter(|it| it.progress.borrow().ended.is_none()).cloned()
         };
-        let destination = self.find_transfer(id).await?.destination;
+        let Download { id: row, destination, .. } = self.find_transfer(id).await?;
+        self.store().run(move |store| store.change_follow(row, |follow| follow.is_kept = false)).await?;
+        let was_followed = self.0.downloads.followers.stop(id).await;
         // A script may start it again at once. The new download waits until the old data is deleted.
         let _no_start = loop {
             if let Some(mut running) = find_running() {
                 running.cancel.cancel();
                 let _stopped = running.progress.wait_for(|progress| progress.ended.is_some()).await;
             }
-            let starting = self.0.downloads.lock(&destination).await;
+            let starting = self.0.downloads.destinations.lock(&destination).await;
             if find_running().is_none() {
                 break starting;
             }
         };
         // Read only now, because the download may have completed before it was cancelled.
         let download = self.find_transfer(id).await?;
+        if download.state == DownloadState::Done && was_followed {
+            return Ok(describe_download(&download));
+        }
         if download.state == DownloadState::Done {
             return Err(Problem::usage(format!("download {id} is complete already"))
                 .hint("delete the file if you do not want it"));
         }
-        let (row, stopped, before) = (download.id, download.clone(), self.find_place(id).await?);
+        let (stopped, before) = (download.clone(), self.find_place(id).await?);
         // Until this succeeds, the data counts towards the disk limit.
         let deleted = self.run_at(&destination, move || {
             let is_away = before.is_some_and(|before| is_elsewhere(&stopped.destination, &stopped.root, &before));
@@ -122,23 +137,6 @@ impl Service {
     pub(crate) async fn find_transfer(&self, id: u64) -> Result<Download, Problem> {
         let row = i64::try_from(id).map_err(|_| explain_missing(id))?;
         self.store().run(move |store| store.download(row)).await?.ok_or_else(|| explain_missing(id))
-    }
-
-    /// Describes the unfinished data of other content with the same destination. If a publisher has edited its file, the
-    /// old version may never be completed, and only the user can decide to delete it.
-    pub(super) async fn describe_other_versions(&self, root: Root, destination: &Path) -> Result<Vec<String>, Problem> {
-        let mut others = self.store().run(|store| store.downloads()).await?;
-        others.retain(|it| it.state == DownloadState::Failed && it.present > 0);
-        others.retain(|it| it.root != root && it.destination == destination);
-        let is_left = |download: &&Download| !list_parts(&download.destination, &download.root).is_empty();
-        let describe = |Download { id, present, .. }: &Download| {
-            let size = human(*present);
-            format!("download {id} left {size} of another version on disk; to delete it: neblo transfers --cancel {id}")
-        };
-        if others.is_empty() {
-            return Ok(Vec::new());
-        }
-        self.run_at(destination, move || Ok(others.iter().filter(is_left).map(describe).collect())).await
     }
 
     /// Removes one download from the list, or all without an `id`. Running ones and all files stay. Returns the removed ones.
@@ -191,8 +189,7 @@ mod tests {
     use crate::{
         codes::link::{Kind, Link},
         config::{Config, Limits},
-        content::{Content, MemoryContent, PartFile, Sink},
-        node::service::tests::{node, node_with},
+        node::service::tests::node_with,
         store::NewDownload,
         units::Cap,
     };
@@ -225,42 +222,5 @@ mod tests {
         let cancelled = service.cancel_transfer(to_id(id)).await.unwrap();
         assert_eq!((cancelled.state, cancelled.done, cancelled.total), (TransferState::Cancelled, 0, 900_000));
         assert_eq!(service.transfers().unwrap(), [cancelled]);
-    }
-
-    #[tokio::test]
-    async fn the_user_learns_about_unfinished_data_of_another_version() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let (service, store) = (node.service(), node.service().store());
-        let content = MemoryContent::new(vec![7; 2 << 20]);
-        let link = Link {
-            network: "neblo".into(),
-            root: content.root(),
-            len: content.len(),
-            name: "a".into(),
-            kind: Kind::File,
-        };
-        let file = PartFile::open(&dir.path().join("a"), link.root, link.len, false).unwrap();
-        let mut slice = Vec::new();
-        content.encode(0..1 << 20, &mut slice).unwrap();
-        file.write_slice(0..1 << 20, &slice).unwrap();
-        file.save().unwrap();
-        let new = NewDownload {
-            size: link.len,
-            target: Target::Link(link),
-            destination: file.destination().to_owned(),
-            part: file.part_path().to_owned(),
-            overwrite: false,
-            hidden: false,
-            allow_weak: false,
-        };
-        let id = store.add_download(&new).unwrap();
-        store.set_download_present(id, 1 << 20).unwrap();
-        store.set_download_state(id, DownloadState::Failed, None).unwrap();
-        let others = async |root| service.describe_other_versions(root, &new.destination).await.unwrap();
-        assert!(others([5; 32]).await[0].contains(&format!("--cancel {id}")));
-        assert!(others(content.root()).await.is_empty());
-        std::fs::remove_file(&new.part).unwrap();
-        assert!(others([5; 32]).await.is_empty());
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use futures::Stream;
 use tokio::sync::mpsc;
 
-use super::source::Source;
+use super::{scan::Scan, source::Source};
 use crate::{
     api::{DraftFile, Preview, PublishEvent},
     content::{Extras, KnownFiles},
@@ -56,13 +56,12 @@ impl Service {
         let (service, path) = (self.clone(), self.0.offers.copies.find_draft(draft)?);
         let _writes_hash_trees = self.0.offers.publishing.read().await;
         run_blocking(move || {
-            let (extras, outboards) = (Extras { hidden: false, secrets: false }, &service.0.offers.outboards);
-            let read =
-                Source::read(&path, extras, outboards, KnownFiles::new(), &mut |_, _| ControlFlow::Continue(()))?;
+            let (scan, outboards) = (Scan::take(&path, Extras::default())?, &service.0.offers.outboards);
+            let read = Source::read(&scan, outboards, KnownFiles::new(), &mut |_, _| ControlFlow::Continue(()))?;
             let files = if path.is_dir() { read.entries.len() } else { 1 };
             let report = read.check_traces(&path, &path.file_name().unwrap_or_default().to_string_lossy());
             let warnings = [read.warnings, report.warnings].concat();
-            Ok(Preview { files, size: read.size, warnings, traces: report.has_traces })
+            Ok(Preview { files, size: read.size, warnings, traces: report.sorts.any() })
         })
         .await
     }

@@ -10,14 +10,17 @@ use neblo_behaviour::swarm::OfferState;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::new_versions::Upkeep;
+use super::versions::Version;
 use crate::{
     api::{self, ListedPublication},
     codes::{
         follow::FollowLink,
         link::{Kind, to_short},
     },
-    node::service::{Service, place::is_empty_folder},
+    node::service::{
+        Service,
+        place::{Drive, is_empty_folder},
+    },
     problem::Problem,
     store::{Publication, PublicationState, Store},
     tasks,
@@ -42,10 +45,16 @@ pub(super) enum Look {
 
 impl Look {
     /// Looks at a source, without reading it. Blocks on the disk.
-    fn at(publication: &Publication) -> Self {
+    fn at(publication: &Publication, store: &Store) -> Self {
         let (path, metadata) = (&publication.path, &publication.metadata);
+        let lacks_drive = || {
+            let version = Version::read(store, publication.clone());
+            version.original.is_none() && version.compare_drive() == Drive::Missing
+        };
         match path.metadata() {
             Err(_) => Self::Missing,
+            // Other files may lie in the bare mount point.
+            Ok(_) if publication.state == PublicationState::SourceLost && lacks_drive() => Self::Missing,
             // The drive of this folder was removed.
             Ok(found) if found.is_dir() && metadata.size > 0 && is_empty_folder(path) => Self::Missing,
             Ok(found) if found.is_file() && found.len() != metadata.len => Self::Changed,
@@ -62,28 +71,29 @@ impl Service {
 
     /// Like `publications`, for a command.
     pub(crate) async fn list_publications(&self) -> Result<Vec<ListedPublication>, Problem> {
-        let read = |store: &Store| {
-            let all = store.publications()?;
-            let upkeep: Vec<_> = all.iter().map(|it| Upkeep::read(store, it.row)).collect();
-            Ok((all, upkeep))
+        let read = |store: &Store| Ok(store.publications()?.into_iter().map(|it| Version::read(store, it)).collect());
+        let all: Vec<Version> = self.store().run(read).await?;
+        let described = self.describe_publications(all.iter().map(|it| it.publication.clone()).collect()).await;
+        let list = |(publication, version): (api::Publication, Version)| {
+            let Version { publication: saved, upkeep, original, .. } = version;
+            let has_user_files = original.is_some() || !self.0.offers.copies.contains(&saved.path);
+            ListedPublication {
+                unlisted: saved.metadata.is_unlisted(),
+                share_link: match upkeep.signer {
+                    Some(signer) => {
+                        FollowLink { network: self.config().network.clone(), key: signer.key() }.to_string()
+                    }
+                    None => to_short(&publication.link),
+                },
+                drive_silent: publication.reason == Some(self.explain_silence(&saved.path)),
+                undecided: !upkeep.follow && !upkeep.declined && has_user_files,
+                original: original.map(|path| path.display().to_string()),
+                note: self.0.offers.obstacles.lock().get(&saved.row).cloned().or(upkeep.note),
+                publication,
+                follow: upkeep.follow,
+            }
         };
-        let (all, upkeep) = self.store().run(read).await?;
-        let unlisted: Vec<_> = all.iter().map(|it| it.metadata.is_unlisted()).collect();
-        let described = self.describe_publications(all).await.into_iter().zip(unlisted);
-        let list = |((publication, unlisted), upkeep): ((api::Publication, bool), Upkeep)| ListedPublication {
-            unlisted,
-            share_link: match upkeep.signer {
-                Some(signer) => FollowLink { network: self.config().network.clone(), key: signer.key() }.to_string(),
-                None => to_short(&publication.link),
-            },
-            drive_silent: publication.reason == Some(self.explain_silence(Path::new(&publication.path))),
-            undecided: !upkeep.follow
-                && !upkeep.declined
-                && !self.0.offers.copies.contains(Path::new(&publication.path)),
-            publication,
-            follow: upkeep.follow,
-        };
-        Ok(described.zip(upkeep).map(list).collect())
+        Ok(described.into_iter().zip(all).map(list).collect())
     }
 
     /// Describes publications. It looks at their sources, but does not wait for a drive that does not answer.
@@ -96,15 +106,17 @@ impl Service {
         // All looks fit, so no drive waits for another.
         let (sender, mut looks) = mpsc::channel(all.len().max(1));
         let all = Arc::new(all);
-        let looked_at = all.clone();
+        let (looked_at, store) = (all.clone(), self.store().clone());
         // Goes on after this method has returned, and finds out which drives do not answer.
         tasks::spawn(stream::iter(drives.into_values()).for_each_concurrent(AT_ONCE, move |(disk, places)| {
-            let (all, sender) = (looked_at.clone(), sender.clone());
+            let (all, sender, store) = (looked_at.clone(), sender.clone(), store.clone());
             async move {
                 let look = move || {
                     let publications = places.into_iter().filter_map(|place| Some((place, all.get(place)?)));
                     // Fails if the list is complete without it.
-                    publications.map(|(place, it)| sender.try_send((place, Look::at(it)))).all(|sent| sent.is_ok())
+                    publications
+                        .map(|(place, it)| sender.try_send((place, Look::at(it, &store))))
+                        .all(|sent| sent.is_ok())
                 };
                 let _silent = disk.run(look).await;
             }

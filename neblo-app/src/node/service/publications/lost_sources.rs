@@ -5,11 +5,11 @@ use std::fs;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use super::{new_versions::Upkeep, offers::read_place};
+use super::{upkeep::Upkeep, versions::Version};
 use crate::{
     codes::link::Kind,
     content::{Fingerprint, Outboards, Root, hash_file},
-    node::service::{Service, place::Place},
+    node::service::{Service, place::Place, run_blocking},
     problem::Problem,
     store::{Entry, Publication, PublicationRow, PublicationState},
     transfer::Status,
@@ -29,7 +29,11 @@ impl Service {
         self.0.offers.source_problems().insert(row, reason);
         self.0.offers.announcements.withdraw(row);
         self.0.offers.endings.end(row, status);
-        let saved = self.store().run(move |store| store.set_source_lost(row));
+        let service = self.clone();
+        let saved = run_blocking(move || {
+            service.store().publication(row)?.iter().for_each(|publication| service.save_withdrawal(publication));
+            Ok(service.store().set_source_lost(row)?)
+        });
         if let Err(error) = saved.await {
             tracing::warn!(target: "neblo", %error, "cannot save the state of a publication");
         }
@@ -66,7 +70,7 @@ impl Service {
         let earlier = self.store().run(move |store| {
             let mut earlier = store.publications_at(&path)?;
             let is_here = |it: &Publication| {
-                let before = read_place(store, it.row);
+                let before = Version::read(store, it.clone()).place;
                 // The earlier file may come back with its drive.
                 before.is_none_or(|before| place.as_ref().is_some_and(|place| place.is_same(&before)))
             };

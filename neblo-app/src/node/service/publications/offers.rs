@@ -8,25 +8,24 @@ use std::time::{Duration, SystemTime};
 use futures::{StreamExt, stream};
 use neblo_behaviour::swarm::OfferState;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::RwLock;
+use tokio::sync::{Notify, RwLock};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
     announcements::Announcements,
     copies::Copies,
     endings::Endings,
+    scan::Scan,
     source_check::{EditedFiles, SourceState, check_source},
+    versions::Version,
 };
 use crate::{
     content::Outboards,
     disks::DiskError,
-    node::service::{
-        Service, failure,
-        place::{Place, explain_lost},
-        run_blocking,
-    },
+    node::service::{Service, failure, path_locks::PathLocks, place::Drive, run_blocking},
     problem::Problem,
-    store::{Publication, PublicationRow, PublicationState, Store},
+    store::{Publication, PublicationRow, PublicationState},
+    tasks,
     transfer::Status,
 };
 
@@ -46,6 +45,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 pub(super) const MAX_CHECKS: usize = 4;
 /// The reason why a publication is not offered yet after a start.
 const RETURNS_LATER: &str = "it returns within two minutes, at a random time; this hides that it is yours";
+/// The reason why a publication is not offered while its drive is unmounted.
+pub(super) const DRIVE_MISSING: &str = "its drive is not there";
 
 /// The current publications.
 #[derive(Debug)]
@@ -55,7 +56,13 @@ pub(in crate::node::service) struct Offers {
     pub(super) edited: EditedFiles,
     /// Held by each task that publishes, because it writes hash trees before the row that uses them.
     pub(in crate::node::service) publishing: RwLock<()>,
+    /// Held while a version of the user's path is published.
+    pub(super) paths: PathLocks,
     pub(super) announcements: Announcements,
+    /// Wakes the task that withdraws rows.
+    pub(super) has_withdrawals: Notify,
+    /// Reasons why the node publishes no new version of a source.
+    pub(super) obstacles: Mutex<BTreeMap<PublicationRow, String>>,
     pub(super) endings: Endings,
     /// Reasons why a source cannot be served, or not fully.
     source_problems: Mutex<BTreeMap<PublicationRow, String>>,
@@ -81,7 +88,10 @@ impl Offers {
             copies: Copies::open(data_dir)?,
             edited: EditedFiles::default(),
             publishing: RwLock::default(),
+            paths: PathLocks::default(),
             announcements: Announcements::default(),
+            has_withdrawals: Notify::new(),
+            obstacles: Mutex::default(),
             endings: Endings::default(),
             source_problems: Mutex::default(),
             gone: Mutex::default(),
@@ -127,21 +137,14 @@ impl Offers {
     }
 }
 
-/// Returns the days since 1970. The network's clock is `ahead` seconds ahead of this one.
-fn find_day(now: SystemTime, ahead: i64) -> u32 {
-    let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    u32::try_from(since.as_secs().saturating_add_signed(ahead) / 86_400).unwrap_or(u32::MAX)
+/// Returns the seconds since 1970. The network's clock is `ahead` seconds ahead of this one.
+fn count_seconds(now: SystemTime, ahead: i64) -> u64 {
+    now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs().saturating_add_signed(ahead)
 }
 
 /// Chooses the pause after a check of all sources, which took this long.
 fn choose_pause(took: Duration) -> Duration {
     took.saturating_mul(PAUSE_FACTOR).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
-}
-
-/// Reads the saved place of a source. Earlier versions saved none.
-pub(super) fn read_place(store: &Store, row: PublicationRow) -> Option<Place> {
-    let place = store.publication_place(row).ok().flatten()?;
-    serde_json::from_str(&place).ok()
 }
 
 impl Service {
@@ -150,9 +153,14 @@ impl Service {
         (self.today() / LIFETIME_DAYS).saturating_add(2).saturating_mul(LIFETIME_DAYS)
     }
 
-    /// Returns today in days since 1970, by the network's clock. This computer's may be wrong by months.
+    /// Returns the seconds since 1970, by the network's clock. This computer's may be wrong by months.
+    pub(super) fn now(&self) -> u64 {
+        count_seconds(SystemTime::now(), self.handle().clock_ahead())
+    }
+
+    /// Returns today in days since 1970, by the same clock.
     pub(in crate::node::service) fn today(&self) -> u32 {
-        find_day(SystemTime::now(), self.handle().clock_ahead())
+        u32::try_from(self.now() / 86_400).unwrap_or(u32::MAX)
     }
 
     /// Withdraws a publication, deletes it from the database, ends its streams, and deletes the files that only this one needed.
@@ -160,11 +168,13 @@ impl Service {
         self.0.offers.announcements.withdraw(row);
         self.0.offers.source_problems().remove(&row);
         self.0.offers.gone().remove(&row);
+        self.0.offers.obstacles.lock().remove(&row);
         let service = self.clone();
         let had_copy = run_blocking(move || {
             let (store, offers) = (service.store(), &service.0.offers);
             let publication = store.publication(row)?;
             let mut roots = store.roots_of(row)?;
+            publication.iter().for_each(|publication| service.save_withdrawal(publication));
             store.remove_publication(row)?;
             // A check of the sources may have offered it again before its row was gone.
             offers.announcements.withdraw(row);
@@ -223,8 +233,11 @@ impl Service {
 
     /// Announces, checks and renews publications until the node stops.
     pub(in crate::node::service) async fn keep_offering(self) {
-        let returning = self.hold_back_lost_rows(self.read_publications().await).await;
-        tokio::join!(self.return_rows(returning), self.keep_checking());
+        let offering = async {
+            let returning = self.hold_back_lost_rows(self.read_publications().await).await;
+            tokio::join!(self.return_rows(returning), self.keep_checking());
+        };
+        tokio::join!(offering, self.keep_withdrawing());
     }
 
     async fn keep_checking(&self) {
@@ -278,16 +291,20 @@ impl Service {
     /// Checks the source of a publication. Then withdraws, announces or renews it as needed.
     pub(super) async fn maintain(&self, publication: Publication) {
         let row = publication.row;
-        let (service, checked) = (self.clone(), publication.clone());
+        let stored = publication.clone();
+        let Ok(version) = self.store().run(move |store| Ok(Version::read(store, stored))).await else { return };
+        let (service, checked, is_followed) = (self.clone(), version.clone(), version.upkeep.follow);
         let disk = self.0.disks.find(&publication.path);
         let check = disk.run(move || {
             let offers = &service.0.offers;
             let started = Instant::now();
-            let state = check_source(&checked, service.store(), &offers.outboards, &offers.edited);
+            let state = check_source(&checked.publication, service.store(), &offers.outboards, &offers.edited);
             let state = state.map(|state| match state {
-                SourceState::Lost { reason, gone } => {
-                    let away = explain_lost(&checked.path, read_place(service.store(), checked.row).as_ref());
-                    SourceState::Lost { reason: away.unwrap_or(reason), gone }
+                // Files in the bare mount point may have the names of published ones.
+                SourceState::Lost { .. } | SourceState::PartlyLost(_)
+                    if checked.original.is_none() && checked.compare_drive() == Drive::Missing =>
+                {
+                    SourceState::Lost { reason: DRIVE_MISSING.to_owned(), gone: Some(checked.publication.path) }
                 }
                 state => state,
             });
@@ -305,14 +322,16 @@ impl Service {
             Err(error) => (Err(error.into()), Status::Unavailable),
         };
         if status == Status::SourceLost
+            && is_followed
             && let Ok(state) = &checked
-            && let Some(took) = self.publish_new_version(&publication, *state != SourceState::Same).await
+            && let Some(took) = self.publish_new_version(&version, *state != SourceState::Same).await
         {
             let took = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
             self.0.offers.check_micros.fetch_add(took, Ordering::Relaxed);
             return;
         }
         let partly = match checked {
+            Ok(SourceState::Same) if version.original.is_some() && !is_followed => self.check_original(version).await,
             Ok(SourceState::Same) => None,
             Ok(SourceState::PartlyLost(reason)) => Some(reason),
             Ok(SourceState::Lost { reason, gone }) => {
@@ -321,7 +340,7 @@ impl Service {
                     self.0.offers.gone().insert(row, gone);
                 }
                 if publication.state == PublicationState::Published {
-                    if self.withdraw_lost(row, reason, status).await && !(has_changed && self.is_followed(row).await) {
+                    if self.withdraw_lost(row, reason, status).await && !(has_changed && is_followed) {
                         let count = if has_changed { &self.0.offers.newly_changed } else { &self.0.offers.newly_lost };
                         count.fetch_add(1, Ordering::Relaxed);
                     }
@@ -346,13 +365,30 @@ impl Service {
         match partly {
             Some(reason) => {
                 let is_new = self.0.offers.source_problems().insert(row, reason).is_none();
-                if is_new && !self.is_followed(row).await {
+                if is_new && !is_followed {
                     self.0.offers.newly_changed.fetch_add(1, Ordering::Relaxed);
                 }
             }
             None => drop(self.0.offers.source_problems().remove(&row)),
         }
         self.offer_if_due(publication).await;
+    }
+
+    /// Looks at the original of a cleaned copy. Returns a reason if it has changed. Without an original, the copy stays shared.
+    async fn check_original(&self, version: Version) -> Option<String> {
+        let (row, path) = (version.publication.row, version.source_path().to_owned());
+        let looking = self.run_at(&path, move || {
+            let scan = Scan::take(version.source_path(), version.upkeep.extras()).ok();
+            let scan = scan.filter(|_| version.compare_drive() != Drive::Missing);
+            Ok(scan.map(|scan| Some(scan.digest()) != version.upkeep.digest))
+        });
+        let has_changed = looking.await.ok()?;
+        let mut obstacles = self.0.offers.obstacles.lock();
+        match has_changed {
+            Some(_) => obstacles.remove(&row),
+            None => obstacles.insert(row, "its original is not there; the cleaned copy stays shared".to_owned()),
+        };
+        has_changed?.then(|| "its original has changed; publish it again to offer it as it is now".to_owned())
     }
 
     /// Offers a publication if it has no offer, or expires soon.
@@ -371,6 +407,8 @@ impl Service {
         }
         let (stored_key, stored_day) = (publication.secret_key, publication.expiry_day);
         if old {
+            let (service, expiring) = (self.clone(), publication.clone());
+            let _saved = tasks::spawn_blocking(move || service.save_withdrawal(&expiring)).await;
             publication.secret_key = rand::random();
             publication.expiry_day = self.choose_last_day();
         }
@@ -408,7 +446,11 @@ impl Service {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{content::hash_file, metadata::Metadata, node::service::tests::node};
+    use crate::{
+        content::hash_file,
+        metadata::Metadata,
+        node::service::{place::Place, tests::node},
+    };
     use std::{fs, ops::ControlFlow};
 
     /// Writes a file and saves its publication.
@@ -482,8 +524,8 @@ mod tests {
     fn a_wrong_clock_does_not_change_the_day() {
         let day = Duration::from_secs(86_400);
         let (right, late) = (SystemTime::UNIX_EPOCH + 20_000 * day, SystemTime::UNIX_EPOCH + 3 * day);
-        assert_eq!((find_day(right, 0), find_day(late, 19_997 * 86_400)), (20_000, 20_000));
-        assert_eq!(find_day(right, i64::MIN), 0);
+        assert_eq!([count_seconds(right, 0), count_seconds(late, 19_997 * 86_400)], [20_000 * 86_400; 2]);
+        assert_eq!(count_seconds(right, i64::MIN), 0);
     }
 
     #[test]

@@ -10,61 +10,82 @@ use parking_lot::Mutex;
 use tokio::sync::{RwLockReadGuard, mpsc};
 
 use super::{
+    cleaned::CleanedCopy,
     listing::Look,
-    new_versions::Upkeep,
-    source::{Source, check_place, look_at, write_copy_command},
+    new_versions::{describe_busy, withhold_traces},
+    scan::{Scan, look_at},
+    source::{Source, check_place, write_copy_command},
+    upkeep::Upkeep,
+    versions::{Version, Versions, explain_unpublished},
 };
 use crate::{
-    api::{self, CommandPublishRequest, ExtendedPublishRequest, FileId, PublishEvent, UnpublishRequest, Unpublished},
+    api::{self, ExtendedPublishRequest, FileId, PublishEvent, PublishOptions, UnpublishRequest, Unpublished},
     codes::link::Target,
     content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root, is_partial},
     metadata::Metadata,
-    node::service::{Service, failure, place::Place},
+    node::service::{Service, failure, place::Place, run_blocking},
     problem::{Code, Problem},
-    store::{Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
+    store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
+    traces::Sorts,
 };
 
 /// Default name for standard input.
 const UNNAMED: &str = "stdin";
 
+/// A request that has passed all checks.
+#[derive(Debug)]
+struct Job {
+    path: PathBuf,
+    /// The same without symbolic links. `None` for data that the node has received.
+    real_path: Option<PathBuf>,
+    options: PublishOptions,
+    /// Still without root and lengths.
+    metadata: Metadata,
+    earlier: Versions,
+}
+
+impl Job {
+    /// Publishes data that the node has received. It has no earlier versions.
+    fn for_copy(path: PathBuf, options: PublishOptions, metadata: Metadata) -> Self {
+        Self { path, real_path: None, options, metadata, earlier: Versions::default() }
+    }
+}
+
 /// A source that was read, before it is announced.
 #[derive(Debug)]
 struct Prepared {
-    publication: Publication,
-    /// Identifies its folder.
-    place: Option<String>,
-    upkeep: Upkeep,
+    version: Version,
     source: Source,
 }
 
 impl Service {
-    /// Publishes a file or folder. [`PublishEvent`] lists the events. If the reader disconnects, it publishes nothing,
-    /// because nobody would get the link.
-    pub async fn publish(
+    /// Publishes a file or folder. Every new version takes this way too.
+    pub(crate) async fn publish_with(
         &self,
-        request: impl Into<ExtendedPublishRequest>,
+        mut options: PublishOptions,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), Problem> {
-        self.publish_for_command(request.into().into(), events).await
-    }
-
-    /// Like `publish`, for a command, which may want more.
-    pub(crate) async fn publish_for_command(
-        &self,
-        mut request: CommandPublishRequest,
-        events: mpsc::Sender<PublishEvent>,
-    ) -> Result<(), Problem> {
-        if request.again {
-            request = self.repeat(request).await?;
-        }
-        let unchecked = request.request.clone();
+        let path = PathBuf::from(&options.path);
+        let (service, at) = (self.clone(), path.clone());
+        let real_path = self.run_at(&path, move || Ok(at.canonicalize().unwrap_or(at))).await?;
+        let _one_version_at_a_time = self.0.offers.paths.lock(&real_path).await;
         // Checked before the file is read, which may take long.
-        let path = PathBuf::from(&unchecked.request.path);
-        let (metadata, checked) = self.run_at(&path, move || create_metadata(unchecked)).await?;
-        request.request.file = Some(checked);
-        self.prepare_to_publish(request.request.request.allow_weak, &events).await?;
+        let checking = self.run_at(&real_path, {
+            let (path, real_path) = (path.clone(), real_path.clone());
+            move || {
+                let earlier = Versions::read(service.store(), &path, &real_path)?;
+                let kept = earlier.apply_choices(&mut options)?;
+                earlier.find_last(&options).map_or(Ok(()), |last| last.check_drive(&options))?;
+                let (metadata, file) = create_metadata(&options)?;
+                options.file = Some(file);
+                Ok((Job { path, real_path: Some(real_path), options, metadata, earlier }, kept))
+            }
+        });
+        let (job, kept) = checking.await?;
+        self.prepare_to_publish(job.options.allow_weak, &events).await?;
+        warn(&events, kept).await;
         let publishing = self.0.offers.publishing.read().await;
-        self.publish_source(path, request, metadata, events, publishing).await
+        self.publish_source(job, events, publishing).await
     }
 
     /// Publishes bytes that are in no file, such as a command's output. The node keeps a copy.
@@ -78,13 +99,13 @@ impl Service {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
-        let request = ExtendedPublishRequest { file: None, ..request.into() };
-        let name = request.request.name.clone().unwrap_or_else(|| UNNAMED.to_owned());
-        let metadata = add_tags(Metadata::file(name, Root::default(), MAX_CONTENT_LEN), request.request.tags.clone())?;
-        self.prepare_to_publish(request.request.allow_weak, &events).await?;
+        let options = PublishOptions { file: None, ..request.into().into() };
+        let name = options.name.clone().unwrap_or_else(|| UNNAMED.to_owned());
+        let metadata = add_tags(Metadata::file(name, Root::default(), MAX_CONTENT_LEN), options.tags.clone())?;
+        self.prepare_to_publish(options.allow_weak, &events).await?;
         let publishing = self.0.offers.publishing.read().await;
         let path = self.0.offers.copies.save(bytes).await?;
-        self.publish_source(path, request.into(), metadata, events, publishing).await?;
+        self.publish_source(Job::for_copy(path, options, metadata), events, publishing).await?;
         // The node may have had a copy of these bytes.
         self.remove_unused().await;
         Ok(())
@@ -95,107 +116,130 @@ impl Service {
         let metadata = describe_unread(choose_name(&path)?, path.is_dir());
         self.prepare_to_publish(false, &events).await?;
         let publishing = self.0.offers.publishing.read().await;
-        self.publish_source(path, CommandPublishRequest::default(), metadata, events, publishing).await
+        self.publish_source(Job::for_copy(path, PublishOptions::default(), metadata), events, publishing).await
     }
 
     async fn prepare_to_publish(&self, allow_weak: bool, events: &mpsc::Sender<PublishEvent>) -> Result<(), Problem> {
         self.check_nodes("publish", allow_weak).await?;
-        if let Some(message) = self.check_anonymity().await? {
-            let _reader_gone = events.send(PublishEvent::Warning { message }).await;
-        }
+        warn(events, self.check_anonymity().await?).await;
         Ok(())
     }
 
-    /// Reads and announces `path`. `publishing` protects the files that it needs from [`Service::remove_unused`].
+    /// Reads and announces a source. `publishing` protects the files that it needs from [`Service::remove_unused`].
     async fn publish_source(
         &self,
-        path: PathBuf,
-        request: CommandPublishRequest,
-        metadata: Metadata,
+        job: Job,
         events: mpsc::Sender<PublishEvent>,
         publishing: RwLockReadGuard<'_, ()>,
     ) -> Result<(), Problem> {
-        let (again, clean) = (request.again, request.clean);
-        let published = self.try_publish(path, request, metadata, &events).await;
+        let (earlier, again) = (job.earlier.clone(), job.options.again);
+        let published = self.try_publish(job, &events).await;
         drop(publishing);
-        match &published {
-            Ok(publication) => {
-                self.forget_earlier(publication).await;
-                self.take_back_earlier(publication, again).await;
-                if clean {
-                    // The node may have had the same copy.
-                    self.remove_unused().await;
-                }
+        let version = match published {
+            Ok(Some(version)) => version,
+            Ok(None) => return Ok(()),
+            Err(problem) => {
+                self.remove_unused().await;
+                return Err(problem);
             }
-            Err(_) => self.remove_unused().await,
-        }
+        };
+        self.forget_earlier(&version.publication).await;
+        self.take_back(&earlier, &version, again, &events).await?;
         // A leader has just had it, even if its path has broken since.
         let state = api::PublicationState::Offered;
-        let described = api::Publication { state, ..self.describe_publication(&published?, &Look::Same) };
+        let described = api::Publication { state, ..self.describe_publication(&version.publication, &Look::Same) };
         let _reader_gone = events.send(PublishEvent::Published(described)).await;
         Ok(())
     }
 
-    async fn try_publish(
+    /// Takes back the versions that `now` replaces. If it hides its dates, the remaining ones do too.
+    async fn take_back(
         &self,
-        path: PathBuf,
-        mut request: CommandPublishRequest,
-        metadata: Metadata,
+        earlier: &Versions,
+        now: &Version,
+        again: bool,
         events: &mpsc::Sender<PublishEvent>,
-    ) -> Result<Publication, Problem> {
-        let path = self.clean_source(path, &mut request, &metadata.name, events).await?;
-        let (service, sender, again) = (self.clone(), events.clone(), request.again);
-        let at = path.clone();
-        let reading = self.run_at(&at, move || service.read_source(path, &request, metadata, &sender));
-        let Prepared { mut publication, place, upkeep, source } = reading.await?;
-        for message in source.warnings {
-            let _reader_gone = events.send(PublishEvent::Warning { message }).await;
+    ) -> Result<(), Problem> {
+        for (before, warning) in earlier.list_replaced(now, again) {
+            self.forget(before.publication.row).await?;
+            warn(events, warning).await;
         }
+        for before in earlier.iter().filter(|it| now.upkeep.no_dates && !it.upkeep.no_dates) {
+            let row = before.publication.row;
+            self.store()
+                .run(move |store| Upkeep { no_dates: true, ..Upkeep::read(store, row) }.save(store, row))
+                .await?;
+        }
+        if now.original.is_some() || earlier.iter().any(|it| it.original.is_some()) {
+            // The same content may have had another copy.
+            self.remove_unused().await;
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if the node looked for a new version by itself, and the content is the same.
+    async fn try_publish(&self, job: Job, events: &mpsc::Sender<PublishEvent>) -> Result<Option<Version>, Problem> {
+        let (again, real_path) = (job.options.again, job.real_path.clone());
+        let last = job.earlier.named(&job.metadata.name).next_back().cloned();
+        let highest = match last.as_ref().and_then(|last| last.upkeep.signer.as_ref()) {
+            Some(signer) => self.find_highest_number(&signer.key()).await,
+            None => 0,
+        };
+        let (service, sender, at) = (self.clone(), events.clone(), job.path.clone());
+        let reading = self.run_at(&at, move || service.read_source(job, highest, &sender));
+        let Some(Prepared { mut version, source }) = reading.await? else { return Ok(None) };
+        warn(events, source.warnings).await;
         let _reader_gone = events.send(PublishEvent::Announcing).await;
         let nobody_waits = || Problem::new(Code::Interrupted, "nobody waits for the link any more");
         let cannot = |failure| self.find_cause("publish", failure::explain("publish", &failure));
         // Each early return drops the offer, which withdraws it.
-        let rows = self.offer(&publication, &source.entries).map_err(cannot)?;
+        let rows = self.offer(&version.publication, &source.entries).map_err(cannot)?;
         if !rows.lists.is_empty() && rows.listed_files < source.entries.len() {
-            let message = format!("searches find only the first {} files of this folder by name", rows.listed_files);
-            let _reader_gone = events.send(PublishEvent::Warning { message }).await;
+            warn(events, [format!("searches find only the first {} files of this folder by name", rows.listed_files)])
+                .await;
         }
         tokio::select! {
             biased;
             () = events.closed() => return Err(nobody_waits()),
             held = rows.offer.wait_until_held(Duration::ZERO) => held.map_err(cannot)?,
         }
-        let now = publication.clone();
-        // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
-        let save = move |store: &Store| {
-            let is_same = |it: &Publication| it.metadata.name == now.metadata.name;
-            if again && !store.publications_at(&now.path)?.iter().any(is_same) {
-                return Ok(None);
-            }
-            let saved = save_publication(store, now, &source.entries)?;
-            place.map_or(Ok(()), |place| store.set_publication_place(saved.0, &place))?;
-            store.set_attributes(saved.0, &source.attributes)?;
-            upkeep.save(store, saved.0)?;
-            Ok(Some(saved))
+        let details = Details {
+            original: version.original.clone(),
+            real_path,
+            place: version.place.as_ref().and_then(|place| serde_json::to_string(place).ok()),
+            upkeep: Some(version.upkeep.encode()),
+            attributes: Some(source.attributes),
+            change_times: Some(source.change_times),
         };
-        let unpublished = || Problem::new(Code::NotFound, "it was unpublished while the node read it");
-        let (row, earlier) = self.store().run(save).await?.ok_or_else(unpublished)?;
-        publication.row = row;
+        let (service, now) = (self.clone(), version.publication.clone());
+        // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
+        let saving = run_blocking(move || {
+            let store = service.store();
+            if let Some(last) = last.filter(|_| again)
+                && store.publication(last.publication.row)?.is_none()
+            {
+                return Err(Problem::new(Code::NotFound, "it was unpublished while the node read it"));
+            }
+            // The one with the same name loses its key.
+            let same = store.publications_of(&now.metadata.root)?;
+            same.iter().filter(|it| it.metadata.name == now.metadata.name).for_each(|it| service.save_withdrawal(it));
+            Ok(save_publication(store, now, &source.entries, &details)?)
+        });
+        let (row, earlier) = saving.await?;
+        version.publication.row = row;
         let id = rows.offer.id();
         self.0.offers.announcements.add(row, rows);
         self.0.offers.announcements.withdraw_some(row, |other| *other != id);
         self.0.offers.source_problems().remove(&row);
-        let is_file = |path: &Path| !self.0.offers.copies.contains(path);
-        let is_moved = |earlier: &Publication| {
-            earlier.path != publication.path && is_file(&earlier.path) && is_file(&publication.path)
-        };
-        if let Some(earlier) = earlier.filter(is_moved) {
-            let (before, now) = (earlier.path.display(), publication.path.display());
+        self.0.offers.obstacles.lock().remove(&row);
+        let (path, is_file) = (&version.publication.path, |path: &Path| !self.0.offers.copies.contains(path));
+        if let Some(earlier) = earlier.filter(|it| it.path != *path && is_file(&it.path) && is_file(path)) {
+            let (before, now) = (earlier.path.display(), path.display());
             let message =
                 format!("you published the same content from {before} before; the node now reads it from {now}");
-            let _reader_gone = events.send(PublishEvent::Warning { message }).await;
+            warn(events, [message]).await;
         }
-        Ok(publication)
+        Ok(Some(version))
     }
 
     /// Unpublishes content under all names that match the target.
@@ -205,8 +249,7 @@ impl Service {
         let same = self.store().run(move |store| store.publications_of(&root)).await?;
         let chosen = choose_matching(same, &target);
         if chosen.is_empty() {
-            return Err(Problem::new(Code::NotFound, "this node does not publish that")
-                .hint("`neblo list` shows what it publishes"));
+            return Err(explain_unpublished());
         }
         let unpublished = self.describe_publications(chosen.clone()).await;
         for Publication { row, .. } in chosen {
@@ -215,56 +258,115 @@ impl Service {
         Ok(Unpublished { unpublished })
     }
 
-    /// Reads the source. Blocks on the disk.
+    /// Reads the source. `highest` is the highest number that the catalogue has for its versions. Blocks on the disk.
     fn read_source(
         &self,
-        path: PathBuf,
-        request: &CommandPublishRequest,
-        metadata: Metadata,
+        job: Job,
+        highest: u64,
         events: &mpsc::Sender<PublishEvent>,
-    ) -> Result<Prepared, Problem> {
-        let (asked, request) = (request, &request.request);
-        let extras = Extras { hidden: request.hidden, secrets: request.secrets };
-        let known = if asked.again { self.list_known_files(&path)? } else { KnownFiles::new() };
-        let mut source = Source::read(&path, extras, &self.0.offers.outboards, known, &mut |done, total| {
+    ) -> Result<Option<Prepared>, Problem> {
+        let Job { path, options, metadata, earlier, .. } = &job;
+        let last = earlier.named(&metadata.name).next_back();
+        let mut scan = Scan::take(path, Extras { hidden: options.hidden, secrets: options.secrets })?;
+        let mut notes = Vec::from_iter(options.is_automatic.then(|| describe_busy(&scan.leave_out_busy())).flatten());
+        let digest = Some(scan.digest());
+        if options.clean && !scan.is_empty() {
+            let copy = self.choose_cleaned_copy(&job);
+            notes.extend(copy.update(&scan, || events.is_closed())?);
+            check_file(options, FileId::of(path).ok())?;
+            scan = Scan::take(&copy.path, scan.extras)?;
+        }
+        let known = last.filter(|_| options.again).map(|last| self.list_known_files(&last.publication, &scan));
+        let known = known.transpose()?.unwrap_or_default();
+        if let Some(last) = last.filter(|_| options.is_automatic && !options.clean) {
+            notes.extend(withhold_traces(&mut scan, &known, last.upkeep.withheld));
+        }
+        if scan.is_empty() && !notes.is_empty() {
+            return Err(Problem::failed(notes.join("; ")));
+        }
+        let mut source = Source::read(&scan, &self.0.offers.outboards, known, &mut |done, total| {
             match events.try_send(PublishEvent::Hashing { done, total }) {
                 // The command is gone, so nobody would get the link.
                 Err(mpsc::error::TrySendError::Closed(_)) => ControlFlow::Break(()),
                 _ => ControlFlow::Continue(()),
             }
         })?;
-        if request.file.is_some_and(|checked| checked != source.file) {
-            return Err(Problem::failed(format!(
-                "another file took the place of {} while the node read it",
-                path.display()
-            ))
-            .hint("check who can write to its folder, then publish it again"));
+        let mut warned = Sorts::default();
+        if !options.clean {
+            check_file(options, Some(source.file))?;
+            if !options.is_automatic {
+                let report = source.check_traces(path, &metadata.name);
+                source.warnings.extend(report.warnings);
+                warned = report.sorts;
+            }
         }
-        // Nobody would read a warning about a version that the node publishes by itself.
-        if !(asked.again && asked.follow) {
-            source.warnings.extend(source.check_traces(&path, &metadata.name).warnings);
+        let note = (options.is_automatic && !notes.is_empty()).then(|| notes.join("; "));
+        source.warnings.extend(notes);
+        if let Some(Version { publication, upkeep, .. }) = last.filter(|_| options.is_automatic)
+            && earlier.named(&metadata.name).all(|it| it.publication.metadata.root == source.root)
+            && upkeep.signer.as_ref().is_some_and(|signer| signer.number >= highest)
+        {
+            Upkeep { digest, note, ..upkeep.clone() }.save(self.store(), publication.row)?;
+            return Ok(None);
         }
-        let (path, fingerprint) = match self.find_copy(&path, &source.root)? {
-            Some(copy) => (copy.path, copy.fingerprint),
-            None => (path, source.fingerprint),
-        };
-        let place = Place::of_source(&path).ok().and_then(|place| serde_json::to_string(&place).ok());
-        let mut metadata = Metadata { root: source.root, len: source.len, size: source.size, ..metadata };
-        let mut upkeep = Upkeep::begin(asked, self.store(), &path, &metadata)?;
-        upkeep.add_tags(&mut metadata, self.today())?;
+        let same_copy = if options.clean { None } else { self.find_copy(path, &source.root)? };
+        let (read_from, fingerprint) =
+            same_copy.map_or((scan.path, source.fingerprint), |it| (it.path, it.fingerprint));
+        let mut metadata = Metadata { root: source.root, len: source.len, size: source.size, ..metadata.clone() };
+        let mut upkeep = Upkeep { digest, note, ..earlier.begin_upkeep(options, &metadata, warned) };
+        upkeep.signer.iter_mut().for_each(|signer| signer.number = signer.number.max(highest));
+        upkeep.add_tags(&mut metadata, self.now())?;
+        let original = options.clean.then(|| path.clone());
+        let place = Place::of_source(original.as_ref().unwrap_or(&read_from)).ok();
         let publication = Publication {
             row: 0,
             metadata,
-            path,
+            path: read_from,
             copy: None,
             fingerprint,
             secret_key: rand::random(),
             expiry_day: self.choose_last_day(),
             created: 0,
             state: PublicationState::Published,
-            allow_weak: request.request.allow_weak,
+            allow_weak: options.allow_weak,
         };
-        Ok(Prepared { publication, place, upkeep, source })
+        Ok(Some(Prepared { version: Version { publication, upkeep, original, place }, source }))
+    }
+
+    /// Returns the cleaned copy of an earlier version, or else a new one.
+    fn choose_cleaned_copy(&self, Job { path, real_path, earlier, .. }: &Job) -> CleanedCopy {
+        let copies = &self.0.offers.copies;
+        let is_copy = |it: &&Version| it.original.is_some() && copies.contains(&it.publication.path);
+        earlier.iter().rev().filter(is_copy).find_map(|it| CleanedCopy::find(&it.publication.path)).unwrap_or_else(
+            || {
+                // Secrets and lock files are known by their real names.
+                let name = real_path
+                    .as_ref()
+                    .unwrap_or(path)
+                    .file_name()
+                    .map_or(UNNAMED.into(), |name| name.to_string_lossy());
+                CleanedCopy::new(&copies.choose_path(&name))
+            },
+        )
+    }
+
+    /// Lists the files of the last version that have not changed since. Only the others are read for the next.
+    fn list_known_files(&self, last: &Publication, scan: &Scan) -> Result<KnownFiles, StoreError> {
+        let mut times = self.store().change_times(last.row)?.into_iter();
+        let mut entries = self.store().entries(last.row)?;
+        if scan.folder.is_none() {
+            let (path, root, fingerprint) = (last.path.clone(), last.metadata.root, last.fingerprint);
+            entries = vec![Entry { name: String::new(), path, root, fingerprint }];
+        }
+        entries.retain(|it| {
+            let before = times.next();
+            scan.find_stamp(&it.name).is_some_and(|now| {
+                now.fingerprint() == it.fingerprint
+                    && before.is_none_or(|before| before == now.ctime_ns)
+                    && !self.0.offers.edited.is(&it.path, &it.root, now)
+            })
+        });
+        Ok(entries.into_iter().map(|it| (it.path, (it.root, it.fingerprint))).collect())
     }
 
     /// If `path` is a new copy of standard input, finds a publication with an older copy of the same bytes. Requesters
@@ -274,9 +376,26 @@ impl Service {
         if !copies.contains(path) || path.is_dir() {
             return Ok(None);
         }
+        // A cleaned copy changes with its original.
+        let stays = |it: &Publication| matches!(self.store().publication_original(it.row), Ok(None));
         let same = self.store().publications_of(root)?;
-        Ok(same.into_iter().find(|it| copies.contains(&it.path) && it.path.exists()))
+        Ok(same.into_iter().find(|it| copies.contains(&it.path) && it.path.exists() && stays(it)))
     }
+}
+
+async fn warn(events: &mpsc::Sender<PublishEvent>, messages: impl IntoIterator<Item = String>) {
+    for message in messages {
+        let _reader_gone = events.send(PublishEvent::Warning { message }).await;
+    }
+}
+
+/// Fails if the node has `read` another file than the one that it has checked.
+fn check_file(options: &PublishOptions, read: Option<FileId>) -> Result<(), Problem> {
+    if options.file.is_none() || options.file == read {
+        return Ok(());
+    }
+    Err(Problem::failed(format!("another file took the place of {} while the node read it", options.path))
+        .hint("check who can write to its folder, then publish it again"))
 }
 
 /// Selects among the publications of one content. If the name in the link is published, only that one is selected.
@@ -294,6 +413,7 @@ pub(super) fn save_publication(
     store: &Store,
     mut now: Publication,
     entries: &[Entry],
+    details: &Details,
 ) -> Result<(PublicationRow, Option<Publication>), StoreError> {
     // Two commands may publish the same file at once.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
@@ -303,15 +423,18 @@ pub(super) fn save_publication(
     if let Some(earlier) = &earlier {
         now.row = earlier.row;
         now.copy = if earlier.path == now.path { earlier.copy.clone() } else { Some(earlier.path.clone()) };
+        // A cleaned copy and its original never stand in for each other.
+        if details.original.is_some() || store.publication_original(earlier.row)?.is_some() {
+            now.copy = None;
+        }
     }
-    Ok((store.put_publication(&now, entries)?, earlier))
+    Ok((store.put_with_details(&now, entries, details)?, earlier))
 }
 
 /// Creates metadata before the source is read, and returns the file that it checked. It uses the largest possible
 /// lengths: if it fits an announcement, the real one does too.
-fn create_metadata(request: ExtendedPublishRequest) -> Result<(Metadata, FileId), Problem> {
-    let ExtendedPublishRequest { request, secrets, file, .. } = request;
-    let path = Path::new(&request.path);
+fn create_metadata(options: &PublishOptions) -> Result<(Metadata, FileId), Problem> {
+    let (path, file) = (Path::new(&options.path), options.file);
     if !path.is_absolute() {
         return Err(Problem::usage("the node needs an absolute path"));
     }
@@ -337,14 +460,14 @@ fn create_metadata(request: ExtendedPublishRequest) -> Result<(Metadata, FileId)
         return Err(Problem::usage(format!("{} belongs to an unfinished download", path.display()))
             .hint("publish the file when it is complete"));
     }
-    if !secrets {
+    if !options.secrets {
         check_place(path)?;
     }
-    let name = match request.name {
+    let name = match options.name.clone() {
         Some(name) => name,
         None => choose_name(path)?,
     };
-    Ok((add_tags(describe_unread(name, found.is_dir()), request.tags)?, seen))
+    Ok((add_tags(describe_unread(name, found.is_dir()), options.tags.clone())?, seen))
 }
 
 fn describe_unread(name: String, is_folder: bool) -> Metadata {
@@ -384,8 +507,8 @@ mod tests {
         for name in ["film.mkv.neblo-part", "film.mkv.neblo-ranges"] {
             let path = dir.path().join(name);
             std::fs::write(&path, "begun").unwrap();
-            let request = api::PublishRequest { path: path.display().to_string(), ..api::PublishRequest::default() };
-            assert!(create_metadata(request.into()).unwrap_err().message.contains("unfinished"));
+            let options = PublishOptions { path: path.display().to_string(), ..PublishOptions::default() };
+            assert!(create_metadata(&options).unwrap_err().message.contains("unfinished"));
         }
     }
 
@@ -393,9 +516,8 @@ mod tests {
     fn a_file_that_only_the_user_sees_can_be_sent() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("my notes.txt").display().to_string();
-        let request = api::PublishRequest { path, ..api::PublishRequest::default() };
         let file = Some(FileId { device: 1, inode: 1 });
-        let problem = create_metadata(ExtendedPublishRequest { file, ..request.into() }).unwrap_err();
+        let problem = create_metadata(&PublishOptions { path, file, ..PublishOptions::default() }).unwrap_err();
         assert_eq!(problem.code, Code::NotFound);
         assert!(problem.hint.unwrap().contains("neblo publish - --name 'my notes.txt' < '"));
     }
@@ -407,15 +529,12 @@ mod tests {
         let [path, other] = ["a.txt", "other.txt"].map(|name| dir.path().join(name));
         std::fs::write(&path, "a").unwrap();
         std::fs::write(&other, "b").unwrap();
-        let mut request = ExtendedPublishRequest::from(api::PublishRequest {
-            path: path.display().to_string(),
-            ..api::PublishRequest::default()
-        });
-        let (metadata, checked) = create_metadata(request.clone()).unwrap();
-        request.file = Some(checked);
-        let request = CommandPublishRequest::from(request);
+        let mut options = PublishOptions { path: path.display().to_string(), ..PublishOptions::default() };
+        let (metadata, checked) = create_metadata(&options).unwrap();
+        options.file = Some(checked);
         let (events, _lines) = mpsc::channel(9);
-        let read = || node.service().read_source(path.clone(), &request, metadata.clone(), &events);
+        let read =
+            || node.service().read_source(Job::for_copy(path.clone(), options.clone(), metadata.clone()), 0, &events);
         read().unwrap();
         std::fs::remove_file(&path).unwrap();
         std::os::unix::fs::symlink(&other, &path).unwrap();

@@ -5,7 +5,7 @@ use neblo_behaviour::swarm::Offer;
 
 use crate::{
     codes::link::Kind,
-    metadata::{inside::FileList, unlisted::write_unlisted},
+    metadata::{Metadata, inside::FileList, unlisted::write_unlisted},
     node::service::Service,
     store::{Entry, Publication, PublicationState},
 };
@@ -40,10 +40,8 @@ impl Service {
             }
         };
         let offer = handle.offer(announce(*secret, payload.map_err(|_| Failure::Invalid("metadata"))?));
-        let files =
-            files.iter().filter(|_| !metadata.is_unlisted()).map(|file| (file.name.as_str(), file.fingerprint.len));
-        let (lists, listed_files) = FileList::encode_all(metadata.root, files);
-        let offer_list = |list: Vec<u8>| handle.offer(announce(*blake3::keyed_hash(secret, &list).as_bytes(), list));
+        let (lists, listed_files) = encode_lists(metadata, files);
+        let offer_list = |list: Vec<u8>| handle.offer(announce(derive_list_key(secret, &list), list));
         Ok(OfferedRows { offer, lists: lists.into_iter().map(offer_list).collect(), listed_files })
     }
 
@@ -57,4 +55,20 @@ impl Service {
         };
         self.offer(publication, &files)
     }
+}
+
+/// Returns the secret keys of all rows of a publication.
+pub(super) fn list_secret_keys(publication: &Publication, files: &[Entry]) -> Vec<[u8; 32]> {
+    let (secret, (lists, _)) = (&publication.secret_key, encode_lists(&publication.metadata, files));
+    lists.iter().map(|list| derive_list_key(secret, list)).chain([*secret]).collect()
+}
+
+/// Encodes the rows that list a folder's files. Also returns the number of files in them.
+fn encode_lists(metadata: &Metadata, files: &[Entry]) -> (Vec<Vec<u8>>, usize) {
+    let files = files.iter().filter(|_| !metadata.is_unlisted()).map(|file| (file.name.as_str(), file.fingerprint.len));
+    FileList::encode_all(metadata.root, files)
+}
+
+fn derive_list_key(secret: &[u8; 32], list: &[u8]) -> [u8; 32] {
+    *blake3::keyed_hash(secret, list).as_bytes()
 }

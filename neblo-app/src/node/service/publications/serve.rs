@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::runtime;
 use tokio::time::{interval, sleep};
 
-use super::{endings::Ending, new_versions::Upkeep};
+use super::{endings::Ending, upkeep::Upkeep};
 use crate::{
     codes::link::Kind,
     content::{Attributes, Content, ContentError, Extras, Fingerprint, Manifest, ManifestEntry, Root},
@@ -292,8 +292,6 @@ impl Catalogue for Offered {
 
 #[cfg(test)]
 mod tests {
-    use std::ops::ControlFlow;
-
     use super::{super::source::Source, *};
     use crate::{content::Outboards, metadata::Metadata, node::service::tests::node, store::PublicationState};
 
@@ -305,9 +303,7 @@ mod tests {
         fs::create_dir(&folder).unwrap();
         let path = |name: &str| folder.join(name);
         ["a", "b", "c", "d"].iter().for_each(|name| fs::write(path(name), "same").unwrap());
-        let go = &mut |_, _| ControlFlow::Continue(());
-        let source =
-            Source::read(&folder, Extras::default(), &service.0.offers.outboards, Default::default(), go).unwrap();
+        let source = Source::read_all(&folder, Extras::default(), &service.0.offers.outboards).unwrap();
         let publication = Publication {
             row: 0,
             metadata: Metadata::collection("folder".into(), source.root, source.len, source.size),
@@ -347,9 +343,7 @@ mod tests {
         let outboards = Outboards::open(dir.path()).unwrap();
         for hidden in [false, true] {
             let extras = Extras { hidden, secrets: false };
-            let source =
-                Source::read(&folder, extras, &outboards, Default::default(), &mut |_, _| ControlFlow::Continue(()))
-                    .unwrap();
+            let source = Source::read_all(&folder, extras, &outboards).unwrap();
             let rebuilt = rebuild_manifest(&source.root, source.entries, &folder).unwrap();
             assert_eq!(rebuilt.len() as u64, source.len);
         }

@@ -1,15 +1,13 @@
 //! Reads a file or folder for publishing.
 
-use std::fs::{self, Metadata};
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use neblo_platform::disks::open_folder;
-
+use super::scan::{Scan, look_at};
 use crate::{
     api::FileId,
-    content::{self, Attributes, ContentError, Extras, Fingerprint, KnownFiles, Outboards, Root},
-    problem::{Code, Problem, quote},
+    content::{self, Attributes, Collection, ContentError, Fingerprint, KnownFiles, Outboards, Root},
+    problem::{Problem, quote},
     store::Entry,
     traces,
 };
@@ -29,25 +27,26 @@ pub(super) struct Source {
     pub(super) entries: Vec<Entry>,
     /// Their attributes. Reading those later would keep requesters waiting.
     pub(super) attributes: Vec<Attributes>,
+    /// The ctime of each file before it was read.
+    pub(super) change_times: Vec<i64>,
     /// Warnings for the user: files left out, and files that some users cannot fetch.
     pub(super) warnings: Vec<String>,
 }
 
 impl Source {
-    /// Reads `path`; of a folder, all files but the `known` ones. `progress` gets the bytes read and the total, and may stop it.
+    /// Reads the files of a scan; of a folder, all but the `known` ones. `progress` gets the bytes read and the total, and may stop it.
     /// Blocks on the disk.
     pub(super) fn read(
-        path: &Path,
-        extras: Extras,
+        scan: &Scan,
         outboards: &Outboards,
         known: KnownFiles,
         progress: &mut dyn FnMut(u64, u64) -> ControlFlow<()>,
     ) -> Result<Self, Problem> {
-        let found = look_at(path)?;
-        if found.is_dir() {
-            Self::read_folder(path, &found, extras, outboards, known, progress)
-        } else {
-            Self::read_file(path, &found, extras, outboards, progress)
+        let total = scan.files().filter_map(|file| file.stamp).map(|stamp| stamp.len).sum();
+        let progress = &mut |done| progress(done, total);
+        match &scan.folder {
+            Some(folder) => Self::read_folder(scan, folder.clone().with_known(known), outboards, progress),
+            None => Self::read_file(scan, outboards, progress),
         }
     }
 
@@ -58,13 +57,12 @@ impl Source {
     }
 
     fn read_file(
-        path: &Path,
-        found: &Metadata,
-        extras: Extras,
+        scan: &Scan,
         outboards: &Outboards,
-        progress: &mut dyn FnMut(u64, u64) -> ControlFlow<()>,
+        progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
     ) -> Result<Self, Problem> {
-        let hashed = content::hash_file(path, outboards, &mut |done| progress(done, found.len()));
+        let (path, extras) = (scan.path.as_path(), scan.extras);
+        let hashed = content::hash_file(path, outboards, progress);
         let hashed = hashed.map_err(|error| match error {
             ContentError::SourceChanged { .. } => Problem::failed(format!(
                 "{} changed while the node read it",
@@ -79,7 +77,11 @@ impl Source {
         if let (false, Some(what)) = (extras.secrets, secret) {
             return Err(is_secret(&format!("is {what}")));
         }
+        if !extras.secrets && path.file_name().is_some_and(content::is_litter) {
+            return Err(is_secret("is a lock file or temporary file of a program, which may hold your name"));
+        }
         Ok(Self {
+            change_times: vec![find_change_time(scan, "")],
             root: hashed.root,
             len: hashed.len,
             size: hashed.len,
@@ -92,20 +94,13 @@ impl Source {
     }
 
     fn read_folder(
-        path: &Path,
-        found: &Metadata,
-        extras: Extras,
+        scan: &Scan,
+        collection: Collection,
         outboards: &Outboards,
-        known: KnownFiles,
-        progress: &mut dyn FnMut(u64, u64) -> ControlFlow<()>,
+        progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
     ) -> Result<Self, Problem> {
-        // Some network drives give a folder another inode number when no program has it open.
-        let _open = open_folder(path);
-        let collection = extras.walk(path).map_err(failed)?.with_known(known);
-        let (device, inode) = collection.id();
-        let sizes = collection.files.iter().filter_map(|(_, file)| Some(fs::metadata(file).ok()?.len()));
-        let total = sizes.sum();
-        let hashed = collection.hash_files(Some(outboards), &mut |done| progress(done, total)).map_err(failed)?;
+        let (path, (device, inode)) = (scan.path.as_path(), collection.id());
+        let hashed = collection.hash_files(Some(outboards), progress).map_err(failed)?;
         outboards.keep_manifest(&hashed.manifest).map_err(failed)?;
         let mut warnings = hashed.left_out.sentences(path);
         if !hashed.is_for_all() {
@@ -113,6 +108,7 @@ impl Source {
             warnings.push(format!("nodes of version 0.1 cannot fetch a folder as large as this one ({count} files)"));
         }
         let attributes = hashed.files.iter().map(|file| Attributes::at(&file.path)).collect();
+        let change_times = hashed.files.iter().map(|file| find_change_time(scan, &file.entry.path)).collect();
         let entries = hashed.files.into_iter().map(|file| Entry {
             name: file.entry.path,
             path: file.path,
@@ -123,13 +119,19 @@ impl Source {
             root: hashed.root,
             len: hashed.manifest.len() as u64,
             size: hashed.size,
-            fingerprint: Fingerprint::of(found),
+            fingerprint: Fingerprint::of(&look_at(path)?),
             file: FileId { device, inode },
             entries: entries.collect(),
             attributes,
+            change_times,
             warnings,
         })
     }
+}
+
+/// A file without a stamp gets a time that the next check will find outdated.
+fn find_change_time(scan: &Scan, name: &str) -> i64 {
+    scan.find_stamp(name).map_or(0, |stamp| stamp.ctime_ns)
 }
 
 /// Refuses a node's own files and folders of keys or passwords. Public keys are allowed.
@@ -163,19 +165,20 @@ fn failed(error: impl std::fmt::Display) -> Problem {
     Problem::failed(error.to_string())
 }
 
-/// Reads the file's metadata. A failure tells the user the next step.
-pub(super) fn look_at(path: &Path) -> Result<Metadata, Problem> {
-    fs::metadata(path).map_err(|error| match error.kind() {
-        std::io::ErrorKind::NotFound => {
-            Problem::new(Code::NotFound, format!("there is no file {}", path.display())).hint("check the path")
-        }
-        _ => Problem::failed(format!("cannot read {}: {error}", path.display())).hint("check that you may read it"),
-    })
+#[cfg(test)]
+impl Source {
+    /// Scans and reads all of `path`.
+    pub(super) fn read_all(path: &Path, extras: content::Extras, outboards: &Outboards) -> Result<Self, Problem> {
+        Self::read(&Scan::take(path, extras)?, outboards, KnownFiles::new(), &mut |_, _| ControlFlow::Continue(()))
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
+    use crate::content::Extras;
 
     #[test]
     fn a_file_that_grows_can_be_published_as_a_copy() {
@@ -183,7 +186,8 @@ mod tests {
         let log = dir.path().join("log");
         fs::write(&log, vec![b'x'; 3 << 20]).unwrap();
         let outboards = Outboards::open(dir.path()).unwrap();
-        let grown = Source::read(&log, Extras::default(), &outboards, Default::default(), &mut |_, _| {
+        let scan = Scan::take(&log, Extras::default()).unwrap();
+        let grown = Source::read(&scan, &outboards, Default::default(), &mut |_, _| {
             let mut log = fs::File::options().append(true).open(&log).unwrap();
             std::io::Write::write_all(&mut log, b"line").unwrap();
             ControlFlow::Continue(())
@@ -198,8 +202,7 @@ mod tests {
         fs::write(&file, "machine x").unwrap();
         std::os::unix::fs::symlink(&file, &link).unwrap();
         let outboards = Outboards::open(dir.path()).unwrap();
-        let read =
-            |extras| Source::read(&link, extras, &outboards, Default::default(), &mut |_, _| ControlFlow::Continue(()));
+        let read = |extras| Source::read_all(&link, extras, &outboards);
         let problem = read(Extras::default()).err().unwrap();
         assert!(problem.hint.unwrap().contains("--secrets"));
         assert!(read(Extras::ALL).is_ok());

@@ -1,15 +1,14 @@
 //! Checks whether published sources are unchanged.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
 use crate::{
     codes::link::Kind,
-    content::{self, ContentError, Fingerprint, Outboards, Root},
-    store::{Entry, Publication, PublicationRow, Store, StoreError},
+    content::{self, ContentError, Fingerprint, Outboards, Root, Stamp},
+    store::{Entry, Publication, Store, StoreError},
 };
 
 /// State of a published source.
@@ -35,25 +34,25 @@ impl SourceState {
     }
 }
 
-/// Files that no longer have the bytes of a root, with their fingerprints. They are not read again while the fingerprint stays the same.
+/// Files that no longer have the bytes of a root, with their stamps. They are not read again while the stamp stays the same.
 ///
 /// The user may publish an edited file again. It then has the bytes of another root.
 #[derive(Debug, Default)]
-pub(super) struct EditedFiles(Mutex<BTreeMap<(PathBuf, Root), Fingerprint>>);
+pub(super) struct EditedFiles(Mutex<BTreeMap<(PathBuf, Root), Stamp>>);
 
 impl EditedFiles {
     /// Records that the file at `path` no longer has the bytes of `root`, even if its date has not changed.
     pub(super) fn note(&self, path: &Path, root: &Root) {
-        if let Ok(found) = fs::metadata(path) {
-            self.insert(path, root, Fingerprint::of(&found));
+        if let Ok(now) = Stamp::read(path) {
+            self.insert(path, root, now);
         }
     }
 
-    fn insert(&self, path: &Path, root: &Root, now: Fingerprint) {
+    fn insert(&self, path: &Path, root: &Root, now: Stamp) {
         self.0.lock().insert((path.to_owned(), *root), now);
     }
 
-    pub(super) fn is(&self, path: &Path, root: &Root, now: Fingerprint) -> bool {
+    pub(super) fn is(&self, path: &Path, root: &Root, now: Stamp) -> bool {
         self.0.lock().get(&(path.to_owned(), *root)) == Some(&now)
     }
 
@@ -62,30 +61,47 @@ impl EditedFiles {
     }
 }
 
-/// Checks the source of `publication`. If only a file's date changed, it reads the file again. Blocks on the disk.
+/// Checks the source of `publication`. If only a file's times have changed, it reads the file again. Blocks on the disk.
 pub(super) fn check_source(
     publication: &Publication,
     store: &Store,
     outboards: &Outboards,
     edited: &EditedFiles,
 ) -> Result<SourceState, StoreError> {
-    let root = &publication.metadata.root;
-    if publication.metadata.kind == Kind::File {
-        return Ok(match check_file(&publication.path, root, publication.fingerprint, outboards, edited) {
-            Ok(now) if now == publication.fingerprint => SourceState::Same,
-            Ok(now) => {
-                store.set_touched(publication.row, now.mtime_ns, &[])?;
-                SourceState::Same
-            }
+    let Publication { row, path, fingerprint, metadata, .. } = publication;
+    let saved_times = store.change_times(*row)?;
+    let mut times = Vec::new();
+    let mut check = |path: &Path, root: &Root, fingerprint: Fingerprint| {
+        let before = saved_times.get(times.len()).copied();
+        let checked = check_file(path, root, (fingerprint, before), outboards, edited);
+        times.push(checked.as_ref().map_or(before.unwrap_or_default(), |now| now.ctime_ns));
+        checked.map(Stamp::fingerprint)
+    };
+    let state = match metadata.kind {
+        Kind::Collection => check_folder(publication, store, check)?,
+        Kind::File => match check(path, &metadata.root, *fingerprint) {
+            Ok(now) if now == *fingerprint => SourceState::Same,
+            Ok(now) => store.set_touched(*row, now.mtime_ns, &[]).map(|()| SourceState::Same)?,
             Err(error) => SourceState::lost(&error),
-        });
+        },
+    };
+    if times != saved_times {
+        store.set_change_times(*row, &times)?;
     }
+    Ok(state)
+}
+
+fn check_folder(
+    publication: &Publication,
+    store: &Store,
+    mut check: impl FnMut(&Path, &Root, Fingerprint) -> Result<Fingerprint, ContentError>,
+) -> Result<SourceState, StoreError> {
     let mut lost = Vec::new();
     let mut touched = Vec::new();
     let entries = store.entries(publication.row)?;
     let count = entries.len();
     for entry in entries {
-        match check_file(&entry.path, &entry.root, entry.fingerprint, outboards, edited) {
+        match check(&entry.path, &entry.root, entry.fingerprint) {
             Ok(now) if now == entry.fingerprint => {}
             Ok(fingerprint) => touched.push(Entry { fingerprint, ..entry }),
             Err(error) => lost.push((entry.name, error)),
@@ -104,52 +120,59 @@ pub(super) fn check_source(
     })
 }
 
-/// Whether a folder now has files that are not published, or lacks published ones. `found` are its files.
-pub(super) fn has_other_files(store: &Store, row: PublicationRow, found: &[(String, PathBuf)]) -> bool {
-    let published = store.entries(row).unwrap_or_default();
-    !published.iter().map(|entry| &entry.name).eq(found.iter().map(|(name, _)| name))
-}
-
-/// Returns the current fingerprint of a file that still matches `root`. Rebuilds a missing hash tree.
+/// Returns the current stamp of a file that still matches `root`. Rebuilds a missing hash tree. Earlier releases saved no ctime.
 fn check_file(
     path: &Path,
     root: &Root,
-    expected: Fingerprint,
+    (expected, ctime_ns): (Fingerprint, Option<i64>),
     outboards: &Outboards,
     edited: &EditedFiles,
-) -> Result<Fingerprint, ContentError> {
+) -> Result<Stamp, ContentError> {
     let changed = |what| ContentError::SourceChanged { path: path.to_owned(), what };
-    let found = match fs::metadata(path) {
-        Ok(found) if !found.is_file() => return Err(changed("it is no longer a file")),
-        Ok(found) => Fingerprint::of(&found),
-        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
-            return Err(ContentError::PermissionDenied { path: path.to_owned() });
-        }
-        Err(_) => return Err(ContentError::SourceGone { path: path.to_owned() }),
-    };
+    let found = Stamp::read(path).map_err(|error| match error.kind() {
+        std::io::ErrorKind::IsADirectory => changed("it is no longer a file"),
+        std::io::ErrorKind::PermissionDenied => ContentError::PermissionDenied { path: path.to_owned() },
+        _ => ContentError::SourceGone { path: path.to_owned() },
+    })?;
     if found.len != expected.len {
         return Err(changed("its length is different"));
     }
     if edited.is(path, root, found) {
         return Err(changed("its content is different"));
     }
-    if found == expected && outboards.has_tree(root, found.len) {
+    let is_untouched = found.fingerprint() == expected && ctime_ns.is_none_or(|before| before == found.ctime_ns);
+    if is_untouched && outboards.has_tree(root, found.len) {
         return Ok(found);
     }
-    let hashed = content::hash_file(path, outboards, &mut |_| std::ops::ControlFlow::Continue(()))?;
-    if hashed.root != *root {
-        edited.insert(path, root, hashed.fingerprint);
+    if content::hash_file(path, outboards, &mut |_| std::ops::ControlFlow::Continue(()))?.root != *root {
+        edited.insert(path, root, found);
         return Err(changed("its content is different"));
     }
     edited.forget(path, root);
-    Ok(hashed.fingerprint)
+    Ok(found)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs::File;
+    use std::fs::{self, File};
     use std::time::{Duration, UNIX_EPOCH};
+
+    #[test]
+    fn a_file_that_keeps_its_size_and_date_has_changed_too() {
+        let dir = tempfile::tempdir().unwrap();
+        let (outboards, path) = (Outboards::open(dir.path()).unwrap(), dir.path().join("box"));
+        let write = |text: &str| {
+            fs::write(&path, text).unwrap();
+            File::options().write(true).open(&path).unwrap().set_modified(UNIX_EPOCH).unwrap();
+            Stamp::read(&path).unwrap()
+        };
+        let before = write("old");
+        // The system's clock for files ticks only every few milliseconds.
+        assert!((0..1_000_000).any(|_| write("new") != before));
+        let expected = (before.fingerprint(), Some(before.ctime_ns));
+        check_file(&path, blake3::hash(b"old").as_bytes(), expected, &outboards, &EditedFiles::default()).unwrap_err();
+    }
 
     #[test]
     fn only_a_file_with_other_bytes_has_changed() {
@@ -161,8 +184,8 @@ mod tests {
             fs::write(&path, vec![1; len]).unwrap();
             let hash = || content::hash_file(&path, &outboards, &mut |_| std::ops::ControlFlow::Continue(())).unwrap();
             let hashed = hash();
-            let check = || check_file(&path, &hashed.root, hashed.fingerprint, &outboards, &edited);
-            assert_eq!(check().unwrap(), hashed.fingerprint);
+            let check = || check_file(&path, &hashed.root, (hashed.fingerprint, None), &outboards, &edited);
+            assert_eq!(check().unwrap().fingerprint(), hashed.fingerprint);
             let set_date = |seconds| {
                 let file = File::options().write(true).open(&path).unwrap();
                 file.set_modified(UNIX_EPOCH + Duration::from_secs(seconds)).unwrap();
@@ -179,7 +202,7 @@ mod tests {
             check().unwrap_err();
             // The user publishes the edited file.
             let second = hash();
-            check_file(&path, &second.root, second.fingerprint, &outboards, &edited).unwrap();
+            check_file(&path, &second.root, (second.fingerprint, None), &outboards, &edited).unwrap();
             check().unwrap_err();
             fs::write(&path, vec![1; len]).unwrap();
             set_date(3);

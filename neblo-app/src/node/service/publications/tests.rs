@@ -11,7 +11,7 @@ use crate::{
     content::{Extras, hash_file},
     metadata::Metadata,
     node::{Node, service::tests::node},
-    store::{Publication, PublicationState},
+    store::{Details, Publication, PublicationState},
     tasks,
     transfer::Status,
 };
@@ -139,11 +139,11 @@ async fn an_earlier_source_replaces_a_lost_one() {
     let first = publication(&node, dir.path(), "a.txt");
     let last = Publication { path: dir.path().join("b.txt"), ..first.clone() };
     fs::copy(&first.path, &last.path).unwrap();
-    let (row, _) = save_publication(service.store(), first.clone(), &[]).unwrap();
-    let (again, earlier) = save_publication(service.store(), last.clone(), &[]).unwrap();
+    let (row, _) = save_publication(service.store(), first.clone(), &[], &Details::default()).unwrap();
+    let (again, earlier) = save_publication(service.store(), last.clone(), &[], &Details::default()).unwrap();
     assert_eq!((again, earlier.unwrap().path), (row, first.path.clone()));
     // Replacing it with itself changes nothing.
-    save_publication(service.store(), last.clone(), &[]).unwrap();
+    save_publication(service.store(), last.clone(), &[], &Details::default()).unwrap();
     let offered = async || service.publications().await.unwrap().remove(0);
     fs::remove_file(&last.path).unwrap();
     service.withdraw_lost(row, "it is gone".into(), Status::SourceLost).await;
@@ -161,7 +161,9 @@ async fn a_file_that_two_commands_publish_at_once_is_listed_once() {
     let node = node(dir.path()).await;
     let (store, file) = (node.service().store(), publication(&node, dir.path(), "a.txt"));
     std::thread::scope(|threads| {
-        (0..8).for_each(|_| _ = threads.spawn(|| save_publication(store, file.clone(), &[]).unwrap()));
+        (0..8).for_each(|_| {
+            _ = threads.spawn(|| save_publication(store, file.clone(), &[], &Details::default()).unwrap())
+        });
     });
     assert_eq!(store.publications().unwrap().len(), 1);
 }
@@ -178,9 +180,7 @@ async fn a_folder_is_offered_from_its_earlier_place_without_the_hidden_files_the
         fs::write(folder.join(".hidden"), "b").unwrap();
     }
     let outboards = &service.0.offers.outboards;
-    let source =
-        Source::read(&last, Extras::default(), outboards, Default::default(), &mut |_, _| ControlFlow::Continue(()))
-            .unwrap();
+    let source = Source::read_all(&last, Extras::default(), outboards).unwrap();
     let folder = Publication {
         metadata: Metadata::collection("folder".into(), source.root, source.len, source.size),
         path: last.clone(),

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, watch};
 
-use super::super::{fetch::explain, progress::DownloadProgress};
+use super::super::{fetch::explain, progress::DownloadProgress, running::describe_start};
 use crate::{
-    api::{FolderListing, FolderRequest, Transfer, TransferState},
+    api::{FolderListing, FolderRequest},
     codes::link::{Inside, Kind, Link, Target, Wanted},
     content::{Attributes, MAX_MANIFEST, Manifest, ManifestEntry, Outboards},
     node::service::{
@@ -85,17 +85,7 @@ impl Service {
             timeout,
             ..DownloadRequest::new(folder.clone(), PathBuf::new())
         };
-        let transfer = Transfer {
-            id: 0,
-            name: folder.name.clone(),
-            root: hex::encode(root),
-            output: String::new(),
-            state: TransferState::Searching,
-            done: 0,
-            total: folder.len,
-            reason: None,
-        };
-        let (progress, _) = watch::channel(DownloadProgress::new(transfer, 0));
+        let (progress, _) = watch::channel(DownloadProgress::new(describe_start(0, 0, folder.len, &download), 0));
         let (_, allow_weak) = watch::channel(allow_weak);
         // The user waits for it, so it does not wait for other downloads.
         let mut fetcher = self.fetcher(&download, allow_weak, &progress, Arc::new(Semaphore::new(1)));

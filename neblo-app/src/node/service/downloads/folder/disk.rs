@@ -1,5 +1,6 @@
 //! A downloaded folder on disk: checks existing files and moves new ones into place.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use neblo_platform::{
     rename::{rename, rename_new, rename_over},
 };
 
-use super::{super::destination::is_file, Item, Missing};
+use super::{super::destination::is_file, Item, Missing, staging::sort_staging};
 use crate::{
     content::{MAX_SMALL, PartFile, check_space, consume},
     node::service::{downloads::drives::OpenFolder, place::is_empty_folder},
@@ -43,7 +44,7 @@ pub(super) fn find_missing(
 ) -> Result<Todo, Problem> {
     let completes = destination.is_dir();
     let mut todo = Todo { completes, ..Todo::default() };
-    let (mut is_known, mut needed) = (is_empty_folder(destination), 0u64);
+    let (mut is_known, mut absent) = (is_empty_folder(destination), Vec::new());
     for item in consume(items) {
         let entry = &item.entry;
         let there = destination.join(&entry.path);
@@ -63,8 +64,28 @@ pub(super) fn find_missing(
                     .hint("choose another name for the folder with -o, or replace changed files with --overwrite"));
             }
         }
-        let path = staging.join(&entry.path);
-        if is_file(&path, &entry.root, entry.len) {
+        absent.push(item);
+    }
+    let complete = sort_staging(staging, &absent)?;
+    let todo = find_staged(absent, &complete, staging, todo)?;
+    if completes && !is_known && !todo.missing.is_empty() {
+        return Err(Problem::usage(format!("{} exists already, with other files", destination.display()))
+            .hint("choose another name with -o"));
+    }
+    Ok(todo)
+}
+
+/// Adds the files that the destination lacks to `todo`. Those in `complete` are in the staging folder. Blocks on the disk.
+pub(super) fn find_staged(
+    absent: Vec<Item>,
+    complete: &BTreeSet<String>,
+    staging: &Path,
+    mut todo: Todo,
+) -> Result<Todo, Problem> {
+    let mut needed = 0u64;
+    for item in consume(absent) {
+        let (entry, path) = (&item.entry, staging.join(&item.entry.path));
+        if complete.contains(&entry.path) {
             todo.present = todo.present.saturating_add(entry.len);
             if entry.len > MAX_SMALL {
                 // The node may have stopped just after it renamed the complete file.
@@ -76,10 +97,6 @@ pub(super) fn find_missing(
             needed = needed.saturating_add(entry.len.saturating_sub(kept));
             todo.missing.push(item);
         }
-    }
-    if completes && !is_known && !todo.missing.is_empty() {
-        return Err(Problem::usage(format!("{} exists already, with other files", destination.display()))
-            .hint("choose another name with -o"));
     }
     check_space(staging, needed).map_err(|error| Problem::failed(error.to_string()))?;
     Ok(todo)
@@ -127,7 +144,7 @@ pub(super) fn find_obstacle(item: &Item, folder: &Path) -> Option<String> {
 }
 
 /// The reason why a file would replace another one with nearly the same name.
-fn find_twin(item: &Item, folder: &Path) -> Option<String> {
+pub(super) fn find_twin(item: &Item, folder: &Path) -> Option<String> {
     let alike = item.alike.as_ref()?;
     let (one, other) = (folder.join(alike), folder.join(&item.entry.path));
     // Folders have folded names here. So `make` may be the name of this file and stand for the folder `MAKE`.
@@ -145,11 +162,7 @@ pub(super) fn put_in_place(
     completes: bool,
     overwrite: bool,
 ) -> Result<PathBuf, Problem> {
-    // Otherwise a crash could leave empty files under the final name.
-    sync_all_below(staging).map_err(|error| {
-        Problem::new(Code::Partial, format!("the disk lost a part of {}: {error}", staging.display()))
-            .hint("check that the disk has room and works, then run the same command again")
-    })?;
+    sync_staging(staging)?;
     let placed = if !above.is_in_place() {
         // Another drive may have been mounted here, with an unfinished download of the same folder.
         Err(io::Error::other("another drive or folder has its place"))
@@ -170,6 +183,14 @@ pub(super) fn put_in_place(
             ),
         )
         .hint("move away what has that name, then run the same command again")
+    })
+}
+
+/// Without this, a crash could leave empty files under their final names.
+pub(super) fn sync_staging(staging: &Path) -> Result<(), Problem> {
+    sync_all_below(staging).map_err(|error| {
+        Problem::new(Code::Partial, format!("the disk lost a part of {}: {error}", staging.display()))
+            .hint("check that the disk has room and works, then run the same command again")
     })
 }
 
@@ -202,14 +223,10 @@ fn add_files(from: &Path, to: &Path, overwrite: bool) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        content::{MAX_CONTENT_LEN, ManifestEntry},
-        disks::Disk,
-    };
+    use crate::{content::MAX_CONTENT_LEN, disks::Disk};
 
     fn item(path: &str, content: &str) -> Item {
-        let (root, len) = (*blake3::hash(content.as_bytes()).as_bytes(), content.len() as u64);
-        Item { entry: ManifestEntry { path: path.into(), root, len }, attributes: None, alike: None }
+        Item::of(path, content.as_bytes())
     }
 
     #[test]
@@ -291,7 +308,6 @@ mod tests {
     fn a_folder_that_is_there_is_completed_and_another_one_refused() {
         let dir = tempfile::tempdir().unwrap();
         let (staging, there) = (dir.path().join("staging"), dir.path().join("photos"));
-        fs::create_dir_all(staging.join("b")).unwrap();
         fs::create_dir_all(&there).unwrap();
         let above = OpenFolder::above(&there, Disk::default()).unwrap();
         let all = || vec![item("a", "one"), item("b/c", "two")];
@@ -305,6 +321,7 @@ mod tests {
         fs::write(there.join("a"), "one").unwrap();
         let todo = find(false).unwrap();
         assert_eq!((todo.present, todo.missing.len()), (3, 1));
+        fs::create_dir_all(staging.join("b")).unwrap();
         fs::write(staging.join("b/c"), "two").unwrap();
         assert_eq!(put_in_place(&staging, there.clone(), &above, true, false).unwrap(), there);
         assert_eq!(fs::read(there.join("b/c")).unwrap(), b"two");

@@ -1,0 +1,142 @@
+//! Finds links in lines of text, such as notes, a mail, or the output of `neblo search`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::is_follow_link;
+use crate::{
+    cli::input::explain_target,
+    codes::{
+        follow::FollowLink,
+        link::{Target, Wanted, has_root},
+    },
+    problem::Problem,
+};
+
+/// Most lines of one link. The longest link has 2,048 characters, and mail programs wrap at about 70.
+const MAX_LINES: usize = 32;
+
+/// Returns the `neblo-follow:` links, and all others.
+pub(super) fn find_links(lines: &[String]) -> Result<(Vec<String>, Vec<Wanted>), Problem> {
+    let (mut followed, mut found, mut rest) = (Vec::new(), Vec::new(), lines);
+    while let Some(line) = rest.first() {
+        // A link ends at the latest where the next one begins.
+        let is_next = |line: &String| is_follow_link(line) || line.to_lowercase().contains("neblo:");
+        let count = 1 + rest.iter().take(MAX_LINES).skip(1).take_while(|line| !is_next(line)).count();
+        let readings = (1..=count).filter_map(|count| Some((count, rest.get(..count)?.join("\n"))));
+        let used = if is_follow_link(line) {
+            let (count, link) = choose(readings.map(|(count, text)| (count, text.parse::<FollowLink>())), |_| true)?;
+            followed.push(link.to_string());
+            count
+        } else if begins_link(line, rest.get(1)) {
+            let readings = readings.map(|(count, text)| (count, Wanted::read(&text).map_err(explain_target)));
+            let (count, wanted) = choose(readings, |wanted| !is_root(wanted))?;
+            found.push(wanted);
+            count
+        } else {
+            1
+        };
+        rest = rest.get(used..).unwrap_or_default();
+    }
+    if let Some(first) = lines.first().filter(|_| followed.is_empty() && found.is_empty()) {
+        found.push(Wanted::read(first).map_err(explain_target)?);
+    }
+    Ok((followed, remove_repeats(found)))
+}
+
+/// Whether a plain link or a root begins in this line, possibly a damaged one. A subject line may name NEBLO too.
+fn begins_link(line: &str, next: Option<&String>) -> bool {
+    let digits = |word: &str| word.bytes().filter(u8::is_ascii_hexdigit).count();
+    let is_wrapped = |next: &String| !has_root(next) && has_root(&format!("{line}\n{next}"));
+    has_root(line) || next.is_some_and(is_wrapped) || line.split_whitespace().any(|word| digits(word) >= 32)
+}
+
+/// Chooses the shortest reading that `is_whole`, or else the shortest valid one.
+fn choose<T>(
+    readings: impl Iterator<Item = (usize, Result<T, Problem>)>,
+    is_whole: impl Fn(&T) -> bool,
+) -> Result<(usize, T), Problem> {
+    let mut best: Option<Result<(usize, T), Problem>> = None;
+    for (count, reading) in readings {
+        match reading {
+            Ok(link) if is_whole(&link) => return Ok((count, link)),
+            Ok(link) if !matches!(best, Some(Ok(_))) => best = Some(Ok((count, link))),
+            Err(problem) if best.is_none() => best = Some(Err(problem)),
+            _ => {}
+        }
+    }
+    best.unwrap_or_else(|| Err(Problem::usage("there is no link")))
+}
+
+fn is_root(wanted: &Wanted) -> bool {
+    matches!(wanted, Wanted::Whole(Target::Root(_)))
+}
+
+/// `neblo search` prints a root and then its link, which has the name too.
+fn remove_repeats(all: Vec<Wanted>) -> Vec<Wanted> {
+    let (mut kept, mut seen, mut places) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
+    for new in all.into_iter().filter(|it| seen.insert(it.to_string())) {
+        let place = if let Wanted::Whole(target) = &new {
+            *places.entry(*target.root()).or_insert(kept.len())
+        } else {
+            kept.len()
+        };
+        match kept.get_mut(place) {
+            Some(_) if is_root(&new) => {}
+            Some(old) if is_root(old) => *old = new,
+            _ => kept.push(new),
+        }
+    }
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        codes::link::{Kind, Link},
+        problem::Code,
+    };
+
+    fn find(text: &str) -> Result<Vec<String>, Code> {
+        let (followed, found) =
+            find_links(&text.lines().map(str::to_owned).collect::<Vec<_>>()).map_err(|it| it.code)?;
+        Ok(followed.into_iter().chain(found.iter().map(ToString::to_string)).collect())
+    }
+
+    #[test]
+    fn links_are_found_between_other_lines() {
+        let (one, other) = ("ab".repeat(32), "cd".repeat(32));
+        let link = format!("neblo:{one}?net=n&len=1&name=a");
+        let text = format!("# holiday\na  1 B  text/plain\n  root {one}\n  {link}\n  year=2026\n{other}\n{one}");
+        assert_eq!(find(&text).unwrap(), [link, other]);
+        assert_eq!(find("holiday.mp4"), Err(Code::Usage));
+        assert_eq!(
+            find(&format!("{one}\nneblo:{}", "cd".repeat(20))),
+            Err(Code::Usage),
+            "a damaged link is not skipped"
+        );
+    }
+
+    #[test]
+    fn wrapped_links_are_read_in_a_mail() {
+        let link = Link {
+            network: "our-photos".into(),
+            root: [7; 32],
+            len: 99,
+            name: "our holiday.mp4".into(),
+            kind: Kind::File,
+        };
+        let follow = FollowLink { network: link.network.clone(), key: [9; 32] }.to_string();
+        for (width, line_break) in [(20, "\n"), (40, "\n> "), (72, "=\n")] {
+            let wrap = |text: &str| {
+                text.as_bytes().chunks(width).map(String::from_utf8_lossy).collect::<Vec<_>>().join(line_break)
+            };
+            let mail = format!(
+                "Subject: NEBLO: a film\nHere:\n{}\nand\n{}\nYours, Ann",
+                wrap(&link.short().to_string()),
+                wrap(&follow)
+            );
+            assert_eq!(find(&mail).unwrap(), [follow.clone(), link.to_string()], "{mail}");
+        }
+    }
+}

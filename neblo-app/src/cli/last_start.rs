@@ -1,0 +1,34 @@
+//! Remembers where the node listened at its last start, so that its service listens there too, and not everywhere.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use super::data_dir::is_running;
+use crate::{config::Overrides, problem::Problem};
+
+/// The file in the data directory with the options `--listen` and `--lan`, one word on each line.
+const FILE: &str = "last-start";
+
+/// Returns these options of `neblo up`.
+pub(super) fn write_reach_args(over: &Overrides) -> Vec<String> {
+    let listen = over.listen.iter().flat_map(|address| ["--listen".to_owned(), address.to_string()]);
+    listen.chain(over.lan.then(|| "--lan".to_owned())).collect()
+}
+
+/// Saves the options of a node that starts now.
+pub(super) fn save_reach_args(data_dir: &Path, args: &[String]) -> Result<(), Problem> {
+    let path = data_dir.join(FILE);
+    let saved = match args {
+        // This start will fail, and the running node keeps its options.
+        _ if is_running(data_dir) => Ok(()),
+        [] => std::fs::remove_file(&path)
+            .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) }),
+        args if args == read_reach_args(data_dir) => Ok(()),
+        args => std::fs::write(&path, args.join("\n")),
+    };
+    saved.map_err(|error| Problem::failed(format!("cannot write {}: {error}", path.display())))
+}
+
+pub(super) fn read_reach_args(data_dir: &Path) -> Vec<String> {
+    std::fs::read_to_string(data_dir.join(FILE)).unwrap_or_default().lines().map(str::to_owned).collect()
+}

@@ -1,0 +1,124 @@
+//! A choice for privacy belongs to the path, and holds after a restart.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::Value;
+use tempfile::tempdir;
+
+use crate::harness::{Net, Node, Signal, run, wait_until};
+
+const SOON: Duration = Duration::from_secs(90);
+const CONFIG: &str = "join_cost = 3\n[paths]\nreturn_within = 0\nallow_weak = true\n";
+
+fn list(node: &Node) -> Vec<Value> {
+    node.run(&["list", "--json"]).expect(0).json()
+}
+
+#[track_caller]
+fn wait_for_hits(node: &Node, word: &str, count: usize) {
+    let hits = || node.run(&["search", word, "--json"]).json().iter().filter(|it| it["link"].is_string()).count();
+    wait_until(SOON, &format!("{count} hits for {word}"), || (hits() == count).then_some(()));
+}
+
+#[test]
+fn a_path_stays_unlisted_until_its_user_lists_it() {
+    let net = Net::with_config(3, 12, CONFIG);
+    net.wait_ready(SOON);
+    let (node, folder, alias) = (&net.nodes[1], net.path("divorce"), net.path("alias"));
+    fs::create_dir(&folder).unwrap();
+    std::os::unix::fs::symlink(net.path(""), &alias).unwrap();
+    let publish = |path: &Path, text: &str, options: &[&str]| {
+        fs::write(folder.join("lawyer.txt"), text).unwrap();
+        node.run(&[&["publish", path.to_str().unwrap()], options].concat())
+    };
+    publish(&folder, "by mistake", &[]).expect(0);
+    wait_for_hits(&net.nodes[2], "lawyer", 1);
+    let hidden = publish(&folder, "first", &["--unlisted"]).expect(0);
+    assert!(hidden.stderr.contains("which was listed, is no longer shared"), "{hidden:?}");
+    wait_for_hits(&net.nodes[2], "lawyer", 0);
+    for (path, text) in [(folder.join(""), "second"), (alias.join("divorce"), "the third")] {
+        assert!(publish(&path, text, &[]).expect(0).stderr.contains("stays unlisted"));
+    }
+    publish(&folder, "the fourth", &["--follow"]).expect(2);
+    assert!(list(node).iter().all(|it| it["unlisted"] == true));
+    publish(&folder, "for all", &["--listed"]).expect(0);
+    wait_for_hits(&net.nodes[2], "lawyer", 1);
+}
+
+#[test]
+fn a_cleaned_copy_knows_its_original() {
+    let mut net = Net::with_config(3, 12, CONFIG);
+    net.wait_ready(SOON);
+    let (album, photo) =
+        (net.path("album"), Path::new(env!("CARGO_MANIFEST_DIR")).join("traces/tests/files/place.jpg"));
+    let path = album.to_str().unwrap();
+    fs::create_dir(&album).unwrap();
+    fs::copy(&photo, album.join("1.jpg")).unwrap();
+    net.nodes[1].run(&["publish", path]).expect(0);
+    let cleaned = net.nodes[1].run(&["publish", path, "--clean", "--follow"]).expect(0);
+    assert!(cleaned.stderr.contains("which was not cleaned, is no longer shared"), "{cleaned:?}");
+
+    net.nodes[1].signal(Signal::Interrupt);
+    net.nodes[1].wait(SOON);
+    net.restart(1);
+    net.wait_ready(SOON);
+    let (node, copies) = (&net.nodes[1], net.nodes[1].data_dir.join("copies"));
+    fs::rename(album.join("1.jpg"), album.join("2.jpg")).unwrap();
+    assert!(node.run(&["publish", path]).expect(0).stderr.contains("stays cleaned"));
+    // The node publishes this one by itself.
+    fs::copy(&photo, album.join("3.jpg")).unwrap();
+    node.run(&["publish", "--changed"]).expect(0);
+    wait_for_hits(&net.nodes[2], "3.jpg", 1);
+    let fetched = net.path("fetched");
+    net.nodes[2].run(&["get", cleaned.stdout.trim(), "-o", fetched.to_str().unwrap()]).expect(0);
+    assert_eq!(fs::read_dir(&fetched).unwrap().count(), 2);
+    for name in ["2.jpg", "3.jpg"] {
+        assert!(neblo_traces::inspect(&fetched.join(name)).unwrap().is_empty(), "{name}");
+    }
+    let listed = list(node);
+    assert_eq!(
+        (listed.len(), listed[0]["original"].as_str(), fs::read_dir(&copies).unwrap().count()),
+        (1, Some(path), 1)
+    );
+    node.run(&["unpublish", path]).expect(0);
+    assert_eq!((list(node).len(), fs::read_dir(&copies).unwrap().count()), (0, 0));
+}
+
+#[test]
+fn unpublishing_right_after_a_start_takes_a_folder_out_of_the_circles_list() {
+    let dir = tempdir().unwrap();
+    let [ann, ben, folder] = ["ann", "ben", "diagnosis"].map(|name| dir.path().join(name));
+    let listen = ["--listen", "/ip4/127.0.0.1/tcp/0"];
+    let run_in = |data: &Path, args: &[&str]| run(&[args, &["--data-dir", data.to_str().unwrap()]].concat());
+    for data in [&ann, &ben, &folder] {
+        fs::create_dir(data).unwrap();
+    }
+    [&ann, &ben].iter().for_each(|data| fs::write(data.join("neblo.toml"), CONFIG).unwrap());
+    run_in(&ann, &[&["new", "club"][..], &listen].concat()).expect(0);
+    run_in(&ann, &["stop"]).expect(0);
+    let ann = Node::start(&ann, &listen);
+    let code = ann.run(&["invite"]).expect(0).stdout;
+    run_in(&ben, &[&["join", code.trim(), "--background"][..], &listen].concat()).expect(0);
+    run_in(&ben, &["stop"]).expect(0);
+    let mut publisher = Node::start(&ben, &listen);
+    wait_until(SOON, "both are ready", || {
+        [&ann, &publisher].iter().all(|it| it.status()["ready"] == true).then_some(())
+    });
+    fs::write(folder.join("results.txt"), "private").unwrap();
+    publisher.publish(&folder, &[]);
+    wait_for_hits(&ann, "results", 1);
+    let rows = || ann.status()["directory_rows"].as_u64();
+
+    // Ann's node stands still, so no run of Ben's node can announce the folder before it is unpublished.
+    ann.signal(Signal::Stop);
+    publisher.kill();
+    let mut publisher = Node::start(&ben, &listen);
+    publisher.run(&["unpublish", folder.to_str().unwrap()]).expect(0);
+    publisher.kill();
+    ann.signal(Signal::Continue);
+    assert_eq!(rows(), Some(2), "the circle still lists the folder and its files");
+    let _publisher = Node::start(&ben, &listen);
+    wait_until(SOON, "the rows are gone", || (rows() == Some(0)).then_some(()));
+}
