@@ -1,0 +1,59 @@
+"""Compares the libraries with the snapshots."""
+
+import functools
+import re
+
+from .snapshot import RULE
+from .surface import Surface
+
+
+def find_breaks(build, snapshot):
+    """Returns triples of an item, what it has lost, and the reason."""
+    breaks, dependencies = {}, []
+    for package, versions in snapshot.dependencies:
+        found = [crate for crate in build.dependencies if (crate.package, crate.compatible_versions) == (package, versions)]
+        dependencies += found
+        if not found:
+            breaks[package, f"version {versions}"] = "Its types are part of the API, so it must stay in that version."
+
+    # Sections that meet the same libraries are compiled together.
+    batches = {}
+    for (package, feature_sets), items in snapshot.sections.items():
+        if package not in build.libraries:
+            breaks[package, "the library"] = "The workspace no longer publishes it."
+            continue
+        for features in feature_sets:
+            if missing := set(features) - set(build.features[package]) - {"default"}:
+                breaks[package, f"the feature {min(missing)}"] = "Its manifest no longer has it."
+        # A program that names no feature gets the default ones, and other crates may turn on all.
+        for features in [build.features[package], *feature_sets]:
+            libraries = build.select_features(package, features)
+            _, claims = batches.setdefault(tuple(crate.metadata_file for crate in libraries), (libraries, []))
+            claims += [(item, claim, features) for item in items for claim in items[item]]
+
+    rules = {path: item.rules for item, paths in load_surface(build).paths.items() if item.kind == "macro" for _, path in paths}
+    for libraries, claims in batches.values():
+        errors = build.find_errors([claim for _, claim, _ in claims if not claim.startswith(RULE)], libraries + dependencies)
+        for item, claim, features in claims:
+            if claim.startswith(RULE) and claim.removeprefix(RULE) not in rules.get(item, []):
+                breaks[item, claim] = "The macro no longer has this rule."
+            elif claim in errors:
+                label = re.match(r"(?:const |async )?fn ([\w#]+)", claim)
+                note = f" (with the features: {' '.join(features) or 'none'})" if isinstance(features, tuple) else ""
+                breaks.setdefault((item, label[1] if label else "the path"), errors[claim] + note)
+    return sorted((item, what, why) for (item, what), why in breaks.items())
+
+
+def find_rigid_types(build, snapshots):
+    """Returns the public types that no release has, and that can never get another field or variant."""
+    released = {item for snapshot in snapshots for items in snapshot.sections.values() for item in items}
+    return sorted(
+        paths[0][1]
+        for item, paths in load_surface(build).paths.items()
+        if item.kind in ("struct", "enum") and item.is_rigid and not any(path in released for _, path in paths)
+    )
+
+
+@functools.cache
+def load_surface(build):
+    return Surface(build.document_libraries())

@@ -1,0 +1,151 @@
+"""Runs cargo, rustc and rustdoc."""
+
+import json
+import os
+import re
+import subprocess
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+# `--examples` selects no target. It unifies features as `--all-targets` does, so the dependencies that clippy has checked serve here too.
+CARGO_CHECK = ["cargo", "check", "--workspace", "--lib", "--examples", "--all-features"]
+
+
+class Failure(Exception):
+    """A message for the user."""
+
+
+@dataclass
+class Crate:
+    """A checked crate, of the workspace or from a registry."""
+
+    package: str
+    version: str
+    name: str
+    metadata_file: Path
+
+    @property
+    def compatible_versions(self):
+        """The part of the version that cargo holds fixed: 1 for 1.2.3, and 0.2 for 0.2.3."""
+        return re.match(r"(0\.)*\d+", self.version)[0]
+
+
+@contextmanager
+def build_libraries(workspace):
+    """Checks the published libraries of a workspace anew.
+
+    Cargo trusts the dates of files, which lie after a copy. So only crates from registries come from its cache.
+    """
+    metadata = json.loads(run(["cargo", "metadata", "--format-version=1", "--no-deps"], cwd=workspace))
+    packages = {
+        package["id"]: package
+        for package in metadata["packages"]
+        if package["publish"] != [] and any("lib" in target["kind"] for target in package["targets"])
+    }
+    with tempfile.TemporaryDirectory() as scratch:
+        # With a wrapper, the workspace's crates get files of their own. So this disturbs no other build.
+        env = {"RUSTC_WORKSPACE_WRAPPER": str(Path(__file__).with_name("log-rustc")), "PROMISES_LOG": scratch}
+        artifacts = check_workspace(workspace, env)
+        if any(artifacts[package]["fresh"] for package in packages):
+            raise Failure("Cargo took a library from its cache, although `log-rustc` should prevent that.")
+        yield Build(packages, artifacts, Path(scratch))
+
+
+def check_workspace(workspace, env):
+    output = run([*CARGO_CHECK, "--quiet", "--message-format=json-render-diagnostics"], cwd=workspace, env=env)
+    messages = map(json.loads, output.splitlines())
+    return {
+        message["package_id"]: message
+        for message in messages
+        if message["reason"] == "compiler-artifact"
+        and "example" not in message["target"]["kind"]
+        and all(file.endswith(".rmeta") for file in message["filenames"])
+    }
+
+
+class Build:
+    """The checked libraries of a workspace, and their dependencies."""
+
+    def __init__(self, packages, artifacts, scratch):
+        self.scratch = scratch
+        self.libraries, self.dependencies, self.features, self.variants = {}, [], {}, {}
+        for package_id, artifact in artifacts.items():
+            name, file = artifact["target"]["name"], Path(artifact["filenames"][0])
+            if package := packages.get(package_id):
+                self.libraries[package["name"]] = Crate(package["name"], package["version"], name, file)
+                self.features[package["name"]] = package["features"]
+            elif found := re.search(r"#([\w-]+)@(.+)", package_id):
+                self.dependencies.append(Crate(found[1], found[2], name, file))
+        self.libraries = dict(sorted(self.libraries.items()))
+        self.version = next(iter(self.libraries.values())).version
+
+    def document_libraries(self):
+        """Returns rustdoc's JSON for each library."""
+
+        def document(library):
+            options = ["-Zunstable-options", "--output-format=json", "--document-hidden-items", "-o", self.scratch]
+            self.repeat_call("rustdoc", library.package, self.features[library.package], options, RUSTC_BOOTSTRAP="1")
+            return json.loads((self.scratch / f"{library.name}.json").read_bytes())
+
+        with ThreadPoolExecutor(os.cpu_count()) as pool:
+            return dict(zip(self.libraries, pool.map(document, self.libraries.values())))
+
+    def select_features(self, package, wanted):
+        """Returns all libraries, and among them `package` with only the `wanted` features and those that they imply."""
+        table, enabled, wanted = self.features[package], set(), list(wanted)
+        while wanted:
+            feature = wanted.pop().split("/")[0]
+            if feature in table and feature not in enabled:
+                enabled.add(feature)
+                wanted += table[feature]
+        if enabled == set(table):
+            return list(self.libraries.values())
+        library, key = self.libraries[package], (package, frozenset(enabled - {"default"}))
+        if key not in self.variants:
+            file = self.scratch / f"lib{library.name}-{len(self.variants)}.rmeta"
+            self.repeat_call("rustc", package, enabled, ["--emit=metadata", "-o", file])
+            self.variants[key] = Crate(package, library.version, library.name, file)
+        return list({**self.libraries, package: self.variants[key]}.values())
+
+    def repeat_call(self, program, package, features, options, **env):
+        call = json.loads((self.scratch / f"{package}.call").read_text())
+        command = [program, "--cap-lints=allow", *options, *(f'--cfg=feature="{feature}"' for feature in features)]
+        for argument, value in zip(call["arguments"], [*call["arguments"][1:], ""]):
+            if argument in ("--crate-name", "--crate-type", "--extern", "--cfg", "-L") and not value.startswith("feature="):
+                command += [argument, value]
+            elif argument.startswith("--edition=") or argument.endswith(".rs"):
+                command.append(argument)
+        run(command, cwd=call["cwd"], env=call["env"] | env)
+
+    def find_errors(self, statements, crates):
+        """Compiles each of the statements on a line of its own. Returns rustc's first error for each that fails.
+
+        One kind of error hides another, so it tries again without the failed statements until the rest compiles.
+        """
+        errors, source = {}, self.scratch / "witness.rs"
+        command = ["rustc", "--edition=2024", "--crate-type=lib", "--emit=metadata", "--error-format=json", "--cap-lints=allow"]
+        command += [f"--extern={crate.name}={crate.metadata_file}" for crate in crates]
+        command += {f"-Ldependency={library.metadata_file.parent}" for library in self.libraries.values()}
+        while remaining := [statement for statement in dict.fromkeys(statements) if statement not in errors]:
+            source.write_text("".join(f"const _: () = {{ {statement} }};\n" for statement in remaining), "utf-8")
+            result = subprocess.run([*command, "--out-dir", self.scratch, source], capture_output=True, encoding="utf-8")
+            if result.returncode == 0:
+                break
+            known = len(errors)
+            for message in (json.loads(line) for line in result.stderr.splitlines() if line.startswith("{")):
+                for span in message["spans"]:
+                    if message["level"] == "error" and span["is_primary"] and span["file_name"] == str(source):
+                        errors.setdefault(remaining[span["line_start"] - 1], ": ".join(filter(None, [message["message"], span["label"]])))
+            if len(errors) == known:
+                raise Failure(result.stderr)
+        return errors
+
+
+def run(command, cwd, env=None):
+    result = subprocess.run(command, cwd=cwd, env=os.environ | (env or {}), capture_output=True, encoding="utf-8")
+    if result.returncode != 0:
+        raise Failure(f"{command[0]} failed:\n{result.stderr}")
+    return result.stdout

@@ -1,0 +1,143 @@
+"""Finds all public items in rustdoc's JSON, and all paths that lead to them."""
+
+import json
+import re
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Item:
+    """An item, as the JSON of one library knows it."""
+
+    surface: "Surface"
+    package: str
+    id: int
+
+    def get(self, other_id):
+        """Returns an item that this one refers to. For another library's item, that is its definition there."""
+        other = Item(self.surface, self.package, other_id)
+        if not other.is_defined and other.summary:
+            return self.surface.definitions.get((other.summary["kind"], *other.summary["path"]), other)
+        return other
+
+    @property
+    def document(self):
+        return self.surface.documents[self.package]
+
+    @property
+    def json(self):
+        return self.document["index"][str(self.id)]
+
+    @property
+    def summary(self):
+        return self.document["paths"].get(str(self.id))
+
+    @property
+    def is_defined(self):
+        """Whether this library defines it."""
+        return str(self.id) in self.document["index"] and self.json["crate_id"] == 0
+
+    @property
+    def name(self):
+        return self.json["name"]
+
+    @property
+    def kind(self):
+        return next(iter(self.json["inner"])) if self.is_defined else "foreign"
+
+    @property
+    def inner(self):
+        return self.json["inner"][self.kind]
+
+    @property
+    def is_non_exhaustive(self):
+        return "non_exhaustive" in json.dumps(self.json["attrs"])
+
+    @property
+    def form(self):
+        """For a struct or a variant: `unit`, `tuple` or `named`, and its fields. A private field is `None`."""
+        kind = self.inner["kind"]
+        if isinstance(kind, str):
+            return "unit", []
+        if "tuple" in kind:
+            return "tuple", [None if field is None else self.get(field) for field in kind["tuple"]]
+        [named] = kind.values()
+        return "named", [*map(self.get, named["fields"]), *[None] * named["has_stripped_fields"]]
+
+    @property
+    def is_rigid(self):
+        """Whether programs can name all its fields or variants, so that it can never get another."""
+        if self.kind == "enum":
+            return not self.is_non_exhaustive
+        return self.kind in ("struct", "variant") and not self.is_non_exhaustive and None not in self.form[1]
+
+    @property
+    def rules(self):
+        """The patterns that a macro accepts."""
+        return [" ".join(rule.split()) for rule in re.findall(r"(.*?) => \{ \.\.\. \};", self.inner.partition("{")[2], re.DOTALL)]
+
+
+class Surface:
+    """All that programs can name in some libraries."""
+
+    def __init__(self, documents):
+        self.documents = documents
+        self.definitions = {
+            (summary["kind"], *summary["path"]): Item(self, package, int(item_id))
+            for package, document in documents.items()
+            for item_id, summary in document["paths"].items()
+            if summary["crate_id"] == 0
+        }
+        # For each item its paths, each with the library in which it starts.
+        self.paths = {}
+        for package, document in documents.items():
+            root = Item(self, package, document["root"])
+            self.visit(package, root, root.name, [])
+        for item, paths in self.paths.items():
+            paths.sort(key=lambda entry: (entry[0] != item.package, entry[1].count("::"), entry[1]))
+
+    def name(self, item):
+        """Returns the shortest path of an item in its own library."""
+        return self.paths[item][0][1]
+
+    def list_foreign_items(self):
+        """Returns the types and traits of other crates that the libraries mention."""
+        items = set()
+        for package, document in self.documents.items():
+            own = [item for item in document["index"].values() if item["crate_id"] == 0]
+            text = json.dumps([item["inner"] for item in own if not item["inner"].get("impl", {}).get("blanket_impl")])
+            root = Item(self, package, document["root"])
+            items |= {root.get(int(number)) for number in re.findall(r'"id": (\d+)', text)}
+        return [item for item in items if not item.is_defined]
+
+    def visit(self, package, item, path, parents):
+        self.paths.setdefault(item, []).append((package, path))
+        if item.kind == "module" and item not in parents:
+            for name, child in self.list_children(item, []):
+                self.visit(package, child, f"{path}::{escape(name)}", [*parents, item])
+
+    def list_children(self, parent, seen):
+        if parent.kind == "enum":
+            return [(variant.name, variant) for variant in map(parent.get, parent.inner["variants"])]
+        own, globbed = [], []
+        for child in map(parent.get, parent.inner["items"]):
+            if child.kind == "use":
+                target = child.get(child.inner["id"])
+                if not child.inner["is_glob"]:
+                    own.append((child.inner["name"], target))
+                elif target.is_defined and target not in seen:
+                    globbed += self.list_children(target, [*seen, parent])
+            elif child.kind not in ("impl", "foreign") and not (child.kind == "module" and child.inner["is_stripped"]):
+                own.append((child.name, child))
+        # A name hides the same name from a glob, but types and values do not hide each other.
+        is_value = lambda item: item.kind in ("function", "constant", "static")
+        taken = {(name, is_value(item)) for name, item in own}
+        children = own + [(name, item) for name, item in globbed if (name, is_value(item)) not in taken]
+        return [(name, item) for name, item in dict.fromkeys(children) if name != "_"]
+
+
+KEYWORDS = set("as async await box do dyn final fn for gen in loop match mod move ref static try type use where yield".split())
+
+
+def escape(name):
+    return f"r#{name}" if name in KEYWORDS else name
