@@ -66,6 +66,8 @@ class Writer:
             yield scope.write_function("same", "x: This", f"impl {self.path}{write_list(arguments)}", "x")
         else:
             yield f"use {path} as _;"
+        if kind == "foreign" and self.item.summary["kind"] in ("struct", "enum"):
+            yield Guess(f"fn same(x: ({path},)) -> ({self.names.name(self.item, path)},) {{ x }}")
         # A type alias would pass the claim above, but it offers neither variants for import nor a constructor.
         if kind == "enum" and self.item.inner["variants"]:
             yield f"use {path}::*;"
@@ -207,8 +209,9 @@ class Writer:
     def open_impl(self, impl):
         scope = self.open_type()[0] if impl.inner["is_synthetic"] else self.open_scope()
         scope.elide = scope.add_lifetime
+        scope.add_parameters(impl.inner["generics"])
         scope.substitutes["Self"] = scope.write_type(impl.inner["for"])
-        scope.declare(impl.inner["generics"])
+        scope.require(impl.inner["generics"])
         return scope, f"<{scope.substitutes['Self']}>"
 
     def write_impl_claims(self):
@@ -219,7 +222,7 @@ class Writer:
             if not impl.inner["trait"]:
                 for member in members:
                     yield from self.write_member_claims(member, lambda: self.open_impl(impl))
-            elif name_trait(impl) not in IGNORED_TRAITS:
+            elif name_trait(impl) not in IGNORED_TRAITS and not self.is_claimed_by_type(impl):
                 try:
                     scope, _ = self.open_impl(impl)
                     scope.write_path(impl.inner["trait"])
@@ -238,6 +241,12 @@ class Writer:
                 traits.setdefault(claim, []).append(bound)
         for claim, bounds in traits.items():
             yield claim.replace("\0", " + ".join(sorted(set(bounds))))
+
+    def is_claimed_by_type(self, impl):
+        """Whether the item is a trait, and its implementation appears among those of a public type of the same library."""
+        path = self.item.kind == "trait" and impl.inner["for"].get("resolved_path")
+        owner = path and self.item.get(path["id"])
+        return owner and owner.package == self.item.package and owner in self.item.surface.paths and impl.id in owner.inner.get("impls", [])
 
     def write_member_claims(self, member, open_owner):
         def open_member():

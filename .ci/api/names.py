@@ -21,7 +21,7 @@ class Names:
         self.surface = surface
         self.dependencies = {crate.metadata_file.stem: crate for crate in build.dependencies}
         self.used, self.placeholders = {}, []
-        # Rustdoc knows where a foreign item is defined, which is often a private module. So rustc tries each module on the way there.
+        # Rustdoc knows where a foreign item is defined, which is often a private module. So rustc tries the parts of that path.
         items = surface.list_foreign_items()
         crates = {crate.metadata_file: crate for item in items if (crate := self.find_crate(item))}
         self.refused = build.find_errors(
@@ -56,7 +56,8 @@ class Names:
         if not crate and root not in ("std", "core", "alloc"):
             return []
         root = name_crate(crate) if crate else "std"
-        return ["::".join([root, *modules[:length], *modules[-1:]]) for length in reversed(range(len(modules)))]
+        parts = [modules[start:end] for start in range(len(modules)) for end in reversed(range(start, len(modules)))]
+        return list(dict.fromkeys("::".join([root, *part, modules[-1]]) for part in parts))
 
 
 def alias(crate):

@@ -94,10 +94,11 @@ class Surface:
             root = Item(self, package, document["root"])
             self.visit(package, root, root.name, [])
         for item, paths in self.paths.items():
-            paths.sort(key=lambda entry: (entry[0] != item.package, entry[1].count("::"), entry[1]))
+            home = "::".join(item.summary["path"]) if item.summary else ""
+            paths.sort(key=lambda entry: (entry[0] != item.package, not home.startswith(entry[1].rpartition("::")[0]), len(entry[1]), entry[1]))
 
     def name(self, item):
-        """Returns the shortest path of an item in its own library."""
+        """Returns the shortest path of an item in its own library, if possible on the way to its definition."""
         return self.paths[item][0][1]
 
     def list_foreign_items(self):

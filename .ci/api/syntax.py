@@ -23,6 +23,11 @@ class Scope:
 
     def declare(self, generics):
         """Adds parameters with their bounds. Returns them as arguments."""
+        names = self.add_parameters(generics)
+        self.require(generics)
+        return names
+
+    def add_parameters(self, generics):
         names = []
         for parameter in generics["params"]:
             name, [(kind, details)] = parameter["name"], parameter["kind"].items()
@@ -33,7 +38,6 @@ class Scope:
             declared = self.lifetimes if kind == "lifetime" else self.parameters
             if declaration not in declared:
                 declared.append(declaration)
-        self.require(generics)
         return names
 
     def require(self, generics):
@@ -55,6 +59,9 @@ class Scope:
                 self.predicates.append(f"{self.write_type(details['lhs'])} = {self.write_term(details['rhs'])}")
 
     def add_predicate(self, subject, bounds):
+        # Rustc refuses a second `?Sized`.
+        if any(text.startswith(f"{subject}: ") and "?Sized" in text for text in self.predicates):
+            bounds = " + ".join(bound for bound in bounds.split(" + ") if bound != "?Sized")
         if bounds and f"{subject}: {bounds}" not in self.predicates:
             self.predicates.append(f"{subject}: {bounds}")
 
