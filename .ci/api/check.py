@@ -7,7 +7,7 @@ from .snapshot import RULE
 from .surface import Surface
 
 
-def find_breaks(build, snapshot):
+def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
     """Returns triples of an item, what it has lost, and the reason."""
     breaks, dependencies = {}, []
     for package, versions in snapshot.dependencies:
@@ -36,17 +36,27 @@ def find_breaks(build, snapshot):
         errors = build.find_errors([claim for _, claim, _ in claims if not claim.startswith(RULE)], libraries + dependencies)
         for item, claim, features in claims:
             if claim.startswith(RULE) and claim.removeprefix(RULE) not in rules.get(item, []):
+                on_false_claim(claim)
                 breaks[item, claim] = "The macro no longer has this rule."
             elif claim in errors:
+                on_false_claim(claim)
                 label = re.match(r"(?:const |async )?fn ([\w#]+)", claim)
                 note = f" (with the features: {' '.join(features) or 'none'})" if isinstance(features, tuple) else ""
                 breaks.setdefault((item, label[1] if label else "the path"), errors[claim] + note)
     return sorted((item, what, why) for (item, what), why in breaks.items())
 
 
+def drop_lost_claims(build, snapshot):
+    """Removes the claims that no longer hold, and returns the breaks."""
+    lost = set()
+    breaks = find_breaks(build, snapshot, lost.add)
+    snapshot.keep_claims(lambda item, claim: claim not in lost)
+    return breaks
+
+
 def find_rigid_types(build, snapshots):
     """Returns the public types that no release has, and that can never get another field or variant."""
-    released = {item for snapshot in snapshots for items in snapshot.sections.values() for item in items}
+    released = {item for snapshot in snapshots for item in snapshot.list_items()}
     return sorted(
         paths[0][1]
         for item, paths in load_surface(build).paths.items()

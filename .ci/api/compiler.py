@@ -35,7 +35,7 @@ class Crate:
 
 @contextmanager
 def build_libraries(workspace):
-    """Checks the published libraries of a workspace anew.
+    """Checks the libraries of a workspace anew: those that it publishes, and all named `neblo-*`.
 
     Cargo trusts the dates of files, which lie after a copy. So only crates from registries come from its cache.
     """
@@ -43,7 +43,8 @@ def build_libraries(workspace):
     packages = {
         package["id"]: package
         for package in metadata["packages"]
-        if package["publish"] != [] and any("lib" in target["kind"] for target in package["targets"])
+        if package["publish"] != [] or package["name"].startswith("neblo-")
+        if any("lib" in target["kind"] for target in package["targets"])
     }
     with tempfile.TemporaryDirectory() as scratch:
         # With a wrapper, the workspace's crates get files of their own. So this disturbs no other build.

@@ -26,6 +26,15 @@ class Snapshot:
     def count_claims(self):
         return sum(len(claims) for items in self.sections.values() for claims in items.values())
 
+    def list_items(self):
+        return [item for items in self.sections.values() for item in items]
+
+    def keep_claims(self, keeps):
+        for section, items in self.sections.items():
+            kept = {item: [claim for claim in claims if keeps(item, claim)] for item, claims in items.items()}
+            self.sections[section] = {item: claims for item, claims in kept.items() if claims}
+        self.sections = {section: items for section, items in self.sections.items() if items}
+
     def write(self, file):
         lines = [f"uses {package} {versions}" for package, versions in self.dependencies]
         for (package, feature_sets), items in self.sections.items():

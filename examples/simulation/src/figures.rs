@@ -3,21 +3,22 @@
 use std::path::Path;
 
 use anyhow::{Result, ensure};
+use neblo_sim::paths::{Hour, KINDS, Rejoin, Scenario};
+use neblo_sim::world::{Asking, Start, Wanted, World};
 
 use crate::chart::{Line, cell, chart, csv};
-use crate::paths::{Hour, KINDS, Plan, Rejoin, Scenario};
+use crate::paths::Plan;
 use crate::runs::{Job, Outcome, all};
-use crate::world::{Asking, Start, Wanted, World};
 
 /// Size of the runs.
 #[derive(Debug)]
-pub struct Size {
+pub(crate) struct Size {
     /// Simulated hours.
-    pub hours: u32,
+    pub(crate) hours: u32,
     /// Number of seeds.
-    pub seeds: u32,
+    pub(crate) seeds: u32,
     /// Whether to simulate only a tenth of the peers.
-    pub quick: bool,
+    pub(crate) quick: bool,
 }
 
 /// The paper's values in steady state: failed requests in an hour without restoration (figure 7), and control messages
@@ -57,7 +58,7 @@ fn readings(restoration: bool) -> Vec<Reading> {
 }
 
 /// Creates figures 7 and 8.
-pub fn over_time(out: &Path, at_once: usize, size: &Size, wanted: impl Fn(u8) -> bool) -> Result<()> {
+pub(crate) fn over_time(out: &Path, at_once: usize, size: &Size, wanted: impl Fn(u8) -> bool) -> Result<()> {
     let (hours, share) = if size.quick { (size.hours.min(24), 10) } else { (size.hours, 1) };
     let mut jobs = Vec::new();
     for (figure, restoration) in [(7, false), (8, true)].into_iter().filter(|(figure, _)| wanted(*figure)) {
@@ -189,7 +190,7 @@ fn eight(out: &Path, outcomes: &[&Outcome], scale: f64) -> Result<()> {
 // ---- single scenarios ------------------------------------------------------------------------------------------
 
 /// Runs the scenario in a file.
-pub fn one(file: &Path, out: &Path, at_once: usize) -> Result<()> {
+pub(crate) fn one(file: &Path, out: &Path, at_once: usize) -> Result<()> {
     let plan = Plan::read(file)?;
     let name = file.file_stem().map_or("scenario".into(), |name| name.to_string_lossy().into_owned());
     let job = |seed: &u64| Job { name: name.clone(), scenario: plan.scenario.clone(), hours: plan.hours, seed: *seed };

@@ -4,13 +4,21 @@
 //! cargo run --release -p simulation -- figures --out figures
 //! ```
 
+mod anonymity;
+mod chart;
+mod figures;
+mod nodes;
+mod paths;
+mod runs;
+mod world_file;
+
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
-use simulation::paths::walks;
-use simulation::{anonymity, figures, nodes};
+
+use paths::walks;
 
 /// The simulation allocates millions of small objects. This allocator keeps them close together, which makes runs faster.
 #[global_allocator]

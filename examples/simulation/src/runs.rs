@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use indicatif::{ProgressBar, ProgressStyle};
-
-use crate::paths::{Hour, PathLayer, Scenario};
+use neblo_sim::paths::{Hour, PathLayer, Scenario};
 
 /// A planned run.
 #[derive(Clone, Debug)]

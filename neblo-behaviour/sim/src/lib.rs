@@ -14,11 +14,21 @@
 //! | stands in for the application | `application` |
 //! | saves time in long runs | `idle_links`, `ideal_ring` |
 //! | reads recorded latencies | `traces` |
+//!
+//! Three kinds of experiments build on it:
+//!
+//! | module | measures |
+//! |---|---|
+//! | [`paths`] | the paper's paths alone, among thousands of peers that behave as a [`world`] says |
+//! | [`nodes`] | whole nodes in such a world |
+//! | [`anonymity`] | what colluding peers learn |
 
 #![deny(missing_docs)]
 
+pub mod anonymity;
 mod application;
 mod connections;
+mod draws;
 mod due;
 mod ideal_ring;
 mod idle_links;
@@ -26,9 +36,13 @@ mod idle_links;
 pub mod latency;
 mod multicast;
 mod network;
+pub mod nodes;
+pub mod paths;
 mod queue;
+mod released;
 mod streams;
 pub mod traces;
+pub mod world;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -1,18 +1,8 @@
-//! Measures what colluding peers learn. Writes tables and plots with each value beside its formula.
-//!
-//! - [`Subgroup`](crate::subgroup::Subgroup) runs the path code of one subgroup and logs every step of path setup.
-//! - [`Log::seen_by`](crate::path_log::Log::seen_by) returns the part of this log that given colluders see.
-//! - An estimator gets only that part and public facts: the size of the subgroup, *p* and the policy.
-//!   [`Truth`](crate::path_log::Truth) checks its guess.
-//! - [`formulas`] has the closed formulas to compare with.
-//!
-//! Colluders follow the protocol, and the estimators know how many there are. The leader colludes only where a comment says so.
+//! Runs the experiments of [`neblo_sim::anonymity`]. Writes tables and plots with each value beside its formula.
 
-mod dialable;
 mod ends;
 mod exposure;
 mod forged;
-pub mod formulas;
 mod guest;
 mod leader;
 mod linking;
@@ -23,24 +13,11 @@ mod ring;
 mod rounds;
 mod sybils;
 mod ttl;
-mod watched;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::Result;
-pub use dialable::{Places, places};
-pub use ends::{Ends, ends};
-pub use exposure::{Exposure, Keeping, hours_until_exposed};
-pub use forged::{Forged, forged_list};
-pub use guest::{Guest, guest};
-pub use linking::{LinkedByLast, Linking, linked_by_last, linking, linking_of_hasty, linking_of_newcomers};
-pub use moments::{Moments, moments};
-pub use posterior::{FirstPredecessor, first_predecessor, first_predecessor_of_nodes};
-pub use resumes::{Resumes, resumes};
-pub use ring::{Mapped, Senders, mapped, senders};
-pub use rounds::{Attack, Rounds, predecessor_attack};
-pub use sybils::{Sybils, joined};
 
 use crate::chart::{cell, csv};
 
@@ -50,15 +27,15 @@ const P: f64 = 0.7;
 
 /// Options of the measurements.
 #[derive(Clone, Copy, Debug)]
-pub struct Plan<'a> {
+pub(crate) struct Plan<'a> {
     /// Folder for the results.
-    pub out: &'a Path,
+    pub(crate) out: &'a Path,
     /// Concurrent runs.
-    pub jobs: usize,
+    pub(crate) jobs: usize,
     /// The first seed. Measurements with several runs use the following ones too.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// Whether to use a tenth of the samples.
-    pub quick: bool,
+    pub(crate) quick: bool,
 }
 
 impl Plan<'_> {
@@ -87,7 +64,7 @@ fn row(words: &[&str], numbers: &[f64]) -> Vec<String> {
 }
 
 /// Runs all measurements.
-pub fn all(plan: Plan<'_>) -> Result<()> {
+pub(crate) fn all(plan: Plan<'_>) -> Result<()> {
     let estimators: [Estimator; 9] = [
         ("the peer before the first colluder", posterior::make),
         ("a TTL on the wire", ttl::make),

@@ -1,13 +1,12 @@
 //! Measures what a visible TTL reveals: share of certain owners, worst posterior and degree of anonymity.
 
 use anyhow::Result;
+use neblo_sim::anonymity::formulas::Walk;
+use neblo_sim::anonymity::{Setting, Ttl, first_predecessor};
 
-use super::formulas::Walk;
-use super::posterior::first_predecessor;
 use super::{MEMBERS, Plan, row};
 use crate::chart::{Line, chart};
 use crate::runs::parallel;
-use crate::subgroup::{Setting, Ttl};
 
 const COLLUDERS: [u32; 6] = [2, 5, 10, 15, 20, 28];
 const SETS: u32 = 12;

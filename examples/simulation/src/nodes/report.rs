@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
+use neblo_sim::nodes::{Hour, KINDS, Load};
 
 use super::run::Outcome;
-use super::{Hour, KINDS, Load};
 use crate::chart::{Line, cell, chart, csv};
 
 /// A counter of an hour, with its name.

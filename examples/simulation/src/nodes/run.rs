@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
+use neblo_sim::nodes::{Hour, Nodes, Scenario};
 
-use super::scenario::Plan;
-use super::{Hour, Nodes, Scenario, report};
+use super::plan::Plan;
+use super::report;
 use crate::runs::{Stopwatch, bar, parallel, resident};
 
 /// A planned run.
@@ -25,7 +26,7 @@ pub(crate) struct Outcome {
 }
 
 /// Runs the scenario in a file.
-pub fn run(file: &Path, out: &Path, at_once: usize) -> Result<()> {
+pub(crate) fn run(file: &Path, out: &Path, at_once: usize) -> Result<()> {
     let plan = Plan::read(file)?;
     let name = file.file_stem().map_or("nodes".into(), |name| name.to_string_lossy().into_owned());
     let job = |(policy, scenario): &(String, Scenario), seed: u64| Job {

@@ -1,16 +1,12 @@
 //! Figures 5 and 6: hops of a download and relayed paths of a node, for each p and TTL, compared with their formulas.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use rand::SeedableRng;
-use rand_chacha::ChaCha8Rng;
+use neblo_sim::paths::walks;
 
-use super::{PathLayer, Scenario};
 use crate::chart::{Line, cell, chart, csv};
 use crate::runs::{Stopwatch, bar, parallel};
-use crate::world::{Asking, World};
 
 /// Number of peers and subgroups in the paper.
 const NETWORK: (u32, u32) = (6_400, 128);
@@ -23,60 +19,6 @@ const RELAYED_WITHIN: f64 = 0.02;
 /// Standard errors within those limits, and the most networks for one point.
 const SURE: f64 = 4.0;
 const MOST: u64 = 140;
-
-/// Results of a run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Walks {
-    /// Paths built, one by each peer.
-    pub paths: u64,
-    /// Total number of paths that peers relay.
-    pub relayed: u64,
-    /// Completed downloads. Each path serves one.
-    pub downloads: u64,
-    /// Hops of all downloads from the owner to the requester.
-    pub hops: u64,
-    /// Number of events.
-    pub events: u64,
-    /// A hash over all events.
-    pub trace: u64,
-}
-
-/// Lets each of `peers` publish one content. With `download`, every second peer then downloads the content of the peer before it, which
-/// is in another subgroup.
-///
-/// A TTL of 255 acts as no limit: at p = 0.95 only one path in 500,000 is as long.
-pub fn walks(
-    seed: u64,
-    (peers, subgroups): (u32, u32),
-    (p, ttl): (f64, u8),
-    download: bool,
-) -> Result<Walks, &'static str> {
-    let world = World {
-        peers,
-        contents: peers,
-        churn: None,
-        asking: Asking::Never,
-        retries: 0,
-        // Short latencies keep the longest paths within all time-outs.
-        latency: (Duration::from_micros(100), Duration::from_millis(1)),
-        ..World::default()
-    };
-    let scenario = Scenario { world, subgroups, p, ttl, restoration: false, ..Scenario::default() };
-    scenario.check()?;
-    let load = ChaCha8Rng::seed_from_u64(seed);
-    let mut run = PathLayer::with_owners(seed, scenario, (0..peers).collect(), load);
-    run.run(Duration::from_secs(1));
-    let relayed = run.places.iter().filter_map(|place| place.paper.as_ref()).map(|paper| paper.relayed() as u64).sum();
-    if download {
-        for requester in (1..peers).step_by(2) {
-            run.ask_for(requester, requester - 1);
-        }
-        run.settle();
-        run.run(Duration::from_secs(30));
-    }
-    let (downloads, hops) = (run.network.hour.delivered, run.network.hour.hops);
-    Ok(Walks { paths: u64::from(peers), relayed, downloads, hops, events: run.events, trace: run.trace() })
-}
 
 /// Mean length of a path (equation 2).
 pub(crate) fn mean_length(p: f64, ttl: u8) -> f64 {
@@ -157,7 +99,7 @@ pub(crate) fn measure(p: f64, ttl: u8) -> Result<Point> {
 }
 
 /// Creates figures 5 and 6.
-pub fn figures(out: &Path, jobs: usize, quick: bool) -> Result<()> {
+pub(crate) fn figures(out: &Path, jobs: usize, quick: bool) -> Result<()> {
     let step = if quick { 7 } else { 1 };
     let wanted: Vec<(f64, u8)> = TTLS
         .iter()

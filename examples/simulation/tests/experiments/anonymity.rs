@@ -7,9 +7,8 @@
 use std::time::Duration;
 
 use neblo_protocol::path::odds_of_exposure;
-use simulation::anonymity::formulas::{self, Walk};
-use simulation::anonymity::*;
-use simulation::subgroup::{Setting, Subgroup, Ttl};
+use neblo_sim::anonymity::formulas::{self, Walk};
+use neblo_sim::anonymity::*;
 
 const N: u32 = 100;
 const P: f64 = 0.7;
@@ -52,7 +51,7 @@ fn the_first_relay_knows_the_owner_and_no_other_suspects_anybody() {
 /// paths as in the paper's mechanism.
 #[test]
 fn without_a_relay_count_colluders_guess_the_owner_as_crowds_predicts() {
-    let setting = Setting { uncounted: N, ..Setting::hardened(N) };
+    let setting = Setting::hardened(N).with_uncounted(N);
     for found in first_predecessor(2, setting, &COLLUDERS, (120, 40), false) {
         let c = found.colluders;
         near(&format!("c = {c}"), found.posterior(), formulas::crowds(N, c, P), 0.01);
@@ -105,13 +104,13 @@ fn a_full_ttl_that_rarely_changes_reveals_nobody() {
 #[test]
 fn colluders_that_can_be_dialled_are_on_more_paths() {
     let (n, dialable, c) = (75, 25, 7);
-    let equal = places(15, Setting::hardened(n), c, (40, 20));
+    let equal = places(15, Setting::hardened(n).into(), c, (40, 20));
     let [share, rule] = [1.0 / f64::from(n), 1.0 / f64::from(dialable)].map(|each| f64::from(c) * each);
     let [first, last, both] = equal[0].shares();
     near("all can be dialled: first relay", first, share, 0.01);
     near("last relay", last, share, 0.01);
     near("both", both, share * share, 0.005);
-    let found = places(15, Setting { relayed: n - dialable, ..Setting::hardened(n) }, c, (40, 20));
+    let found = places(15, Setting::hardened(n).with_relayed(n - dialable), c, (40, 20));
     let [first, last, both] = found[1].shares();
     near("owners that cannot be dialled: first relay", first, rule, 0.02);
     near("last relay", last, rule, 0.02);
@@ -145,9 +144,9 @@ fn behind_a_pinned_first_relay_new_paths_reveal_no_owner() {
         assert!(unpinned.found_within(60) > 0.9, "c = {c}: without a pin {:.3} are found", unpinned.found_within(60));
         for attack in [Attack::Rebuilt, Attack::Repaired] {
             // Each round breaks every path. So a rare owner switches to a spare first relay, and more would if this lasted longer.
-            let found = predecessor_attack(6, N, c, attack, (40, 4));
+            let (found, last_behind_pin) = attack_pinned_owners(6, N, c, attack, (40, 4));
             near(&format!("{attack:?}, c = {c}"), found.found_within(40), f64::from(c) / 99.0, 0.04);
-            assert_eq!(found.last_behind_pin, 1, "{attack:?}, c = {c}");
+            assert_eq!(last_behind_pin, 1, "{attack:?}, c = {c}");
             assert!(found.found_within(40) - found.found_within(1) < 0.01, "{attack:?}, c = {c}");
             assert!(found.wrong as usize * 50 <= found.until.len(), "{} of {} wrong", found.wrong, found.until.len());
         }

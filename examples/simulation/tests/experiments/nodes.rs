@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neblo_protocol::{Config, PathPolicy};
+use neblo_sim::nodes::{Hour, Nodes, Scenario};
 use neblo_sim::traces::{Latencies, Lifetimes};
-use simulation::nodes::{Hour, Nodes, Scenario};
-use simulation::world::World;
+use neblo_sim::world::World;
 
 const MINUTE: Duration = Duration::from_secs(60);
 

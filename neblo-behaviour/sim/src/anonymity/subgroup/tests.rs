@@ -28,7 +28,7 @@ fn the_smallest_subgroups_have_paths() {
 fn members_with_and_without_relay_counts_share_paths() {
     let mut relays: BTreeMap<bool, Vec<usize>> = BTreeMap::new();
     for seed in 0..40 {
-        let mut subgroup = Subgroup::new(seed, Setting { uncounted: 50, ..Setting::hardened(100) });
+        let mut subgroup = Subgroup::new(seed, Setting::hardened(100).with_uncounted(50));
         let owners = subgroup.members();
         owners.iter().for_each(|owner| subgroup.open(*owner));
         subgroup.run(Duration::from_secs(3));

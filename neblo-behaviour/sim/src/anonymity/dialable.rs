@@ -4,10 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::subgroup::{Setting, Subgroup};
+use super::subgroup::{Mix, Subgroup};
 
 /// How often colluders relay the paths of others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Places {
     /// Paths of honest members, counted once for each set of colluders.
     pub paths: u64,
@@ -39,7 +40,7 @@ impl Places {
 /// Builds a path for every member, `rounds` times, and checks each against `sets` random sets of `c` dialable colluders.
 ///
 /// Returns the counts for dialable owners, then those for the others.
-pub fn places(seed: u64, setting: Setting, c: u32, (rounds, sets): (u32, u32)) -> [Places; 2] {
+pub fn places(seed: u64, setting: Mix, c: u32, (rounds, sets): (u32, u32)) -> [Places; 2] {
     let mut subgroup = Subgroup::new(seed, setting);
     let mut found = [Places::default(); 2];
     for round in 0..rounds {

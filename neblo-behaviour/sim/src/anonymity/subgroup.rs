@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::{BEGINS, Queue, StandInKeys, contact};
 use neblo_protocol::OverlayAddr;
 use neblo_protocol::context::{Contact, Time};
 use neblo_protocol::interface::{Announcement, Purpose};
@@ -18,12 +19,11 @@ use neblo_protocol::paper::{Members, Paper, PaperConfig, PaperTimer};
 use neblo_protocol::path::{PathConfig, PathMessage, Paths, View};
 use neblo_protocol::policy::{Mechanism, PathPolicy};
 use neblo_protocol::seal::Keys;
-use neblo_sim::{BEGINS, Queue, StandInKeys, contact};
 use network::{Context, Due, Member, Message, Network, Outbox, latency};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::path_log::{Log, Step};
+use super::log::{Log, RelayCounts, Step};
 
 /// The day on which publications expire.
 const EXPIRY_DAY: u32 = (BEGINS / 86_400) as u32 + 36_500;
@@ -56,11 +56,6 @@ pub struct Setting {
     pub ttl: Ttl,
     /// Whether peers repair the paper's paths, with its timer of 300 s.
     pub restoration: bool,
-    /// Members that do not know the relay count; hardened mechanism only. On links to and from them, chance decides whether a path
-    /// continues.
-    pub uncounted: u32,
-    /// Members that others reach only through a libp2p relay; hardened mechanism only. These are the last members.
-    pub relayed: u32,
 }
 
 impl Setting {
@@ -73,7 +68,36 @@ impl Setting {
     pub fn paper(members: u32, ttl: Ttl) -> Self {
         let policy = PathPolicy::paper();
         let (p, mechanism) = (policy.p, policy.mechanism);
-        Self { mechanism, members, p, ttl, restoration: false, uncounted: 0, relayed: 0 }
+        Self { mechanism, members, p, ttl, restoration: false }
+    }
+
+    /// Adds that some members do not know the relay count.
+    pub fn with_uncounted(self, uncounted: u32) -> Mix {
+        Mix { uncounted, ..self.into() }
+    }
+
+    /// Adds that some members are reachable only through a libp2p relay.
+    pub fn with_relayed(self, relayed: u32) -> Mix {
+        Mix { relayed, ..self.into() }
+    }
+}
+
+/// Parameters of a subgroup whose members differ.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Mix {
+    /// What holds for all members.
+    pub setting: Setting,
+    /// Members that do not know the relay count; hardened mechanism only. On links to and from them, chance decides whether a path
+    /// continues.
+    pub uncounted: u32,
+    /// Members that others reach only through a libp2p relay; hardened mechanism only. These are the last members.
+    pub relayed: u32,
+}
+
+impl From<Setting> for Mix {
+    fn from(setting: Setting) -> Self {
+        Self { setting, uncounted: 0, relayed: 0 }
     }
 }
 
@@ -86,7 +110,7 @@ fn relayed(peer: u32) -> Contact<u32> {
 
 /// One simulated subgroup.
 pub struct Subgroup {
-    setting: Setting,
+    mix: Mix,
     network: Network,
     members: BTreeMap<u32, Member>,
     /// Members that are on no list. They have paths, but relay for nobody.
@@ -102,12 +126,13 @@ impl std::fmt::Debug for Subgroup {
 
 impl Subgroup {
     /// Creates a subgroup whose members have no paths yet.
-    pub fn new(seed: u64, setting: Setting) -> Self {
+    pub fn new(seed: u64, setting: impl Into<Mix>) -> Self {
+        let mix = setting.into();
         let rng = ChaCha8Rng::seed_from_u64(seed);
         let (queue, log) = (Queue::default(), Log::default());
-        let network = Network { now: Time(0), queue, log, arrived: Vec::new(), rng };
-        let mut subgroup = Self { setting, network, members: BTreeMap::new(), hidden: BTreeSet::new(), next_peer: 0 };
-        for _ in 0..=setting.members {
+        let network = Network { now: Time(0), queue, log, counts: RelayCounts::default(), arrived: Vec::new(), rng };
+        let mut subgroup = Self { mix, network, members: BTreeMap::new(), hidden: BTreeSet::new(), next_peer: 0 };
+        for _ in 0..=mix.setting.members {
             subgroup.add();
         }
         subgroup.tell_all();
@@ -124,9 +149,19 @@ impl Subgroup {
         LEADER
     }
 
+    /// The logged steps.
+    pub fn log(&self) -> &Log {
+        &self.network.log
+    }
+
     /// Removes and returns the logged steps.
     pub fn take_log(&mut self) -> Log {
-        std::mem::take(&mut self.network.log)
+        self.take_log_and_counts().0
+    }
+
+    /// Removes and returns the logged steps, and the relay counts that they carried.
+    pub(super) fn take_log_and_counts(&mut self) -> (Log, RelayCounts) {
+        (std::mem::take(&mut self.network.log), std::mem::take(&mut self.network.counts))
     }
 
     /// Removes and returns the requests that reached the leader, with the last relay of each.
@@ -169,7 +204,7 @@ impl Subgroup {
     }
 
     fn create_member(&mut self, peer: u32) -> Member {
-        let Setting { mechanism, p, ttl, restoration, .. } = self.setting;
+        let Setting { mechanism, p, ttl, restoration, .. } = self.mix.setting;
         if mechanism == Mechanism::Hardened {
             let config = PathConfig {
                 p,
@@ -186,7 +221,7 @@ impl Subgroup {
             Ttl::Fixed(ttl) | Ttl::Sticky(ttl, _) => ttl,
             Ttl::Between(least, most) => least + self.draw(usize::from(most - least) + 1) as u8,
         };
-        let falls = match self.setting.ttl {
+        let falls = match self.mix.setting.ttl {
             Ttl::Sticky(_, stays) => 1.0 - f64::from(stays) / 100.0,
             Ttl::Fixed(_) | Ttl::Between(..) => 1.0,
         };
@@ -223,7 +258,7 @@ impl Subgroup {
 
     /// Whether others reach the member only through a libp2p relay.
     pub fn is_relayed(&self, peer: u32) -> bool {
-        peer > self.setting.members - self.setting.relayed && peer <= self.setting.members
+        peer > self.mix.setting.members - self.mix.relayed && peer <= self.mix.setting.members
     }
 
     /// Takes a member off all lists. It still builds paths, but relays for nobody, so such members do not affect each other.
@@ -274,14 +309,15 @@ impl Subgroup {
     /// Calls the path code of one peer and carries out its outputs.
     fn act(&mut self, peer: u32, call: impl FnOnce(&mut Member, Context<'_>)) {
         let Some(member) = self.members.get_mut(&peer) else { return };
-        let Network { now, queue, log, arrived, rng } = &mut self.network;
+        let Network { now, queue, log, counts, arrived, rng } = &mut self.network;
         let mut outbox = Outbox { peer, sent: Vec::new(), armed: Vec::new(), arrived: Vec::new() };
         let keys = StandInKeys::new(peer);
         call(member, Context { now: *now, rng, keys: &keys, me: Contact::bare(peer), outbox: &mut outbox });
-        let knows_count = |peer: u32| peer == LEADER || peer > self.setting.uncounted;
+        let knows_count = |peer: u32| peer == LEADER || peer > self.mix.uncounted;
         for (to, mut message) in outbox.sent {
             if let Message::Path(PathMessage::Open(open)) = &mut message {
                 open.left = open.left.filter(|_| knows_count(peer) && knows_count(to));
+                counts.insert((to, open.id), open.left);
             }
             let step = match &message {
                 Message::Path(message) => Step::of_path(*now, (peer, to), message),

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_sim::traces::{Latencies, Lifetimes};
-
 use super::network::Due;
 use super::{HOUR, Hour, PathLayer, Rejoin, Scenario};
+use crate::traces::{Latencies, Lifetimes};
 use crate::world::{Wanted, World};
 
 fn small() -> Scenario {

@@ -15,9 +15,9 @@ mod queries;
 mod scenario;
 #[cfg(test)]
 mod tests;
-pub mod walks;
+mod walks;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +26,6 @@ use neblo_protocol::context::{Contact, Time};
 use neblo_protocol::interface::{Announcement, Event, StreamHeader};
 use neblo_protocol::paper::{Members, Paper, PaperCast, PaperEvent, PaperMessage, PaperTimer};
 use neblo_protocol::seal::KeyCtx;
-use neblo_sim::{BEGINS, StandInKeys, Trace};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -34,10 +33,11 @@ pub(crate) use counts::kind;
 pub use counts::{Hour, KINDS, UPKEEP};
 use network::{Due, Network, Outbox};
 use queries::Query;
-pub(crate) use scenario::Plan;
 pub use scenario::{Rejoin, Scenario};
+pub use walks::{Walks, walks};
 
 use crate::world::{AGE, Beginning};
+use crate::{BEGINS, StandInKeys, Trace};
 
 /// The day on which contents expire.
 const EXPIRY_DAY: u32 = (BEGINS / 86_400) as u32 + 36_500;
@@ -219,6 +219,21 @@ impl PathLayer {
     /// A hash over every event so far.
     pub fn trace(&self) -> u64 {
         self.trace.value()
+    }
+
+    /// Number of peers that are online.
+    pub fn present(&self) -> u64 {
+        self.places.iter().filter(|place| place.present).count() as u64
+    }
+
+    /// Mean number of peers with which an online peer shares a link of a path.
+    pub fn mean_path_links(&self) -> f64 {
+        let mut pairs = BTreeSet::new();
+        for (peer, place) in (0..).zip(&self.places).filter(|(_, place)| place.present) {
+            let others = place.paper.iter().flat_map(|paper| paper.path_links()).filter(|other| *other != peer);
+            pairs.extend(others.map(|other| (other.min(peer), other.max(peer))));
+        }
+        2.0 * pairs.len() as f64 / self.present().max(1) as f64
     }
 
     fn happen(&mut self, due: Due) {

@@ -31,15 +31,13 @@ pub struct Step {
     pub name: u64,
     /// The part that can link it to others.
     pub tag: Tag,
-    /// Hardened mechanism: relays left, including the receiver. `None` on the last link.
-    pub left: Option<u8>,
 }
 
 impl Step {
     /// Returns the step if the message extends a path.
     pub fn of_path(at: Time, (from, to): (u32, u32), message: &PathMessage<u32>) -> Option<Self> {
         let PathMessage::Open(open) = message else { return None };
-        Some(Self { at, from, to, name: open.id, tag: Tag::Value(open.resume), left: open.left })
+        Some(Self { at, from, to, name: open.id, tag: Tag::Value(open.resume) })
     }
 
     /// The same for the paper's mechanism.
@@ -49,12 +47,12 @@ impl Step {
             PaperMessage::Lookup(lookup) => Tag::Connection(lookup.connection, lookup.ttl),
             _ => return None,
         };
-        Some(Self { at, from, to, name: 0, tag, left: None })
+        Some(Self { at, from, to, name: 0, tag })
     }
 }
 
 /// The next value of the repair chain (design D11). Anyone can compute it from the current one.
-pub(crate) fn next_value(value: &[u8; 16]) -> [u8; 16] {
+pub(super) fn next_value(value: &[u8; 16]) -> [u8; 16] {
     let hash = blake3::derive_key("neblo 1 resume chain", value);
     std::array::from_fn(|at| hash[at])
 }
@@ -66,10 +64,28 @@ pub struct Observation {
     pub by: u32,
     /// The peer before it, which they suspect.
     pub before: u32,
-    /// The TTL or relay count that it received.
+    /// The TTL that it received; paper's mechanism only.
     pub ttl: Option<u8>,
     /// The step itself. [`Truth`] finds the owner from it.
     pub step: Step,
+}
+
+/// The relay count of each step in the hardened mechanism, by its receiver and the path's name there.
+///
+/// It counts the relays left, including the receiver. The last link has none.
+#[derive(Debug, Default)]
+pub(super) struct RelayCounts(BTreeMap<(u32, u64), u8>);
+
+impl RelayCounts {
+    pub(super) fn insert(&mut self, link: (u32, u64), count: Option<u8>) {
+        self.0.extend(count.map(|count| (link, count)));
+    }
+
+    /// Puts the relay count that the colluder received in the place of the TTL.
+    pub(super) fn add_to(&self, observation: Observation) -> Observation {
+        let count = self.0.get(&(observation.step.to, observation.step.name)).copied();
+        Observation { ttl: observation.ttl.or(count), ..observation }
+    }
 }
 
 /// Recorded steps in order of sending.
@@ -94,7 +110,7 @@ impl Log {
         let mut found = Vec::new();
         for step in &self.steps {
             let (name, ttl) = match step.tag {
-                Tag::Value(value) => (value, step.left),
+                Tag::Value(value) => (value, None),
                 Tag::Connection(connection, ttl) => (connection, Some(ttl)),
             };
             let fresh = known.insert(name);

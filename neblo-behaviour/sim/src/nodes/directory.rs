@@ -6,11 +6,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use neblo_protocol::interface::{Command, Event};
-use neblo_sim::{Application, Sent, Simulation};
 
 use super::content_of;
 use super::counts::{LINKS, Load, MULTICAST, Traffic, kind};
 use super::{Hour, KINDS};
+use crate::{Application, Sent, Simulation};
 
 /// The application's state on one host.
 #[derive(Debug, Default)]

@@ -8,11 +8,11 @@ use neblo_protocol::context::{Contact, Sink, Time};
 use neblo_protocol::interface::StreamHeader;
 use neblo_protocol::node::Frame;
 use neblo_protocol::paper::{Paper, PaperEvent, PaperMessage, PaperTimer, Ping};
-use neblo_sim::Queue;
-use neblo_sim::traces::Latencies;
 
 use super::Scenario;
 use super::counts::{Hour, kind};
+use crate::Queue;
+use crate::traces::Latencies;
 
 /// A scheduled event.
 pub(super) enum Due {
@@ -64,7 +64,7 @@ impl Network {
         if let Some(matrix) = &self.matrix {
             return matrix.between(a, b);
         }
-        neblo_sim::latency::between(a, b, (self.shortest, self.span))
+        crate::latency::between(a, b, (self.shortest, self.span))
     }
 
     pub(super) fn after(&mut self, after: Duration, due: Due) {

@@ -7,17 +7,17 @@ use neblo_protocol::leader_rpc::{Envelope, LeaderRequest};
 use neblo_protocol::paper::{Paper, PaperEvent, PaperMessage, PaperTimer};
 use neblo_protocol::path::{PathEvent, PathMessage, PathTimer, Paths};
 use neblo_protocol::seal::KeyCtx;
-use neblo_sim::{BEGINS, Queue, StandInKeys};
 use rand_chacha::ChaCha8Rng;
 
-use crate::path_log::Log;
+use crate::anonymity::log::{Log, RelayCounts};
+use crate::{BEGINS, Queue, StandInKeys};
 
 /// One-way latency in microseconds: the minimum, and the range above it.
 const LATENCY: (u64, u64) = (5_000, 55_000);
 
 /// The latency between two peers. It is a hash of both, so messages on one link arrive in order.
 pub(super) fn latency(a: u32, b: u32) -> Duration {
-    neblo_sim::latency::between(a, b, LATENCY)
+    crate::latency::between(a, b, LATENCY)
 }
 
 pub(super) enum Member {
@@ -50,6 +50,7 @@ pub(super) struct Network {
     pub(super) now: Time,
     pub(super) queue: Queue<Due>,
     pub(super) log: Log,
+    pub(super) counts: RelayCounts,
     /// Requests that reached the leader over paths, with the last relay of each.
     pub(super) arrived: Vec<(u32, LeaderRequest)>,
     pub(super) rng: ChaCha8Rng,

@@ -8,8 +8,6 @@
 mod counts;
 mod directory;
 mod queries;
-mod report;
-mod run;
 mod scenario;
 mod whole;
 
@@ -20,17 +18,16 @@ use std::time::Duration;
 
 use neblo_protocol::context::Time;
 use neblo_protocol::interface::{Announcement, Command, Purpose, Token};
-use neblo_sim::{BEGINS, Conditions, Simulation, contact};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 pub use counts::{Hour, KINDS, Load, Traffic};
 use directory::{Directory, Shared};
 use queries::{Query, Waits};
-pub use run::run;
 pub use scenario::Scenario;
 
 use crate::world::Beginning;
+use crate::{BEGINS, Conditions, Simulation, contact};
 
 /// The day on which contents expire.
 const EXPIRY_DAY: u32 = (BEGINS / 86_400) as u32 + 36_500;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use neblo_protocol::leader_rpc::{LeaderReply, LeaderRequest};
 use neblo_protocol::node::Frame;
 use neblo_protocol::path::{Down, PathMessage, Up};
-use neblo_sim::StandInKeys;
 
+use crate::StandInKeys;
 use crate::paths::{UPKEEP, kind as paper_kind};
 
 /// Kinds of messages, in the order of [`Hour::messages`]. A multicast message counts once for each leader that gets it.

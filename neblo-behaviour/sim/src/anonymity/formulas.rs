@@ -7,7 +7,7 @@
 use neblo_protocol::path::RELAYS;
 use neblo_protocol::policy::Mechanism;
 
-use crate::subgroup::{Setting, Ttl};
+use super::subgroup::{Mix, Ttl};
 
 /// The parameters of a random path.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -48,9 +48,10 @@ impl Walk {
     }
 
     /// The model of the paths in a simulated subgroup.
-    pub fn of(setting: Setting, colluders: u32) -> Self {
+    pub fn of(setting: impl Into<Mix>, colluders: u32) -> Self {
+        let Mix { setting, uncounted, .. } = setting.into();
         match (setting.mechanism, setting.ttl) {
-            (Mechanism::Hardened, _) if setting.uncounted == 0 => Self::counted(setting.members, colluders),
+            (Mechanism::Hardened, _) if uncounted == 0 => Self::counted(setting.members, colluders),
             (Mechanism::Paper, Ttl::Fixed(ttl)) => Self::code(setting.members, colluders, setting.p, Some(ttl)),
             _ => Self::code(setting.members, colluders, setting.p, None),
         }
@@ -126,6 +127,11 @@ impl Walk {
         self.p * self.seen_mandatory()
     }
 
+    /// Share of paths with a colluder among those whose first relay is honest.
+    pub fn seen_behind(&self) -> f64 {
+        self.p * self.bad() / (1.0 - self.on())
+    }
+
     /// Degree of anonymity d = H / log2(n - c). One peer has the probability `suspected`, and the others share the rest equally.
     pub fn degree(&self, suspected: f64) -> f64 {
         degree(suspected, self.honest)
@@ -154,12 +160,26 @@ pub fn degree(suspected: f64, honest: f64) -> f64 {
     (bits(suspected) + (honest - 1.0) * bits(other)) / honest.log2()
 }
 
-/// Probability that the last peer before the leader is the owner in the paper's mechanism. Relays come from `n - 1` members.
-pub fn last_is_owner(n: u32, p: f64, ttl: u8) -> f64 {
-    let walk = Walk::code(n, 0, p, Some(ttl));
-    let most = i32::from(ttl) - 1;
-    let ends = |relays: i32| p.powi(relays) * if relays == most { 1.0 } else { 1.0 - p };
-    (0..=most).map(|relays| ends(relays) * walk.owner_in(relays)).sum()
+/// Probability that the last peer before the leader is the owner. Relays come from `n - 1` members.
+///
+/// `mandatory` says whether every path has a first relay. In the paper's mechanism it need not.
+pub fn last_is_owner(n: u32, p: f64, ttl: Option<u8>, mandatory: bool) -> f64 {
+    let walk = Walk::code(n, 0, p, ttl);
+    let (least, most) = (i32::from(mandatory), walk.last_place());
+    let ends = |relays: i32| p.powi(relays - least) * if relays == most { 1.0 } else { 1.0 - p };
+    (least..=most).map(|relays| ends(relays) * walk.owner_in(relays)).sum()
+}
+
+/// Probability that a leader matches a member's publishing and searching paths by their last relay, if both share the first.
+///
+/// It holds for paths without a relay count, which may end at their first relay.
+pub fn linked_by_last_relay(n: u32, p: f64) -> f64 {
+    let n = f64::from(n);
+    let alone = (1.0 - p) * (1.0 - p);
+    let alike = alone + (1.0 - alone) / n;
+    // The number of other paths that end at the same relay is Poisson with mean 1.
+    let none = (-1.0f64).exp();
+    (1.0 - none) * alike + none * (1.0 - alike) / n
 }
 
 /// Probability that more than `borne` of `n` members are Sybils, if each is one with probability `sybils`.
@@ -198,7 +218,7 @@ mod tests {
         }
         near(Walk::crowds(100, 10, 0.7, Some(10)).certain(), 0.376);
         near(degree(crowds(100, 10, 0.7), 90.0), 0.769);
-        near(last_is_owner(100, 0.7, 10), 0.305);
+        near(last_is_owner(100, 0.7, Some(10), false), 0.305);
         near(members_needed(20, 0.7), 73.5);
         assert_eq!((colluders_borne(75, 0.7), colluders_borne(100, 0.7), colluders_borne(3, 0.7)), (20, 27, 0));
         near(binomial_above(2, 0.5, 0), 0.75);

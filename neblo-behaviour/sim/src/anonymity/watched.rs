@@ -4,15 +4,15 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::{Conditions, Sent, Simulation};
 use neblo_protocol::Config;
 use neblo_protocol::OverlayAddr;
 use neblo_protocol::context::Time;
 use neblo_protocol::interface::Purpose;
 use neblo_protocol::node::Frame;
 use neblo_protocol::path::PathMessage;
-use neblo_sim::{Conditions, Sent, Simulation};
 
-use crate::path_log::{Log, Step, Truth};
+use super::log::{Log, Step, Truth};
 
 /// How often the run checks who leads, in simulated time.
 const SLICE: Duration = Duration::from_millis(50);

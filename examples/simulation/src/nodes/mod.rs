@@ -1,0 +1,7 @@
+//! Runs scenarios with whole nodes, and reports on them.
+
+mod plan;
+mod report;
+mod run;
+
+pub(crate) use run::run;
