@@ -146,6 +146,7 @@ impl<P: fmt::Debug> fmt::Debug for Contact<P> {
 
 record! {
     /// A contact on the wire.
+    #[doc(hidden)]
     pub struct WireContact {
         1 => peer: Blob<64>,
         2 => addresses: Option<Arc<Addresses>>,
@@ -168,6 +169,7 @@ impl<P: Peer> Wire for Contact<P> {
 }
 
 /// A part of the protocol, with its messages, timers and events. `Node` passes one part's events to the next.
+#[doc(hidden)]
 pub trait Part<P: Peer> {
     /// Its messages to the same part of another peer.
     type Message;
@@ -178,6 +180,7 @@ pub trait Part<P: Peer> {
 }
 
 /// Takes the outputs of a part.
+#[doc(hidden)]
 pub trait Sink<P: Peer, X: Part<P> + ?Sized> {
     /// Sends a message. If the peer is not connected, its known addresses are dialled.
     fn send(&mut self, to: &Contact<P>, message: X::Message);
@@ -189,6 +192,7 @@ pub trait Sink<P: Peer, X: Part<P> + ?Sized> {
 
 /// Records what a part does, for tests.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct Outputs<P: Peer, X: Part<P>> {
     /// The messages, each with its recipient.
     pub sent: Vec<(P, X::Message)>,
@@ -217,6 +221,7 @@ impl<P: Peer, X: Part<P>> Sink<P, X> for Outputs<P, X> {
 }
 
 /// The environment of a part while it handles one input.
+#[doc(hidden)]
 pub struct Ctx<'a, P: Peer, X: Part<P> + ?Sized> {
     /// The current time.
     pub now: Time,

@@ -8,25 +8,25 @@
 //!
 //! | part | does |
 //! |---|---|
-//! | [`ring`] | decides who owns an address |
-//! | [`messaging`] | sends messages to the owners of addresses |
-//! | [`subgroup`] | joins a subgroup, and agrees with the others on its leader |
-//! | [`path`] | sets up paths, and relays those of others |
-//! | [`directory`] | as a leader: keeps what members publish, searches in it, and prepares downloads |
-//! | [`client`] | publishes, searches and requests downloads over this node's paths |
-//! | [`catalogue`] | keeps a copy of all leaders' rows, so that a search needs nobody else |
-//! | [`line`](mod@line) | measures how fast this node sends, and limits its relaying |
-//! | [`link`] | notices when a neighbour dies |
-//! | [`paper`] | replaces `path`, `directory` and `client` under the paper's policy |
+//! | `ring` | decides who owns an address |
+//! | `messaging` | sends messages to the owners of addresses |
+//! | `subgroup` | joins a subgroup, and agrees with the others on its leader |
+//! | `path` | sets up paths, and relays those of others |
+//! | `directory` | as a leader: keeps what members publish, searches in it, and prepares downloads |
+//! | `client` | publishes, searches and requests downloads over this node's paths |
+//! | `catalogue` | keeps a copy of all leaders' rows, so that a search needs nobody else |
+//! | `line` | measures how fast this node sends, and limits its relaying |
+//! | `link` | notices when a neighbour dies |
+//! | `paper` | replaces `path`, `directory` and `client` under the paper's policy |
 //!
-//! Several parts need these modules:
+//! The parts are internals, so this documentation leaves them out. Several of them need these modules:
 //!
 //! | module | has |
 //! |---|---|
 //! | [`interface`] | the types that programs use too: commands, events, publications |
 //! | [`context`] | time, randomness and outputs for a part, and contacts of peers |
-//! | [`leader_rpc`] | requests to a leader over a path, and its replies |
-//! | [`catalogue_rpc`], [`line_rpc`] | messages of these two parts, which travel in the frames of others |
+//! | `leader_rpc` | requests to a leader over a path, and its replies |
+//! | `catalogue_rpc`, `line_rpc` | messages of these two parts, which travel in the frames of others |
 //! | [`address`] | addresses on the ring |
 //! | [`config`], [`policy`] | settings |
 //! | [`circle`] | who invited whom in a closed network, and which nodes count as one person |
@@ -34,7 +34,7 @@
 //! | `codec` | the encoding of frames |
 //! | `rate`, `shares`, `seen` | limits for neighbours, and a filter for repeated messages |
 //! | `timers`, `backoff` | timers that replace each other, and growing pauses |
-//! | [`prefix`] | what a transport address tells about a peer's network |
+//! | `prefix` | what a transport address tells about a peer's network |
 
 #![deny(missing_docs)]
 // This crate reads data from strangers, so nothing in it may panic. Tests may.
@@ -47,10 +47,14 @@
 mod released;
 
 pub mod address;
+#[doc(hidden)]
 pub mod backoff;
+#[doc(hidden)]
 pub mod catalogue;
+#[doc(hidden)]
 pub mod catalogue_rpc;
 pub mod circle;
+#[doc(hidden)]
 pub mod client;
 #[doc(hidden)]
 pub mod codec;
@@ -59,20 +63,31 @@ mod compiled;
 pub mod config;
 pub mod context;
 pub mod cost;
+#[doc(hidden)]
 pub mod directory;
 mod hashing;
 pub mod interface;
+#[doc(hidden)]
 pub mod leader_rpc;
+#[doc(hidden)]
 pub mod line;
+#[doc(hidden)]
 pub mod line_rpc;
+#[doc(hidden)]
 pub mod link;
+#[doc(hidden)]
 pub mod messaging;
 pub mod node;
+#[doc(hidden)]
 pub mod paper;
+#[doc(hidden)]
 pub mod path;
 pub mod policy;
+#[doc(hidden)]
 pub mod prefix;
+#[doc(hidden)]
 pub mod rate;
+#[doc(hidden)]
 pub mod ring;
 pub mod seal;
 mod seen;
@@ -80,6 +95,7 @@ mod seen;
 pub mod shares;
 #[doc(hidden)]
 pub mod stand_in;
+#[doc(hidden)]
 pub mod subgroup;
 mod timers;
 

@@ -21,6 +21,7 @@ macro_rules! former_names {
     (protocol) => {
         /// The former place of [`leader_rpc`].
         #[deprecated(note = "use `protocol::leader_rpc`")]
+        #[doc(hidden)]
         pub mod errand {
             pub use crate::leader_rpc::*;
 
@@ -65,6 +66,8 @@ macro_rules! former_names {
         /// The former name of [`LeaderHits`].
         #[deprecated(note = "use `LeaderHits`")]
         pub type Found = LeaderHits;
+
+        former_names!(set_contact Directory);
     };
     (subgroup) => {
         /// The former name of [`AskSubgroup`].
@@ -86,6 +89,60 @@ macro_rules! former_names {
         /// The former name of [`MAX_TIME_WITHOUT_SUBGROUP`].
         #[deprecated(note = "use `MAX_TIME_WITHOUT_SUBGROUP`")]
         pub const SEATED_WITHIN: std::time::Duration = MAX_TIME_WITHOUT_SUBGROUP;
+
+        former_names!(set_contact Subgroups);
+    };
+    (paper) => {
+        former_names!(set_contact Paper);
+    };
+    (set_contact $part:ident) => {
+        impl<P: Peer> $part<P> {
+            /// Names this peer. The part reads its current addresses from the context of each call.
+            #[deprecated(note = "pass the contact as `me` in the context")]
+            pub fn set_contact(&mut self, me: Contact<P>) {
+                self.me = me.peer;
+            }
+        }
+    };
+    (publisher) => {
+        impl<P: Peer> Client<P> {
+            /// Proves to the leader that this peer owns the announced key.
+            #[deprecated(note = "the client adds the proof when it announces")]
+            pub fn add_proof(&self, keys: &dyn crate::seal::Keys<P>, leader_key: &[u8; 32], request: &mut LeaderRequest) {
+                let LeaderRequest::Announce(announce) = request else { return };
+                let id = publication_id(&announce.key, announce.expiry_day, &announce.payload);
+                if let Some(publication) = self.publications.get(id) {
+                    announce.proof = prove_ownership(keys, &publication.announcement.secret, leader_key);
+                }
+            }
+        }
+    };
+    (requester) => {
+        impl<P: Peer> Client<P> {
+            /// Records that the caller has sent a request of this client. The client then waits for its answer.
+            #[deprecated(note = "the client records the requests that it sends")]
+            pub fn on_request_sent(&mut self, ctx: &mut crate::context::Ctx<'_, P, Self>, request: &LeaderRequest) {
+                let now = ctx.now;
+                let path = |second| if second { Purpose::PublishingAgain } else { Purpose::Publishing };
+                let timers = match request {
+                    LeaderRequest::Lookup(Lookup { request, .. }) => {
+                        self.lookups.get_mut(request).map(|lookup| lookup.mark_sent(now).to_vec())
+                    }
+                    LeaderRequest::Resolve(Resolve { request, .. })
+                    | LeaderRequest::SealedResolve(SealedResolve { request, .. }) => {
+                        self.streams.get_mut(request).map(|stream| vec![stream.mark_sent(now)])
+                    }
+                    LeaderRequest::Announce(it) => {
+                        return self.on_publish_request_sent(now, path(it.second), it.request, &[it.registration]);
+                    }
+                    LeaderRequest::Renew(it) => {
+                        return self.on_publish_request_sent(now, path(it.second), it.request, &it.registrations);
+                    }
+                    LeaderRequest::Withdraw(_) | LeaderRequest::Vouch(_) | LeaderRequest::Resume(_) => None,
+                };
+                timers.into_iter().flatten().for_each(|(after, timer)| ctx.out.arm(after, timer));
+            }
+        }
     };
     (client) => {
         /// The former name of [`AnonymitySet`].
@@ -262,6 +319,13 @@ impl<P: Peer> Subgroups<P> {
     #[deprecated(note = "use `candidate_rank`")]
     pub fn place(&self) -> Option<usize> {
         self.candidate_rank()
+    }
+
+    /// Returns the leader if this peer is the first candidate to replace it.
+    #[deprecated(note = "use `candidate_rank` and `home`")]
+    pub fn leader_to_replace(&self) -> Option<&Contact<P>> {
+        let leader = self.home()?.leader()?;
+        (self.candidate_rank() == Some(1)).then_some(&leader.contact)
     }
 
     /// The former name of [`registry_rows`](Self::registry_rows).

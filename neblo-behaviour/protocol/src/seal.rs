@@ -78,6 +78,7 @@ pub trait Keys<P: Peer>: Send {
 }
 
 /// The environment of a part that signs or seals: a [`Ctx`](super::context::Ctx) with the node's keys and addresses.
+#[doc(hidden)]
 pub struct KeyCtx<'a, P: Peer, X: Part<P> + ?Sized> {
     /// The current time.
     pub now: Time,

@@ -26,6 +26,7 @@ mod tests;
 use crate::context::Peer;
 use crate::seal::Keys;
 pub use chain::{Chain, CodeKey, Invite, MAX_STEPS, Pass, Removal, Step};
+#[doc(hidden)]
 pub use people::{Party, People};
 pub(crate) use roster::{Refused, Roster};
 

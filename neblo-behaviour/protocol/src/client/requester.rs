@@ -20,6 +20,8 @@ use crate::context::{Peer, Time, draw};
 use crate::interface::{Answer, Failure, Hit, MAX_PUBLICATION, Purpose, Refusal, Search, Token, day_at};
 use crate::leader_rpc::{Hits, LONGEST_WINDOW, LeaderRequest, Lookup, Resolve, Resolved, SealedResolve};
 
+former_names!(requester);
+
 /// Most open lookups, and most requested streams.
 const MAX_OPEN_REQUESTS: usize = 1_024;
 /// Time for the paths, added to a lookup's window.
@@ -69,6 +71,15 @@ pub(super) struct OpenLookup {
 }
 
 impl OpenLookup {
+    /// Records that it was sent. Returns the timers to set.
+    fn mark_sent(&mut self, now: Time) -> [(Duration, ClientTimer); 2] {
+        self.sent_at = Some(now);
+        let (request, window) = (self.request.request, Duration::from_millis(u64::from(self.request.window)));
+        // The leader sends its last hits at the end, and its timer may be an eighth late.
+        let late = LEAST_WINDOW.max(window / 8 + LAST_HITS_WITHIN);
+        [(window + late, ClientTimer::EndRequest(request)), (RESEND_LOOKUP_AFTER, ClientTimer::Resend(request))]
+    }
+
     /// Lets the lookup wait for the next path.
     pub(super) fn forget_path(&mut self) {
         (self.sent_at, self.is_resent) = (None, false);
@@ -98,6 +109,15 @@ pub(super) struct PendingStream {
 }
 
 impl PendingStream {
+    /// Records that the request to the leader was sent. Returns the timer to set.
+    fn mark_sent(&mut self, now: Time) -> (Duration, ClientTimer) {
+        if self.stage == Stage::Waiting {
+            self.stage = Stage::Asking;
+        }
+        self.sent_at = now;
+        (RESEND_AFTER, ClientTimer::Resend(self.resolve.request))
+    }
+
     /// Returns whether the leader has yet to prepare it.
     pub(super) fn needs_leader(&self) -> bool {
         !matches!(self.stage, Stage::Opening { .. })
@@ -178,11 +198,7 @@ impl<P: Peer> Client<P> {
                 continue;
             }
             tracing::debug!(target: "neblo", "asks the leaders in a search");
-            lookup.sent_at = Some(ctx.now);
-            // The leader sends its last hits at the end, and its timer may be an eighth late.
-            let late = LEAST_WINDOW.max(window / 8 + LAST_HITS_WITHIN);
-            ctx.arm(window + late, ClientTimer::EndRequest(lookup.request.request));
-            ctx.arm(RESEND_LOOKUP_AFTER, ClientTimer::Resend(lookup.request.request));
+            lookup.mark_sent(ctx.now).into_iter().for_each(|(after, timer)| ctx.arm(after, timer));
         }
     }
 
@@ -288,12 +304,11 @@ impl<P: Peer> Client<P> {
     pub(super) fn send_stream_requests(&mut self, ctx: &mut ClientCtx<'_, P>) {
         let is_due = |stream: &&mut PendingStream| stream.stage == Stage::Waiting && stream.may_send;
         for stream in self.streams.values_mut().filter(is_due) {
-            let (request, ticket) = (stream.resolve.request, stream.resolve.ticket);
             let resolve = hide_row(ctx, &self.sealing, &stream.resolve);
             if send_request(ctx, Purpose::Downloading, resolve) {
-                (stream.stage, stream.sent_at) = (Stage::Asking, ctx.now);
-                stream.early = open_stream(ctx, stream.token, ticket, true);
-                ctx.arm(RESEND_AFTER, ClientTimer::Resend(request));
+                let (after, timer) = stream.mark_sent(ctx.now);
+                stream.early = open_stream(ctx, stream.token, stream.resolve.ticket, true);
+                ctx.arm(after, timer);
             }
         }
     }

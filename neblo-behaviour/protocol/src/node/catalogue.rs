@@ -6,6 +6,7 @@ use crate::context::Peer;
 
 impl<P: Peer> Node<P> {
     /// Returns the catalogue.
+    #[doc(hidden)]
     pub fn catalogue(&self) -> &Catalogue<P> {
         &self.catalogue
     }

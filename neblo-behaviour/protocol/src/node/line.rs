@@ -7,6 +7,7 @@ use crate::line::{Line, LineEvent, LineTimer};
 
 impl<P: Peer> Node<P> {
     /// Returns the line.
+    #[doc(hidden)]
     pub fn line(&self) -> &Line<P> {
         &self.line
     }

@@ -91,6 +91,7 @@ use paper::PaperPaths;
 pub use ports::check_port;
 use ports::{Handlers, ReplyTo};
 use ranges::Ranges;
+#[doc(hidden)]
 pub use ring_port::{FingerAsk, Locate, RegenerateAsk, RingRequest};
 use sink::PartEvent;
 pub use sink::Timer;

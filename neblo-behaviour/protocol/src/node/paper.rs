@@ -135,6 +135,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns the paper's mechanism, for tests and simulations.
+    #[doc(hidden)]
     pub fn paper(&self) -> &Paper<P> {
         &self.paper
     }

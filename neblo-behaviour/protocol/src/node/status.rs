@@ -19,36 +19,43 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns the ring part.
+    #[doc(hidden)]
     pub fn ring(&self) -> &Ring<P> {
         &self.ring
     }
 
     /// Returns the links, for simulations that model idle ones.
+    #[doc(hidden)]
     pub fn links(&self) -> &Links<P> {
         &self.links
     }
 
     /// Returns the subgroup part.
+    #[doc(hidden)]
     pub fn subgroups(&self) -> &Subgroups<P> {
         &self.subgroups
     }
 
     /// Returns the directory.
+    #[doc(hidden)]
     pub fn directory(&self) -> &Directory<P> {
         &self.directory
     }
 
     /// Returns the path part.
+    #[doc(hidden)]
     pub fn paths(&self) -> &Paths<P> {
         &self.paths
     }
 
     /// Returns the messaging part.
+    #[doc(hidden)]
     pub fn messages(&self) -> &Messaging<P> {
         &self.messaging
     }
 
     /// Returns the long links.
+    #[doc(hidden)]
     pub fn fingers(&self) -> &Fingers<P> {
         &self.fingers
     }
