@@ -33,7 +33,7 @@ fn subgroups(sim: &Simulation) -> Vec<Vec<u32>> {
 fn one_network_has_few_members_in_every_subgroup_but_its_own() {
     let mut found = [(0, 0, 0); 2];
     for (found, told) in found.iter_mut().zip([true, false]) {
-        for seed in seeds(880..888) {
+        for seed in all_seeds(880..888) {
             let mut sim = Simulation::new(seed, Conditions::default());
             let config = Config::default().with_subgroup_size(24);
             let mut sybils = Vec::new();

@@ -6,7 +6,7 @@ use neblo_protocol::interface::{Event, Purpose};
 
 #[test]
 fn a_path_works_until_a_growing_subgroup_has_replaced_it() {
-    for seed in 1_200..1_206 {
+    for seed in seeds(1_200..1_206) {
         // Only growth replaces a path here.
         let policy = PathPolicy::hardened().with_search_anew(None);
         let config = Config::default().with_subgroup_size(40).with_path_policy(policy);

@@ -59,7 +59,7 @@ fn are_in_subgroups(sim: &Simulation, among: &[u32]) -> bool {
 #[test]
 fn each_identity_pays_and_no_list_has_a_member_without_a_proof() {
     let (mut honest_tries, mut sybil_tries, mut asked, mut of) = (0, 0, 0, (0, 0));
-    for seed in seeds(870..874) {
+    for seed in all_seeds(870..874) {
         let mut sim = create_simulation(seed);
         let shown = watch(&mut sim);
         let (mut honest, mut sybils, mut misers) = (Vec::new(), Vec::new(), Vec::new());
@@ -175,7 +175,7 @@ fn a_list_with_an_unpaid_statement_is_refused() {
 /// Real nodes take about equally long for a proof. If the known peer is still busy with its own, the newcomer asks again later.
 #[test]
 fn peers_that_work_on_their_proofs_together_all_join_soon() {
-    for seed in 0..4 {
+    for seed in seeds(0..4) {
         let mut sim = create_simulation(seed);
         sim.find_proofs(false);
         grow(&mut sim, 10, &config(6));

@@ -45,7 +45,7 @@ fn is_next(sim: &Simulation, peer: u32, member: u32) -> bool {
 
 #[test]
 fn a_publication_is_found_and_streamed_from_another_subgroup() {
-    for seed in 200..206 {
+    for seed in seeds(200..206) {
         let mut sim = start_ready_network(seed, 18, 6);
         let (publisher, requester) = pick_strangers(&sim);
         let token = announce(&mut sim, publisher, b"a holiday picture");
@@ -67,7 +67,7 @@ fn a_publication_is_found_and_streamed_from_another_subgroup() {
 
 #[test]
 fn the_multicast_brings_a_lookup_to_each_leader_once() {
-    for seed in 260..264 {
+    for seed in seeds(260..264) {
         let mut sim = start_ready_network(seed, 30, 6);
         // Soon after a change among the leaders, a lookup would ask them twice.
         sim.run(Duration::from_secs(5));
@@ -98,7 +98,7 @@ fn a_leader_publishes_and_searches_as_a_guest() {
 
 #[test]
 fn after_a_relay_dies_the_path_keeps_its_first_relay() {
-    for seed in 220..226 {
+    for seed in seeds(220..226) {
         let Streaming { mut sim, requester, hit, hops, relays, .. } = start_stream(seed, 18, 6);
         let victim = relays[sim.draw(relays.len())];
         sim.kill(victim);
@@ -125,7 +125,7 @@ fn after_a_relay_dies_the_path_keeps_its_first_relay() {
 /// This includes the last relays of the two paths, which only the stream connects. It also holds if the stream's path is gone.
 #[test]
 fn a_stream_over_a_relay_that_stops_ends_soon() {
-    for seed in 250..262 {
+    for seed in seeds(250..262) {
         let Streaming { mut sim, requester, hit, hops, relays, .. } = start_stream(seed, 18, 6);
         // Wait until the links count as idle again.
         sim.run(Duration::from_secs(20));

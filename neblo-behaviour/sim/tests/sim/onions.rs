@@ -140,7 +140,7 @@ fn a_repeated_onion_is_ignored_and_expires() {
 #[test]
 fn onions_report_a_dead_next_hop_as_tracks_do() {
     let mut times = [Vec::new(), Vec::new()];
-    for seed in 430..442 {
+    for seed in all_seeds(430..442) {
         for (way, times) in [ReturnWay::Tracks, ReturnWay::Onions].into_iter().zip(&mut times) {
             let mut sim = start_ring(seed, 40, Config::default().with_return_way(way));
             let (asker, to) = pick_far_address(&mut sim);

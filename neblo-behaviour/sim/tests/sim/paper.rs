@@ -91,7 +91,7 @@ fn relay(hops: &[u32]) -> Option<u32> {
 fn section_3_1_a_publish_message_builds_a_path_of_random_length() {
     let mut lengths: BTreeMap<usize, u32> = BTreeMap::new();
     let ttl = 4;
-    for seed in 400..412 {
+    for seed in all_seeds(400..412) {
         let mut sim = start_paper_network(seed, 24, 12, PathPolicy::paper().with_ttl(ttl));
         let members: Vec<_> = sim.living().into_iter().filter(|peer| !leaders(&sim).contains(peer)).collect();
         for publisher in members {
@@ -127,7 +127,7 @@ fn section_3_1_a_publish_message_builds_a_path_of_random_length() {
 
 #[test]
 fn section_3_1_all_publications_of_a_peer_share_one_path() {
-    for seed in 420..424 {
+    for seed in seeds(420..424) {
         let mut sim = start_usual_network(seed);
         let (publisher, _) = pick_strangers(&sim);
         let frames = watch(&mut sim);
@@ -146,7 +146,7 @@ fn section_3_1_all_publications_of_a_peer_share_one_path() {
 #[test]
 fn section_3_1_after_a_failed_total_ping_the_owner_publishes_all_again() {
     let mut broken = 0;
-    for seed in seeds(430..454) {
+    for seed in all_seeds(430..454) {
         let mut sim = start_usual_network(seed);
         let (publisher, requester) = pick_strangers(&sim);
         let hops = publish_and_watch(&mut sim, publisher, b"first");
@@ -164,7 +164,7 @@ fn section_3_1_after_a_failed_total_ping_the_owner_publishes_all_again() {
 #[test]
 fn section_3_1_when_the_timer_expires_pings_find_broken_paths() {
     let mut broken = 0;
-    for seed in 450..462 {
+    for seed in all_seeds(450..462) {
         let mut sim = start_paper_network(seed, 24, 8, PathPolicy::paper().with_timer(Duration::from_secs(30)));
         let (publisher, requester) = pick_strangers(&sim);
         let hops = publish_and_watch(&mut sim, publisher, b"picture");
@@ -191,7 +191,7 @@ fn section_3_1_when_the_timer_expires_pings_find_broken_paths() {
 #[test]
 fn section_3_1_a_peer_that_leaves_connects_its_neighbours() {
     let mut spliced = 0;
-    for seed in seeds(470..494) {
+    for seed in all_seeds(470..494) {
         let mut sim = start_usual_network(seed);
         let (publisher, requester) = pick_strangers(&sim);
         let hops = publish_and_watch(&mut sim, publisher, b"picture");
@@ -216,7 +216,7 @@ fn section_3_1_a_peer_that_leaves_connects_its_neighbours() {
 
 #[test]
 fn section_3_2_a_lookup_reaches_all_leaders_and_the_response_names_the_last_peer() {
-    for seed in 490..496 {
+    for seed in seeds(490..496) {
         let mut sim = start_usual_network(seed);
         let (publisher, requester) = pick_strangers(&sim);
         let hops = publish_and_watch(&mut sim, publisher, b"picture");
@@ -242,7 +242,7 @@ fn section_3_2_a_lookup_reaches_all_leaders_and_the_response_names_the_last_peer
 #[test]
 fn section_3_2_the_leader_broadcasts_that_an_owners_path_has_failed() {
     let mut broken = 0;
-    for seed in 500..518 {
+    for seed in all_seeds(500..518) {
         let mut sim = start_usual_network(seed);
         let (publisher, requester) = pick_strangers(&sim);
         let hops = publish_and_watch(&mut sim, publisher, b"picture");
@@ -269,7 +269,7 @@ fn section_3_2_the_leader_broadcasts_that_an_owners_path_has_failed() {
 
 #[test]
 fn section_3_3_a_download_bypasses_the_leaders() {
-    for seed in 520..532 {
+    for seed in seeds(520..532) {
         let mut sim = start_usual_network(seed);
         let (publisher, requester) = pick_strangers(&sim);
         let frames = watch(&mut sim);
@@ -297,7 +297,7 @@ fn section_3_3_a_download_bypasses_the_leaders() {
 
 #[test]
 fn section_4_when_the_leader_dies_the_next_candidate_has_its_table() {
-    for seed in 540..546 {
+    for seed in seeds(540..546) {
         let mut sim = start_usual_network(seed);
         let (publisher, requester) = pick_strangers(&sim);
         publish(&mut sim, publisher, b"picture");
@@ -317,7 +317,7 @@ fn section_4_when_the_leader_dies_the_next_candidate_has_its_table() {
 
 #[test]
 fn section_4_a_leader_that_leaves_hands_its_table_over() {
-    for seed in 550..554 {
+    for seed in seeds(550..554) {
         let mut sim = start_usual_network(seed);
         let (publisher, requester) = pick_strangers(&sim);
         publish(&mut sim, publisher, b"picture");
@@ -337,7 +337,7 @@ fn section_4_a_leader_that_leaves_hands_its_table_over() {
 /// A leader publishes over a path that starts and ends at itself.
 #[test]
 fn section_4_a_leader_publishes_and_searches_like_any_other_peer() {
-    for seed in 560..564 {
+    for seed in seeds(560..564) {
         let mut sim = start_usual_network(seed);
         let leader = leaders(&sim)[1];
         publish(&mut sim, leader, b"from a leader");

@@ -30,7 +30,7 @@ fn are_whole(sim: &Simulation) -> bool {
 #[test]
 fn every_path_has_three_relays() {
     let (mut all, mut repaired) = (0, 0);
-    for seed in 740..744 {
+    for seed in all_seeds(740..744) {
         let mut sim = start_ready_network(seed, 24, 12);
         assert!(sim.run_until(Duration::from_secs(30), are_whole), "seed {seed}");
         for _ in 0..6 {

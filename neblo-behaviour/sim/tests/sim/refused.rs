@@ -21,7 +21,7 @@ fn stream_once(seed: u64) -> Streaming {
 fn a_stream_opens_although_a_relay_has_just_vanished() {
     let (mut all, mut longest) = (0, Duration::ZERO);
     // With the last three seeds, the stream is refused several times before the publisher's leader hears of the broken path.
-    for seed in seeds(900..912).chain([931, 948, 961]) {
+    for seed in all_seeds(900..912).chain([931, 948, 961]) {
         let mut nth = 0;
         loop {
             let Streaming { mut sim, requester, hit, relays, .. } = stream_once(seed);
@@ -71,7 +71,7 @@ fn connecting_to_a_vanished_publisher_fails_in_time() {
 #[test]
 fn a_guest_on_the_list_of_a_new_leader_relays_for_it() {
     let mut guests = 0;
-    for seed in seeds(940..956) {
+    for seed in all_seeds(940..956) {
         let mut sim = start_ready_network(seed, 24, 8);
         let all = leaders(&sim);
         for leader in &all {

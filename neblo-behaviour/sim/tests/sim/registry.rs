@@ -22,7 +22,7 @@ fn subgroup_of(sim: &Simulation, leader: u32) -> OverlayAddr {
 #[test]
 fn registrations_move_to_the_new_owner_of_their_address_at_once() {
     let mut new = 0;
-    for seed in seeds(1_300..1_306) {
+    for seed in all_seeds(1_300..1_306) {
         let mut sim = start_network(seed, 24, 8);
         assert!(sim.run_until(Duration::from_secs(60), |sim| all_in_subgroups(sim) && leaders_know_each_other(sim)));
         sim.run(Duration::from_secs(30));
@@ -86,7 +86,7 @@ fn all_leaders_hear_of_a_new_one_within_seconds() {
 #[test]
 fn all_leaders_hear_within_a_second_that_a_subgroup_has_closed() {
     let mut ended = 0;
-    for seed in seeds(1_330..1_334) {
+    for seed in all_seeds(1_330..1_334) {
         let (mut sim, all) = start_with_many_leaders(seed);
         // Half of the members die, but no leader.
         for member in sim.living().into_iter().filter(|peer| !all.contains(peer)).step_by(2) {

@@ -60,7 +60,7 @@ fn three_records_renew_a_hundred_publications() {
 
 #[test]
 fn a_new_leader_gets_all_publications_even_without_a_copy() {
-    for (seed, deaths) in seeds(700..703).zip([1, 2, 3]) {
+    for (seed, deaths) in all_seeds(700..703).zip([1, 2, 3]) {
         let mut sim = start_ready_network(seed, 24, 8);
         let (publisher, requester) = pick_strangers(&sim);
         announce_all(&mut sim, publisher);

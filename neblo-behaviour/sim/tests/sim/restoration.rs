@@ -12,7 +12,7 @@ fn has_lost_path(sim: &Simulation, peer: u32, since: usize) -> bool {
 #[test]
 fn behind_a_dead_relay_the_path_is_repaired_without_its_owner() {
     let (mut repaired, mut rebuilt) = (0, 0);
-    for seed in 300..340 {
+    for seed in all_seeds(300..340) {
         let Streaming { mut sim, publisher, requester, hit, hops, .. } = start_stream(seed, 24, 8);
         let firsts = [hops[1], hops[hops.len() - 2]];
         let home = |peer: u32| sim.node(peer).subgroups().home().unwrap().subgroup();
@@ -54,7 +54,7 @@ fn behind_a_dead_relay_the_path_is_repaired_without_its_owner() {
 /// Relays die one after another, and the publisher does nothing. There are enough repair values for all of them.
 #[test]
 fn a_path_survives_the_death_of_one_relay_after_another() {
-    for seed in 340..346 {
+    for seed in seeds(340..346) {
         let Streaming { mut sim, publisher, requester, hit, .. } = start_stream(seed, 24, 8);
         for _ in 0..4 {
             let hops = sim.streams().values().last().unwrap().hops.clone();
@@ -70,7 +70,7 @@ fn a_path_survives_the_death_of_one_relay_after_another() {
 
 #[test]
 fn both_last_relays_die_at_once() {
-    for seed in 350..358 {
+    for seed in seeds(350..358) {
         let Streaming { mut sim, publisher, requester, hit, hops, .. } = start_stream(seed, 24, 8);
         let home = sim.node(publisher).subgroups().home().unwrap().subgroup();
         let at_home = |peer: u32| sim.node(peer).subgroups().home().unwrap().subgroup() == home;
@@ -89,7 +89,7 @@ fn both_last_relays_die_at_once() {
 
 #[test]
 fn after_a_relay_left_another_stream_opens_at_once() {
-    for seed in 370..378 {
+    for seed in seeds(370..378) {
         let Streaming { mut sim, publisher, requester, hit, hops, .. } = start_stream(seed, 24, 8);
         let between = hops[1..hops.len() - 1].iter().find(|hop| ![requester, publisher].contains(hop));
         let Some(leaver) = between.copied() else { continue };
@@ -102,7 +102,7 @@ fn after_a_relay_left_another_stream_opens_at_once() {
 
 #[test]
 fn a_first_relay_that_dies_is_replaced_by_a_spare() {
-    for seed in 380..386 {
+    for seed in seeds(380..386) {
         let Streaming { mut sim, publisher, requester, hit, hops, .. } = start_stream(seed, 24, 8);
         for victim in [hops[1], hops[hops.len() - 2]] {
             if [requester, publisher].contains(&victim) || !sim.living().contains(&victim) {
@@ -122,7 +122,7 @@ fn a_first_relay_that_dies_is_replaced_by_a_spare() {
 /// A restarted node keeps its first relays and publications, because the application stores them.
 #[test]
 fn publisher_and_requester_restart() {
-    for seed in 390..394 {
+    for seed in seeds(390..394) {
         let Streaming { mut sim, publisher, requester, hit, .. } = start_stream(seed, 24, 8);
         let config = Config::default().with_subgroup_size(8);
         for peer in [publisher, requester] {
@@ -161,7 +161,7 @@ fn publisher_and_requester_restart() {
 
 #[test]
 fn a_download_survives_the_death_of_the_publishers_leader() {
-    for seed in 395..399 {
+    for seed in seeds(395..399) {
         let Streaming { mut sim, publisher, requester, hit, .. } = start_stream(seed, 24, 8);
         let leader = sim.node(publisher).subgroups().home().unwrap().leader().unwrap().contact.peer;
         sim.kill(leader);
@@ -187,7 +187,7 @@ fn a_download_survives_the_death_of_the_publishers_leader() {
 #[test]
 fn a_relay_that_vanishes_is_replaced_within_five_seconds() {
     let mut all = Vec::new();
-    for seed in 400..440 {
+    for seed in seeds(400..440) {
         let Streaming { mut sim, requester, hit, relays, .. } = start_stream(seed, 24, 8);
         let victim = relays[usize::try_from(seed).unwrap() % relays.len()];
         sim.vanish(victim);

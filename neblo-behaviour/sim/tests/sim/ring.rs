@@ -13,7 +13,7 @@ fn a_ring_forms_and_every_address_has_one_owner() {
 
 #[test]
 fn hosts_that_join_at_the_same_moment_form_one_ring() {
-    for seed in 10..16 {
+    for seed in seeds(10..16) {
         let mut sim = Simulation::new(seed, Conditions::default());
         let config = Config::default().with_subgroup_size(6);
         sim.join(config.clone(), &[]);
@@ -26,7 +26,7 @@ fn hosts_that_join_at_the_same_moment_form_one_ring() {
 
 #[test]
 fn the_range_of_a_dead_peer_is_taken_over() {
-    for seed in 20..26 {
+    for seed in seeds(20..26) {
         let mut sim = start_network(seed, 24, 8);
         assert!(sim.run_until(Duration::from_secs(120), is_ideal), "seed {seed}");
         for _ in 0..6 {
@@ -41,7 +41,7 @@ fn the_range_of_a_dead_peer_is_taken_over() {
 
 #[test]
 fn a_small_ring_outlives_its_founder() {
-    for seed in 30..34 {
+    for seed in seeds(30..34) {
         let mut sim = start_network(seed, 6, 8);
         assert!(sim.run_until(Duration::from_secs(60), is_ideal), "seed {seed}");
         sim.kill(0);
@@ -141,7 +141,7 @@ fn few_messages_loop_after_many_joins() {
 fn minutes_after_many_joins_routes_have_their_expected_length() {
     for (n, expected) in [(64, 2.62), (256, 3.99)] {
         let (mut hops, mut ways) = (0, 0);
-        for seed in 120..124 {
+        for seed in all_seeds(120..124) {
             let mut sim = start_network_with(seed, n, Config::default().with_subgroups(false));
             assert!(sim.run_until(Duration::from_secs(120), is_ideal), "seed {seed}, {n} hosts");
             sim.run(Duration::from_secs(600));

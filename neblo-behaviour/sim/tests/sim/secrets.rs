@@ -131,7 +131,7 @@ fn request_numbers_link_no_paths() {
 #[test]
 fn a_member_that_moves_ends_its_paths_when_all_do() {
     let mut ended = 0;
-    for seed in seeds(1_540..1_546) {
+    for seed in all_seeds(1_540..1_546) {
         let mut sim = start_ready_network(seed, 21, 12);
         let home = |sim: &Simulation, peer: u32| sim.node(peer).subgroups().home().map(|home| home.subgroup());
         let leader = |sim: &Simulation, peer: u32| {
@@ -280,7 +280,7 @@ fn a_former_leader_cannot_silence_a_publication() {
 #[test]
 fn a_leader_does_not_list_its_own_publications() {
     let mut alone = 0;
-    for seed in seeds(1_570..1_576) {
+    for seed in all_seeds(1_570..1_576) {
         let mut sim = start_ready_network(seed, 18, 6);
         let (publisher, _) = pick_strangers(&sim);
         announce(&mut sim, publisher, b"a picture");

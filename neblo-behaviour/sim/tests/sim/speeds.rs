@@ -85,7 +85,7 @@ fn a_liar_is_first_relay_no_more_often_than_the_status_says() {
     let claim = |peer| Some(if peer == LIAR { u32::MAX } else { round(find_line(peer)) });
     for states_speeds in [false, true] {
         let (mut his, mut stated, mut all) = ([0.0; 3], 0.0, 0.0);
-        for seed in seeds(5_300..5_340) {
+        for seed in all_seeds(5_300..5_340) {
             let sim = start(seed, LINES.len(), |peer| claim(peer).filter(|_| states_speeds));
             for owner in (1..LINES.len() as u32).filter(|owner| *owner != LIAR) {
                 let relays = list_relays(&sim, owner, Purpose::Publishing);

@@ -7,7 +7,7 @@ use neblo_sim::StandInKeys;
 
 #[test]
 fn subgroups_fill_up_and_others_are_created() {
-    for seed in 100..104 {
+    for seed in seeds(100..104) {
         let mut sim = start_network(seed, 16, 6);
         assert!(sim.run_until(Duration::from_secs(30), all_in_subgroups), "seed {seed}");
         assert!(sim.run_until(Duration::from_secs(40), leaders_know_each_other), "seed {seed}");
@@ -22,7 +22,7 @@ fn subgroups_fill_up_and_others_are_created() {
 
 #[test]
 fn another_leader_takes_over_when_it_dies() {
-    for seed in 110..114 {
+    for seed in seeds(110..114) {
         let mut sim = start_network(seed, 18, 6);
         assert!(sim.run_until(Duration::from_secs(60), |sim| all_in_subgroups(sim) && leaders_know_each_other(sim)));
         let victim = *leaders(&sim).last().unwrap();
@@ -65,7 +65,7 @@ fn one_leader_each(sim: &Simulation) -> bool {
 
 #[test]
 fn a_member_that_was_silent_returns_to_its_leader() {
-    for seed in 130..142 {
+    for seed in seeds(130..142) {
         let mut sim = start_network(seed, 18, 6);
         assert!(sim.run_until(Duration::from_secs(60), |sim| all_in_subgroups(sim) && leaders_know_each_other(sim)));
         // Small subgroups merge first.
@@ -87,7 +87,7 @@ fn a_member_that_was_silent_returns_to_its_leader() {
 
 #[test]
 fn a_leader_that_returns_makes_way_for_its_successor() {
-    for seed in 150..158 {
+    for seed in seeds(150..158) {
         let mut sim = start_network(seed, 18, 6);
         assert!(sim.run_until(Duration::from_secs(60), |sim| all_in_subgroups(sim) && leaders_know_each_other(sim)));
         sim.run(Duration::from_secs(10));

@@ -92,7 +92,7 @@ fn read_catalogue(frame: &Frame<u32>) -> Option<&CatalogueMessage<u32>> {
 
 #[test]
 fn a_publication_reaches_fifty_members_within_seconds_and_goes_as_fast() {
-    for (seed, size) in seeds(5_000..5_004).zip([75, 75, 10, 10]) {
+    for (seed, size) in all_seeds(5_000..5_004).zip([75, 75, 10, 10]) {
         let (mut sim, members) = start_filled(seed, 50, size, 200);
         let all = sim.living();
         publish(&mut sim, members[3], 999);

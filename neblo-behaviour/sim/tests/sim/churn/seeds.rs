@@ -271,7 +271,7 @@ fn run_all(usual: u64) {
 /// `.ci/run` runs 300 more.
 #[test]
 fn the_ring_holds_by_a_hundred_seeds() {
-    run_all(100);
+    run_all(crate::count_tries(100));
 }
 
 /// Seeds that once failed, for these reasons:

@@ -105,7 +105,7 @@ fn config() -> Config {
         config.rng_seed = RngSeed::Fixed(1);
     }
     if std::env::var_os("PROPTEST_CASES").is_none() {
-        config.cases = 64;
+        config.cases = crate::count_tries(64) as u32;
     }
     config
 }

@@ -104,12 +104,12 @@ fn measure(false_nodes: usize, seeds: std::ops::Range<u64>) {
 
 #[test]
 fn an_attacker_with_12_nodes_counts_as_one() {
-    measure(12, seeds(4_200..4_208));
+    measure(12, all_seeds(4_200..4_208));
 }
 
 #[test]
 fn an_attacker_with_50_nodes_counts_as_one() {
-    measure(50, seeds(4_210..4_214));
+    measure(50, all_seeds(4_210..4_214));
 }
 
 #[test]
@@ -121,6 +121,6 @@ fn an_attacker_with_500_nodes_counts_as_one() {
 #[ignore = "takes minutes: cargo test -p neblo-sim --test sim circle::capture::many -- --ignored --nocapture"]
 fn many_hours_with_false_nodes() {
     for (false_nodes, hours) in [(1, 40), (12, 40), (50, 40), (500, 10)] {
-        measure(false_nodes, seeds(4_300..4_300 + hours));
+        measure(false_nodes, all_seeds(4_300..4_300 + hours));
     }
 }

@@ -22,7 +22,7 @@ fn count_known_tickets(sim: &mut Simulation, members: u32) -> (usize, usize) {
 #[test]
 fn a_first_relay_finds_none_of_its_tickets() {
     let (mut in_circles, mut in_open) = ((0, 0), (0, 0));
-    for seed in seeds(4_400..4_404) {
+    for seed in all_seeds(4_400..4_404) {
         let mut friends = Friends::gather(seed, 12, Config::default());
         let (all, known) = count_known_tickets(&mut friends.sim, 12);
         in_circles = (in_circles.0 + all, in_circles.1 + known);

@@ -30,7 +30,7 @@ fn find(sim: &mut Simulation, peer: u32) -> Option<Hit> {
 #[test]
 fn downloads_begin_although_a_fifth_of_the_members_drop_everything() {
     let (mut begun, mut wanted, mut worst) = (0, 0, Duration::ZERO);
-    for seed in seeds(750..1_038) {
+    for seed in all_seeds(750..1_038) {
         let mut sim = start_ready_network(seed, 24, 12);
         let (publisher, requester) = pick_strangers(&sim);
         let holes: BTreeSet<u32> =

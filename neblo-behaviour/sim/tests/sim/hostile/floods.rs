@@ -14,7 +14,7 @@ use neblo_sim::StandInKeys;
 #[test]
 fn honest_path_setups_succeed_while_one_member_floods_the_tables() {
     let (mut ready_in_time, mut all, mut most) = (0, 0, 0);
-    for seed in 760..764 {
+    for seed in seeds(760..764) {
         let mut sim = start_ready_network(seed, 24, 24);
         sim.run(Duration::from_secs(5));
         let members = members(&sim);

@@ -12,7 +12,7 @@ use std::rc::Rc;
 #[test]
 fn the_count_names_the_owner_to_the_first_relay_alone() {
     let (mut paths, mut returned) = (0, 0);
-    for seed in 700..704 {
+    for seed in all_seeds(700..704) {
         let mut sim = start_ready_network(seed, 37, 37);
         let opens = Rc::new(RefCell::new(BTreeMap::new()));
         let kept = opens.clone();
@@ -94,7 +94,7 @@ fn no_two_links_share_a_name_and_records_have_two_sizes() {
 #[test]
 fn breaking_a_path_behind_its_first_relay_shows_the_owner_to_nobody() {
     let (mut kills, mut firsts) = (0, 0);
-    for seed in 730..736 {
+    for seed in seeds(730..736) {
         let mut sim = start_ready_network(seed, 40, 40);
         sim.run(Duration::from_secs(5));
         let owner = members(&sim)[3];

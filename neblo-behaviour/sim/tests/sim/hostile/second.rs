@@ -23,7 +23,7 @@ fn start_publishing_network(seed: u64, second: bool) -> Simulation {
 fn with_a_second_path_a_relay_cannot_block_streams() {
     let mut worked = [0, 0];
     let (mut runs, mut tries) = (0, 0);
-    for seed in seeds(900..912) {
+    for seed in all_seeds(900..912) {
         for second in [false, true] {
             let mut sim = start_publishing_network(seed, second);
             let (publisher, requester) = pick_strangers(&sim);

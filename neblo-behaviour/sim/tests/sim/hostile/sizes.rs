@@ -88,7 +88,7 @@ fn a_false_size_attracts_no_small_subgroup() {
 #[test]
 fn a_false_size_attracts_no_leader_that_publishes() {
     let mut asked = 0;
-    for seed in seeds(1_704..1_712) {
+    for seed in all_seeds(1_704..1_712) {
         let mut sim = start_ready_network(seed, 24, 8);
         let (lured, there) = lure(&mut sim, 60_000, true);
         asked += lured;

@@ -10,6 +10,8 @@ use neblo_protocol::{AddrRange, OverlayAddr};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
+use super::shared::Shared;
+
 /// Length of successor lists.
 pub(super) const R: usize = 2;
 
@@ -40,7 +42,7 @@ pub(super) enum Gate {
 /// The state of all peers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct World {
-    pub(super) hosts: Vec<Host>,
+    pub(super) hosts: Vec<Shared<Host>>,
     /// Frames in transit, in order for each pair.
     pub(super) net: BTreeMap<(u32, u32), Vec<RingMessage<u32>>>,
     pub(super) joins: u8,
@@ -101,7 +103,7 @@ impl World {
             via: None,
             locating: false,
         };
-        let hosts = addresses.iter().map(host).collect();
+        let hosts = addresses.iter().map(host).map(Shared::new).collect();
         let net = BTreeMap::new();
         let mut world = Self {
             hosts,
@@ -163,7 +165,7 @@ impl World {
     }
 
     pub(super) fn input(&mut self, peer: u32, input: RingInput<u32>) {
-        let host = &mut self.hosts[peer as usize];
+        let host = &mut *self.hosts[peer as usize];
         if !host.alive {
             return;
         }
