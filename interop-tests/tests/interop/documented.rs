@@ -13,7 +13,6 @@ use neblo_behaviour::protocol::WireError;
 use neblo_behaviour::protocol::directory::LeaderLookup;
 use neblo_behaviour::protocol::interface::{Hit, StreamHeader};
 use neblo_behaviour::protocol::leader_rpc::{Envelope, LeaderReply};
-use neblo_behaviour::protocol::node::Frame;
 use neblo_behaviour::protocol::node::RingRequest;
 use neblo_behaviour::protocol::paper::{Download, PaperCast, Reference};
 use neblo_behaviour::protocol::subgroup::{RegistryRequest, Rows};
@@ -36,7 +35,7 @@ const DOCUMENTED: &[(&str, &str, Reads)] = &[
     ("ring-request", "RingRequest", |bytes| RingRequest::from_bytes(bytes).map(|it| it.to_bytes())),
     ("envelope", "Envelope", |bytes| Envelope::from_bytes(bytes).map(|it| it.to_bytes())),
     ("notice", "LeaderReply", |bytes| LeaderReply::from_bytes(bytes).map(|it| it.to_bytes())),
-    ("", "Frame", |bytes| Frame::<PeerId>::from_bytes(bytes).map(|it| it.to_bytes())),
+    ("", "Frame", golden::read_frame),
 ];
 
 /// A sealed payload is encrypted, so its bytes are not CBOR.

@@ -110,6 +110,14 @@ fn walk(bytes: &[u8], at: usize, maps: &mut Vec<(usize, usize)>) -> usize {
     next
 }
 
+/// Decodes a frame as a node does, private or released, and encodes it again.
+pub(crate) fn read_frame(bytes: &[u8]) -> Result<Vec<u8>, WireError> {
+    match Frame::<PeerId>::read_private(bytes) {
+        Err(WireError::UnknownKind) => Frame::<PeerId>::from_bytes(bytes).map(|frame| frame.to_bytes()),
+        read => read,
+    }
+}
+
 #[test]
 fn every_frame_has_its_golden_bytes() {
     let frames = samples::frames();
@@ -119,6 +127,10 @@ fn every_frame_has_its_golden_bytes() {
     let others: Vec<_> = samples::onions().into_iter().chain(samples::past()).chain(samples::with_more()).collect();
     for (name, frame) in &others {
         check(name, frame, Frame::to_bytes, Frame::from_bytes);
+    }
+    let private = samples::private();
+    for (name, bytes) in &private {
+        check(name, bytes, Vec::clone, Frame::<PeerId>::read_private);
     }
     let headers = [
         ("stream-header", samples::stream_header()),
@@ -136,7 +148,7 @@ fn every_frame_has_its_golden_bytes() {
 
     let names = frames.keys().map(String::as_str).chain(headers.iter().map(|(name, _)| *name));
     let names = names.chain(hits.iter().map(|(name, _)| *name));
-    let names = names.chain(others.iter().map(|(name, _)| *name));
+    let names = names.chain(others.iter().map(|(name, _)| *name)).chain(private.iter().map(|(name, _)| *name));
     let names: BTreeSet<_> = names.map(str::to_owned).chain(frameless_names()).collect();
     assert_eq!(self::names(), names, "files of kinds that there are");
 }
@@ -241,8 +253,8 @@ fn the_golden_sealed_envelope_opens() {
 fn kinds_are_numbered_without_gaps_and_others_are_unknown() {
     // Known kinds by the bytes before them. A frame names its family, then its kind, and some kinds have kinds of their own.
     let mut known: BTreeMap<Vec<u8>, BTreeSet<u8>> = BTreeMap::new();
-    for (_, frame) in samples::frames() {
-        let bytes = frame.to_bytes();
+    let released = samples::frames().into_values().map(|frame| frame.to_bytes());
+    for bytes in released.chain(samples::private().into_iter().map(|(_, bytes)| bytes)) {
         for at in (0..bytes.len()).step_by(2).take_while(|at| bytes[*at] == 0x82) {
             known.entry(bytes[..=at].to_vec()).or_default().insert(bytes[at + 1]);
         }
@@ -250,13 +262,9 @@ fn kinds_are_numbered_without_gaps_and_others_are_unknown() {
     assert!(known.len() > 8, "{known:?}");
     for (before, kinds) in known {
         assert!(kinds.iter().copied().eq(0..kinds.len() as u8), "{before:?}: {kinds:?}");
-        let next = unknown(&[&before[..], &[kinds.len() as u8, 0xa0]].concat());
+        let next = read_frame(&[&before[..], &[kinds.len() as u8, 0xa0]].concat());
         assert_eq!(next, Err(WireError::UnknownKind), "a kind after {before:?} has no sample");
     }
-}
-
-fn unknown(bytes: &[u8]) -> Result<Frame<PeerId>, WireError> {
-    Frame::from_bytes(bytes)
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ciborium::{Value, cbor};
 use libp2p::{PeerId, identity::Keypair};
 use neblo_behaviour::protocol::catalogue_rpc::{
     AskPage, AskPages, CatalogueMessage, Difference, Follow, Overview, Page, PageName, ShelfHead, ShelfNews,
@@ -213,6 +214,17 @@ pub(crate) fn with_more() -> Vec<(&'static str, Frame<PeerId>)> {
         ("path-bind-early", Frame::Path(PathMessage::Bind(Bind { early: true, ..bind() }))),
         ("link-probe-patient", Frame::Link(LinkMessage { nonce: 42, answer: false, patient: true })),
     ]
+}
+
+/// Private frames. No public type holds them, so they are written as CBOR.
+pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
+    let frames = [("connectivity-report", cbor!([8, { 1 => true }]))];
+    let encode = |value: Result<Value, _>| {
+        let mut bytes = Vec::new();
+        ciborium::into_writer(&value.unwrap(), &mut bytes).unwrap();
+        bytes
+    };
+    frames.into_iter().map(|(name, value)| (name, encode(value))).collect()
 }
 
 fn hello() -> Hello {

@@ -13,7 +13,7 @@ use crate::{Config, context::Time, seal::Keys};
 /// Nobody calls these functions. The attribute keeps them, with all code that they reach.
 #[used]
 static COMPILED: (Create, Handle, Convert) =
-    (Node::new, Node::handle, |bytes| Frame::<PeerId>::from_shared(bytes).map(|frame| frame.to_pieces()).is_ok());
+    (Node::new, Node::process, |bytes| Frame::<PeerId>::from_shared(bytes).map(|frame| frame.to_pieces()).is_ok());
 
 type Create = fn(PeerId, Config, Box<dyn Keys<PeerId>>, &mut dyn Rng) -> Node<PeerId>;
 type Handle = fn(&mut Node<PeerId>, Time, u64, &mut dyn Rng, Input<PeerId>, &mut Vec<Output<PeerId>>);

@@ -17,6 +17,7 @@
 //! | `catalogue` | keeps a copy of all leaders' rows, so that a search needs nobody else |
 //! | `line` | measures how fast this node sends, and limits its relaying |
 //! | `link` | notices when a neighbour dies |
+//! | `connectivity` | finds out which members this node reaches directly |
 //! | `paper` | replaces `path`, `directory` and `client` under the paper's policy |
 //!
 //! The parts are internals, so this documentation leaves them out. Several of them need these modules:
@@ -61,6 +62,7 @@ pub mod codec;
 #[cfg(all(debug_assertions, not(test)))]
 mod compiled;
 pub mod config;
+mod connectivity;
 pub mod context;
 pub mod cost;
 #[doc(hidden)]

@@ -1,20 +1,101 @@
-//! Former names of public items, so that programs written for earlier releases still compile. Nothing else uses them.
+//! The edge towards programs written for earlier releases. Released types never change, so this file fits everything newer into them:
 //!
-//! They cover [`Node`](crate::Node) with its public types, and the parts `ring` and `link` on their own.
-//! The other parts only work inside a node, and their events have changed.
+//! | private | leaves the node as |
+//! |---|---|
+//! | a frame | bytes in an event, or from [`Node::handle`] as much of it as a released [`Frame`] holds |
+//! | a timer | a number in a released [`Timer`] |
+//! | how the first relay was drawn | one more entry in the list of first relays |
+//!
+//! The rest are former names and methods. Nothing else uses them.
+
+use std::collections::BTreeMap;
+
+use derive_where::derive_where;
+use rand::Rng;
 
 use crate::address::{AddrRange, OverlayAddr};
 use crate::client::AnonymitySet;
 use crate::context::{Contact, Ctx, Peer, Time};
 use crate::cost::JoinCost;
 use crate::directory::LeaderLookup;
+use crate::interface::Event;
 use crate::link::{DialFailure, LinkMessage, LinkTimer, Links};
 use crate::messaging::Messaging;
+use crate::node::{Frame, Input, Node, Output, Timer};
 use crate::paper::PaperCast;
-use crate::path::{FirstRelays, Paths};
+use crate::path::{Draw, FirstRelays, Paths};
 use crate::ring::{Fingers, Ring, RingTimer, Rounds};
 use crate::seal::Keys;
 use crate::subgroup::{LeaderRow, ListRoot, Resources, Statement, Subgroups, Unregister};
+
+impl<P: Peer> Node<P> {
+    /// Handles one input like [`process`](Self::process), for callers that carry only a [`Frame`].
+    ///
+    /// The node then speaks like one of release 0.2.1. It leaves out the frames and fields that are newer.
+    pub fn handle(&mut self, now: Time, unix: u64, rng: &mut dyn Rng, input: Input<P>, out: &mut Vec<Output<P>>) {
+        let before = out.len();
+        self.process(now, unix, rng, input, out);
+        let new = out.split_off(before);
+        out.extend(new.into_iter().filter_map(downgrade));
+    }
+}
+
+/// Turns a private frame into the released one of its kind. Returns `None` if there is none.
+fn downgrade<P: Peer>(output: Output<P>) -> Option<Output<P>> {
+    let Output::Event(Event::SendFrame { to, lane, frame }) = output else { return Some(output) };
+    Some(Output::Send { to, lane, frame: Box::new(Frame::from_bytes(&frame).ok()?) })
+}
+
+/// Private timers that are running. The caller gets a number for each, in [`Timer::RetryInterval`].
+#[derive(Debug)]
+#[derive_where(Default)]
+pub(crate) struct NumberedTimers<T> {
+    running: BTreeMap<u64, T>,
+    count: u64,
+}
+
+impl<T> NumberedTimers<T> {
+    /// The numbers of real intervals count up from 1, and never get here.
+    const FIRST: u64 = 1 << 63;
+
+    pub(crate) fn insert<P>(&mut self, timer: T) -> Timer<P> {
+        self.count += 1;
+        self.running.insert(Self::FIRST + self.count, timer);
+        Timer::RetryInterval(Self::FIRST + self.count)
+    }
+
+    /// Returns the private timer that an expired one stands for, if any.
+    pub(crate) fn take<P>(&mut self, expired: Timer<P>) -> Option<T> {
+        let Timer::RetryInterval(number) = expired else { return None };
+        self.running.remove(&number)
+    }
+}
+
+/// Begins the subgroup of the entry that records a [`Draw`]. The last four bytes are free.
+const DRAW_MARK: u128 = u128::from_be_bytes(*b"first relay \0\0\0\0");
+/// Within these, this bit is `has_slow`, and the lower ones count the people.
+const HAS_SLOW: u32 = 1 << 31;
+
+impl<P: Peer> FirstRelays<P> {
+    /// Returns the list that programs save. Its last entry records the draw, and names a relay twice. So earlier releases skip it.
+    pub(crate) fn save(&self) -> Vec<(OverlayAddr, P)> {
+        let mut relays = self.all();
+        if let Some((draw, (_, first))) = self.last_draw().zip(relays.first().copied()) {
+            let bits = (draw.people as u32 & !HAS_SLOW) | if draw.has_slow { HAS_SLOW } else { 0 };
+            relays.push((OverlayAddr(DRAW_MARK | u128::from(bits)), first));
+        }
+        relays
+    }
+
+    /// Takes over a saved list.
+    pub(crate) fn restore(&mut self, mut relays: Vec<(OverlayAddr, P)>) {
+        let mark = relays.pop_if(|(subgroup, _)| subgroup.0 >> 32 == DRAW_MARK >> 32).map(|(mark, _)| mark.0 as u32);
+        self.prefer(
+            relays,
+            mark.map(|bits| Draw { people: (bits & !HAS_SLOW) as usize, has_slow: bits & HAS_SLOW != 0 }),
+        );
+    }
+}
 
 /// Adds the former names of its items to a module, where programs look for them.
 macro_rules! former_names {
@@ -415,5 +496,48 @@ impl<P: Peer> PaperCast<P> {
     #[deprecated(note = "use `is_valid`")]
     pub fn holds(&self, keys: &dyn Keys<P>) -> bool {
         self.is_valid(keys)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec::{WireError, choice, from_bytes, record, to_bytes};
+    use crate::interface::Lane;
+
+    record! { struct LongerProbe { 1 => nonce: u64, 2 => answer: bool, 3 => patient: bool, 4 => more: Option<u8> } }
+    choice! { enum LaterFrame { 1 => Link(LongerProbe), 99 => Unheard(LongerProbe) } }
+
+    #[test]
+    fn a_released_caller_sends_no_later_field_and_no_later_frame() {
+        let longer = LongerProbe { nonce: 7, answer: true, patient: true, more: Some(1) };
+        let send = |frame: LaterFrame| {
+            let event = Event::SendFrame { to: Contact::bare(1_u32), lane: Lane::Urgent, frame: to_bytes(&frame) };
+            downgrade(Output::Event(event))
+        };
+        let Some(Output::Send { frame, .. }) = send(LaterFrame::Link(longer.clone())) else { panic!("no frame") };
+        assert_eq!(*frame, Frame::Link(LinkMessage { nonce: 7, answer: true, patient: true }));
+        assert_eq!(from_bytes(&frame.to_bytes()), Ok(LaterFrame::Link(LongerProbe { more: None, ..longer.clone() })));
+        assert_eq!(Frame::<u32>::read_private(&frame.to_bytes()), Err(WireError::UnknownKind));
+        assert!(send(LaterFrame::Unheard(longer)).is_none());
+    }
+
+    #[test]
+    fn a_private_timer_expires_once() {
+        let mut timers = NumberedTimers::default();
+        let [one, other]: [Timer<u32>; 2] = ["one", "other"].map(|name| timers.insert(name));
+        let expired = [other, Timer::RetryInterval(1), one, one].map(|timer| timers.take(timer));
+        assert_eq!(expired, [Some("other"), None, Some("one"), None]);
+    }
+
+    #[test]
+    fn a_saved_list_keeps_its_draw() {
+        let relays = vec![(OverlayAddr(1), 5_u32), (OverlayAddr(1), 6)];
+        for draw in [None, Some(Draw { people: 7, has_slow: false }), Some(Draw { people: 3, has_slow: true })] {
+            let (mut before, mut after) = (FirstRelays::default(), FirstRelays::default());
+            before.prefer(relays.clone(), draw);
+            after.restore(before.save());
+            assert_eq!((after.all(), after.last_draw()), (relays.clone(), draw));
+        }
     }
 }

@@ -9,6 +9,8 @@ pub(super) struct Connections {
     of: Vec<BTreeSet<u32>>,
     /// The same as bits, one for each end of a pair. Every frame reads them, and both bits of a pair share a cache line.
     bits: Vec<u64>,
+    /// Pairs of hosts whose routers let no hole through, the lower host first.
+    pub(super) blocked: BTreeSet<(u32, u32)>,
 }
 
 /// Returns the index of a pair of hosts. Pairs of earlier hosts come first, so adding a host moves none.

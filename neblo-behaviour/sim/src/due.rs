@@ -1,7 +1,8 @@
 //! Handles due events: passes inputs to nodes and carries out their outputs.
 
 use super::Simulation;
-use super::queue::Due;
+use super::queue::{AnyFrame, Due};
+use neblo_protocol::interface::Event;
 use neblo_protocol::node::{Input, Output, Timer};
 
 impl Simulation {
@@ -48,7 +49,7 @@ impl Simulation {
         self.trace.add(u64::from(peer));
         self.touched.push(peer);
         let mut out = self.spare_outputs.pop().unwrap_or_default();
-        host.node.handle(self.now, unix, &mut host.rng, input, &mut out);
+        host.node.process(self.now, unix, &mut host.rng, input, &mut out);
         for output in out.drain(..) {
             self.carry_out(peer, output);
         }
@@ -57,7 +58,8 @@ impl Simulation {
 
     fn carry_out(&mut self, peer: u32, output: Output<u32>) {
         match output {
-            Output::Send { to, frame, .. } => self.send(peer, &to, frame),
+            Output::Send { to, frame, .. } => self.send(peer, &to, AnyFrame::Released(frame)),
+            Output::Event(Event::SendFrame { to, frame, .. }) => self.send(peer, &to, AnyFrame::Private(frame)),
             Output::Arm { after, timer: Timer::Link(timer) }
                 if self.models_links && self.suspend_timer(peer, after, timer) => {}
             Output::Arm { after, timer } => {

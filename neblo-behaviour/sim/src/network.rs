@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use rand::Rng;
 
-use super::queue::Due;
+use super::queue::{AnyFrame, Due};
 use super::traces::Latencies;
 use super::{Sent, Simulation, latency};
 use neblo_protocol::context::{Contact, chance};
+use neblo_protocol::interface::Command;
 use neblo_protocol::node::{Frame, Input};
+use neblo_protocol::prefix::is_circuit;
 
 /// Conditions of the simulated network.
 #[derive(Clone, Debug)]
@@ -69,6 +71,8 @@ impl Conditions {
 
 /// How long a QUIC connection stays open after its other end has died.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time from a circuit between two homes to their direct connection.
+const PUNCHED_AFTER: Duration = Duration::from_millis(500);
 
 impl Simulation {
     /// Gives a host a transport address, as a binary multiaddr. It announces the address, and peers see it as its origin.
@@ -85,6 +89,38 @@ impl Simulation {
         }
     }
 
+    /// Sets whether two hosts connect only through a circuit. Default: no. Two hosts whose [origins](Self::set_origin) are circuits then
+    /// punch a hole.
+    pub fn block_direct(&mut self, one: u32, other: u32, is_blocked: bool) {
+        let pair = (one.min(other), one.max(other));
+        match is_blocked {
+            true => self.connections.blocked.insert(pair),
+            false => self.connections.blocked.remove(&pair),
+        };
+        if self.connections.has(one, other) {
+            self.record_connection(one, other, Duration::ZERO, !is_blocked);
+        }
+    }
+
+    /// Tells two hosts that their new connection is a circuit, and later that they have punched a hole. Public hosts need to know neither.
+    fn punch_hole(&mut self, one: u32, other: u32) {
+        let is_home = |peer| self.origins.get(&peer).is_some_and(|origin| is_circuit(origin));
+        let is_blocked = self.connections.blocked.contains(&(one.min(other), one.max(other)));
+        if is_blocked || is_home(one) || is_home(other) {
+            self.record_connection(one, other, Duration::ZERO, false);
+            if !is_blocked {
+                self.record_connection(one, other, PUNCHED_AFTER, true);
+            }
+        }
+    }
+
+    fn record_connection(&mut self, one: u32, other: u32, after: Duration, is_direct: bool) {
+        for (to, peer) in [(one, other), (other, one)] {
+            let input = Input::Command(Command::RecordConnection { peer, is_direct });
+            self.queue.push(self.now + after, Due::Input(to, Box::new(input)));
+        }
+    }
+
     pub(super) fn latency(&self, a: u32, b: u32) -> Duration {
         self.conditions.latency(a, b)
     }
@@ -94,7 +130,7 @@ impl Simulation {
         if most == 0 { Duration::ZERO } else { Duration::from_micros(self.rng.next_u64() % most) }
     }
 
-    pub(super) fn send(&mut self, from: u32, to: &Contact<u32>, frame: Box<Frame<u32>>) {
+    pub(super) fn send(&mut self, from: u32, to: &Contact<u32>, frame: AnyFrame) {
         let other = to.peer;
         if self.connections.has(from, other) {
             return self.transmit(from, other, frame);
@@ -102,17 +138,34 @@ impl Simulation {
         self.dial(from, to, Some(frame));
     }
 
-    fn transmit(&mut self, from: u32, to: u32, frame: Box<Frame<u32>>) {
+    /// Counts a frame, and shows it to the test. Returns false if the test withholds it.
+    fn observe(&mut self, from: u32, to: u32, frame: &AnyFrame) -> bool {
+        let kind = if let AnyFrame::Released(frame) = frame { frame.kind() } else { "private" };
+        *self.frames.entry(kind).or_insert(0) += 1;
         if self.counts_bytes {
-            *self.bytes.entry(frame.kind()).or_insert(0) += frame.encoded_len() as u64;
+            *self.bytes.entry(kind).or_insert(0) += match frame {
+                AnyFrame::Released(frame) => frame.encoded_len() as u64,
+                AnyFrame::Private(bytes) => bytes.len() as u64,
+            };
         }
-        *self.frames.entry(frame.kind()).or_insert(0) += 1;
+        let frame = match frame {
+            AnyFrame::Released(frame) => frame,
+            AnyFrame::Private(bytes) => {
+                bytes.iter().for_each(|byte| self.trace.add(u64::from(*byte)));
+                // The test sees as much of it as a released frame holds.
+                let Ok(frame) = Frame::from_bytes(bytes) else { return true };
+                &Box::new(frame)
+            }
+        };
         frame.hash(&mut self.trace);
         if let Some(watcher) = &mut self.watcher {
-            watcher(Sent { at: self.now, from, to, frame: &frame });
+            watcher(Sent { at: self.now, from, to, frame });
         }
-        let sent = Sent { at: self.now, from, to, frame: &frame };
-        if self.filter.as_mut().is_some_and(|passes| !passes(&sent)) {
+        self.filter.as_mut().is_none_or(|passes| passes(&Sent { at: self.now, from, to, frame }))
+    }
+
+    fn transmit(&mut self, from: u32, to: u32, frame: AnyFrame) {
+        if !self.observe(from, to, &frame) {
             return;
         }
         if self.hosts[from as usize].stale.contains(&to) {
@@ -126,7 +179,7 @@ impl Simulation {
         self.queue.push(self.now + after, Due::Frame { from, to, frame });
     }
 
-    pub(super) fn dial(&mut self, from: u32, to: &Contact<u32>, frame: Option<Box<Frame<u32>>>) {
+    pub(super) fn dial(&mut self, from: u32, to: &Contact<u32>, frame: Option<AnyFrame>) {
         if self.connections.has(from, to.peer) {
             return;
         }
@@ -137,7 +190,7 @@ impl Simulation {
         self.queue.push(self.now + after, Due::Dialled { from, to: to.peer, frame });
     }
 
-    pub(super) fn on_dialled(&mut self, from: u32, to: u32, frame: Option<Box<Frame<u32>>>) {
+    pub(super) fn on_dialled(&mut self, from: u32, to: u32, frame: Option<AnyFrame>) {
         if !self.hosts[from as usize].alive {
             return;
         }
@@ -149,6 +202,7 @@ impl Simulation {
         if self.connections.insert(from, to) {
             self.connections.insert(to, from);
             self.report_origins(from, to);
+            self.punch_hole(from, to);
             self.input(from, Input::Connected(to));
             if self.hosts[to as usize].stale.remove(&from) {
                 self.input(to, Input::Restarted(from));
@@ -160,9 +214,13 @@ impl Simulation {
         }
     }
 
-    pub(super) fn on_frame(&mut self, from: u32, to: u32, frame: Box<Frame<u32>>) {
+    pub(super) fn on_frame(&mut self, from: u32, to: u32, frame: AnyFrame) {
         if self.connections.has(to, from) {
-            return self.input(to, Input::Received { from, frame });
+            let input = match frame {
+                AnyFrame::Released(frame) => Input::Received { from, frame },
+                AnyFrame::Private(frame) => Input::Command(Command::ReceiveFrame { from, frame }),
+            };
+            return self.input(to, input);
         }
         if self.hosts[from as usize].stale.contains(&to) {
             return;

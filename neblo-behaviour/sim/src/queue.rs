@@ -15,6 +15,13 @@ pub(super) struct StreamStep {
     pub(super) header: StreamHeader,
 }
 
+/// A frame in transit.
+pub(super) enum AnyFrame {
+    Released(Box<Frame<u32>>),
+    /// The bytes of a frame that [`Frame`] cannot hold.
+    Private(Vec<u8>),
+}
+
 /// A scheduled event.
 pub(super) enum Due {
     Input(u32, Box<Input<u32>>),
@@ -32,12 +39,12 @@ pub(super) enum Due {
     Frame {
         from: u32,
         to: u32,
-        frame: Box<Frame<u32>>,
+        frame: AnyFrame,
     },
     Dialled {
         from: u32,
         to: u32,
-        frame: Option<Box<Frame<u32>>>,
+        frame: Option<AnyFrame>,
     },
     /// Copies of a multicast message arrive.
     Multicast(u64),

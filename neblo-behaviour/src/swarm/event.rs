@@ -57,7 +57,7 @@ pub enum Event {
         addresses: Vec<Multiaddr>,
     },
     /// The first relays in use, each with its subgroup. Pass them to [`Handle::prefer_relays`](super::Handle::prefer_relays) after a
-    /// restart.
+    /// restart. Keep the whole list and its order: the last entry may repeat a relay, to record how it was drawn.
     FirstRelays(Vec<(OverlayAddr, PeerId)>),
     /// The friends or removals of the node's circle have changed. Pass these bytes to [`Circle::new`](super::circle::Circle::new) after a
     /// restart.

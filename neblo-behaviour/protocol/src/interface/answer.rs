@@ -1,6 +1,6 @@
 //! Answers to commands.
 
-use super::{Hit, Ownership, PublicationId, Refusal, Status};
+use super::{Details, Hit, Ownership, PublicationId, Refusal, Status};
 use crate::address::OverlayAddr;
 use crate::circle::CircleStatus;
 
@@ -131,4 +131,6 @@ pub enum Answer {
     Status(Box<Status>),
     /// A snapshot of its circle, or `None` in an open network.
     Circle(Option<CircleStatus>),
+    /// More facts about the node.
+    Details(Box<Details>),
 }

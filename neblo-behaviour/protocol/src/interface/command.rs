@@ -173,7 +173,7 @@ pub enum Command<P> {
     Status { token: Token },
     /// Prefer these first relays. An earlier run saved them from [`Event::FirstRelays`](super::Event::FirstRelays).
     PreferRelays {
-        /// Subgroups, each with its first relay.
+        /// The whole list of that event, in its order.
         relays: Vec<(OverlayAddr, P)>,
     },
     /// Take back a code below this node in its circle, and remove all nodes that came through it. Ends with `Ok` or `Failed`.
@@ -186,5 +186,20 @@ pub enum Command<P> {
         token: Token,
         /// Contacts of former members.
         known: Vec<Contact<P>>,
+    },
+    /// Request the facts that a status lacks. Ends with `Details`.
+    Details { token: Token },
+    /// Handle a private frame from [`Frame::read_private`](crate::node::Frame::read_private). No answer follows.
+    ReceiveFrame {
+        /// The sender, authenticated by the connection.
+        from: P,
+        /// The encoded frame.
+        frame: Vec<u8>,
+    },
+    /// Record how a peer is connected. Send it when the first connection opens, and when the answer changes. No answer follows.
+    RecordConnection {
+        peer: P,
+        /// Whether one of the connections runs through no circuit relay.
+        is_direct: bool,
     },
 }

@@ -1,6 +1,6 @@
 //! Events for the application.
 
-use super::{CatalogueState, Passing, PublicationId, RangeWork, ShelfRow};
+use super::{CatalogueState, Lane, Passing, PublicationId, RangeWork, ShelfRow};
 use crate::address::{AddrRange, OverlayAddr};
 use crate::context::Contact;
 
@@ -82,7 +82,7 @@ pub enum Event<P> {
     FasterPaths,
     /// A leader holds this publication. This ends when the publishing path breaks.
     Held(PublicationId),
-    /// The first relays in use. Save them for the next start.
+    /// The first relays in use. Save the whole list for the next start: its last entry may repeat a relay, to record how it was drawn.
     FirstRelays(Vec<(OverlayAddr, P)>),
     /// A member to save as a known peer for the next start.
     Known(Contact<P>),
@@ -146,6 +146,15 @@ pub enum Event<P> {
         /// Most rows to return.
         limit: u16,
     },
+    /// Send a private frame, as for [`Output::Send`](crate::node::Output::Send). Only [`Node::process`](crate::Node::process) emits it.
+    SendFrame {
+        /// The receiver.
+        to: Contact<P>,
+        /// The lane that carries it.
+        lane: Lane,
+        /// The encoded frame.
+        frame: Vec<u8>,
+    },
 }
 
 /// A snapshot of a node for people and monitoring.
@@ -175,7 +184,8 @@ pub struct Status {
     ///
     /// In a circle, this field and the next count people.
     pub anonymity_set: usize,
-    /// Peers that can relay this node's own paths. Neither this node nor the leader at the end counts.
+    /// Peers among which this node has drawn its first relay, or the possible ones if these are fewer now. Neither this node nor the
+    /// leader counts.
     pub carriers: usize,
     /// Whether this node can publish and search now.
     pub ready: bool,

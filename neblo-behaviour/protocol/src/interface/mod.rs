@@ -4,6 +4,7 @@ mod answer;
 mod catalogue;
 mod command;
 mod copies;
+mod details;
 mod event;
 mod handlers;
 mod publication;
@@ -14,6 +15,7 @@ pub use catalogue::{CatalogueState, ShelfRow};
 pub use command::{Command, Search};
 pub use copies::{MAX_COPIES, originals, placement};
 pub(crate) use copies::{lost_copy, shift_range};
+pub use details::Details;
 pub use event::{Event, Purpose, Status};
 pub use handlers::{
     FIRST_USER_PORT, HandlerKind, Migration, Ownership, Passage, Passing, RangeWork, Recipients, Regeneration, Role,

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use derive_where::derive_where;
 
-use super::{Frame, Node, Output, Step, part};
+use super::{AnyFrame, Frame, Node, Output, Step, part};
 use crate::context::Peer;
 use crate::subgroup::SubgroupMessage;
 
@@ -17,10 +17,10 @@ const MAX_HELD_BYTES: usize = 1 << 20;
 /// Frames that wait for the pass of their sender, each with its length.
 #[derive(Debug)]
 #[derive_where(Default)]
-pub(super) struct HeldFrames<P>(VecDeque<(P, usize, Frame<P>)>);
+pub(super) struct HeldFrames<P>(VecDeque<(P, usize, AnyFrame<P>)>);
 
 impl<P: Peer> HeldFrames<P> {
-    fn push(&mut self, from: P, frame: Frame<P>) {
+    fn push(&mut self, from: P, frame: AnyFrame<P>) {
         if self.0.iter().filter(|(peer, ..)| *peer == from).count() < MAX_HELD_PER_PEER {
             self.0.push_back((from, frame.encoded_len(), frame));
         }
@@ -30,11 +30,16 @@ impl<P: Peer> HeldFrames<P> {
         }
     }
 
-    fn take(&mut self, from: P) -> Vec<Frame<P>> {
+    fn take(&mut self, from: P) -> Vec<AnyFrame<P>> {
         let (taken, others): (VecDeque<_>, _) = self.0.drain(..).partition(|(peer, ..)| *peer == from);
         self.0 = others;
         taken.into_iter().map(|(.., frame)| frame).collect()
     }
+}
+
+fn is_about_passes<P>(frame: &AnyFrame<P>) -> bool {
+    let AnyFrame::Released(frame) = frame else { return false };
+    matches!(**frame, Frame::Subgroup(SubgroupMessage::AskPasses(_) | SubgroupMessage::Passes(_)))
 }
 
 impl<P: Peer> Node<P> {
@@ -44,13 +49,13 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns the frame if the parts may have it now. Otherwise, it waits for its sender's pass.
-    pub(super) fn admit(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) -> Option<Frame<P>> {
+    pub(super) fn admit(&mut self, step: &mut Step<'_, P>, from: P, frame: AnyFrame<P>) -> Option<AnyFrame<P>> {
         if self.config.circle.is_none() {
             return Some(frame);
         }
         if self.admits(from) {
             part!(self, step, |ctx| self.subgroups.on_member_heard(ctx, from));
-        } else if !matches!(frame, Frame::Subgroup(SubgroupMessage::AskPasses(_) | SubgroupMessage::Passes(_))) {
+        } else if !is_about_passes(&frame) {
             self.held_frames.push(from, frame);
             part!(self, step, |ctx| self.subgroups.ask_for_pass(ctx, from));
             return None;

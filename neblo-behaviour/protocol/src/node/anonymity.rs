@@ -83,6 +83,9 @@ pub(super) trait Anonymity<P: Peer>: Sync {
         if node.paths.set_contact(&node.me) {
             part!(node, step, |ctx| node.paths.check_own(ctx));
         }
+        node.connectivity.forget_failures();
+        node.update_connectivity(step);
+        node.review_first_relay(step);
     }
 
     /// Handles a command to publish, search or download, or about the directory.

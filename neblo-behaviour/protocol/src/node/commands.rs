@@ -79,6 +79,11 @@ impl<P: Peer> Node<P> {
                 self.subgroups.prefer(relays.first().map(|(subgroup, _)| *subgroup));
                 self.paths.prefer(relays);
             }
+            Command::Details { token } => Self::answer(step, token, Answer::Details(Box::new(self.details()))),
+            Command::ReceiveFrame { from, frame } => self.on_frame_bytes(step, from, &frame),
+            Command::RecordConnection { peer, is_direct } => {
+                part!(self, step, keyless | ctx | self.connectivity.on_connection(ctx, peer, is_direct));
+            }
             #[allow(deprecated)]
             Command::Found { token, known } => self.create_ring(step, token, known),
         }

@@ -242,6 +242,9 @@ impl<P: Peer> Node<P> {
         if is_held {
             self.hurry_upkeep(step);
             self.refresh_soon(step);
+        } else if self.connectivity.is_checked(peer) {
+            // The connections of checks close when idle. If paths then avoided all homes, they would prefer public nodes again.
+            self.paths.end_back_off(peer);
         }
     }
 
@@ -306,6 +309,7 @@ impl<P: Peer> Node<P> {
 
     /// Tells the parts that used a connection that it is gone.
     fn on_link_gone(&mut self, step: &mut Step<'_, P>, peer: P) {
+        self.connectivity.on_disconnected(peer);
         self.fingers.remove(peer);
         self.fingers.back_off(peer, step.now);
         self.probe_relays_of(step, peer);

@@ -28,6 +28,7 @@ impl<P: Peer> Node<P> {
                 PartEvent::Catalogue(event) => self.on_catalogue_event(step, event),
                 PartEvent::Line(event) => self.on_line_event(step, event),
                 PartEvent::Paper(event) => self.on_paper_event(step, event),
+                PartEvent::Connectivity(event) => self.on_connectivity_event(step, event),
                 PartEvent::ToSelf(message) => {
                     self.mechanism.on_frame(self, step, self.me.peer, Frame::Path(message));
                 }
@@ -166,7 +167,7 @@ impl<P: Peer> Node<P> {
                 self.refresh_soon(step);
             }
             PathEvent::Faster => Self::emit(step, Event::FasterPaths),
-            PathEvent::FirstRelaysChanged => Self::emit(step, Event::FirstRelays(self.paths.first_relays().all())),
+            PathEvent::FirstRelaysChanged => Self::emit(step, Event::FirstRelays(self.paths.first_relays().save())),
         }
     }
 

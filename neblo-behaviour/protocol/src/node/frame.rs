@@ -1,10 +1,14 @@
 //! Frames: the messages between two nodes.
+//!
+//! [`Frame`] and its records are released, and never change. [`PrivateFrame`] has all later kinds, and the records that have gained a
+//! field. On the wire, both share one numbering.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::codec::{Pieces, WireError, choice, encoded_len, from_bytes, from_shared, record, to_bytes, to_pieces};
+use crate::connectivity::ConnectivityReport;
 use crate::context::{Addresses, Peer};
 use crate::directory::DirectoryMessage;
 use crate::interface::Lane;
@@ -63,7 +67,47 @@ choice! {
     }
 }
 
+choice! {
+    /// A message that [`Frame`] cannot hold. Receivers try this type first, so it may take over a released kind.
+    pub(crate) enum PrivateFrame {
+        /// Checks of direct connections.
+        8 => Connectivity(ConnectivityReport),
+    }
+}
+
+impl PrivateFrame {
+    pub(super) fn lane(&self) -> Lane {
+        match self {
+            Self::Connectivity(_) => Lane::Urgent,
+        }
+    }
+}
+
+/// A frame that has arrived.
+#[derive(Debug)]
+pub(super) enum AnyFrame<P> {
+    Released(Box<Frame<P>>),
+    Private(PrivateFrame),
+}
+
+impl<P: Peer> AnyFrame<P> {
+    pub(super) fn encoded_len(&self) -> usize {
+        match self {
+            Self::Released(frame) => encoded_len(frame),
+            Self::Private(frame) => encoded_len(frame),
+        }
+    }
+}
+
 impl<P: Peer> Frame<P> {
+    /// Checks a *private* frame, which this type cannot hold, and returns it without unknown keys. Pass it to the node with
+    /// [`Command::ReceiveFrame`](crate::interface::Command::ReceiveFrame).
+    ///
+    /// Call this first for each frame. After [`WireError::UnknownKind`], try [`from_bytes`](Self::from_bytes).
+    pub fn read_private(bytes: &[u8]) -> Result<Vec<u8>, WireError> {
+        from_bytes::<PrivateFrame>(bytes).map(|frame| to_bytes(&frame))
+    }
+
     /// Encodes the frame.
     pub fn to_bytes(&self) -> Vec<u8> {
         to_bytes(self)

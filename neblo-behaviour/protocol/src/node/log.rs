@@ -33,6 +33,7 @@ impl<P: Peer> Node<P> {
             PartEvent::Client(ClientEvent::AcceptStream { .. }) => log!("accepted a stream"),
             PartEvent::Paper(event) => log_paper(event),
             PartEvent::Catalogue(_)
+            | PartEvent::Connectivity(_)
             | PartEvent::Line(_)
             | PartEvent::Client(_)
             | PartEvent::Directory(_)

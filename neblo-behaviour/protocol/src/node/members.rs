@@ -54,7 +54,9 @@ impl<P: Peer> Node<P> {
         self.update_directory(step);
         self.update_catalogue(step);
         self.measure_line(step);
+        self.update_connectivity(step);
         self.update_views(step, path_subgroup);
+        self.review_first_relay(step);
         self.update_guest_place(step, path_subgroup);
         self.keep_all_paths(step, path_subgroup);
         if refresh || step.out.len() > outputs {

@@ -1,9 +1,9 @@
 //! [`Node`] joins the parts. It alone knows them all.
 //!
 //! ```text
-//! Input ─▶ Node::handle ─▶ part ─▶ frames and timers ─▶ Output
-//!              ▲            │
-//!              └── events ──┘
+//! Input ─▶ Node::process ─▶ part ─▶ frames and timers ─▶ Output
+//!              ▲             │
+//!              └── events ───┘
 //! ```
 //!
 //! A part reports events. `Node` passes each one to another part, or to the application.
@@ -29,6 +29,7 @@
 //! | hides its user | `anonymity`; under the paper's policy, `paper` |
 //! | keeps the catalogue | `catalogue` |
 //! | measures its line | `line` |
+//! | learns which members it reaches directly | `connectivity` |
 //! | holds connections, and handles lost ones | `connections` |
 //! | shows its state | `status`, `log` |
 
@@ -37,6 +38,7 @@ mod anonymity;
 mod catalogue;
 mod commands;
 mod connections;
+mod connectivity;
 mod events;
 mod frame;
 mod input;
@@ -62,7 +64,9 @@ use rand::Rng;
 
 use super::catalogue::Catalogue;
 use super::client::Client;
+use super::codec::from_bytes;
 use super::config::Config;
+use super::connectivity::Connectivity;
 use super::context::{Contact, Peer, Time};
 use super::directory::Directory;
 use super::interface::Event;
@@ -73,6 +77,7 @@ use super::paper::Paper;
 use super::path::{PathConfig, Paths};
 use super::policy::PathPolicy;
 use super::rate::{Limit, Rates};
+use super::released::NumberedTimers;
 use super::ring::{Fingers, Ring};
 use super::seal::Keys;
 use super::subgroup::{SubgroupMessage, Subgroups};
@@ -80,6 +85,7 @@ use crate::address::OverlayAddr;
 use admission::HeldFrames;
 use anonymity::{Anonymity, HardenedPaths};
 use connections::Connections;
+use frame::{AnyFrame, PrivateFrame};
 pub use frame::{Frame, Hello};
 pub use input::Input;
 use known_peers::KnownPeers;
@@ -93,8 +99,8 @@ use ports::{Handlers, ReplyTo};
 use ranges::Ranges;
 #[doc(hidden)]
 pub use ring_port::{FingerAsk, Locate, RegenerateAsk, RingRequest};
-use sink::PartEvent;
 pub use sink::Timer;
+use sink::{PartEvent, PrivateTimer};
 use subscription::Subscription;
 use upkeep::Upkeep;
 
@@ -141,8 +147,8 @@ macro_rules! part {
     (@ $node:ident, $step:ident, $ctx:ident, $body:expr, $($context:ident)::+ { $($keys:tt)* }) => {{
         let random = $step.rng.next_u64();
         let me = $node.me.peer;
-        let mut sink =
-            $crate::node::sink::NodeSink { me, out: &mut *$step.out, queue: &mut $node.queue, random };
+        let (queue, timers) = (&mut $node.queue, &mut $node.private_timers);
+        let mut sink = $crate::node::sink::NodeSink { me, out: &mut *$step.out, queue, timers, random };
         let $ctx = &mut $($context)::+ {
             now: $step.now,
             unix: $step.unix,
@@ -157,8 +163,8 @@ use part;
 
 /// A complete NEBLO node without sockets or clock.
 ///
-/// Call [`Node::handle`] for each frame, expired timer and command. Before the next call, carry out everything that it has added to
-/// `out`, in order. The libp2p binding and the simulator do this.
+/// Call [`Node::process`] for each frame, expired timer and command. Before the next call, carry out everything that it has added to
+/// `out`, in order. The libp2p binding and the simulator do this. [`Node::handle`] is simpler, and leaves out private frames.
 ///
 /// In this example, two nodes join one ring without a network. The loop delivers their frames and keeps the time:
 ///
@@ -219,10 +225,12 @@ pub struct Node<P: Peer> {
     client: Client<P>,
     catalogue: Catalogue<P>,
     line: Line<P>,
+    connectivity: Connectivity<P>,
     /// Replaces paths, directory and client under the paper's policy.
     paper: Paper<P>,
     /// Events of the parts that no other part has received yet.
     queue: VecDeque<PartEvent<P>>,
+    private_timers: NumberedTimers<PrivateTimer<P>>,
 
     // The ring
     subscription: Subscription<P>,
@@ -299,8 +307,10 @@ impl<P: Peer> Node<P> {
             client: Client::new(acknowledged_within, second_path),
             catalogue: Catalogue::new(me, public),
             line: Line::new(config.resources.bandwidth.filter(|_| !config.path_policy.is_paper())),
+            connectivity: Connectivity::default(),
             paper: paper::create_paper(config.path_policy, me),
             queue: VecDeque::new(),
+            private_timers: NumberedTimers::default(),
 
             subscription: Subscription::default(),
             known_peers: KnownPeers::default(),
@@ -330,13 +340,17 @@ impl<P: Peer> Node<P> {
 
     /// Handles one input, and adds the resulting outputs to `out`.
     ///
-    /// `now` must never go back. `unix` is the time in seconds since 1970.
-    pub fn handle(&mut self, now: Time, unix: u64, rng: &mut dyn Rng, input: Input<P>, out: &mut Vec<Output<P>>) {
+    /// `now` must never go back. `unix` is the time in seconds since 1970. The caller also carries [private frames](Frame::read_private):
+    /// it sends those of [`Event::SendFrame`].
+    pub fn process(&mut self, now: Time, unix: u64, rng: &mut dyn Rng, input: Input<P>, out: &mut Vec<Output<P>>) {
         let mut step = Step { now, unix, rng, out };
         let step = &mut step;
         match input {
-            Input::Received { from, frame } => self.on_frame(step, from, *frame),
-            Input::Expired(timer) => self.on_timer(step, timer),
+            Input::Received { from, frame } => self.on_frame(step, from, AnyFrame::Released(frame)),
+            Input::Expired(timer) => match self.private_timers.take(timer) {
+                Some(private) => self.on_private_timer(step, private),
+                None => self.on_timer(step, timer),
+            },
             Input::Late(late) => self.on_late(step, late),
             Input::Heard { from, at } => self.links.record_traffic(at, from),
             Input::Connected(peer) => {
@@ -392,11 +406,30 @@ impl<P: Peer> Node<P> {
         self.watch_leaders(step);
     }
 
-    fn on_frame(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) {
+    /// Handles the bytes of a private frame.
+    fn on_frame_bytes(&mut self, step: &mut Step<'_, P>, from: P, bytes: &[u8]) {
+        match from_bytes(bytes) {
+            Ok(frame) => self.on_frame(step, from, AnyFrame::Private(frame)),
+            Err(_) => self.count("unreadable private frames"),
+        }
+    }
+
+    fn on_frame(&mut self, step: &mut Step<'_, P>, from: P, frame: AnyFrame<P>) {
         let Some(frame) = self.admit(step, from, frame) else { return };
         if self.admits(from) {
             self.links.record_traffic(step.now, from);
         }
+        match frame {
+            AnyFrame::Released(frame) => self.on_released_frame(step, from, *frame),
+            AnyFrame::Private(PrivateFrame::Connectivity(report)) => {
+                if self.connectivity.record_report(from, &report) {
+                    self.update_routes();
+                }
+            }
+        }
+    }
+
+    fn on_released_frame(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) {
         match frame {
             Frame::Hello(_) => {}
             Frame::Link(message) => self.on_link_message(step, from, message),
@@ -462,6 +495,14 @@ impl<P: Peer> Node<P> {
             Timer::RefreshConnections => self.refresh_connections(step),
             Timer::AnswerLeave => self.answer_leave(step),
             Timer::RetryInterval(interval) => self.retry_interval(step, interval),
+        }
+    }
+
+    fn on_private_timer(&mut self, step: &mut Step<'_, P>, timer: PrivateTimer<P>) {
+        match timer {
+            PrivateTimer::Connectivity(timer) => {
+                part!(self, step, keyless | ctx | self.connectivity.on_timer(ctx, timer))
+            }
         }
     }
 

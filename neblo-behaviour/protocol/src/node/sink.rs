@@ -3,16 +3,20 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::{Frame, Output};
+use super::{Frame, Output, PrivateFrame};
 use crate::catalogue::{Catalogue, CatalogueEvent, CatalogueTimer};
 use crate::client::{Client, ClientEvent, ClientTimer};
+use crate::codec::to_bytes;
+use crate::connectivity::{Connectivity, ConnectivityEvent, ConnectivityTimer};
 use crate::context::{Contact, Part, Peer, Sink};
 use crate::directory::{Directory, DirectoryEvent, DirectoryMessage, DirectoryTimer};
+use crate::interface::Event;
 use crate::line::{Line, LineEvent, LineTimer};
 use crate::link::{LinkEvent, LinkTimer, Links};
 use crate::messaging::{Messaging, MessagingEvent, MessagingTimer};
 use crate::paper::{Paper, PaperEvent, PaperTimer};
 use crate::path::{PathEvent, PathMessage, PathTimer, Paths};
+use crate::released::NumberedTimers;
 use crate::ring::{Ring, RingEvent, RingTimer};
 use crate::subgroup::{SubgroupEvent, SubgroupMessage, SubgroupTimer, Subgroups};
 
@@ -50,6 +54,12 @@ pub enum Timer<P> {
     Line(LineTimer),
 }
 
+/// A timer that [`Timer`] cannot hold, because that is released.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum PrivateTimer<P> {
+    Connectivity(ConnectivityTimer<P>),
+}
+
 /// An event of a part that `Node` has not handled yet.
 pub(super) enum PartEvent<P> {
     Ring(RingEvent<P>),
@@ -62,6 +72,7 @@ pub(super) enum PartEvent<P> {
     Catalogue(CatalogueEvent<P>),
     Line(LineEvent),
     Paper(PaperEvent<P>),
+    Connectivity(ConnectivityEvent),
     /// This node has sent itself a message, as the only relay of its own path.
     ToSelf(PathMessage<P>),
 }
@@ -70,6 +81,7 @@ pub(super) struct NodeSink<'a, P> {
     pub(super) me: P,
     pub(super) out: &'a mut Vec<Output<P>>,
     pub(super) queue: &'a mut VecDeque<PartEvent<P>>,
+    pub(super) timers: &'a mut NumberedTimers<PrivateTimer<P>>,
     /// Decides how late timers expire, so that neighbours do not act in step.
     pub(super) random: u64,
 }
@@ -83,19 +95,32 @@ impl<P: Peer> NodeSink<'_, P> {
         }
         self.out.push(Output::Send { to: to.clone(), lane: frame.lane(), frame: Box::new(frame) });
     }
+
+    fn arm_timer(&mut self, after: Duration, timer: Timer<P>) {
+        self.out.push(Output::Arm { after, timer });
+    }
+
+    fn send_private(&mut self, to: &Contact<P>, frame: PrivateFrame) {
+        self.out.push(Output::Event(Event::SendFrame { to: to.clone(), lane: frame.lane(), frame: to_bytes(&frame) }));
+    }
+
+    fn arm_private(&mut self, after: Duration, timer: PrivateTimer<P>) {
+        let timer = self.timers.insert(timer);
+        self.arm_timer(after, timer);
+    }
 }
 
 macro_rules! sinks {
-    ($($part:ident: $name:ident, $frame:expr, $jitter_steps:expr;)*) => {$(
+    ($send:ident($frames:ty), $arm:ident($timers:ident); $($part:ident: $name:ident, $frame:expr, $jitter_steps:expr;)*) => {$(
         impl<P: Peer> Sink<P, $part<P>> for NodeSink<'_, P> {
             fn send(&mut self, to: &Contact<P>, message: <$part<P> as Part<P>>::Message) {
-                let frame: fn(<$part<P> as Part<P>>::Message) -> Frame<P> = $frame;
-                self.send_frame(to, frame(message));
+                let frame: fn(<$part<P> as Part<P>>::Message) -> $frames = $frame;
+                self.$send(to, frame(message));
             }
             fn arm(&mut self, after: Duration, timer: <$part<P> as Part<P>>::Timer) {
                 let steps = self.random.checked_rem($jitter_steps).unwrap_or(0) as u32;
                 let jitter = after / 64 * steps;
-                self.out.push(Output::Arm { after: after + jitter, timer: Timer::$name(timer) });
+                self.$arm(after + jitter, $timers::$name(timer));
             }
             fn emit(&mut self, event: <$part<P> as Part<P>>::Event) {
                 self.queue.push_back(PartEvent::$name(event));
@@ -110,6 +135,7 @@ const JITTER_STEPS: u64 = 9;
 const NO_JITTER: u64 = 0;
 
 sinks! {
+    send_frame(Frame<P>), arm_timer(Timer);
     Ring: Ring, Frame::Ring, JITTER_STEPS;
     Links: Link, Frame::Link, JITTER_STEPS;
     Messaging: Messaging, Frame::Messaging, NO_JITTER;
@@ -120,4 +146,10 @@ sinks! {
     Catalogue: Catalogue, |message| Frame::Directory(DirectoryMessage::Catalogue(message)), JITTER_STEPS;
     Line: Line, |message| Frame::Subgroup(SubgroupMessage::Line(message)), NO_JITTER;
     Paper: Paper, Frame::Paper, JITTER_STEPS;
+}
+
+// New parts go here.
+sinks! {
+    send_private(PrivateFrame), arm_private(PrivateTimer);
+    Connectivity: Connectivity, PrivateFrame::Connectivity, JITTER_STEPS;
 }

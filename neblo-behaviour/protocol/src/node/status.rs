@@ -3,9 +3,10 @@
 use super::Node;
 use crate::address::OverlayAddr;
 use crate::client::AnonymitySet;
+use crate::connectivity::Route;
 use crate::context::Peer;
 use crate::directory::Directory;
-use crate::interface::{Purpose, Status, Token};
+use crate::interface::{Details, Purpose, Status, Token};
 use crate::link::Links;
 use crate::messaging::Messaging;
 use crate::path::Paths;
@@ -118,6 +119,15 @@ impl<P: Peer> Node<P> {
             counters: self.counters.iter().map(|(name, count)| (*name, *count)).collect(),
         };
         self.mechanism.complete_status(self, status)
+    }
+
+    /// Returns the facts that [`status`](Self::status) lacks.
+    pub fn details(&self) -> Details {
+        Details {
+            possible_first_relays: self.paths.count_pool(),
+            is_first_link_relayed: self.paths.is_first_link_relayed(),
+            relayed_members: self.connectivity.list(Route::Relayed).count(),
+        }
     }
 
     /// Returns the size of another subgroup, including this peer, where this leader would become a guest.

@@ -55,6 +55,10 @@ impl<P: Peer> BackedOff<P> {
         self.peers.retain(|other| other.peer != peer);
     }
 
+    pub(super) fn contains(&self, now: Time, peer: P) -> bool {
+        self.peers.iter().any(|other| other.peer == peer && other.until > now)
+    }
+
     /// Picks a random relay among those with the highest rank. It avoids backed-off ones while there are others.
     pub(super) fn choose_best<'a, R: Ord>(
         &self,
@@ -64,8 +68,7 @@ impl<P: Peer> BackedOff<P> {
         people: &People<P>,
         rank: impl Fn(&Contact<P>) -> R,
     ) -> Option<&'a Contact<P>> {
-        let is_backed_off = |peer: P| self.peers.iter().any(|other| other.peer == peer && other.until > now);
-        let mut candidates: Vec<_> = relays.iter().filter(|relay| !is_backed_off(relay.peer)).collect();
+        let mut candidates: Vec<_> = relays.iter().filter(|relay| !self.contains(now, relay.peer)).collect();
         if candidates.is_empty() {
             candidates = relays.iter().collect();
         }

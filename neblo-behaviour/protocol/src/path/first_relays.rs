@@ -3,6 +3,9 @@
 //! Each new first relay learns who owns the paths. So the owner draws three when it joins a subgroup, and another only when none
 //! answers. A first relay that returns is used again: it already knows the owner.
 //!
+//! Its first draw cannot wait until it knows all members and their routers. So it draws *for good* a little later, and once more if that
+//! was among too few (design D24).
+//!
 //! The owner also keeps one that the member list lacks, for as long as it answers. The leader may have left it out on purpose.
 
 use derive_where::derive_where;
@@ -10,6 +13,7 @@ use rand::Rng;
 
 use super::View;
 use super::backed_off::{AVOID_DEAD_FOR, BackedOff};
+use super::pool::FirstPool;
 use super::reach::Reach;
 use crate::address::OverlayAddr;
 use crate::circle::People;
@@ -19,8 +23,20 @@ use crate::context::{Contact, Peer, Time};
 const FIRST_RELAY_COUNT: usize = 3;
 /// Most first relays that a peer remembers.
 const MAX_REMEMBERED: usize = 16;
-/// In a circle, a first relay is drawn for good only among this many other people. Together with the owner, they are four (design D18).
+/// In a circle, a first relay is saved only if it was drawn among this many other people. With the owner, they are four (design D18).
 const LEAST_OTHERS: usize = 3;
+/// Fewest people for a draw for good. One leaves no choice.
+const LEAST_TO_DRAW: usize = 2;
+/// A draw among so many people is the last one. Each further draw shows the owner to one more.
+const ENOUGH_TO_DRAW: usize = 6;
+
+/// The pool from which the first relays were drawn for good.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Draw {
+    pub(crate) people: usize,
+    /// Whether slow members filled it up.
+    pub(crate) has_slow: bool,
+}
 
 /// A first relay.
 #[derive(Clone, Debug)]
@@ -80,19 +96,21 @@ pub(super) struct Candidates<'a, P> {
     avoids_leader: bool,
     /// Relays that are too slow.
     slow: &'a [P],
+    /// Relays outside the pool. The owner draws none of them. It keeps one that it has, unless that is slow.
+    left_out: &'a [P],
 }
 
 impl<'a, P: Peer> Candidates<'a, P> {
     pub(super) fn new(view: &'a View<P>, backed_off: &'a BackedOff<P>, people: &'a People<P>, owner: Reach) -> Self {
-        let fitting = view.relays.iter().filter(|relay| owner.can_connect(Reach::of(relay))).count();
+        let fitting = view.relays.iter().filter(|relay| owner.can_connect(relay)).count();
         let owner = Some(owner).filter(|_| fitting > 0 && fitting < view.relays.len());
-        let strict = Self { view, backed_off, people, owner, avoids_leader: true, slow: &[] };
+        let strict = Self { view, backed_off, people, owner, avoids_leader: true, slow: &[], left_out: &[] };
         Self { avoids_leader: people.is_circle() && view.relays.iter().any(|relay| strict.fits(relay)), ..strict }
     }
 
-    /// Leaves out slow relays.
-    pub(super) fn without(self, slow: &'a [P]) -> Self {
-        Self { slow, ..self }
+    /// Leaves out the relays outside a pool.
+    pub(super) fn within(self, pool: &'a FirstPool<P>) -> Self {
+        Self { slow: &pool.slow, left_out: &pool.left_out, ..self }
     }
 
     /// Returns the relays that the owner can use.
@@ -102,7 +120,7 @@ impl<'a, P: Peer> Candidates<'a, P> {
 
     /// Returns whether streams can pass between the owner and this relay.
     pub(super) fn can_reach(&self, relay: &Contact<P>) -> bool {
-        self.owner.is_none_or(|owner| owner.can_connect(Reach::of(relay)))
+        self.owner.is_none_or(|owner| owner.can_connect(relay))
     }
 
     /// Returns whether the owner can use this relay.
@@ -111,7 +129,7 @@ impl<'a, P: Peer> Candidates<'a, P> {
         self.can_reach(relay) && !is_leaders && !self.slow.contains(&relay.peer)
     }
 
-    /// Returns whether a circle has too few people to draw a first relay for good.
+    /// Returns whether a circle has too few people to save a first relay.
     fn are_few(&self) -> bool {
         let others = self.view.relays.iter().chain([&self.view.leader]).map(|other| other.peer);
         self.people.is_circle() && self.people.count(others) < LEAST_OTHERS
@@ -123,6 +141,12 @@ impl<'a, P: Peer> Candidates<'a, P> {
 #[derive_where(Default)]
 pub struct FirstRelays<P> {
     relays: Vec<FirstRelay<P>>,
+    /// `None` until the owner has drawn for good. Relays that release 0.2.1 has saved have none either.
+    last_draw: Option<Draw>,
+    /// The time of that draw, if it was in this run.
+    drawn_at: Time,
+    /// The members that had a chance in each draw before it.
+    early_pool: Vec<P>,
 }
 
 impl<P: Peer> FirstRelays<P> {
@@ -131,10 +155,52 @@ impl<P: Peer> FirstRelays<P> {
         self.relays.iter().filter(|relay| !relay.is_provisional).map(|relay| (relay.subgroup, relay.peer)).collect()
     }
 
-    pub(super) fn prefer(&mut self, subgroup: OverlayAddr, peer: P) {
-        if self.relays.len() < MAX_REMEMBERED && self.find(peer).is_none() {
-            self.relays.push(FirstRelay::new(peer, subgroup));
+    /// Adds the first relays of an earlier run, with their draw.
+    pub(crate) fn prefer(&mut self, relays: Vec<(OverlayAddr, P)>, draw: Option<Draw>) {
+        if self.relays.is_empty() {
+            self.last_draw = draw;
         }
+        for (subgroup, peer) in relays {
+            if self.relays.len() < MAX_REMEMBERED && self.find(peer).is_none() {
+                self.relays.push(FirstRelay::new(peer, subgroup));
+            }
+        }
+    }
+
+    pub(crate) fn last_draw(&self) -> Option<Draw> {
+        self.last_draw
+    }
+
+    /// Returns whether to draw for good, if the pool has so many people.
+    pub(super) fn is_draw_due(&self, count_people: impl FnOnce() -> usize) -> bool {
+        match self.last_draw {
+            None => count_people() >= LEAST_TO_DRAW,
+            Some(draw) => draw.people < ENOUGH_TO_DRAW && count_people() >= ENOUGH_TO_DRAW,
+        }
+    }
+
+    /// Draws the first relays for good among the members of a pool.
+    ///
+    /// If each of them had its chance in the early draws, their result stands. Then nobody else learns whose paths these are.
+    pub(super) fn draw_for_good(
+        &mut self,
+        rng: &mut dyn Rng,
+        now: Time,
+        candidates: Candidates<'_, P>,
+        pool: &[P],
+        draw: Draw,
+    ) {
+        let was_fair = self.last_draw.is_none() && pool.iter().all(|peer| self.early_pool.contains(peer));
+        self.relays.retain(|relay| was_fair && pool.contains(&relay.peer) && !relay.is_provisional);
+        // Members that have failed lately take part too. Otherwise, somebody could win by making all others fail.
+        let backed_off = &BackedOff::default();
+        while self.relays.len() < FIRST_RELAY_COUNT && self.draw(rng, now, &Candidates { backed_off, ..candidates }) {}
+        (self.last_draw, self.drawn_at, self.early_pool) = (Some(draw), now, Vec::new());
+    }
+
+    /// Returns whether a path has its first relay from before the last draw, and that has chosen another.
+    pub(super) fn is_former(&self, first: P, set_up_at: Time) -> bool {
+        set_up_at < self.drawn_at && self.relays.first().is_some_and(|relay| relay.peer != first)
     }
 
     fn find(&mut self, peer: P) -> Option<&mut FirstRelay<P>> {
@@ -184,6 +250,7 @@ impl<P: Peer> FirstRelays<P> {
         if let Some(at) = self.relays.iter().position(|relay| relay.peer == peer) {
             let relay = self.relays.remove(at);
             self.relays.push(FirstRelay { doubted: true, ..relay });
+            self.early_pool.clear();
         }
     }
 
@@ -207,8 +274,8 @@ impl<P: Peer> FirstRelays<P> {
             }
         }
         let chosen = self.find_sound(&candidates, second).or_else(|| self.retry_doubted(&candidates));
-        if chosen.is_none() && !candidates.slow.is_empty() {
-            return self.choose(rng, now, candidates.without(&[]), second);
+        if chosen.is_none() && !candidates.left_out.is_empty() {
+            return self.choose(rng, now, Candidates { slow: &[], left_out: &[], ..candidates }, second);
         }
         if chosen.is_none() && (candidates.owner.is_some() || candidates.avoids_leader) {
             // No fitting member is alive. A path over others carries everything except streams.
@@ -251,12 +318,19 @@ impl<P: Peer> FirstRelays<P> {
 
     /// Draws another first relay. Returns false if there is none.
     fn draw(&mut self, rng: &mut dyn Rng, now: Time, candidates: &Candidates<'_, P>) -> bool {
-        let is_new =
-            |relay: &&Contact<P>| candidates.fits(relay) && !self.relays.iter().any(|known| known.peer == relay.peer);
-        let others: Vec<_> = candidates.view.relays.iter().filter(is_new).cloned().collect();
+        let is_known = |peer: P| self.relays.iter().any(|known| known.peer == peer);
+        let is_new = |relay: &&Contact<P>| !candidates.left_out.contains(&relay.peer) && !is_known(relay.peer);
+        let others: Vec<_> = candidates.list().filter(is_new).cloned().collect();
         let people = candidates.people;
         let is_other = |relay: &Contact<P>| !self.relays.iter().any(|known| people.is_same(known.peer, relay.peer));
         let Some(drawn) = candidates.backed_off.choose_best(rng, now, &others, people, is_other) else { return false };
+        let had_chance =
+            others.iter().map(|other| other.peer).filter(|peer| !candidates.backed_off.contains(now, *peer));
+        let had_chance: Vec<P> = had_chance.collect();
+        match self.relays.is_empty() {
+            true => self.early_pool = had_chance,
+            false => self.early_pool.retain(|peer| had_chance.contains(peer) || is_known(*peer)),
+        }
         if self.relays.len() >= MAX_REMEMBERED {
             // The first three stay, however long they are away. Of the others, the one missing for longest goes, or else the last.
             let missing = self.relays.iter().enumerate().filter_map(|(at, relay)| Some((relay.missing?, at)));
@@ -275,7 +349,9 @@ impl<P: Peer> FirstRelays<P> {
             || self.relays.iter().filter(|relay| relay.subgroup == candidates.view.subgroup && relay.missing.is_none());
         let chosen = listed().find(|relay| relay.is_usable(candidates));
         let chosen = chosen.or_else(|| {
-            listed().filter(|_| candidates.owner.is_none() && candidates.slow.is_empty()).min_by_key(|relay| relay.died)
+            listed()
+                .filter(|_| candidates.owner.is_none() && candidates.left_out.is_empty())
+                .min_by_key(|relay| relay.died)
         });
         chosen.and_then(|relay| relay.contact.clone())
     }
@@ -440,12 +516,12 @@ mod tests {
     }
 
     #[test]
-    fn a_home_node_starts_at_a_dialable_relay_if_there_is_one() {
+    fn a_home_node_starts_at_a_relay_with_an_address_if_there_is_one() {
         let circuit = [&[54, 1, b'x', 6, 0x10, 0x01, 0xa5, 0x03, 3][..], &[1, 2, 3], &[0xa2, 0x02]].concat();
         let mut members = view(&(1..=30).collect::<Vec<u32>>());
-        // Half of the home nodes have a circuit relay. The others state no address.
-        for relay in members.relays.iter_mut().filter(|relay| relay.peer > 2) {
-            let addresses = if relay.peer.is_multiple_of(2) { vec![circuit.clone()] } else { Vec::new() };
+        // One home node has a circuit relay. The others state no address.
+        for relay in members.relays.iter_mut().filter(|relay| relay.peer > 1) {
+            let addresses = if relay.peer == 2 { vec![circuit.clone()] } else { Vec::new() };
             *relay = Contact::new(relay.peer, addresses);
         }
         for seed in 0..20 {
@@ -457,7 +533,7 @@ mod tests {
             owner.first_relays.mark_dead(at(0), 3 - first);
             members.relays.retain(|relay| relay.peer > 2);
             assert!(owner.choose(at(0), &members, false) > 2, "nobody else is left");
-            members.relays.extend([1, 2].map(dialable));
+            members.relays.extend([dialable(1), Contact::new(2, vec![circuit.clone()])]);
             assert!(owner.choose(at(1), &members, false) <= 2, "they are back");
             [1, 2].iter().for_each(|peer| owner.first_relays.mark_dead(at(1), *peer));
             assert!(owner.choose(at(1), &members, false) > 2, "they are dead, and the list does not say so yet");

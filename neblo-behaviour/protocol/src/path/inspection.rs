@@ -1,6 +1,5 @@
 //! Read access to the paths of a peer.
 
-use super::first_relays::Candidates;
 use super::own_paths::OwnPath;
 use super::{FirstRelays, Paths};
 use crate::context::Peer;
@@ -90,16 +89,12 @@ impl<P: Peer> Paths<P> {
         self.people.count(view.relays.iter().map(|relay| relay.peer).chain(leader).chain([self.me]))
     }
 
-    /// Returns the number of people that can relay this peer's paths. Its own user and the leader's do not count. Neither do people
-    /// with slow lines, or those that it cannot connect to.
+    /// Returns the number of people among whom this peer has drawn its first relay, or of the possible ones if these are fewer now.
+    ///
+    /// Its own user and the leader's do not count. Neither do people with slow lines, or those that it does not reach directly.
     pub fn carriers(&self) -> usize {
-        let Some(view) = &self.own_view else { return 0 };
-        let candidates = Candidates::new(view, &self.backed_off, &self.people, self.reach);
-        let slow = self.speeds.find_slow_first(&candidates, &self.people);
-        let fast = candidates.list().map(|relay| relay.peer).filter(|peer| !slow.contains(peer));
-        let leader = Some(view.leader.peer).filter(|leader| *leader != self.me);
-        let people = self.people.count(fast.chain(leader).chain([self.me]));
-        people.saturating_sub(if self.people.is_same(view.leader.peer, self.me) { 1 } else { 2 })
+        let possible = self.count_pool();
+        self.first_relays.last_draw().map_or(possible, |draw| draw.people.min(possible))
     }
 
     /// Returns whether this peer has a subgroup for its paths.

@@ -18,7 +18,7 @@
 //! | receives requests as the leader | `ends` |
 //! | sends and forwards messages over paths | `forwarding` |
 //! | finds the next hop of a stream | `streams`, `tickets` |
-//! | picks relays that can connect to it | `reach` |
+//! | picks relays that it reaches directly | `reach`, `pool` |
 //! | avoids slow relays | `speeds` |
 //! | lets client and directory use its paths | `user` |
 
@@ -31,6 +31,7 @@ mod forwarding;
 mod inspection;
 mod message;
 mod own_paths;
+mod pool;
 mod reach;
 mod relay;
 mod relay_table;
@@ -51,10 +52,12 @@ use backed_off::BackedOff;
 use breaks::Breaks;
 use delayed_breaks::DelayedBreaks;
 use ends::Ends;
+pub(crate) use first_relays::Draw;
 pub use first_relays::FirstRelays;
 pub use inspection::{odds_of_exposure, odds_of_exposure_to};
 pub use message::*;
 use own_paths::{BrokenBy, OwnPaths, Role};
+pub(crate) use pool::Routes;
 use reach::Reach;
 use relay_table::RelayTable;
 use speeds::Speeds;
@@ -208,6 +211,7 @@ pub struct Paths<P> {
     /// Which nodes belong to one person.
     people: People<P>,
     speeds: Speeds<P>,
+    routes: Routes<P>,
     /// All subgroups of this peer.
     views: Vec<Arc<View<P>>>,
     /// The subgroup for this peer's paths.
@@ -270,6 +274,7 @@ impl<P: Peer> Paths<P> {
             ip_versions: Vec::new(),
             people: People::default(),
             speeds: Speeds::default(),
+            routes: Routes::default(),
             views: Vec::new(),
             own_view: None,
             leads: None,
@@ -408,9 +413,17 @@ impl<P: Peer> Paths<P> {
 
     /// Prefers these first relays from an earlier run.
     pub fn prefer(&mut self, relays: Vec<(OverlayAddr, P)>) {
-        for (subgroup, peer) in relays {
-            self.first_relays.prefer(subgroup, peer);
-        }
+        self.first_relays.restore(relays);
+    }
+
+    /// Returns whether this peer can dial a member, or be dialled by it.
+    pub(crate) fn can_dial(&self, member: &Contact<P>) -> bool {
+        self.reach.can_dial(Reach::of(member))
+    }
+
+    /// Lets paths use a member again whose connection has closed.
+    pub(crate) fn end_back_off(&mut self, peer: P) {
+        self.backed_off.remove(peer);
     }
 
     /// Lists peers to stay connected to. The flag is true if streams or a path setup depend on the link.

@@ -17,7 +17,6 @@ use derive_where::derive_where;
 
 use super::breaks::DOUBTED_AFTER;
 use super::first_relays::Candidates;
-use super::reach::Reach;
 use super::relay_table::LinkEnd;
 use super::{Open, PathCtx, PathEvent, PathMessage, PathTimer, Paths, RELAYS, View, send_broken_to_leader};
 use crate::address::OverlayAddr;
@@ -272,8 +271,8 @@ impl<P: Peer> Paths<P> {
     ) -> Option<OwnPath<P>> {
         let view = self.own_view.clone()?;
         let candidates = Candidates::new(&view, &self.backed_off, &self.people, self.reach);
-        let slow = self.speeds.find_slow_first(&candidates, &self.people);
-        let candidates = candidates.without(&slow);
+        let pool = self.find_first_pool(&candidates);
+        let candidates = candidates.within(&pool);
         let order = self.first_relays.all();
         let first = self.first_relays.choose(ctx.rng, ctx.now, candidates, purpose == Purpose::PublishingAgain);
         // With nobody between this peer and the leader, it relays for itself. Both know each other anyway (design D18).
@@ -459,18 +458,35 @@ impl<P: Peer> Paths<P> {
         }
     }
 
-    /// Returns whether a path is outdated. The subgroup has outgrown it, it may have a slow relay, or streams cannot reach its first
-    /// relay, because neither side can dial the other.
+    /// Moves the paths to the first relay that this peer has just drawn.
+    pub(super) fn leave_former_first_relay(&mut self, ctx: &mut PathCtx<'_, P>) {
+        let unfinished = self.own.in_use().filter(|path| !path.is_ready() && self.has_former_first_relay(path));
+        for purpose in unfinished.map(|path| path.purpose).collect::<Vec<_>>() {
+            self.own.get(purpose).into_iter().for_each(|path| path.close(ctx));
+            self.build(ctx, purpose, 0);
+        }
+        self.check_own(ctx);
+    }
+
+    /// Returns whether this peer has drawn another first relay since it set up a path.
+    pub(super) fn has_former_first_relay(&self, path: &OwnPath<P>) -> bool {
+        path.first().is_some_and(|first| self.first_relays.is_former(first.peer, path.set_up_at))
+    }
+
+    /// Returns whether a path is outdated. The subgroup has outgrown it, it may have a slow relay, or it needs another first relay.
     fn is_outdated(&self, now: Time, path: &OwnPath<P>) -> bool {
         let Some((view, first)) = self.own_view.as_ref().zip(path.first()) else { return false };
-        if path.is_outgrown(view.relays.len()) || self.speeds.is_slowed(path.set_up_at) {
+        if path.is_outgrown(view.relays.len())
+            || self.speeds.is_slowed(path.set_up_at)
+            || self.has_former_first_relay(path)
+        {
             return true;
         }
         // The member list has its latest addresses.
         let first = view.relays.iter().find(|relay| *relay == first).unwrap_or(first);
         let carries_streams = Candidates::new(view, &self.backed_off, &self.people, self.reach).can_reach(first);
         // If no fitting relay has answered lately, a new path would be no better. The owner would replace it again and again.
-        let mut fitting = view.relays.iter().filter(|relay| self.reach.can_connect(Reach::of(relay)));
+        let mut fitting = view.relays.iter().filter(|relay| self.reach.can_connect(relay));
         !carries_streams && fitting.any(|relay| !self.first_relays.is_dead(now, relay.peer))
     }
 }

@@ -1,4 +1,4 @@
-//! Which peers can open a direct connection to each other. Streams need one on each link.
+//! Which peers can connect to each other, by their addresses.
 
 use crate::context::{Contact, Peer};
 use crate::prefix::{IpVersion, is_circuit, read_ip_version};
@@ -42,16 +42,21 @@ impl Reach {
     }
 
     /// Returns whether one of two peers can dial the other.
-    pub(super) fn can_connect(self, other: Self) -> bool {
+    pub(super) fn can_dial(self, other: Self) -> bool {
         (self.is_dialable || other.is_dialable) && (self.v4 && other.v4 || self.v6 && other.v6)
     }
 
-    /// Returns whether all peers of this kind can dial each other. Last relays must, because they connect to those of other paths.
-    ///
-    /// IPv4 is the version that more peers use.
-    pub(super) fn can_be_last(self) -> bool {
-        self.is_dialable && self.v4
+    /// Returns whether this peer can connect to another at all, if only through a circuit.
+    pub(super) fn can_connect<P: Peer>(self, other: &Contact<P>) -> bool {
+        self.can_dial(Self::of(other)) || other.addresses().any(is_circuit)
     }
+}
+
+/// Returns whether anybody can connect to a peer. That is a need of last relays, which meet those of other paths.
+///
+/// IPv4 is the version that more peers use.
+pub(super) fn is_open_to_all<P: Peer>(contact: &Contact<P>) -> bool {
+    Reach { is_dialable: false, v4: true, v6: false }.can_connect(contact)
 }
 
 #[cfg(test)]
@@ -78,9 +83,12 @@ mod tests {
             (home, home, false),
             (home, silent, false),
         ] {
-            assert_eq!([one.can_connect(other), other.can_connect(one)], [expected; 2], "{one:?} {other:?}");
+            assert_eq!([one.can_dial(other), other.can_dial(one)], [expected; 2], "{one:?} {other:?}");
         }
-        assert_eq!([v4, v6, both, home].map(Reach::can_be_last), [true, false, true, false]);
+        let contact = |addresses: &[&[u8]]| Contact::new(1u32, addresses.iter().map(|it| it.to_vec()).collect());
+        let others = [&[V4][..], &[V6], &[RELAYED], &[V6, RELAYED], &[]].map(contact);
+        assert_eq!(others.each_ref().map(|other| home.can_connect(other)), [true, true, true, true, false]);
+        assert_eq!(others.each_ref().map(is_open_to_all), [true, false, true, true, false]);
         // `/dns/x/tcp/80`.
         let named: &[u8] = &[53, 1, b'x', 6, 0, 80];
         assert_eq!([reach(&[named]), reach(&[V6, named])], [both; 2]);

@@ -11,7 +11,7 @@
 
 use std::cell::LazyCell;
 
-use super::reach::Reach;
+use super::reach::is_open_to_all;
 use super::relay_table::{MAX_RELAYED, PathKey, RelayState, RelayedPath};
 use super::repair::next_secret;
 use super::{
@@ -86,11 +86,10 @@ impl<P: Peer> Paths<P> {
     /// Picks the next relay. A path may return to its owner as its last relay: otherwise, each path would clear one more suspect for the colluders on
     /// it.
     ///
-    /// It picks one that can connect to this peer, if there is any. Last relays should also reach those of other paths. So it prefers
-    /// public nodes with IPv4 for them, then other public nodes.
+    /// It picks one that it can connect to, if there is any. A last relay should also be open to those of other paths.
     ///
     /// Among those, it avoids the previous hop, and all nodes of that person or its own. So first and last relay differ. Last, it
-    /// avoids slow relays.
+    /// avoids those outside the pool: slow ones, and those without a direct connection.
     fn choose_relay<'a>(
         &self,
         ctx: &mut PathCtx<'_, P>,
@@ -100,15 +99,14 @@ impl<P: Peer> Paths<P> {
     ) -> Option<&'a Contact<P>> {
         let is_last = left == Some(2);
         let rank_reach = |relay: &Contact<P>| {
-            let relay = Reach::of(relay);
-            (self.reach.can_connect(relay), is_last && relay.is_dialable, is_last && relay.can_be_last())
+            (self.reach.can_connect(relay), is_last && relay.has_addresses(), is_last && is_open_to_all(relay))
         };
         let best = LazyCell::new(|| relays.iter().map(rank_reach).max());
         let reachable = relays.iter().filter(|relay| Some(rank_reach(relay)) == *best);
-        let slow = self.speeds.find_slow_later(reachable.map(|relay| relay.peer), &self.people);
+        let left_out = self.leave_out_later(&reachable.map(|relay| relay.peer).collect::<Vec<_>>(), is_last);
         self.backed_off.choose_best(ctx.rng, ctx.now, relays, &self.people, |relay| {
             let is_other = [previous, self.me].map(|peer| !self.people.is_same(peer, relay.peer));
-            (rank_reach(relay), is_other, !slow.contains(&relay.peer))
+            (rank_reach(relay), is_other, !left_out.contains(&relay.peer))
         })
     }
 

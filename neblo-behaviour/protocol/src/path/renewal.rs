@@ -111,8 +111,9 @@ impl<P: Peer> Paths<P> {
             return self.open_next(ctx, purpose, false);
         };
         let is_slowed = self.own.get(purpose).is_some_and(|path| self.speeds.is_slowed(path.set_up_at));
-        if purpose == Purpose::Downloading && is_slowed {
-            // The next download opens another path. Streams keep this one.
+        let has_moved = self.own.get(purpose).is_some_and(|path| self.has_former_first_relay(path));
+        if purpose == Purpose::Downloading && is_slowed || has_moved {
+            // The next request opens another path. Streams keep this one.
             let old = self.own.take_used(purpose);
             self.postpone(ctx, purpose);
             old.into_iter().for_each(|old| self.close_later(ctx, old, Some(interval)));

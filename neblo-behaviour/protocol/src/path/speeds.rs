@@ -14,10 +14,10 @@ use super::{PathCtx, PathTimer, Paths, View};
 use crate::circle::People;
 use crate::context::{Contact, Peer, Time};
 
-/// Percent of the people that remain as first relays, and as later ones. A liar's chance grows 2.5 and 3.3 times at most.
-const FIRST_RELAYS_REMAIN: u64 = 40;
-const LATER_RELAYS_REMAIN: u64 = 30;
-/// Fewest people among whom a node leaves anybody out. At least three then remain as first relays.
+/// Percent of the people that remain as first relays, and as later ones. A liar's chance grows 2 and 3.3 times at most.
+pub(super) const FIRST_RELAYS_REMAIN: usize = 50;
+pub(super) const LATER_RELAYS_REMAIN: usize = 30;
+/// Fewest people among whom a node leaves anybody out. At least four then remain as first relays.
 const LEAST_PEOPLE: usize = 7;
 /// Times that a node replaces its paths because relays have become slow. A member could otherwise keep changing its speed, until it is
 /// on every path.
@@ -50,6 +50,11 @@ impl<P: Peer> Speeds<P> {
         self.slowed.as_ref().is_some_and(|period| period.contains(&set_up_at))
     }
 
+    /// Returns the speed that a member has stated, or 0.
+    pub(super) fn stated(&self, peer: P) -> u32 {
+        self.stated.get(&peer).copied().unwrap_or(0)
+    }
+
     /// Returns the slow ones among possible first relays. One that has stated no speed yet keeps its place, as after a restart.
     pub(super) fn find_slow_first(&self, candidates: &Candidates<'_, P>, people: &People<P>) -> Vec<P> {
         let mut slow = self.find_slow(candidates.list().map(|relay| relay.peer), people, FIRST_RELAYS_REMAIN);
@@ -63,7 +68,7 @@ impl<P: Peer> Speeds<P> {
     }
 
     /// Returns all but the fastest `remain` percent of the people.
-    fn find_slow(&self, relays: impl Iterator<Item = P>, people: &People<P>, remain: u64) -> Vec<P> {
+    fn find_slow(&self, relays: impl Iterator<Item = P>, people: &People<P>, remain: usize) -> Vec<P> {
         if self.stated.is_empty() {
             return Vec::new();
         }
@@ -80,7 +85,7 @@ impl<P: Peer> Speeds<P> {
         let mut faster = 0;
         let least = all.iter().rfind(|(.., weight)| {
             faster += weight;
-            faster * 100 >= total * remain
+            faster * 100 >= total * remain as u64
         });
         let least = least.and_then(|(speed, ..)| *speed);
         all.iter().take_while(|(speed, ..)| *speed < least).map(|(_, peer, _)| *peer).collect()
@@ -119,7 +124,7 @@ impl<P: Peer> Paths<P> {
     /// Updates the slow first relays. Returns the time of the oldest path whose first relay has become slow.
     fn update_slow_first(&mut self, view: &View<P>) -> Option<Time> {
         let candidates = Candidates::new(view, &self.backed_off, &self.people, self.reach);
-        let slow = self.speeds.find_slow_first(&candidates, &self.people);
+        let slow = self.find_first_pool(&candidates).slow;
         let before = std::mem::replace(&mut self.speeds.slow_first, slow);
         let is_new = |first: &Contact<P>| self.speeds.slow_first.contains(&first.peer) && !before.contains(&first.peer);
         self.own.iter().filter(|path| path.first().is_some_and(is_new)).map(|path| path.set_up_at).min()

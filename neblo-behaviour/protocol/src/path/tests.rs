@@ -182,7 +182,7 @@ fn a_last_relay_holds_an_early_stream_until_the_leader_says_where_it_goes() {
 
 /// Last relays connect to those of other paths.
 #[test]
-fn the_last_relay_is_a_public_node_with_ipv4_if_there_is_one() {
+fn the_last_relay_is_open_to_all_others_if_there_is_such_a_member() {
     let mut members = view(1, 0, &[1]);
     members.relays.extend([Contact::new(2, vec![V6.to_vec()]), Contact::new(3, vec![V4.to_vec()])]);
     let mut relay = paths(5);

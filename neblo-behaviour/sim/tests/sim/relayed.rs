@@ -9,7 +9,7 @@ use neblo_protocol::node::Input;
 const MAKES_WAY_WITHIN: Duration = Duration::from_secs(10);
 
 /// `/ip4/203.0.113.7/tcp/4001/p2p/<relay>/p2p-circuit`.
-const CIRCUIT: [u8; 16] = [4, 203, 0, 113, 7, 6, 0x0f, 0xa1, 0xa5, 0x03, 3, 1, 2, 3, 0xa2, 0x02];
+pub(crate) const CIRCUIT: [u8; 16] = [4, 203, 0, 113, 7, 6, 0x0f, 0xa1, 0xa5, 0x03, 3, 1, 2, 3, 0xa2, 0x02];
 
 /// Adds a host that joins through the first one.
 fn join(sim: &mut Simulation, config: &Config, relayed: bool) -> u32 {
@@ -108,23 +108,25 @@ fn the_multicast_reaches_a_leader_that_soon_leads_again() {
     }
 }
 
-/// This happens when a router loses a forwarded port for good. Streams need a direct link, so one end of it must be dialable.
+/// This happens when a router loses a forwarded port for good. Holes or circuits still lead to the first relay.
 #[test]
-fn a_member_that_becomes_relayed_needs_a_dialable_first_relay() {
+fn a_member_that_becomes_relayed_keeps_its_first_relay() {
     for seed in seeds(1_470..1_474) {
         let mut sim = start_ready_network(seed, 16, 16);
-        let leader = leaders(&sim)[0];
-        let members: Vec<_> = sim.living().into_iter().filter(|peer| *peer != leader).collect();
-        let first = |sim: &Simulation, purpose| sim.node(members[0]).paths().first_link(purpose).map(|first| first.0);
-        let spares: Vec<_> =
-            sim.node(members[0]).paths().first_relays().all().into_iter().map(|(_, peer)| peer).collect();
-        // Wait until the leader has informed all members.
-        spares[..2].iter().for_each(|spare| sim.set_origin(*spare, CIRCUIT.to_vec()));
+        let owner = members(&sim)[0];
+        let list_first =
+            |sim: &Simulation| Purpose::ALL.map(|purpose| sim.node(owner).paths().first_link(purpose).unwrap().0);
+        // In an open network, a node draws for good when it first finds itself at home.
+        sim.set_origin(owner, CIRCUIT.to_vec());
+        sim.run(Duration::from_secs(30));
+        let drawn = list_first(&sim);
+        sim.set_origin(owner, owner.to_be_bytes().to_vec());
         sim.run(Duration::from_secs(90));
-        assert_eq!(first(&sim, Purpose::Publishing), Some(spares[0]), "seed {seed}: one that can be dialled keeps it");
-        sim.set_origin(members[0], CIRCUIT.to_vec());
-        let left = |sim: &Simulation| Purpose::ALL.iter().all(|purpose| first(sim, *purpose) == Some(spares[2]));
-        assert!(sim.run_until(Duration::from_secs(10), left), "seed {seed}: {:?}", first(&sim, Purpose::Publishing));
+        [drawn[0], owner].iter().for_each(|peer| sim.set_origin(*peer, CIRCUIT.to_vec()));
+        sim.block_direct(owner, drawn[0], true);
+        sim.run(Duration::from_secs(90));
+        assert_eq!(list_first(&sim), [drawn[0]; 3], "seed {seed}");
+        assert!(sim.node(owner).details().is_first_link_relayed, "seed {seed}");
     }
 }
 

@@ -13,7 +13,7 @@ const LINES: [u32; 14] = [20, 50, 10, 40, 5, 10, 40, 20, 10, 50, 5, 20, 40, 10];
 const LIAR: u32 = 4;
 
 /// Rounds a speed as a node does, to KiB a second.
-fn round(line: u32) -> u32 {
+pub(crate) fn round(line: u32) -> u32 {
     [427, 854, 1_709, 3_418].into_iter().rfind(|stated| *stated <= line * 122).unwrap()
 }
 
@@ -32,7 +32,7 @@ fn start(seed: u64, n: usize, claim: impl Fn(u32) -> Option<u32>) -> Simulation 
     sim
 }
 
-fn list_relays(sim: &Simulation, owner: u32, purpose: Purpose) -> Vec<u32> {
+pub(crate) fn list_relays(sim: &Simulation, owner: u32, purpose: Purpose) -> Vec<u32> {
     let (mut relays, mut previous, mut link) = (Vec::new(), owner, sim.node(owner).paths().first_link(purpose));
     while let Some((relay, id)) = link.filter(|_| relays.len() < 3) {
         relays.push(relay);
@@ -46,8 +46,14 @@ fn find_line(peer: u32) -> u32 {
     LINES[peer as usize % LINES.len()]
 }
 
-/// Returns the median and the lowest tenth of what a download can get of a fast publisher's line. A node that is twice on the way
-/// sends everything twice.
+/// Returns the rate of a stream that these nodes send on. A node that is twice on the way sends everything twice.
+pub(crate) fn find_rate(senders: &[u32], find_line: impl Fn(u32) -> u32) -> f64 {
+    let mut turns = BTreeMap::<u32, f64>::new();
+    senders.iter().for_each(|sender| *turns.entry(*sender).or_default() += 1.0);
+    turns.into_iter().map(|(sender, turns)| f64::from(find_line(sender)) / turns).fold(f64::MAX, f64::min)
+}
+
+/// Returns the median and the lowest tenth of what a download can get of a fast publisher's line.
 fn measure_shares(n: usize, states_speeds: bool) -> (f64, f64) {
     let mut shares = Vec::new();
     for seed in seeds(5_200..5_206) {
@@ -60,10 +66,7 @@ fn measure_shares(n: usize, states_speeds: bool) -> (f64, f64) {
                 );
                 let mut senders = [vec![publisher], down, up.into_iter().rev().collect()].concat();
                 senders.dedup();
-                let mut turns = BTreeMap::<u32, f64>::new();
-                senders.into_iter().for_each(|sender| *turns.entry(sender).or_default() += 1.0);
-                let rates = turns.into_iter().map(|(sender, turns)| f64::from(find_line(sender)) / turns);
-                shares.push(rates.fold(f64::MAX, f64::min) / f64::from(find_line(publisher)));
+                shares.push(find_rate(&senders, find_line) / f64::from(find_line(publisher)));
             }
         }
     }
@@ -98,7 +101,7 @@ fn a_liar_is_first_relay_no_more_often_than_the_status_says() {
         println!(
             "speeds {states_speeds}: the liar is first, middle and last relay of {his:.2?}; the status says {stated:.2}"
         );
-        assert!(his[0] < stated + 0.04 && stated <= 2.5 / 12.0);
+        assert!(his[0] < stated + 0.04 && stated < 2.01 / 12.0);
     }
 }
 

@@ -10,8 +10,9 @@ use rand::Rng;
 use super::Behaviour;
 use super::clock::Clock;
 use super::peer::{Link, PeerKind, PeerState, Probe};
+use crate::protocol::codec::Pieces;
 use crate::protocol::context::{Contact, Time};
-use crate::protocol::interface::{Lane, MAX_FRAME, Refusal};
+use crate::protocol::interface::{Command, Lane, MAX_FRAME, Refusal};
 use crate::protocol::link::LinkMessage;
 use crate::protocol::node::{Frame, Hello, Input};
 use crate::swarm::connection::lane_queues::{APP, DIALLING, LaneQueues, URGENT};
@@ -42,8 +43,7 @@ pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Behaviour {
     /// Sends a frame and dials the peer first if necessary.
-    pub(super) fn send(&mut self, to: &Contact<PeerId>, lane: Lane, frame: &Frame<PeerId>) {
-        let bytes = frame.to_pieces();
+    pub(super) fn send(&mut self, to: &Contact<PeerId>, lane: Lane, kind: &str, bytes: Pieces) {
         if bytes.len() > MAX_FRAME {
             count(&self.shared.counters.frames_dropped);
             tracing::error!(bytes = bytes.len(), "a frame of ours is too long");
@@ -52,7 +52,7 @@ impl Behaviour {
         if !self.ensure_connected(to) {
             return;
         }
-        self.shared.counters.count_sent(frame.kind(), bytes.len());
+        self.shared.counters.count_sent(kind, bytes.len());
         let now = self.clock.now();
         let Some(state) = self.peers.get_mut(&to.peer) else { return };
         state.sent = now;
@@ -89,6 +89,16 @@ impl Behaviour {
         }
         self.route_waiting(peer);
         self.schedule_move(peer);
+        self.report_route(peer);
+    }
+
+    /// Tells the node whether it has a direct connection to another node, if that has changed.
+    fn report_route(&mut self, peer: PeerId) {
+        let Some(state) = self.peers.get_mut(&peer).filter(|state| state.kind == PeerKind::Neblo) else { return };
+        let is_direct = state.connections.values().any(|is_circuit| !is_circuit);
+        if state.was_direct.replace(is_direct) != Some(is_direct) {
+            self.inputs.push_back(Input::Command(Command::RecordConnection { peer, is_direct }));
+        }
     }
 
     /// Routes the streams that wait for a connection to a peer.
@@ -143,6 +153,8 @@ impl Behaviour {
         let new = state.kind != PeerKind::Neblo;
         state.kind = PeerKind::Neblo;
         state.pick_frame_connection();
+        // The node forgets the connections of a peer that has restarted.
+        state.was_direct.take_if(|_| other);
         let probe = Probe { nonce: self.rng.next_u64(), sent: self.clock.now() };
         if state.follow(connection, probe) {
             self.with_deadlines.insert(peer);
@@ -157,6 +169,7 @@ impl Behaviour {
             }
         }
         self.schedule_move(peer);
+        self.report_route(peer);
     }
 
     /// Lets the node watch the relays through which others reach it. Relays that do not speak NEBLO cannot answer its probes.
@@ -244,7 +257,7 @@ impl Behaviour {
             if state.kind == PeerKind::Neblo {
                 self.inputs.push_back(Input::ConnectionLost(peer));
             }
-            return;
+            return self.report_route(peer);
         }
         let Some(state) = self.peers.remove(&peer) else { return };
         if circuit && self.clock.now() >= state.direct_by && self.indirect.len() < MAX_INDIRECT {

@@ -164,7 +164,7 @@ impl Behaviour {
         let now = self.clock.now();
         let unix = self.time.unix(now, Clock::unix(), &self.held);
         self.shared.clock_ahead.store(self.time.ahead(), Ordering::Relaxed);
-        self.node.handle(now, unix, &mut self.rng, input, &mut outputs);
+        self.node.process(now, unix, &mut self.rng, input, &mut outputs);
         for output in outputs.drain(..) {
             self.execute(output);
         }

@@ -3,12 +3,14 @@
 use libp2p_identity::PeerId;
 
 use super::Behaviour;
+use crate::protocol::interface::Event;
 use crate::protocol::node::Output;
 
 impl Behaviour {
     pub(in crate::swarm) fn execute(&mut self, output: Output<PeerId>) {
         match output {
-            Output::Send { to, lane, frame } => self.send(&to, lane, &frame),
+            Output::Send { to, lane, frame } => self.send(&to, lane, frame.kind(), frame.to_pieces()),
+            Output::Event(Event::SendFrame { to, lane, frame }) => self.send(&to, lane, "private", frame.into()),
             Output::Arm { after, timer } => self.clock.arm(after, timer),
             Output::Hold(contact) => self.hold(&contact),
             Output::Release(peer) => self.release(peer),

@@ -81,6 +81,8 @@ pub(in crate::swarm) struct PeerState {
     pub(super) detour: Option<Time>,
     /// Until then, streams wait for a direct connection rather than take a relayed one.
     pub(super) direct_by: Time,
+    /// Whether a connection was direct when the node last heard of them.
+    pub(super) was_direct: Option<bool>,
 }
 
 impl PeerState {
@@ -100,6 +102,7 @@ impl PeerState {
             sent: Time::default(),
             detour: None,
             direct_by: Time::default(),
+            was_direct: None,
         }
     }
 

@@ -6,7 +6,7 @@ use libp2p_identity::PeerId;
 
 use super::{Handle, Request};
 use crate::address::OverlayAddr;
-use crate::protocol::interface::{Answer, Command, Failure, Ownership, Status};
+use crate::protocol::interface::{Answer, Command, Details, Failure, Ownership, Status};
 
 /// # State of the node
 impl Handle {
@@ -21,6 +21,18 @@ impl Handle {
                 status.counters.extend(self.shared.counters.list());
                 Ok(*status)
             }
+            _ => Err(Failure::Closed),
+        }
+    }
+
+    /// Returns the facts that [`status`](Self::status) lacks, such as how the node reaches its first relay.
+    ///
+    /// # Errors
+    ///
+    /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
+    pub async fn details(&self) -> Result<Details, Failure> {
+        match self.run_briefly(|token| Command::Details { token }).await? {
+            Answer::Details(details) => Ok(*details),
             _ => Err(Failure::Closed),
         }
     }

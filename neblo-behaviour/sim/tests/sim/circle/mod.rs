@@ -2,6 +2,7 @@
 
 mod admission;
 mod capture;
+mod homes;
 mod hours;
 mod tickets;
 
