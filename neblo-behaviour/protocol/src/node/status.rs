@@ -3,9 +3,10 @@
 use super::Node;
 use crate::address::OverlayAddr;
 use crate::client::AnonymitySet;
+use crate::connectivity::Route;
 use crate::context::Peer;
 use crate::directory::Directory;
-use crate::interface::{Purpose, Status, Token};
+use crate::interface::{Details, Purpose, Status, Token};
 use crate::link::Links;
 use crate::messaging::Messaging;
 use crate::path::Paths;
@@ -19,36 +20,43 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns the ring part.
+    #[doc(hidden)]
     pub fn ring(&self) -> &Ring<P> {
         &self.ring
     }
 
     /// Returns the links, for simulations that model idle ones.
+    #[doc(hidden)]
     pub fn links(&self) -> &Links<P> {
         &self.links
     }
 
     /// Returns the subgroup part.
+    #[doc(hidden)]
     pub fn subgroups(&self) -> &Subgroups<P> {
         &self.subgroups
     }
 
     /// Returns the directory.
+    #[doc(hidden)]
     pub fn directory(&self) -> &Directory<P> {
         &self.directory
     }
 
     /// Returns the path part.
+    #[doc(hidden)]
     pub fn paths(&self) -> &Paths<P> {
         &self.paths
     }
 
     /// Returns the messaging part.
+    #[doc(hidden)]
     pub fn messages(&self) -> &Messaging<P> {
         &self.messaging
     }
 
     /// Returns the long links.
+    #[doc(hidden)]
     pub fn fingers(&self) -> &Fingers<P> {
         &self.fingers
     }
@@ -111,6 +119,15 @@ impl<P: Peer> Node<P> {
             counters: self.counters.iter().map(|(name, count)| (*name, *count)).collect(),
         };
         self.mechanism.complete_status(self, status)
+    }
+
+    /// Returns the facts that [`status`](Self::status) lacks.
+    pub fn details(&self) -> Details {
+        Details {
+            possible_first_relays: self.paths.count_pool(),
+            is_first_link_relayed: self.paths.is_first_link_relayed(),
+            relayed_members: self.connectivity.list(Route::Relayed).count(),
+        }
     }
 
     /// Returns the size of another subgroup, including this peer, where this leader would become a guest.
