@@ -4,10 +4,9 @@ mod file;
 mod ipfs;
 pub(crate) mod settings;
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
-use libp2p::{Multiaddr, multiaddr::Protocol};
+use libp2p::Multiaddr;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -21,6 +20,7 @@ use crate::{
 pub(crate) use self::ipfs::Ipfs;
 pub use crate::codes::address::{bootstrap_peer, check_listen};
 pub use crate::network::{NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network};
+pub use neblo_host::address::default_listen;
 
 /// Name of the config file in the data directory.
 pub const CONFIG_FILE: &str = "neblo.toml";
@@ -172,16 +172,6 @@ impl Default for Limits {
             disk: Cap::mib(64 * 1024),
         }
     }
-}
-
-/// The default listen addresses: all interfaces, IPv4 and IPv6, TCP and QUIC. Each keeps a free port across restarts.
-pub fn default_listen() -> Vec<Multiaddr> {
-    let all: [IpAddr; 2] = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
-    let both = all.map(|any| {
-        let any = Multiaddr::from(any);
-        [any.clone().with(Protocol::Tcp(0)), any.with(Protocol::Udp(0)).with(Protocol::QuicV1)]
-    });
-    both.concat()
 }
 
 /// Settings from the command line. `None` and empty lists change nothing.

@@ -2,6 +2,7 @@
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::swarm::address::{is_loopback, is_undialable, prefix};
+use neblo_host::address::{can_listen, find_dialable_peer};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::scheme::Scheme;
@@ -94,17 +95,12 @@ pub(crate) fn deserialize_all<'de, D: Deserializer<'de>>(deserializer: D) -> Res
 
 /// Refuses addresses that the program cannot listen on.
 pub fn check_listen(address: &Multiaddr) -> Result<(), Problem> {
-    let parts: Vec<_> = address.iter().collect();
-    let ip = |part: &Protocol<'_>| matches!(part, Protocol::Ip4(_) | Protocol::Ip6(_));
-    match parts.as_slice() {
-        [host, Protocol::Tcp(_)] | [host, Protocol::Udp(_), Protocol::QuicV1] if ip(host) => Ok(()),
-        _ => {
-            let why = name_unsupported(&parts).map(|why| format!(": {why}"));
-            Err(Problem::usage(format!("cannot listen on {address}{}", why.unwrap_or_default())).hint(
-                "use an address like /ip4/0.0.0.0/tcp/4001 or /ip4/0.0.0.0/udp/4001/quic-v1 (port 0 takes a free one)",
-            ))
-        }
+    if can_listen(address) {
+        return Ok(());
     }
+    let why = name_unsupported(&address.iter().collect::<Vec<_>>()).map(|why| format!(": {why}"));
+    Err(Problem::usage(format!("cannot listen on {address}{}", why.unwrap_or_default()))
+        .hint("use an address like /ip4/0.0.0.0/tcp/4001 or /ip4/0.0.0.0/udp/4001/quic-v1 (port 0 takes a free one)"))
 }
 
 /// Refuses addresses at which nobody outside can reach this node.
@@ -125,6 +121,9 @@ pub fn check_announce(address: &Multiaddr) -> Result<(), Problem> {
 
 /// The peer of a bootstrap address. An error says why there is none.
 pub fn bootstrap_peer(address: &Multiaddr) -> Result<PeerId, Problem> {
+    if let Some(peer) = find_dialable_peer(address) {
+        return Ok(peer);
+    }
     let parts: Vec<_> = address.iter().collect();
     let refuse = |why: &str| {
         Problem::usage(format!("bootstrap address {address} {why}")).hint(
@@ -135,30 +134,16 @@ pub fn bootstrap_peer(address: &Multiaddr) -> Result<PeerId, Problem> {
     if let Some(why) = find_obstacle(&parts) {
         return Err(refuse(&format!("cannot work: {why}")));
     }
-    let Some((Protocol::P2p(peer), way)) = parts.split_last() else {
+    let Some((Protocol::P2p(_), way)) = parts.split_last() else {
         return Err(refuse("does not name a peer: it ends without /p2p/<peer id>"));
     };
     match way {
         [] => Err(refuse("names a peer, but not where it is")),
-        [direct @ .., Protocol::P2p(_), Protocol::P2pCircuit] if is_direct(direct) => Ok(*peer),
-        _ if is_direct(way) => Ok(*peer),
         _ if way.iter().any(|part| matches!(part, Protocol::P2p(_))) => Err(refuse(
             "holds several addresses: give each a --bootstrap of its own, or an entry of its own in the settings",
         )),
         [_, Protocol::Udp(_)] => Err(refuse("lacks /quic-v1 after the UDP port")),
         _ => Err(refuse("does not say host and port")),
-    }
-}
-
-/// Whether the parts name a host and a port, or a list of such addresses.
-fn is_direct(parts: &[Protocol<'_>]) -> bool {
-    let host = |part: &Protocol<'_>| {
-        matches!(part, Protocol::Ip4(_) | Protocol::Ip6(_) | Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_))
-    };
-    match parts {
-        [Protocol::Dnsaddr(_)] => true,
-        [at, Protocol::Tcp(_)] | [at, Protocol::Udp(_), Protocol::QuicV1] => host(at),
-        _ => false,
     }
 }
 

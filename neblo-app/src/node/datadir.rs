@@ -134,7 +134,11 @@ impl DataDir {
 
     /// Remembers an address of a member of `network`.
     pub fn remember_peer(&self, network: &str, address: Multiaddr) {
-        self.memory.add_peer(network, address);
+        self.remember(|remembered| {
+            let mut saved = remembered.read_host(network);
+            saved.add_peer(address);
+            remembered.known.insert(network.to_owned(), saved.known);
+        });
     }
 }
 

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
-use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::swarm::address::is_circuit;
+use libp2p::Multiaddr;
+use neblo_behaviour::OverlayAddr;
+use neblo_host::SavedState;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
@@ -14,12 +15,6 @@ use crate::store::{Store, StoreError};
 
 /// Database setting that stores [`Remembered`].
 const REMEMBERED: &str = "network";
-
-/// Most remembered peers, and addresses of each.
-const MAX_KNOWN: usize = 32;
-const MAX_ADDRESSES: usize = 4;
-/// Most remembered hosts of IPFS. Tuned by hand: many of them stay for months.
-const MAX_IPFS_HOSTS: usize = 16;
 
 /// Ports, peers and relays that a node remembers across restarts.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -42,7 +37,7 @@ pub struct Remembered {
     /// Friends and removals of this node's circle, in hex digits.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub circle: Arc<str>,
-    /// Public relays that have kept a place for this node, the latest last. They lead into the DHT if its bootstrap peers are gone.
+    /// Hosts of IPFS that have answered, the latest last. They lead into the DHT if its bootstrap peers are gone.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ipfs_hosts: Vec<Multiaddr>,
     /// The members of a small network that are here now.
@@ -51,10 +46,38 @@ pub struct Remembered {
 }
 
 impl Remembered {
-    pub(super) fn add_ipfs_hosts(&mut self, hosts: &[Multiaddr]) {
-        self.ipfs_hosts.retain(|known| !hosts.contains(known));
-        self.ipfs_hosts.extend_from_slice(hosts);
-        self.ipfs_hosts.drain(..self.ipfs_hosts.len().saturating_sub(MAX_IPFS_HOSTS));
+    /// Returns the host's part, for one network.
+    pub(super) fn read_host(&self, network: &str) -> SavedState {
+        let read_relay = |(group, peer): &(String, String)| {
+            Some((OverlayAddr(u128::from_str_radix(group, 16).ok()?), peer.parse().ok()?))
+        };
+        let mut saved = SavedState::default();
+        saved.ports = self.ports.iter().filter_map(|(address, port)| Some((address.parse().ok()?, *port))).collect();
+        saved.known = self.known.get(network).cloned().unwrap_or_default();
+        saved.first_relays = self.relays.get(network).into_iter().flatten().filter_map(read_relay).collect();
+        saved.has_founded = self.founded.contains(network);
+        saved.public_addresses = self.outside.get(network).cloned().unwrap_or_default();
+        saved.circle = hex::decode(&*self.circle).unwrap_or_default();
+        saved.ipfs_hosts.clone_from(&self.ipfs_hosts);
+        saved
+    }
+
+    /// Replaces the host's part, for one network.
+    pub(super) fn write_host(&mut self, network: &str, saved: &SavedState) {
+        /// An entry shows that the node has been in a network, so an empty list creates none.
+        fn replace<T>(all: &mut BTreeMap<String, Vec<T>>, network: &str, list: Vec<T>) {
+            if !list.is_empty() || all.contains_key(network) {
+                all.insert(network.to_owned(), list);
+            }
+        }
+        let relays = saved.first_relays.iter().map(|(group, peer)| (group.to_string(), peer.to_string()));
+        self.ports = saved.ports.iter().map(|(address, port)| (address.to_string(), *port)).collect();
+        replace(&mut self.known, network, saved.known.clone());
+        replace(&mut self.relays, network, relays.collect());
+        self.founded.extend(saved.has_founded.then(|| network.to_owned()));
+        replace(&mut self.outside, network, saved.public_addresses.clone());
+        self.circle = hex::encode(&saved.circle).into();
+        self.ipfs_hosts.clone_from(&saved.ipfs_hosts);
     }
 }
 
@@ -137,46 +160,9 @@ impl Memory {
         let _told = writer.as_ref().map(|writer| writer.changed.try_send(()));
     }
 
-    /// Remembers an address of a member of `network`. When the list is full, a relayed peer is dropped first, because
-    /// its relay may have changed. Otherwise the oldest peer goes.
-    pub(super) fn add_peer(&self, network: &str, address: Multiaddr) {
-        self.change(|remembered| {
-            let known = remembered.known.entry(network.to_owned()).or_default();
-            // Moving a known address to the end is not worth writing the file.
-            if known.contains(&address) {
-                return;
-            }
-            let peer = peer_of(&address);
-            // The addresses of a peer stay together, at the end.
-            let (mut its, others): (Vec<_>, Vec<_>) = known.drain(..).partition(|known| peer_of(known) == peer);
-            its.push(address);
-            its.drain(..its.len().saturating_sub(MAX_ADDRESSES));
-            *known = others;
-            while count_peers(known) >= MAX_KNOWN {
-                let Some(goes) = known.iter().find(|address| is_circuit(address)).or(known.first()).map(peer_of) else {
-                    break;
-                };
-                known.retain(|address| peer_of(address) != goes);
-            }
-            known.extend(its);
-        });
-    }
-
     fn lock(&self) -> MutexGuard<'_, Remembered> {
         self.remembered.lock()
     }
-}
-
-/// The peer at the end of an address.
-fn peer_of(address: &Multiaddr) -> Option<PeerId> {
-    match address.iter().last() {
-        Some(Protocol::P2p(peer)) => Some(peer),
-        _ => None,
-    }
-}
-
-fn count_peers(known: &[Multiaddr]) -> usize {
-    known.iter().map(peer_of).collect::<BTreeSet<_>>().len()
 }
 
 #[cfg(test)]
@@ -184,22 +170,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn thirty_two_peers_are_known_with_their_latest_addresses_and_relayed_ones_go_first() {
-        let dir = tempfile::tempdir().unwrap();
-        let memory = Memory::open(Store::open(dir.path()).unwrap()).unwrap();
-        let peers: Vec<_> = (0..MAX_KNOWN + 8).map(|_| PeerId::random()).collect();
-        let address = |peer: usize, port: usize| {
-            let relay = if peer.is_multiple_of(8) { format!("/p2p/{}/p2p-circuit", peers[1]) } else { String::new() };
-            format!("/ip4/127.0.0.1/tcp/{port}{relay}/p2p/{}", peers[peer]).parse::<Multiaddr>().unwrap()
-        };
-        for peer in 0..peers.len() {
-            (1..=MAX_ADDRESSES + 2).for_each(|port| memory.add_peer("n", address(peer, port)));
-        }
-        let known = &memory.now().known["n"];
-        assert_eq!((count_peers(known), known.len()), (MAX_KNOWN, MAX_KNOWN * MAX_ADDRESSES));
-        let missing = (0..peers.len()).filter(|peer| !known.contains(&address(*peer, MAX_ADDRESSES + 2)));
-        assert_eq!(missing.collect::<Vec<_>>(), [0, 1, 2, 3, 8, 16, 24, 32]);
-        assert_eq!(known.last(), Some(&address(peers.len() - 1, MAX_ADDRESSES + 2)));
-        assert!(!known.contains(&address(peers.len() - 1, 1)));
+    fn the_state_of_the_host_survives_and_stays_in_its_network() {
+        let address: Multiaddr = "/ip4/203.0.113.7/tcp/1".parse().unwrap();
+        let mut saved = SavedState::default();
+        saved.ports.insert(address.clone(), 7);
+        saved.first_relays.push((OverlayAddr(7), libp2p::PeerId::random()));
+        (saved.has_founded, saved.circle) = (true, vec![7]);
+        [saved.known, saved.public_addresses, saved.ipfs_hosts] = [(); 3].map(|()| vec![address.clone()]);
+        let mut remembered = Remembered::default();
+        remembered.write_host("other", &SavedState::default());
+        assert_eq!(remembered, Remembered::default());
+        remembered.write_host("n", &saved);
+        assert_eq!(remembered.read_host("n"), saved);
+        assert!(remembered.read_host("other").known.is_empty());
     }
 }

@@ -3,34 +3,28 @@
 //! | a node | in |
 //! |---|---|
 //! | does what commands and programs ask for | `service` |
-//! | runs its libp2p swarm | `behaviour`, `muxer`, `net` |
+//! | runs its host, which is [`neblo_host`] | `net` |
 //! | starts and ends with `neblo up` | `run` |
-//! | joins the network, and tells its user about it | `join`, `name_lookup`, `ready`, `trouble` |
-//! | stays reachable behind home routers | `reach`, `router` |
+//! | joins the network, and tells its user about it | `join`, `ready`, `trouble` |
+//! | tells its user how others reach it | `reachability` |
 //! | keeps its identity and the peers that it knows | `datadir`, `memory`, `membership` |
 
-mod behaviour;
 mod circle;
 mod datadir;
 mod join;
 pub(crate) mod membership;
 mod memory;
-mod muxer;
-mod name_lookup;
 mod net;
-mod reach;
+mod reachability;
 mod ready;
-mod router;
 mod run;
 mod service;
 mod trouble;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use neblo_behaviour::{OverlayAddr, swarm::Handle};
+use neblo_behaviour::swarm::Handle;
 use tokio::task::{AbortHandle, JoinHandle};
-use tokio::time::timeout;
 
 use crate::{
     config::{CONFIG_FILE, Config, Ipfs},
@@ -48,16 +42,12 @@ pub use run::run;
 pub(crate) use run::run_with_metrics;
 pub use service::Service;
 
-/// Time limit for leaving the ring.
-const LEAVE_WITHIN: Duration = Duration::from_secs(5);
-
 /// A running node.
 #[derive(Debug)]
 pub struct Node {
     net: Arc<Net>,
     handle: Handle,
     service: Service,
-    swarm: JoinHandle<()>,
     tasks: Vec<AbortHandle>,
     config: Config,
     data: Arc<DataDir>,
@@ -74,12 +64,10 @@ impl Node {
 
     async fn start_with(data: DataDir, config: Config, ipfs: &Ipfs) -> Result<Self, Problem> {
         let data = Arc::new(data);
-        let swarm = behaviour::build_swarm(data.identity()?, &config, data.read_circle()?, ipfs.is_on())?;
-        let handle = swarm.behaviour().neblo.handle();
-        let (net, swarm) = net::start(swarm, &config, ipfs, data.clone()).await?;
-        prefer_relays(&handle, &data, &config.network).await;
+        let net = Arc::new(Net::start(&config, ipfs, data.clone()).await?);
+        let handle = net.host().handle().clone();
         let (service, tasks) = Service::start(handle.clone(), net.clone(), data.clone(), config.clone()).await?;
-        Ok(Self { net, handle, service, swarm, tasks, config, data })
+        Ok(Self { net, handle, service, tasks, config, data })
     }
 
     /// Starts a task that joins the ring and rejoins when needed. It ends only on failure.
@@ -88,7 +76,6 @@ impl Node {
             config: self.config.clone(),
             net: self.net.clone(),
             data: self.data.clone(),
-            handle: self.handle.clone(),
             out: out.for_node(),
         };
         let task = tasks::spawn(joiner.keep_joined());
@@ -114,12 +101,9 @@ impl Node {
     /// Leaves ring and subgroup and stops, within seven seconds.
     pub async fn leave(self) {
         self.service.end_tunnels().await;
-        let (left, ()) = tokio::join!(timeout(LEAVE_WITHIN, self.handle.leave()), self.net.close_ports());
-        if !matches!(left, Ok(Ok(()))) {
-            tracing::debug!(target: "neblo", "could not leave in order");
-        }
+        self.net.host().unsubscribe().await;
         self.service.stop().await;
-        self.net.disconnect().await;
+        self.net.host().close().await;
         // Dropping the node stops the other tasks.
     }
 
@@ -132,7 +116,7 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         self.tasks.iter().for_each(AbortHandle::abort);
-        self.swarm.abort();
+        self.net.host().kill();
     }
 }
 
@@ -143,16 +127,4 @@ fn load_ipfs(data_dir: &std::path::Path, config: &Config) -> Ipfs {
         tracing::warn!(target: "neblo", "the settings do not allow meeting through IPFS");
         Ipfs::default()
     })
-}
-
-async fn prefer_relays(handle: &Handle, data: &DataDir, network: &str) {
-    let remembered = data.remembered();
-    let relays = remembered.relays.get(network).into_iter().flatten();
-    let relays = relays.filter_map(|(group, peer)| {
-        let group = u128::from_str_radix(group, 16).ok()?;
-        Some((OverlayAddr(group), peer.parse().ok()?))
-    });
-    let relays: Vec<_> = relays.collect();
-    // An error means that the node has stopped. Other calls report that.
-    let _stopped = handle.prefer_relays(relays).await;
 }

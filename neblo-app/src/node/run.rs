@@ -75,7 +75,7 @@ pub(crate) async fn run_with_metrics(
     let metrics = metrics.map(|listener| tasks::spawn(api::metrics::serve(listener, node.service.clone())));
     let mut joining = node.join(out);
     let ready = tasks::spawn(ready::report_readiness(node.service.clone(), out));
-    let ended = wait_for_end(&mut node, &mut joining, &mut signals, data_dir).await;
+    let ended = wait_for_end(&node, &mut joining, &mut signals, data_dir).await;
 
     let is_held = node.data.is_held();
     ready.abort();
@@ -133,7 +133,7 @@ fn choose_connections(wanted: u32, allowed: Option<u64>) -> u32 {
 
 /// Waits until the user stops the node, or until it cannot go on.
 async fn wait_for_end(
-    node: &mut Node,
+    node: &Node,
     joining: &mut JoinHandle<Problem>,
     signals: &mut Signals,
     data_dir: &Path,
@@ -145,10 +145,7 @@ async fn wait_for_end(
         problem = joining => Err(problem.unwrap_or_else(|error| {
             Problem::failed(format!("the node stopped because of a bug: {error}"))
         })),
-        error = &mut node.swarm => Err(Problem::failed(format!(
-            "the node's network task stopped because of a bug: {}",
-            error.err().map(|error| error.to_string()).unwrap_or_default()
-        ))),
+        () = node.net.host().wait_until_stopped() => Err(Problem::failed("the node's network task stopped because of a bug")),
         // Commands could no longer reach this node, and another one could start in the same place.
         () = node.data.clone().wait_until_lost() => {
             let dir = data_dir.display();

@@ -3,10 +3,11 @@
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::protocol::{circle::CIRCLE_HASH, cost::MAX_JOIN_COST};
 use neblo_behaviour::swarm::address::{ip, is_circuit, is_loopback};
+use neblo_host::DialCause;
 
 use super::{
     datadir::{DataDir, IDENTITY_FILE},
-    net::{NO_ANSWER, Net},
+    net::Net,
 };
 use crate::{
     codes::address::Reach,
@@ -32,15 +33,17 @@ pub(super) fn find_trouble(net: &Net, data: &DataDir, config: &Config) -> Option
 
 /// Explains why a newcomer cannot reach the node through which it joins. It names the address that works in most places.
 fn find_closed_door(net: &Net, config: &Config) -> Option<Problem> {
-    let failed =
-        config.bootstrap.iter().filter_map(|address| Some((address, net.dial_error(&bootstrap_peer(address).ok()?)?)));
+    let failed = config
+        .bootstrap
+        .iter()
+        .filter_map(|address| Some((address, net.find_dial_cause(&bootstrap_peer(address).ok()?)?)));
     let (address, why) = failed.rev().max_by_key(|(address, _)| Reach::of(address))?;
     let reach = config.bootstrap.iter().filter_map(Reach::of).max();
     Some(explain_closed_door(address, reach, &why))
 }
 
-fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &str) -> Problem {
-    if reach == Some(Reach::Lan) && why == NO_ANSWER {
+fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &DialCause) -> Problem {
+    if reach == Some(Reach::Lan) && *why == DialCause::NoAnswer {
         return unreachable("your code works only in the home network of the friend who made it").hint(
             "ask a friend whose computer others can reach for a code, or your friend to open a port: `neblo invite` there says how",
         );
@@ -72,7 +75,7 @@ fn find_other_settings(net: &Net, data: &DataDir, config: &Config) -> Option<Pro
         Ok(Some(_)) => CIRCLE_HASH.to_owned(),
         _ => hash_network(config, config.join_cost, config.paths.policy),
     };
-    let theirs = net.find_other_network(&own)?;
+    let theirs = net.host().find_other_network(&own)?;
     let file = quote(&data.path().join(CONFIG_FILE));
     let mut all = (0..=MAX_JOIN_COST).flat_map(|cost| [(cost, Policy::Hardened), (cost, Policy::Paper)]);
     let Some((cost, policy)) = all.find(|(cost, policy)| hash_network(config, *cost, *policy) == theirs) else {
@@ -112,7 +115,7 @@ pub(super) fn find_local_trouble(net: &Net, data: &DataDir, config: &Config) -> 
 
 /// Explains that another node runs with this identity.
 pub(super) fn find_twin(net: &Net, data: &DataDir) -> Option<Problem> {
-    net.has_twin().then(|| {
+    net.host().has_twin().then(|| {
         let file = quote(&data.path().join(IDENTITY_FILE));
         unreachable("another node runs with the same identity, and the two cut each other off").hint(format!(
             "was this computer or its data directory copied? Stop one of the two nodes, delete its identity, here {file}, and start it \
@@ -140,18 +143,23 @@ mod tests {
         let peer = libp2p::PeerId::random();
         let explain = |at: &str, why| {
             let address = format!("{at}/p2p/{peer}").parse().unwrap();
-            explain_closed_door(&address, Reach::of(&address), why).to_string()
+            explain_closed_door(&address, Reach::of(&address), &why).to_string()
         };
-        let closed = explain("/ip4/8.8.4.4/tcp/4001", NO_ANSWER);
+        let closed = explain("/ip4/8.8.4.4/tcp/4001", DialCause::NoAnswer);
         assert!(
             closed.contains("at 8.8.4.4 cannot be reached (no answer)") && closed.contains("let TCP 4001 in"),
             "{closed}"
         );
         assert!(!closed.contains('/') && !closed.contains("code"), "{closed}");
-        assert!(explain("/dns4/example.org/udp/7/quic-v1", "refused").contains("at example.org cannot"));
-        assert!(explain("/ip4/192.168.1.7/tcp/1", NO_ANSWER).contains("only in the home network"));
+        assert!(
+            explain("/dns4/example.org/udp/7/quic-v1", DialCause::Other("refused".into()))
+                .contains("at example.org cannot")
+        );
+        assert!(explain("/ip4/192.168.1.7/tcp/1", DialCause::NoAnswer).contains("only in the home network"));
         // A computer that refuses is in this home network.
-        assert!(explain("/ip4/192.168.1.7/tcp/1", "refused").contains("whether NEBLO runs there"));
+        assert!(
+            explain("/ip4/192.168.1.7/tcp/1", DialCause::Other("refused".into())).contains("whether NEBLO runs there")
+        );
     }
 
     #[test]

@@ -49,6 +49,7 @@ impl Service {
             peers,
         };
         let invitation = invitation.shortened();
+        let meets = self.0.net.meets();
         let how = self.0.net.reachability();
         let here: BTreeSet<_> = self.0.net.peers().into_iter().map(|peer| peer.peer_id).collect();
         let is_here = |peer: &InvitedPeer| peer.id == self.0.net.peer_id() || here.contains(&peer.id.to_string());
@@ -56,7 +57,7 @@ impl Service {
         let is_public = matches!(how.state, Reached::Public | Reached::Forwarded);
         let next_step = if is_for_later {
             Some("the computers in this code are off now; it works once one of them is back".to_owned())
-        } else if reach < Reach::Internet && self.0.net.meets() {
+        } else if reach < Reach::Internet && meets {
             Some("wait until `neblo status` names a public relay".to_owned())
         } else {
             how.to_do.filter(|_| reach < Reach::Internet || is_public && !how.is_tested)
@@ -64,7 +65,7 @@ impl Service {
         let circle = self.issue_code(request)?;
         let people = circle.as_ref().map(|circle| circle.invite.people);
         let invitation = api::Invitation {
-            code: JoinCode { invitation: invitation.clone(), circle, meets: self.0.net.meets() }.to_string(),
+            code: JoinCode { invitation: invitation.clone(), circle, meets }.to_string(),
             network: config.network.clone(),
             join_cost: invitation.join_cost,
             path_policy: invitation.policy,
@@ -102,15 +103,15 @@ fn invited_peers(
     first_relays: &BTreeSet<PeerId>,
 ) -> (Option<Reach>, Vec<InvitedPeer>) {
     let state = net.reachability().state;
-    let mut own = judge_own(net.addresses(), &net.public_addresses());
+    let mut own = judge_own(net.addresses(), &net.host().public_addresses());
     if state == Reached::Local {
         // Nobody is here who could tell whether these addresses still work.
         own.extend(judge(outside));
     }
     // They come first, because this node has them only if few friends could dial it.
-    own.splice(..0, net.public_circuits().into_iter().map(|circuit| (Reach::Internet, circuit)));
+    own.splice(..0, net.host().public_circuits().into_iter().map(|circuit| (Reach::Internet, circuit)));
     let mut candidates = vec![Candidate { id: net.peer_id(), addresses: own }];
-    for address in list_current(&config.bootstrap, net.relays()).iter().chain(known.iter().rev()) {
+    for address in list_current(&config.bootstrap, net.host().relays()).iter().chain(known.iter().rev()) {
         let Some(Protocol::P2p(id)) = address.iter().last() else { continue };
         let judged = judge([address.clone()]);
         match candidates.iter_mut().find(|candidate| candidate.id == id) {

@@ -1,0 +1,160 @@
+//! Words for users how others reach their node.
+
+use neblo_host::reachability::{Advice, IpfsState, Lease, Port, Reachability, Reached, RouterAnswer, Shortage};
+
+use crate::api;
+
+/// The way out for friends who cannot open a port.
+const MEET: &str =
+    "let friends meet through IPFS, whose hosts then see your IP address: `neblo stop`, `neblo up --meet-through-ipfs`";
+
+/// Describes the reachability for `neblo status`. `could_meet` tells whether the user could turn on meeting through IPFS.
+pub(super) fn describe(facts: &Reachability, could_meet: bool) -> api::Reachability {
+    let offers_meeting = could_meet && matches!(facts.state, Reached::Unreachable | Reached::Local);
+    api::Reachability {
+        state: match facts.state {
+            Reached::Public => api::Reached::Public,
+            Reached::Forwarded => api::Reached::Forwarded,
+            Reached::Relayed => api::Reached::Relayed,
+            Reached::Local => api::Reached::Local,
+            Reached::Unreachable => api::Reached::Unreachable,
+            _ => api::Reached::Checking,
+        },
+        relays: facts.relays.len(),
+        relay_ids: facts.relays.iter().map(ToString::to_string).collect(),
+        changes_ports: facts.changes_ports,
+        direct: facts.direct,
+        relayed: facts.relayed,
+        is_tested: facts.is_tested,
+        to_do: advise(facts).map(|advice| if offers_meeting { format!("{advice}; or {MEET}") } else { advice }),
+    }
+}
+
+fn advise(facts: &Reachability) -> Option<String> {
+    let is_refusing = matches!(facts.router_v4, RouterAnswer::Given(_, _, Some(_)));
+    let switch = if is_refusing { "allow this computer to open ports" } else { "turn on UPnP" };
+    Some(match facts.advice.as_ref()? {
+        // Other nodes test an address only once, so it takes a restart.
+        Advice::ForwardPorts(host, ports) => {
+            format!("forward {} to {host} in your router and restart the node, or {switch} in the router", list(ports))
+        }
+        Advice::ForwardAndAnnounce(host, port) => format!(
+            "to invite people from elsewhere, {switch} in your router, or forward TCP {port} to {host} there, look up \
+             PUBLIC-IP on its status page, and restart the node (`neblo stop`, `neblo up`) with --announce /ip4/PUBLIC-IP/tcp/{port}"
+        ),
+        Advice::OpenFirewall(ports) => {
+            format!("let {} through the firewall of this machine or its network, and restart the node", list(ports))
+        }
+        Advice::GetPublicAddress(ports) => format!(
+            "ask your internet provider for a public IPv4 address, or forward {} in both routers if you have two",
+            list(ports)
+        ),
+        Advice::CheckForwarding(host, ports) => {
+            format!("if friends elsewhere cannot join, check that your router forwards {} to {host}", list(ports))
+        }
+        Advice::CheckFirewall(ports) => {
+            format!("if friends elsewhere cannot join, check that your firewall lets {} in", list(ports))
+        }
+        _ => return None,
+    })
+}
+
+fn name_transport(port: &Port) -> &'static str {
+    if port.is_tcp { "TCP" } else { "UDP" }
+}
+
+fn list(ports: &[Port]) -> String {
+    let names: Vec<_> = ports.iter().map(|port| format!("{} {}", name_transport(port), port.inside.port())).collect();
+    names.join(" and ")
+}
+
+/// Says what the router does, in words that follow "the router".
+pub(super) fn describe_router(facts: &Reachability) -> Option<String> {
+    let v4 = match &facts.router_v4 {
+        RouterAnswer::Awaited => Some("has not answered yet".to_owned()),
+        RouterAnswer::Silent => Some("does not answer UPnP, NAT-PMP or PCP".to_owned()),
+        answer => describe_answer(answer, ""),
+    };
+    let v6 = describe_answer(&facts.router_v6, " over IPv6");
+    let both: Vec<_> = v4.into_iter().chain(v6).collect();
+    (!both.is_empty()).then(|| both.join("; "))
+}
+
+fn describe_answer(answer: &RouterAnswer, version: &str) -> Option<String> {
+    let (protocol, leases, refusal) = match answer {
+        RouterAnswer::Private(protocol) => return Some(format!("has no public address itself ({protocol})")),
+        RouterAnswer::Given(protocol, leases, refusal) => (protocol, leases, refusal),
+        _ => return None,
+    };
+    let ports = leases.iter().map(describe_lease).collect::<Vec<_>>().join(" and ");
+    let until = if leases.iter().any(|lease| lease.lasts.is_none()) { ", until the node stops" } else { "" };
+    Some(match refusal {
+        None => format!("forwards {ports}{version} ({protocol}{until})"),
+        Some(why) if leases.is_empty() => format!("refuses to forward ports{version} ({protocol}: {why})"),
+        Some(why) => format!("forwards only {ports}{version} ({protocol}: {why})"),
+    })
+}
+
+fn describe_lease(Lease { port, outside, .. }: &Lease) -> String {
+    let (name, inside) = (name_transport(port), port.inside.port());
+    match outside.port() {
+        same if same == inside => format!("{name} {inside}"),
+        other => format!("{name} {other} to {inside}"),
+    }
+}
+
+/// Says why this node has no place at a relay, or that it has none left for others.
+pub(super) fn describe_shortage(facts: &Reachability) -> Option<String> {
+    Some(match facts.shortage? {
+        Shortage::OwnPlacesTaken(places) => {
+            format!("all {places} places for friends behind routers are taken; raise limits.connections for more")
+        }
+        Shortage::RelaysFull(1) => {
+            "the computer that could relay for you is full; another friend must open a port".to_owned()
+        }
+        Shortage::RelaysFull(full) => {
+            format!("all {full} computers that could relay for you are full; another friend must open a port")
+        }
+        _ => return None,
+    })
+}
+
+pub(super) fn describe_ipfs(facts: &Reachability) -> Option<String> {
+    let state = match facts.ipfs? {
+        IpfsState::Relayed(1) => "a public relay keeps a place for you".to_owned(),
+        IpfsState::Relayed(relays) => format!("{relays} public relays keep a place for you"),
+        IpfsState::Unanswered => {
+            "none of its hosts answers; check the network, and `bootstrap` under [ipfs]".to_owned()
+        }
+        IpfsState::NoPlace => "no public relay has given you a place yet".to_owned(),
+        IpfsState::Findable => "friends find you there".to_owned(),
+        _ => "looking for its hosts".to_owned(),
+    };
+    Some(match facts.cut_off {
+        0 => state,
+        count => format!("{state}; no files get through to {count} of your friends' computers"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use neblo_host::reachability::Refusal;
+
+    use super::*;
+
+    #[test]
+    fn the_advice_fits_the_answer_of_the_router() {
+        let mut facts = Reachability::default();
+        assert_eq!((describe_router(&facts), advise(&facts)), (None, None));
+        (facts.state, facts.advice) = (Reached::Local, Some(Advice::ForwardAndAnnounce([192, 168, 1, 7].into(), 1)));
+        facts.router_v4 = RouterAnswer::Silent;
+        let to_do = describe(&facts, false).to_do.unwrap();
+        assert!(to_do.contains("turn on UPnP") && to_do.ends_with("--announce /ip4/PUBLIC-IP/tcp/1"), "{to_do}");
+        facts.router_v4 = RouterAnswer::Given("UPnP", Vec::new(), Some(Refusal::NotAllowed));
+        assert_eq!(describe_router(&facts).unwrap(), "refuses to forward ports (UPnP: not allowed)");
+        let to_do = describe(&facts, true).to_do.unwrap();
+        assert!(to_do.contains("allow this computer") && to_do.ends_with(MEET), "{to_do}");
+        facts.router_v4 = RouterAnswer::Private("PCP");
+        assert_eq!(describe_router(&facts).unwrap(), "has no public address itself (PCP)");
+    }
+}

@@ -1,0 +1,167 @@
+//! The libp2p behaviours of a node.
+//!
+//! This folder changes some of libp2p's behaviours, so that they work behind home routers. `reach` drives them.
+//!
+//! | a node | in |
+//! |---|---|
+//! | asks others to test its ports | `dial_tests` |
+//! | dials others through relays | `relay_client`, `circuit_queue` |
+//! | relays for others, and tells them whether they are dialable | `relay_server`, `relay_limits`, `dial_back` |
+//! | replaces circuits by direct connections | `hole_punching` |
+//! | dials from another port if its listen port is refused | `shared_port` |
+//! | looks up host names through the system | `host_names` |
+//! | dials no private address that a stranger names | `public_only`, `host_names` |
+//! | calls libp2p's behaviours where it changes nothing | `delegate` |
+
+#[macro_use]
+mod delegate;
+
+mod circuit_queue;
+mod dial_back;
+mod dial_tests;
+mod hole_punching;
+mod host_names;
+mod public_only;
+mod relay_client;
+mod relay_limits;
+mod relay_server;
+mod shared_port;
+
+use std::time::Duration;
+
+use libp2p::{
+    PeerId, connection_limits,
+    core::upgrade::Version,
+    identify,
+    kad::{self, store::MemoryStore},
+    mdns, ping, relay,
+    swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
+};
+use neblo_behaviour::swarm::SwarmConfig;
+
+use self::dial_back::DialBack;
+use self::dial_tests::DialTests;
+use self::hole_punching::HolePunching;
+use self::public_only::PublicOnly;
+use self::relay_client::RelayClient;
+use self::relay_limits::relay_config;
+use self::relay_server::RelayServer;
+use crate::transport::{BoxedTransport, build_transport};
+use crate::{Builder, Error};
+
+pub(crate) use self::circuit_queue::CircuitQueue;
+pub(crate) use self::circuit_queue::find_relay;
+pub(crate) use self::host_names::HostNames;
+pub(crate) use self::relay_client::write_bridge_address;
+pub(crate) use self::shared_port::SharedPort;
+
+/// A client of the DHT of IPFS.
+pub(crate) type Dht = kad::Behaviour<MemoryStore>;
+
+/// How often a connection repeats libp2p's identify, and its ping. Peers push changes, and the protocol has probes of its own.
+///
+/// Tuned by hand: with libp2p's 5 minutes and 15 s, they take more than all frames of an idle node.
+const REPEATED_AFTER: Duration = Duration::from_secs(3600);
+/// How often a node pings if it meets through IPFS. Public relays do not answer the protocol's probes, and many homes get a new address
+/// each night. Two pings without an answer close a connection, after 100 s at most.
+const PING_RELAYS_EVERY: Duration = Duration::from_secs(30);
+/// An idle connection closes after this time.
+const IDLE: Duration = Duration::from_secs(15);
+/// Connections to one peer. Both sides may dial at once, over TCP, over QUIC and through relays.
+const CONNECTIONS_PER_PEER: u32 = 8;
+
+#[derive(NetworkBehaviour)]
+pub(crate) struct Behaviour {
+    /// Denies connections above the cap. It comes first, so the other behaviours never see them.
+    pub limits: connection_limits::Behaviour,
+    /// The protocol.
+    pub neblo: neblo_behaviour::Behaviour,
+    /// Connects through relays when no direct connection works.
+    pub relay_client: RelayClient,
+    /// Relays traffic for others.
+    pub relay: RelayServer,
+    /// Punches holes through routers, to replace circuits by direct connections.
+    pub dcutr: PublicOnly<HolePunching>,
+    /// Asks others whether they can dial this node.
+    pub autonat: DialTests,
+    /// Tells others whether this node can dial them.
+    pub dial_back: DialBack,
+    /// Finds friends and public relays, if the user wants to meet through IPFS.
+    pub dht: Toggle<PublicOnly<Dht>>,
+    /// Finds other nodes on the home network.
+    pub mdns: Toggle<mdns::tokio::Behaviour>,
+    /// Tells stock libp2p nodes the protocols, but hides the listen addresses.
+    pub identify: PublicOnly<identify::Behaviour>,
+    /// Answers pings from stock libp2p nodes.
+    pub ping: ping::Behaviour,
+}
+
+impl std::fmt::Debug for Behaviour {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Behaviour").finish_non_exhaustive()
+    }
+}
+
+/// Everything that makes a swarm.
+pub(crate) struct Parts {
+    pub(crate) transport: BoxedTransport,
+    pub(crate) behaviour: Behaviour,
+    pub(crate) config: libp2p::swarm::Config,
+}
+
+pub(crate) fn build_parts(builder: &Builder) -> Result<Parts, Error> {
+    let failed = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
+    let (key, connections, meets) = (&builder.identity, builder.max_connections, builder.ipfs.is_some());
+    let relaying = SwarmConfig::default().with_relay_rate(builder.relay_rate);
+    let neblo = neblo_behaviour::Behaviour::with_swarm_config(key, builder.protocol.clone(), relaying);
+    // Incoming connections fill at most three quarters, so the node can always dial peers it needs.
+    let incoming = connections - connections / 4;
+    let limits = connection_limits::ConnectionLimits::default()
+        .with_max_established(Some(connections))
+        .with_max_established_incoming(Some(incoming))
+        .with_max_pending_incoming(Some(connections))
+        .with_max_pending_outgoing(Some(connections))
+        .with_max_established_per_peer(Some(CONNECTIONS_PER_PEER));
+    let identify = identify::Config::new("/neblo/1".into(), key.public())
+        // The same for all nodes, so that it identifies none.
+        .with_agent_version("neblo".into())
+        .with_hide_listen_addrs(true)
+        .with_interval(REPEATED_AFTER);
+    let ping_every = if meets { PING_RELAYS_EVERY } else { REPEATED_AFTER };
+    let peer = key.public().to_peer_id();
+    let mdns = if builder.uses_mdns {
+        Some(mdns::tokio::Behaviour::new(mdns::Config::default(), peer).map_err(|error| failed(&error))?)
+    } else {
+        None
+    };
+    let (circuits, relay_client) = relay::client::new(peer);
+    let behaviour = Behaviour {
+        limits: connection_limits::Behaviour::new(limits),
+        neblo,
+        relay_client: RelayClient::new(relay_client),
+        // Off until others can dial this node.
+        relay: RelayServer::new(peer, relay_config(connections, builder.relay_rate)),
+        dcutr: PublicOnly::new(HolePunching::new(peer)),
+        autonat: DialTests::default(),
+        dial_back: DialBack::default(),
+        dht: meets.then(|| PublicOnly::new(build_dht(peer))).into(),
+        mdns: mdns.into(),
+        identify: PublicOnly::new(identify::Behaviour::new(identify)),
+        ping: ping::Behaviour::new(ping::Config::new().with_interval(ping_every)),
+    };
+    let config = libp2p::swarm::Config::with_tokio_executor()
+        .with_idle_connection_timeout(IDLE)
+        // Saves a round trip on each substream.
+        .with_substream_upgrade_protocol_override(Version::V1Lazy);
+    Ok(Parts { transport: build_transport(builder, circuits).map_err(|error| failed(&error))?, behaviour, config })
+}
+
+fn build_dht(peer: PeerId) -> Dht {
+    let mut config = kad::Config::new(kad::PROTOCOL_NAME);
+    // The node's own searches keep its table fresh.
+    config.set_periodic_bootstrap_interval(None);
+    let mut dht = Dht::with_config(peer, MemoryStore::new(peer), config);
+    // It answers nobody, and stores nothing for others.
+    dht.set_mode(Some(kad::Mode::Client));
+    dht
+}

@@ -1,0 +1,129 @@
+//! Tells others whether they are dialable (AutoNAT v2), if others can dial this node.
+//!
+//! libp2p's server dials any address that a client names. This one dials only public addresses. It answers only while
+//! others can dial this node. It does not serve its own home network, because many routers let nobody at home dial the ports that they
+//! forward.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use libp2p::autonat::v2::server;
+use libp2p::core::{Endpoint, transport::PortUse};
+use libp2p::swarm::derive_prelude::Either;
+use libp2p::swarm::{
+    ConnectionDenied, ConnectionId, DialError, DialFailure, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+    ToSwarm, dummy,
+};
+use libp2p::{Multiaddr, PeerId};
+use neblo_behaviour::swarm::address::is_public;
+
+/// Time for a client's address to answer. Tuned by hand: libp2p's client waits for less than 10 s.
+///
+/// Many routers drop packets silently, and the dial itself then takes 10 s. The client would repeat the test for ever, and send up to
+/// 100 kB each time.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
+
+/// An AutoNAT server that serves only from dialable nodes; see the module.
+#[derive(Default)]
+pub(crate) struct DialBack {
+    server: server::Behaviour,
+    /// Whether others can dial this node.
+    pub(crate) serves: bool,
+    /// Dials of clients' addresses, with their start.
+    dials: BTreeMap<ConnectionId, Instant>,
+}
+
+type Inner = server::Behaviour;
+
+impl DialBack {
+    /// Fails slow dials, so that their clients get an answer.
+    fn fail_slow_dials(&mut self, now: Instant) {
+        let slow = self.dials.iter().filter(|(_, since)| now > **since + ANSWERS_WITHIN);
+        let slow: Vec<_> = slow.map(|(dial, _)| *dial).collect();
+        for connection_id in slow {
+            let failure = DialFailure { peer_id: None, error: &DialError::Aborted, connection_id };
+            self.on_swarm_event(FromSwarm::DialFailure(failure));
+        }
+    }
+}
+
+impl NetworkBehaviour for DialBack {
+    type ConnectionHandler = <Inner as NetworkBehaviour>::ConnectionHandler;
+    type ToSwarm = <Inner as NetworkBehaviour>::ToSwarm;
+
+    delegate!(server: on_connection_handler_event);
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        if !self.serves || !is_public(remote) {
+            return Ok(Either::Left(Either::Right(dummy::ConnectionHandler)));
+        }
+        self.server.handle_established_inbound_connection(connection, peer, local, remote)
+    }
+
+    fn handle_pending_outbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        _: Option<PeerId>,
+        addresses: &[Multiaddr],
+        _: Endpoint,
+    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
+        if self.dials.contains_key(&connection) && !addresses.iter().all(is_public) {
+            return Err(ConnectionDenied::new(io::Error::other("not a public address")));
+        }
+        Ok(Vec::new())
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        address: &Multiaddr,
+        role: Endpoint,
+        port_use: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.dials.remove(&connection);
+        self.server.handle_established_outbound_connection(connection, peer, address, role, port_use)
+    }
+
+    fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
+        if let FromSwarm::DialFailure(DialFailure { connection_id, .. }) = &event {
+            self.dials.remove(connection_id);
+        }
+        self.server.on_swarm_event(event);
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
+        // The node polls its swarm twice a second, so this needs no timer.
+        let now = Instant::now();
+        self.fail_slow_dials(now);
+        let polled = self.server.poll(cx);
+        if let Poll::Ready(ToSwarm::Dial { opts }) = &polled {
+            self.dials.insert(opts.connection_id(), now);
+        }
+        polled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_need_not_wait_for_a_dial_that_nobody_answers() {
+        let (mut server, start) = (DialBack::default(), Instant::now());
+        let dials = [0, 1].map(ConnectionId::new_unchecked);
+        server.dials = [(dials[0], start), (dials[1], start + ANSWERS_WITHIN)].into();
+        server.fail_slow_dials(start + ANSWERS_WITHIN);
+        assert_eq!(server.dials.len(), 2);
+        server.fail_slow_dials(start + 2 * ANSWERS_WITHIN);
+        assert!(server.dials.keys().eq(&dials[1..]));
+    }
+}

@@ -1,0 +1,241 @@
+//! A running host.
+//!
+//! | a host | in |
+//! |---|---|
+//! | opens its listeners | `listen` |
+//! | polls its swarm, and keeps a snapshot of it | `task`, `events`, `state` |
+//! | joins its network | `join` |
+
+mod events;
+mod join;
+mod listen;
+mod state;
+mod task;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::{Multiaddr, PeerId, identity::Keypair, multiaddr::Protocol};
+use neblo_behaviour::{Config, Handle};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::AbortHandle;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+pub use self::join::Joined;
+use self::listen::{is_any_v6, listen};
+pub use self::state::Peer;
+use self::state::{Shared, SwarmState};
+use self::task::{Request, run_swarm};
+use crate::address::find_dialable_peer;
+use crate::reach::{AddressManager, Meeting};
+use crate::reachability::Reachability;
+use crate::router::Router;
+use crate::swarm::AnySwarm;
+use crate::{Builder, DialFailure, Error};
+
+/// Time after the last report of a twin until the node counts as alone again. Peers report one again whenever they connect,
+/// and for two minutes after it has ended.
+const TWIN_LASTS: Duration = Duration::from_secs(180);
+/// Time limit for leaving the ring.
+const LEAVE_WITHIN: Duration = Duration::from_secs(5);
+/// Time for closing all connections. Only one message to each peer has to leave.
+const DISCONNECT_WITHIN: Duration = Duration::from_millis(500);
+/// Time for the router to close the forwarded ports.
+const PORTS_CLOSED_WITHIN: Duration = Duration::from_secs(2);
+
+/// A node with its swarm, which runs on a task of its own. Cheap to clone.
+///
+/// Dropping the last clone stops it like a crash. [`leave`](Self::leave) says goodbye first.
+#[derive(Clone, Debug)]
+pub struct Host(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    peer_id: PeerId,
+    handle: Handle,
+    bootstrap: Vec<Multiaddr>,
+    uses_mdns: bool,
+    shared: Arc<Shared>,
+    requests: mpsc::Sender<Request>,
+    task: AbortHandle,
+    /// Ends the search for further members.
+    leaving: CancellationToken,
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.leaving.cancel();
+        self.task.abort();
+    }
+}
+
+impl Host {
+    /// Begins to configure a host. The identity should be an Ed25519 key.
+    pub fn builder(identity: Keypair, protocol: Config) -> Builder {
+        Builder::new(identity, protocol)
+    }
+
+    /// Listens on the configured addresses, and starts the task that owns the swarm.
+    pub(crate) async fn start(builder: Builder, mut swarm: Box<dyn AnySwarm>) -> Result<Self, Error> {
+        // A node that listens only on loopback needs no port forwarding.
+        let router = (!builder.is_local()).then(|| Router::start(&builder.identity));
+        let Builder { protocol, storage, saved, bootstrap, uses_mdns, .. } = builder;
+        let meeting =
+            builder.ipfs.map(|ipfs| Meeting::new(&protocol.network, [ipfs, saved.ipfs_hosts.clone()].concat()));
+        let friends = bootstrap.iter().chain(&saved.known).filter_map(find_dialable_peer);
+        let state = SwarmState {
+            networks: friends.map(|peer| (peer, None)).collect(),
+            reachability: Reachability {
+                awaits_address: router.is_some() || meeting.is_some(),
+                ..Reachability::default()
+            },
+            meets: meeting.is_some(),
+            ..SwarmState::default()
+        };
+        let first_relays = saved.first_relays.clone();
+        let shared = Arc::new(Shared::new(state, saved, storage.as_ref().map(Arc::downgrade)));
+        let mut reach = AddressManager::new(builder.relays, router, meeting);
+        for (before, address) in builder.listen.iter().enumerate() {
+            let listening = listen(&mut *swarm, &shared, &mut reach, address).await;
+            // A host without IPv6 still works over IPv4.
+            if !is_any_v6(address) || before == 0 {
+                listening?;
+            }
+        }
+        for address in builder.announce {
+            reach.announce(&mut *swarm, address);
+        }
+        let (peer_id, handle) = (*swarm.local_peer_id(), swarm.behaviour().neblo.handle());
+        let (requests, received) = mpsc::channel(4);
+        let running = run_swarm(swarm, shared.clone(), reach, received);
+        let task = tokio::spawn(async move {
+            let _storage = storage;
+            running.await;
+        });
+        let (task, leaving) = (task.abort_handle(), CancellationToken::new());
+        let host = Self(Arc::new(Inner { peer_id, handle, bootstrap, uses_mdns, shared, requests, task, leaving }));
+        // An error means that the node has stopped. Other calls report that.
+        let _stopped = host.handle().prefer_relays(first_relays).await;
+        Ok(host)
+    }
+
+    /// Returns the node's identity.
+    pub fn peer_id(&self) -> PeerId {
+        self.0.peer_id
+    }
+
+    /// Returns the protocol's handle. It publishes, searches and opens streams.
+    pub fn handle(&self) -> &Handle {
+        &self.0.handle
+    }
+
+    /// Returns the addresses to join through, with `/p2p/<peer id>`. Public ones come first, and loopback last.
+    pub fn addresses(&self) -> Vec<Multiaddr> {
+        let addresses = self.0.shared.lock().list_addresses();
+        addresses.into_iter().map(|address| address.with(Protocol::P2p(self.0.peer_id))).collect()
+    }
+
+    /// Returns the addresses at which others dial this node directly, without its peer id.
+    pub fn public_addresses(&self) -> Vec<Multiaddr> {
+        self.0.shared.lock().public_addresses.clone()
+    }
+
+    /// Returns this node's addresses at public relays, without its peer id.
+    pub fn public_circuits(&self) -> Vec<Multiaddr> {
+        self.0.shared.lock().public_places.iter().map(|relay| relay.clone().with(Protocol::P2pCircuit)).collect()
+    }
+
+    /// Returns the dialable addresses of connected members that are circuit relays.
+    pub fn relays(&self) -> Vec<Multiaddr> {
+        self.0.shared.lock().relays.clone()
+    }
+
+    /// Returns the connected peers, without the hosts of IPFS.
+    pub fn peers(&self) -> Vec<Peer> {
+        self.0.shared.lock().list_peers().cloned().collect()
+    }
+
+    /// Returns how others reach this node.
+    pub fn reachability(&self) -> Reachability {
+        self.0.shared.lock().reachability.clone()
+    }
+
+    /// Returns the number of paths lost since the start.
+    pub fn paths_lost(&self) -> u64 {
+        self.0.shared.lock().paths_lost
+    }
+
+    /// Returns a token that is cancelled as soon as a new stream may be faster than one that opens now.
+    pub fn watch_faster_paths(&self) -> CancellationToken {
+        self.0.shared.lock().faster_paths.clone()
+    }
+
+    /// Returns whether a peer has answered within this time.
+    pub fn was_connected(&self, within: Duration) -> bool {
+        let state = self.0.shared.lock();
+        state.list_peers().next().is_some() || state.connected_at.is_some_and(|at| at.elapsed() < within)
+    }
+
+    /// Returns whether another node runs with this identity.
+    pub fn has_twin(&self) -> bool {
+        self.0.shared.lock().twin_reported.is_some_and(|reported| reported.elapsed() < TWIN_LASTS)
+    }
+
+    /// Returns what has failed in the last dial of `peer`, unless it has connected since.
+    pub fn dial_failures(&self, peer: &PeerId) -> Vec<DialFailure> {
+        self.0.shared.lock().dial_failures.get(peer).cloned().unwrap_or_default()
+    }
+
+    /// Returns the hash of another network, if a peer that this node joins through has one, and no peer has the `own` hash.
+    pub fn find_other_network(&self, own: &str) -> Option<String> {
+        let state = self.0.shared.lock();
+        let connected = state.peers.values().map(|peer| &peer.network);
+        let is_right = connected.chain(state.networks.values()).flatten().any(|hash| hash == own);
+        state.networks.values().flatten().next().filter(|_| !is_right).cloned()
+    }
+
+    /// Leaves the network and stops, within six seconds.
+    pub async fn leave(&self) {
+        self.unsubscribe().await;
+        self.close().await;
+    }
+
+    /// Leaves ring and subgroup, and closes the ports that the router forwards. It is the first half of [`leave`](Self::leave).
+    pub async fn unsubscribe(&self) {
+        self.0.leaving.cancel();
+        // Some routers would keep the ports for ever.
+        let closing = timeout(PORTS_CLOSED_WITHIN, self.request(Request::ClosePorts));
+        let (left, _late) = tokio::join!(timeout(LEAVE_WITHIN, self.handle().leave()), closing);
+        if !matches!(left, Ok(Ok(()))) {
+            tracing::debug!(target: "neblo", "could not leave in order");
+        }
+    }
+
+    /// Closes all connections and stops. Without that, peers would wait for seconds over QUIC.
+    pub async fn close(&self) {
+        let _late = timeout(DISCONNECT_WITHIN, self.request(Request::Disconnect)).await;
+        self.kill();
+    }
+
+    /// Stops at once, like a crash: all sockets close and no peer is told.
+    pub fn kill(&self) {
+        self.0.leaving.cancel();
+        self.0.task.abort();
+    }
+
+    /// Waits until the host has stopped, because it was told to or because a behaviour has panicked.
+    pub async fn wait_until_stopped(&self) {
+        self.0.requests.closed().await;
+    }
+
+    /// Sends a request to the swarm's task, and waits until that has done it or has stopped.
+    async fn request(&self, make: impl FnOnce(oneshot::Sender<()>) -> Request) {
+        let (reply, done) = oneshot::channel();
+        if self.0.requests.send(make(reply)).await.is_ok() {
+            let _dropped = done.await;
+        }
+    }
+}

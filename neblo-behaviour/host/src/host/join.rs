@@ -1,0 +1,159 @@
+//! Joins the ring.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::Multiaddr;
+use neblo_behaviour::swarm::address::is_circuit;
+use neblo_behaviour::{Handle, protocol::interface::Failure};
+use tokio::time::{Instant, sleep};
+
+use super::{Host, Request, Shared};
+use crate::Error;
+use crate::address::find_peer;
+use crate::name_lookup::look_up_names;
+
+/// Interval between checks for new addresses and peers.
+const POLL_EVERY: Duration = Duration::from_secs(1);
+/// First pause between attempts. It grows by half each time.
+const FIRST_PAUSE: Duration = Duration::from_secs(2);
+/// Longest pause between attempts.
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// Time for nodes on the home network to answer. mDNS queries reach them within a second.
+const NEIGHBOURS_WITHIN: Duration = Duration::from_secs(3);
+
+/// How a host has got onto a ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Joined {
+    /// Other members have let it in.
+    Others,
+    /// It knows nobody, so it has made the first ring.
+    Founded,
+    /// No known peer answers. It has started alone, and joins the others once one answers.
+    Alone,
+}
+
+impl Host {
+    /// Joins the network. Call it once: the protocol rejoins by itself when it loses all neighbours.
+    ///
+    /// It tries until it succeeds, because the others may be off for long. During each attempt it calls `on_wait` once a second. A program
+    /// may then tell its user about the [`dial_failures`](Self::dial_failures).
+    ///
+    /// # Errors
+    ///
+    /// The host has stopped.
+    pub async fn join(&self, mut on_wait: impl FnMut()) -> Result<Joined, Error> {
+        let (bootstrap, shared) = (&self.0.bootstrap, &self.0.shared);
+        let naming = name_new_peers(self.handle().clone(), shared.clone(), bootstrap.clone());
+        tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(naming));
+        let mut pause = FIRST_PAUSE;
+        loop {
+            let mut targets = self.wait_for_targets().await;
+            let knows_nobody = targets.is_empty();
+            targets.extend(look_up_names(bootstrap).await);
+            if !knows_nobody {
+                // Members dial a newcomer as soon as it joins.
+                self.request(|reply| Request::MakeReachable(targets.clone(), reply)).await;
+            }
+            let mut joining = pin!(async {
+                // The first node of a network creates the ring. So does a former member, if none of its known peers is on one.
+                if bootstrap.is_empty() || self.was_member() {
+                    self.handle().rejoin(targets).await
+                } else {
+                    self.handle().subscribe(targets).await
+                }
+            });
+            let result = loop {
+                tokio::select! {
+                    result = &mut joining => break result,
+                    () = sleep(POLL_EVERY) => on_wait(),
+                }
+            };
+            match result {
+                // The last attempt may have succeeded just when its time was up.
+                Ok(_) | Err(Failure::AlreadySubscribed) => {
+                    shared.save(|saved| saved.has_founded |= bootstrap.is_empty());
+                    if knows_nobody {
+                        return Ok(Joined::Founded);
+                    }
+                    let is_alone = self.handle().status().await.is_ok_and(|status| status.successors == 0);
+                    return Ok(if is_alone { Joined::Alone } else { Joined::Others });
+                }
+                Err(Failure::Closed) => return Err(Error::Stopped),
+                Err(failure) => tracing::debug!(target: "neblo", %failure, "cannot join yet"),
+            }
+            on_wait();
+            let has_news = self.wait_for_another_address(pause).await;
+            pause = if has_news { FIRST_PAUSE } else { (pause * 3 / 2).min(LONGEST_PAUSE) };
+        }
+    }
+
+    /// Returns whether this node has been in its network before.
+    pub fn was_member(&self) -> bool {
+        let saved = self.0.shared.copy_saved();
+        saved.has_founded || !saved.known.is_empty()
+    }
+
+    /// Returns true as soon as this machine gets another address or finds other nodes, and false after this time.
+    async fn wait_for_another_address(&self, pause: Duration) -> bool {
+        let list = || {
+            let state = self.0.shared.lock();
+            (state.list_addresses(), state.list_found())
+        };
+        let (until, before) = (Instant::now() + pause, list());
+        while Instant::now() < until {
+            sleep(POLL_EVERY).await;
+            if list() != before {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Returns the peers to join through. If mDNS is on, it gives nodes on the home network a moment to answer.
+    async fn wait_for_targets(&self) -> Vec<Multiaddr> {
+        let until = Instant::now() + NEIGHBOURS_WITHIN;
+        loop {
+            let targets = self.list_targets();
+            if !targets.is_empty() || !self.0.uses_mdns || Instant::now() >= until {
+                return targets;
+            }
+            sleep(POLL_EVERY / 10).await;
+        }
+    }
+
+    /// Lists the bootstrap peers, the nodes that this one has found, and then remembered members, dialable and recent ones first.
+    fn list_targets(&self) -> Vec<Multiaddr> {
+        let mut known = self.0.shared.copy_saved().known;
+        known.reverse();
+        known.sort_by_key(is_circuit);
+        let mut all = [self.0.bootstrap.clone(), self.0.shared.lock().list_found(), known].concat();
+        all.retain(|address| find_peer(address) != Some(self.peer_id()));
+        all
+    }
+}
+
+/// Tells the protocol about peers that this node finds later.
+///
+/// Nodes on the home network or in the DHT may have a ring of their own, and bootstrap peers may have moved.
+async fn name_new_peers(handle: Handle, shared: Arc<Shared>, bootstrap: Vec<Multiaddr>) {
+    let (mut named, mut looked_up) = (Vec::new(), Instant::now());
+    loop {
+        sleep(POLL_EVERY).await;
+        let mut found = shared.lock().list_found();
+        if shared.lock().list_peers().next().is_none() && looked_up.elapsed() > LONGEST_PAUSE {
+            found.extend(look_up_names(&bootstrap).await);
+            looked_up = Instant::now();
+        }
+        if found.iter().all(|address| named.contains(address)) {
+            continue;
+        }
+        match handle.add_known_peers(found.clone()).await {
+            Ok(()) => named = found,
+            Err(Failure::Closed) => return,
+            Err(failure) => tracing::debug!(target: "neblo", %failure, "cannot name peers yet"),
+        }
+    }
+}

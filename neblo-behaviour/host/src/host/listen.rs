@@ -1,0 +1,135 @@
+//! Opens the listeners of a node.
+
+use std::future::poll_fn;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use libp2p::{Multiaddr, core::transport::ListenerId, multiaddr::Protocol, swarm::SwarmEvent};
+use neblo_behaviour::swarm::address::{ip, is_v6};
+use neblo_platform::ports::{self, find_error_kind};
+
+use super::{events::record_event, state::Shared};
+use crate::error::{Error, find_cause};
+use crate::{reach::AddressManager, swarm::AnySwarm};
+
+/// Time for a listener to report its address.
+const LISTEN_WITHIN: Duration = Duration::from_secs(5);
+/// Time for the wildcard IPv6 listener. Short, because a host may have no IPv6.
+const LISTEN_V6_WITHIN: Duration = Duration::from_millis(300);
+
+/// Whether this is a wildcard address.
+fn is_any(address: &Multiaddr) -> bool {
+    ip(address).is_some_and(|ip| ip.is_unspecified())
+}
+
+/// Whether this is the wildcard IPv6 address.
+pub(super) fn is_any_v6(address: &Multiaddr) -> bool {
+    is_any(address) && is_v6(address)
+}
+
+/// Opens one listener. If another program has taken a remembered port, the node chooses another. A taken port that the
+/// user configured is an error.
+pub(super) async fn listen(
+    swarm: &mut dyn AnySwarm,
+    shared: &Shared,
+    reach: &mut AddressManager,
+    configured: &Multiaddr,
+) -> Result<(), Error> {
+    let failed = |cause: String| Error::Listen { address: configured.clone(), kind: find_error_kind(&cause), cause };
+    let remembered = match find_port(configured) {
+        Some(0) => shared.copy_saved().ports.get(configured).copied(),
+        _ => None,
+    };
+    if let Some(port) = remembered {
+        match listen_on(swarm, shared, reach, set_port(configured, port)).await {
+            Ok(_) => return Ok(()),
+            Err(error) if is_taken(&error) => {
+                tracing::warn!(target: "neblo", "port {port} of the last run is taken ({error}), so the node uses another; invitations that you sent may no longer work");
+            }
+            // This machine has no such address now, and another port would not help.
+            Err(error) => return Err(failed(error)),
+        }
+    }
+    match listen_on(swarm, shared, reach, configured.clone()).await {
+        Ok(chosen) => {
+            if find_port(configured) == Some(0)
+                && let Some(port) = chosen
+            {
+                shared.save(|saved| _ = saved.ports.insert(configured.clone(), port));
+            }
+            Ok(())
+        }
+        Err(error) => Err(failed(error)),
+    }
+}
+
+/// Whether another program has a port that the node once had. Windows also keeps changing ranges of ports for itself.
+fn is_taken(error: &str) -> bool {
+    matches!(find_error_kind(error), Some(ErrorKind::AddrInUse | ErrorKind::PermissionDenied))
+}
+
+/// Listens on an address and returns the port, or `None` while the machine has no network.
+async fn listen_on(
+    swarm: &mut dyn AnySwarm,
+    shared: &Shared,
+    reach: &mut AddressManager,
+    address: Multiaddr,
+) -> Result<Option<u16>, String> {
+    // Two addresses of this node may share a port.
+    if !shared.lock().listen.iter().any(|own| find_port(own) == find_port(&address)) {
+        check_free(&address).map_err(|error| error.to_string())?;
+    }
+    let within = if is_any_v6(&address) { LISTEN_V6_WITHIN } else { LISTEN_WITHIN };
+    let is_any = is_any(&address);
+    let listener: ListenerId = swarm.listen_on(address).map_err(|error| find_cause(&error))?;
+    let deadline = tokio::time::sleep(within);
+    tokio::pin!(deadline);
+    loop {
+        let event = tokio::select! {
+            event = poll_fn(|cx| swarm.poll_event(cx)) => event,
+            // A wildcard listener stays open, and reports the addresses of a network that comes later.
+            () = &mut deadline => {
+                return if is_any { Ok(None) } else { Err("the listener reported no address in time".into()) };
+            }
+        };
+        let result = match &event {
+            SwarmEvent::NewListenAddr { listener_id, address } if *listener_id == listener => {
+                Some(Ok(find_port(address)))
+            }
+            SwarmEvent::ListenerClosed { listener_id, reason, .. } if *listener_id == listener => {
+                let why = reason.as_ref().err().map_or_else(|| "closed".to_owned(), |error| find_cause(error));
+                Some(Err(why))
+            }
+            _ => None,
+        };
+        reach.on_swarm_event(swarm, &event);
+        record_event(shared, event);
+        if let Some(result) = result {
+            return result;
+        }
+    }
+}
+
+/// Refuses a TCP port on which another program listens. libp2p dials from its listen port, so it sets `SO_REUSEPORT`.
+/// The system would then let two nodes of one user share the port, and split the connections between them.
+fn check_free(address: &Multiaddr) -> std::io::Result<()> {
+    let (Some(ip), Some(Protocol::Tcp(port @ 1..))) = (ip(address), address.iter().nth(1)) else { return Ok(()) };
+    ports::check_free(SocketAddr::new(ip, port))
+}
+
+fn find_port(address: &Multiaddr) -> Option<u16> {
+    address.iter().find_map(|part| match part {
+        Protocol::Tcp(port) | Protocol::Udp(port) => Some(port),
+        _ => None,
+    })
+}
+
+fn set_port(address: &Multiaddr, port: u16) -> Multiaddr {
+    let parts = address.iter().map(|part| match part {
+        Protocol::Tcp(_) => Protocol::Tcp(port),
+        Protocol::Udp(_) => Protocol::Udp(port),
+        part => part,
+    });
+    parts.collect()
+}

@@ -1,0 +1,138 @@
+//! The state that the swarm's task shares with other tasks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::sync::Weak;
+use std::time::Instant;
+
+use libp2p::{Multiaddr, PeerId};
+use neblo_behaviour::swarm::address::{ip, is_at, is_link_local, is_loopback};
+use parking_lot::{Mutex, MutexGuard};
+use tokio_util::sync::CancellationToken;
+
+use crate::reachability::Reachability;
+use crate::{DialFailure, SavedState, Storage};
+
+/// A connected peer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Peer {
+    /// Its identity.
+    pub id: PeerId,
+    /// The address of its oldest connection. A direct one comes before a circuit.
+    pub address: Multiaddr,
+    /// Whether this node has dialled that connection.
+    pub is_outbound: bool,
+    /// Whether that connection leads through a relay.
+    pub is_relayed: bool,
+    /// Number of connections to it.
+    pub connections: u32,
+    /// When the first of them opened.
+    pub since: Instant,
+    /// The hash of its network, once it has told it.
+    pub(super) network: Option<String>,
+}
+
+/// A snapshot of the swarm, readable without waiting for its task.
+#[derive(Debug, Default)]
+pub(super) struct SwarmState {
+    pub(super) listen: Vec<Multiaddr>,
+    /// Addresses at which others dial this node directly.
+    pub(super) public_addresses: Vec<Multiaddr>,
+    /// Dialable addresses of connected peers that relay.
+    pub(super) relays: Vec<Multiaddr>,
+    /// This machine's address on the home network.
+    pub(super) home: Option<Ipv4Addr>,
+    pub(super) peers: BTreeMap<PeerId, Peer>,
+    pub(super) dial_failures: BTreeMap<PeerId, Vec<DialFailure>>,
+    /// The network's hash of each peer that this node joins through, once it has told it. Strangers have no entry.
+    pub(super) networks: BTreeMap<PeerId, Option<String>>,
+    pub(super) reachability: Reachability,
+    /// Whether this node meets its friends through IPFS.
+    pub(super) meets: bool,
+    /// Addresses of the public relays that keep a place for this node.
+    pub(super) public_places: Vec<Multiaddr>,
+    /// Friends that the DHT has led to.
+    pub(super) found: Vec<Multiaddr>,
+    /// Nodes found on the home network.
+    pub(super) neighbours: BTreeSet<Multiaddr>,
+    pub(super) paths_lost: u64,
+    /// Cancelled and replaced when paths have become faster.
+    pub(super) faster_paths: CancellationToken,
+    /// When a connection last opened.
+    pub(super) connected_at: Option<Instant>,
+    /// When peers last reported another node with this identity.
+    pub(super) twin_reported: Option<Instant>,
+}
+
+impl SwarmState {
+    /// Lists the connected peers, without the hosts of IPFS.
+    pub(super) fn list_peers(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.values().filter(|peer| !self.meets || peer.network.is_some())
+    }
+
+    /// Lists this node's addresses: public ones, then the one on the home network, and loopback last.
+    pub(super) fn list_addresses(&self) -> Vec<Multiaddr> {
+        let is_other = |own: &&Multiaddr| !self.public_addresses.contains(own) && !ip(own).is_some_and(is_link_local);
+        let mut others: Vec<_> = self.listen.iter().filter(is_other).cloned().collect();
+        others.sort_by_key(|address| !is_at(address, self.home));
+        let mut addresses = [self.public_addresses.clone(), others].concat();
+        addresses.sort_by_key(is_loopback);
+        addresses
+    }
+
+    /// Lists the nodes found on the home network or through IPFS.
+    pub(super) fn list_found(&self) -> Vec<Multiaddr> {
+        self.neighbours.iter().chain(&self.found).cloned().collect()
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Shared {
+    state: Mutex<SwarmState>,
+    saved: Mutex<SavedState>,
+    /// The swarm's task owns it. So a host that has stopped holds no lock on a folder.
+    storage: Option<Weak<dyn Storage>>,
+}
+
+impl Shared {
+    pub(super) fn new(state: SwarmState, saved: SavedState, storage: Option<Weak<dyn Storage>>) -> Self {
+        Self { state: state.into(), saved: saved.into(), storage }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, SwarmState> {
+        self.state.lock()
+    }
+
+    pub(super) fn copy_saved(&self) -> SavedState {
+        self.saved.lock().clone()
+    }
+
+    /// Changes the saved state, and passes it to the storage if it differs.
+    pub(super) fn save(&self, change: impl FnOnce(&mut SavedState)) {
+        let mut saved = self.saved.lock();
+        let before = saved.clone();
+        change(&mut saved);
+        if let Some(storage) = self.storage.as_ref().and_then(Weak::upgrade).filter(|_| *saved != before) {
+            storage.save(&saved);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_home_network_comes_before_those_of_containers() {
+        let parse = |all: &[&str]| all.iter().map(|address| address.parse().unwrap()).collect::<Vec<Multiaddr>>();
+        let state = SwarmState {
+            listen: parse(&["/ip4/127.0.0.1/tcp/1", "/ip4/172.17.0.1/tcp/1", "/ip4/192.168.1.7/tcp/1"]),
+            public_addresses: parse(&["/ip4/203.0.113.7/tcp/1"]),
+            home: Some([192, 168, 1, 7].into()),
+            ..SwarmState::default()
+        };
+        let hosts = state.list_addresses().into_iter().map(|address| ip(&address).unwrap().to_string());
+        assert!(hosts.eq(["203.0.113.7", "192.168.1.7", "172.17.0.1", "127.0.0.1"]));
+    }
+}

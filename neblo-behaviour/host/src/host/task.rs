@@ -1,0 +1,90 @@
+//! The task that owns the swarm.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::Multiaddr;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::MissedTickBehavior;
+
+use super::events::record_event;
+use super::state::Shared;
+use crate::reach::AddressManager;
+use crate::swarm::AnySwarm;
+
+/// Interval between checks of the node's reachability. Swarm events trigger further checks.
+const POLL_EVERY: Duration = Duration::from_millis(500);
+
+/// A request to the task. It drops the sender when it is done.
+#[derive(Debug)]
+pub(super) enum Request {
+    /// Connect to these peers, and wait until others can reach this node.
+    MakeReachable(Vec<Multiaddr>, oneshot::Sender<()>),
+    /// Close the ports that the router forwards.
+    ClosePorts(oneshot::Sender<()>),
+    /// Close all connections.
+    Disconnect(oneshot::Sender<()>),
+}
+
+/// Polls the swarm, records its events, and keeps the node reachable.
+pub(super) async fn run_swarm(
+    mut swarm: Box<dyn AnySwarm>,
+    shared: Arc<Shared>,
+    mut reach: AddressManager,
+    mut requests: mpsc::Receiver<Request>,
+) {
+    let swarm = &mut *swarm;
+    let mut timer = tokio::time::interval(POLL_EVERY);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut sleeps = 0;
+    let mut disconnecting = None;
+    loop {
+        drop(disconnecting.take_if(|_| swarm.list_connected().is_empty()));
+        tokio::select! {
+            event = poll_fn(|cx| swarm.poll_event(cx)) => {
+                let changes = reach.on_swarm_event(swarm, &event);
+                record_event(&shared, event);
+                if !changes {
+                    continue;
+                }
+            }
+            Some(request) = requests.recv() => match request {
+                Request::MakeReachable(peers, reply) => reach.make_reachable(swarm, peers, reply),
+                Request::ClosePorts(reply) => reach.close_ports(reply),
+                Request::Disconnect(reply) => {
+                    disconnect_all(swarm);
+                    disconnecting = Some(reply);
+                }
+            },
+            _ = timer.tick() => {}
+        }
+        if swarm.behaviour().neblo.count_sleeps() != sleeps {
+            sleeps = swarm.behaviour().neblo.count_sleeps();
+            // The protocol has closed only its own connections. The router may have closed the forwarded ports meanwhile.
+            disconnect_all(swarm);
+            reach.ask_again();
+        }
+        reach.maintain(swarm);
+        record_reach(&shared, &mut reach);
+    }
+}
+
+fn record_reach(shared: &Shared, reach: &mut AddressManager) {
+    let mut state = shared.lock();
+    state.reachability = reach.describe();
+    let public = reach.list_public();
+    if state.reachability.is_tested && !public.is_empty() && state.public_addresses != public {
+        shared.save(|saved| saved.public_addresses.clone_from(&public));
+    }
+    (state.public_addresses, state.relays, state.home) = (public, reach.list_relays(), reach.report.home);
+    let places = reach.list_public_places();
+    if state.public_places != places {
+        shared.save(|saved| saved.add_ipfs_hosts(&places));
+    }
+    (state.public_places, state.found) = (places, reach.list_found());
+}
+
+fn disconnect_all(swarm: &mut dyn AnySwarm) {
+    swarm.list_connected().into_iter().for_each(|peer| swarm.disconnect(peer));
+}

@@ -1,0 +1,26 @@
+#![doc = include_str!("../README.md")]
+#![deny(missing_docs)]
+#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
+
+pub mod address;
+mod behaviour;
+mod builder;
+mod error;
+mod host;
+mod muxer;
+mod name_lookup;
+mod own_behaviour;
+mod reach;
+pub mod reachability;
+mod router;
+mod storage;
+mod swarm;
+mod transport;
+
+pub use builder::Builder;
+pub use error::{DialCause, DialFailure, Error};
+pub use host::{Host, Joined, Peer};
+pub use libp2p;
+pub use neblo_behaviour;
+pub use own_behaviour::OwnBehaviour;
+pub use storage::{SavedState, Storage};

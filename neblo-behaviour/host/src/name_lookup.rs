@@ -1,0 +1,209 @@
+//! Looks up host names through the system.
+//!
+//! libp2p's own transport would ask the name servers of the network in which the node started. A laptop may be in another one by now.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs, UdpSocket};
+use std::time::Duration;
+
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
+use hickory_resolver::{TokioResolver, proto::rr::RData};
+use libp2p::{Multiaddr, multiaddr::Protocol};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, timeout, timeout_at},
+};
+
+use crate::address::find_dialable_peer;
+
+/// Time limit of a lookup.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Most addresses of one name.
+const MAX_ADDRESSES: usize = 4;
+/// Lookups that may wait for the system at once. Each blocks a thread, and strangers choose the names. Further ones wait their turn.
+static LOOKUPS: Semaphore = Semaphore::const_new(16);
+
+/// Time limit for all lookups of one address.
+const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Most lookups for one address, as in libp2p.
+const MAX_LOOKUPS: usize = 32;
+/// Most addresses to take from one list, and from all lists behind one address, as in libp2p.
+const MAX_LISTED: usize = 16;
+
+/// Looks up the names in `addresses`, and returns the addresses that they stand for.
+pub(crate) async fn look_up_names(addresses: &[Multiaddr]) -> Vec<Multiaddr> {
+    // Only `/dnsaddr` needs the resolver. Host names work without it.
+    let has_lists = addresses.iter().any(|address| matches!(address.iter().next(), Some(Protocol::Dnsaddr(_))));
+    let resolver = has_lists.then(|| TokioResolver::builder_tokio().and_then(|builder| builder.build()).ok()).flatten();
+    join_all(addresses.iter().map(|address| look_up_all(address, resolver.as_ref()))).await.concat()
+}
+
+/// Looks up an address, and the names that it leads to.
+async fn look_up_all(address: &Multiaddr, resolver: Option<&TokioResolver>) -> Vec<Multiaddr> {
+    let until = Instant::now() + TOTAL_TIMEOUT;
+    let (mut names, mut found) = (vec![address.clone()], Vec::new());
+    let mut lookups = FuturesUnordered::new();
+    lookups.push(look_up_once(address.clone(), resolver));
+    while let Ok(Some(answers)) = timeout_at(until, lookups.next()).await {
+        for answer in answers {
+            let is_ip = matches!(answer.iter().next(), Some(Protocol::Ip4(_) | Protocol::Ip6(_)));
+            let (seen, most) = if is_ip { (&mut found, MAX_LISTED) } else { (&mut names, MAX_LOOKUPS) };
+            // Lists may name each other.
+            if seen.len() == most || seen.contains(&answer) {
+                continue;
+            }
+            seen.push(answer.clone());
+            if !is_ip {
+                lookups.push(look_up_once(answer, resolver));
+            }
+        }
+    }
+    found
+}
+
+/// Looks up the name at the start of an address. A `/dnsaddr` names a list of addresses, which may start with names too.
+async fn look_up_once(address: Multiaddr, resolver: Option<&TokioResolver>) -> Vec<Multiaddr> {
+    let (Some(Protocol::Dnsaddr(name)), Some(resolver)) = (address.iter().next(), resolver) else {
+        return look_up_host(&address).await;
+    };
+    let Ok(answer) = resolver.txt_lookup(format!("_dnsaddr.{name}")).await else { return Vec::new() };
+    let records = answer.answers().iter().filter_map(|record| match &record.data {
+        RData::TXT(text) => Some(text.to_string()),
+        _ => None,
+    });
+    read_list(&address, records)
+}
+
+/// Reads the TXT records of a `/dnsaddr` address. Returns the addresses that lead to its peer.
+fn read_list(address: &Multiaddr, records: impl Iterator<Item = String>) -> Vec<Multiaddr> {
+    let peer: Multiaddr = address.iter().skip(1).take(1).collect();
+    let listed = records.filter_map(|record| {
+        let listed: Multiaddr = record.strip_prefix("dnsaddr=")?.parse().ok()?;
+        // The peer may be a relay. Then the rest of the address names the peer behind it.
+        let full: Multiaddr = listed.iter().chain(address.iter().skip(2)).collect();
+        (listed.ends_with(&peer) && find_dialable_peer(&full).is_some()).then_some(full)
+    });
+    listed.take(MAX_LISTED).collect()
+}
+
+async fn look_up_host(address: &Multiaddr) -> Vec<Multiaddr> {
+    let (name, v4, v6) = match address.iter().next() {
+        Some(Protocol::Dns(name)) => (name, true, true),
+        Some(Protocol::Dns4(name)) => (name, true, false),
+        Some(Protocol::Dns6(name)) => (name, false, true),
+        _ => return Vec::new(),
+    };
+    let name = name.into_owned();
+    let asking = async {
+        let turn = LOOKUPS.acquire().await.ok()?;
+        let ask = move || {
+            let _turn = turn;
+            (name, 0).to_socket_addrs()
+        };
+        tokio::task::spawn_blocking(ask).await.ok()?.ok()
+    };
+    let Ok(Some(found)) = timeout(LOOKUP_TIMEOUT, asking).await else { return Vec::new() };
+    let found = found.map(|at| at.ip()).filter(|ip| if ip.is_ipv4() { v4 } else { v6 });
+    found.take(MAX_ADDRESSES).filter_map(|ip| address.replace(0, |_| Some(ip.into()))).collect()
+}
+
+/// Returns the own address from which this machine would connect to `to`. This chooses a route, and sends nothing.
+pub(crate) fn find_source(to: IpAddr) -> Option<IpAddr> {
+    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect((to, 1)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+#[cfg(test)]
+mod tests {
+    use hickory_resolver::{
+        config::{ConnectionConfig, NameServerConfig, ResolverConfig},
+        net::runtime::TokioRuntimeProvider,
+        proto::{
+            op::Message,
+            rr::{Record, rdata::TXT},
+        },
+    };
+    use libp2p::PeerId;
+    use tokio::net::UdpSocket;
+
+    use super::*;
+    use neblo_fuzz::{Run, fuzz_tests};
+
+    /// Starts a name server on this machine, and returns a resolver that asks it. Each name has a list of TXT records.
+    async fn serve_names(lists: Vec<(&'static str, Vec<String>)>) -> TokioResolver {
+        let server = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let mut connection = ConnectionConfig::udp();
+        connection.port = server.local_addr().unwrap().port();
+        tokio::spawn(async move {
+            let mut buffer = [0; 1024];
+            while let Ok((length, client)) = server.recv_from(&mut buffer).await {
+                let mut message = Message::from_vec(&buffer[..length]).unwrap().into_response();
+                let name = message.queries[0].name().clone();
+                let list = lists.iter().find(|(of, _)| name.to_string() == *of);
+                for text in list.into_iter().flat_map(|(_, texts)| texts) {
+                    let text = RData::TXT(TXT::new(vec![text.clone()]));
+                    message.add_answer(Record::from_rdata(name.clone(), 60, text));
+                }
+                server.send_to(&message.to_vec().unwrap(), client).await.unwrap();
+            }
+        });
+        let server = NameServerConfig::new(Ipv4Addr::LOCALHOST.into(), true, vec![connection]);
+        let config = ResolverConfig::from_name_servers(vec![server]);
+        TokioResolver::builder_with_config(config, TokioRuntimeProvider::default()).build().unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_system_knows_the_addresses_behind_names() {
+        let parse = |address: &str| address.parse::<Multiaddr>().unwrap();
+        let addresses = ["/dns4/localhost/tcp/1", "/ip4/203.0.113.7/tcp/2"].map(parse);
+        assert_eq!(look_up_names(&addresses).await, [parse("/ip4/127.0.0.1/tcp/1")]);
+        // Some machines have no IPv6 address for it.
+        let found = look_up_names(&[parse("/dns6/localhost/tcp/3")]).await;
+        assert!(found.is_empty() || found == [parse("/ip6/::1/tcp/3")], "{found:?}");
+    }
+
+    #[tokio::test]
+    async fn a_dnsaddr_leads_to_its_peer_on_this_machine() {
+        let (peer, other) = (PeerId::random(), PeerId::random());
+        let home = vec![
+            format!("dnsaddr=/ip4/127.0.0.1/tcp/1/p2p/{peer}"),
+            format!("dnsaddr=/ip4/127.0.0.1/tcp/2/p2p/{other}"),
+            format!("dnsaddr=/dnsaddr/more.example.org/p2p/{peer}"),
+            "another text".to_owned(),
+        ];
+        let more = vec![
+            format!("dnsaddr=/dns4/localhost/tcp/3/p2p/{peer}"),
+            format!("dnsaddr=/dnsaddr/home.example.org/p2p/{peer}"),
+        ];
+        let lists = vec![("_dnsaddr.home.example.org.", home), ("_dnsaddr.more.example.org.", more)];
+        let resolver = serve_names(lists).await;
+        let address = format!("/dnsaddr/home.example.org/p2p/{peer}").parse().unwrap();
+        let found = look_up_all(&address, Some(&resolver)).await;
+        let expected = [1, 3].map(|port| format!("/ip4/127.0.0.1/tcp/{port}/p2p/{peer}").parse::<Multiaddr>().unwrap());
+        assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn a_long_list_of_a_relay_is_cut() {
+        let (relay, peer) = (PeerId::random(), PeerId::random());
+        let address = format!("/dnsaddr/example.org/p2p/{relay}/p2p-circuit/p2p/{peer}").parse().unwrap();
+        let records = (1..=20).map(|port| format!("dnsaddr=/ip4/10.0.0.1/tcp/{port}/p2p/{relay}"));
+        let listed = read_list(&address, records);
+        assert_eq!(listed.len(), MAX_LISTED);
+        assert_eq!(listed[0].to_string(), format!("/ip4/10.0.0.1/tcp/1/p2p/{relay}/p2p-circuit/p2p/{peer}"));
+    }
+
+    fn fuzz(run: Run) {
+        let peer: PeerId = "12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA".parse().unwrap();
+        let address = format!("/dnsaddr/example.org/p2p/{peer}").parse().unwrap();
+        let ways = ["/ip4/192.0.2.7/udp/4001/quic-v1", "/dns4/home.example.org/tcp/4001", "/dnsaddr/more.example.org"];
+        run.fuzz_text("DNS record", &ways.map(|way| format!("dnsaddr={way}/p2p/{peer}")), |record| {
+            let listed = read_list(&address, std::iter::once(record.to_owned()));
+            assert!(listed.iter().all(|address| find_dialable_peer(address) == Some(peer)));
+            !listed.is_empty()
+        });
+    }
+
+    fuzz_tests!(fuzz);
+}

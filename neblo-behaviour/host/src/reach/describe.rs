@@ -1,0 +1,209 @@
+//! States how others reach this node, and what would improve that.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Instant;
+
+use neblo_behaviour::swarm::address::{ip, is_public, is_tcp, is_v6, port};
+
+use super::{AddressManager, is_public_tcp_v4};
+use crate::reachability::{Advice, IpfsState, Reachability, Reached, RouterAnswer, Shortage};
+use crate::router::list_ports;
+
+impl AddressManager {
+    pub(crate) fn describe(&self) -> Reachability {
+        let relays = [self.reservations.list_relays(), self.list_public_relays()].concat();
+        let peers = |circuit: bool| {
+            let of = self.connections.values().filter(|it| it.is_circuit == circuit).map(|it| it.peer);
+            of.filter(|peer| !self.is_ipfs_host(peer)).collect::<BTreeSet<_>>()
+        };
+        let direct = peers(false);
+        let far = self.connections.values().any(|connection| connection.network.is_some());
+        let on_host = self.public_addresses.iter().any(|own| self.is_on_host(own));
+        let asks_relay = !self.reservations.is_empty() || self.meeting.as_ref().is_some_and(|it| !it.places.is_empty());
+        let state = match (self.is_public(), relays.len()) {
+            (true, _) if on_host => Reached::Public,
+            (true, _) => Reached::Forwarded,
+            (false, 1..) => Reached::Relayed,
+            (false, 0) if !far => Reached::Local,
+            (false, 0) if asks_relay => Reached::Checking,
+            (false, 0) => Reached::Unreachable,
+        };
+        // If the router changes ports, each peer sees this node at a different one. Routers leave IPv6 ports as they are.
+        let dialled = self.connections.values().filter(|it| it.is_outbound && it.network.is_some());
+        let observed = dialled.filter_map(|it| it.observed.as_ref());
+        let over_udp = observed.filter(|address| !is_v6(address) && !is_tcp(address));
+        let ports: BTreeSet<_> = over_udp.filter_map(port).map(|port| port.to_string()).collect();
+        let (ipfs, cut_off) = (self.describe_meeting(), self.bridges.count_cut_off(Instant::now()));
+        let awaits_place =
+            self.needs_public_relays() && matches!(ipfs, Some(IpfsState::Searching | IpfsState::NoPlace));
+        Reachability {
+            state,
+            changes_ports: ports.len() > 1,
+            direct: direct.len(),
+            relayed: peers(true).difference(&direct).count(),
+            is_tested: self.was_reached,
+            advice: match state {
+                // Its user has chosen IPFS instead of a port.
+                Reached::Relayed if self.needs_public_relays() && cut_off == 0 => None,
+                Reached::Relayed | Reached::Unreachable => self.advise(),
+                Reached::Local => self.advise_first_node(),
+                Reached::Public | Reached::Forwarded if !self.was_reached => self.advise_untested(on_host),
+                _ => None,
+            },
+            router_v4: self.report.v4.describe(),
+            router_v6: self.report.v6.describe(),
+            shortage: self.find_shortage(!relays.is_empty()),
+            ipfs,
+            cut_off,
+            awaits_address: self.report.v4 == RouterAnswer::Awaited || awaits_place,
+            relays,
+        }
+    }
+
+    fn find_shortage(&self, has_place: bool) -> Option<Shortage> {
+        if self.places > 0 && self.guests.count() >= self.places {
+            return Some(Shortage::OwnPlacesTaken(self.places));
+        }
+        let full = self.reservations.count_full();
+        (full > 0 && !has_place && !self.is_public_over_v4()).then_some(Shortage::RelaysFull(full))
+    }
+
+    fn describe_meeting(&self) -> Option<IpfsState> {
+        let meeting = self.meeting.as_ref()?;
+        Some(match (self.list_public_relays().len(), meeting.is_answered) {
+            (relays @ 1.., _) => IpfsState::Relayed(relays),
+            (0, None) => IpfsState::Searching,
+            (0, Some(false)) => IpfsState::Unanswered,
+            (0, Some(true)) if self.needs_public_relays() => IpfsState::NoPlace,
+            (0, Some(true)) => IpfsState::Findable,
+        })
+    }
+
+    /// Advises the user of a node with a public address that nobody has used yet.
+    fn advise_untested(&self, on_host: bool) -> Option<Advice> {
+        match self.find_home().map(IpAddr::from) {
+            Some(home) if !on_host => Some(Advice::CheckForwarding(home, list_ports(&self.listening, Some(home)))),
+            _ => Some(Advice::CheckFirewall(list_ports(&self.listening, Some(self.find_public()?)))),
+        }
+    }
+
+    /// Advises the user how to make this node dialable.
+    fn advise(&self) -> Option<Advice> {
+        let home = self.find_home().map(IpAddr::from);
+        // Without a private address, there is no port to forward. Only a firewall can block IPv6.
+        let firewalled = self.find_firewalled().or(self.find_public().filter(|_| home.is_none()));
+        let host = firewalled.or(home)?;
+        let ports = list_ports(&self.listening, Some(host));
+        Some(match firewalled {
+            Some(_) => Advice::OpenFirewall(ports),
+            None if self.report.lacks_public_address() => Advice::GetPublicAddress(ports),
+            None => Advice::ForwardPorts(host, ports),
+        })
+    }
+
+    /// Advises the user of the first node how to let others in.
+    fn advise_first_node(&self) -> Option<Advice> {
+        if self.report.lacks_public_address() || self.find_firewalled().is_some() {
+            return self.advise();
+        }
+        let home = self.find_home()?;
+        let tcp = list_ports(&self.listening, Some(home.into())).into_iter().find(|port| port.is_tcp)?;
+        Some(Advice::ForwardAndAnnounce(home, tcp.inside.port()))
+    }
+
+    fn find_public(&self) -> Option<IpAddr> {
+        self.listening.iter().find(|own| is_public(own)).and_then(ip)
+    }
+
+    /// Finds a public address of this host that a firewall keeps others from dialling.
+    fn find_firewalled(&self) -> Option<IpAddr> {
+        self.listening.iter().find(|own| self.firewall.is_closed() && is_public_tcp_v4(own)).and_then(ip)
+    }
+
+    /// Finds the address to which the router should forward ports.
+    fn find_home(&self) -> Option<Ipv4Addr> {
+        let private = self.listening.iter().filter_map(|own| match ip(own)? {
+            IpAddr::V4(ip) if ip.is_private() => Some(ip),
+            _ => None,
+        });
+        private.min_by_key(|ip| self.report.home != Some(*ip))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Report;
+    use super::super::observed::tests::connect;
+    use super::*;
+    use crate::reachability::Port;
+
+    /// TCP 1 and UDP 2 of a host.
+    fn list_both(host: &str) -> Vec<Port> {
+        let host: IpAddr = host.parse().unwrap();
+        [(1, true), (2, false)].map(|(port, is_tcp)| Port { inside: (host, port).into(), is_tcp }).into()
+    }
+
+    #[test]
+    fn nobody_is_told_to_forward_a_port_in_a_router_without_a_public_address() {
+        let listening = ["/ip4/192.168.1.7/tcp/1", "/ip4/192.168.1.7/udp/2/quic-v1"];
+        let listening = listening.iter().map(|address| address.parse().unwrap()).collect();
+        let mut reach = AddressManager { listening, ..AddressManager::default() };
+        let (home, ports) = (Ipv4Addr::new(192, 168, 1, 7), list_both("192.168.1.7"));
+        assert_eq!(reach.advise(), Some(Advice::ForwardPorts(home.into(), ports.clone())));
+        reach.report = Report::private();
+        assert_eq!(reach.advise(), Some(Advice::GetPublicAddress(ports.clone())));
+        reach.report = Report::default();
+        assert_eq!(reach.advise_first_node(), Some(Advice::ForwardAndAnnounce(home, 1)));
+        // After the machine has moved, its new address comes after those of containers.
+        reach.listening.insert(0, "/ip4/172.17.0.1/tcp/1".parse().unwrap());
+        reach.report.home = Some(home);
+        assert_eq!(reach.advise(), Some(Advice::ForwardPorts(home.into(), ports)));
+    }
+
+    #[test]
+    fn the_user_of_a_firewalled_host_learns_which_ports_to_open() {
+        let listening = ["/ip4/172.17.0.1/tcp/1", "/ip4/203.0.113.7/tcp/1", "/ip4/203.0.113.7/udp/2/quic-v1"];
+        let listening = listening.iter().map(|address| address.parse().unwrap()).collect();
+        let mut reach = AddressManager { listening, ..AddressManager::default() };
+        (0..2).for_each(|_| reach.firewall.record_test(false, Instant::now()));
+        for advice in [reach.advise(), reach.advise_first_node()] {
+            assert_eq!(advice, Some(Advice::OpenFirewall(list_both("203.0.113.7"))));
+        }
+    }
+
+    #[test]
+    fn the_user_of_a_host_with_ipv6_alone_learns_which_ports_to_open() {
+        let listening = ["/ip6/::1/tcp/1", "/ip6/2001:db8::7/tcp/1", "/ip6/2001:db8::7/udp/2/quic-v1"];
+        let listening = listening.iter().map(|address| address.parse().unwrap()).collect();
+        let reach = AddressManager { listening, ..AddressManager::default() };
+        assert_eq!(reach.advise(), Some(Advice::OpenFirewall(list_both("2001:db8::7"))));
+    }
+
+    fn only_a_router_that_changes_ports_is_reported() {
+        let mut reach = AddressManager::default();
+        for (id, (observed, changes_ports)) in [
+            ("/ip4/203.0.113.7/udp/1/quic-v1", false),
+            ("/ip4/203.0.113.7/tcp/2", false),
+            ("/ip6/2001:db8::7/udp/3/quic-v1", false),
+            ("/ip4/203.0.113.7/udp/4/quic-v1", true),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            connect(&mut reach, id, observed);
+            assert_eq!(reach.describe().changes_ports, changes_ports, "{observed}");
+        }
+    }
+
+    #[test]
+    fn a_public_address_counts_as_tested_once_somebody_has_used_it() {
+        let address: libp2p::Multiaddr = "/ip4/203.0.113.7/tcp/1".parse().unwrap();
+        let public_addresses = [address.clone()].into();
+        let mut reach = AddressManager { listening: vec![address], public_addresses, ..AddressManager::default() };
+        let before = reach.describe();
+        assert!(!before.is_tested && matches!(before.advice, Some(Advice::CheckFirewall(ports)) if ports.len() == 1));
+        reach.was_reached = true;
+        assert_eq!((reach.describe().is_tested, reach.describe().advice), (true, None));
+    }
+}

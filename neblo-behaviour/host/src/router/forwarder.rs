@@ -1,0 +1,253 @@
+//! Keeps the ports of one IP version forwarded. Leases end, routers restart, and laptops move.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::future::{join_all, maybe_done};
+use libp2p::{Multiaddr, multiaddr::Protocol};
+use neblo_behaviour::protocol::backoff::Backoff;
+use neblo_behaviour::swarm::address::{ip, is_link_local, is_public, is_public_ip, is_tcp, is_v6, port};
+use route_manager::RouteManager;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{Failure, Lease, Port, Refusal, Report, RouterAnswer, Wish, pcp, upnp};
+use crate::name_lookup::find_source;
+
+/// The address at which UPnP clients search for routers.
+const ROUTERS: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);
+/// Addresses for documentation. They select the route to the internet, and nothing is sent to them.
+const FAR_V4: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
+const FAR_V6: Ipv6Addr = Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1);
+/// Interval between checks of this machine's address.
+const CHECK_EVERY: Duration = Duration::from_secs(5);
+/// Pause after each request. Addresses change in bursts.
+const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
+/// Pauses while the router forwards too few ports. The first ones are shorter, because it may be starting.
+const RETRY: Backoff = Backoff { first: Duration::from_secs(20), longest: Duration::from_secs(300) };
+/// Longest time until a lease is renewed. A router that restarts forgets permanent ones too.
+const RENEWED_WITHIN: Duration = Duration::from_secs(1_800);
+
+/// A protocol, and the router that may speak it.
+#[derive(Clone, Debug)]
+enum Way {
+    Pcp(IpAddr),
+    NatPmp(IpAddr),
+    Upnp(Box<upnp::Gateway>),
+}
+
+impl Way {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Pcp(_) => "PCP",
+            Self::NatPmp(_) => "NAT-PMP",
+            Self::Upnp(_) => "UPnP",
+        }
+    }
+
+    /// Asks for a port. `outside` is the number that the node would like.
+    async fn forward(&self, port: Port, outside: u16, secret: &[u8; 32]) -> Result<Lease, Failure> {
+        match self {
+            Self::Pcp(router) => pcp::forward(*router, port, outside, secret).await,
+            Self::NatPmp(router) => pcp::forward_by_nat_pmp(*router, port, outside).await,
+            Self::Upnp(router) => upnp::forward(router, port, outside, secret).await,
+        }
+    }
+
+    async fn close(&self, lease: Lease, secret: &[u8; 32]) {
+        match self {
+            Self::Pcp(router) => pcp::close(*router, lease.port, secret).await,
+            Self::NatPmp(router) => pcp::close_by_nat_pmp(*router, lease.port).await,
+            Self::Upnp(router) => upnp::close(router, lease).await,
+        }
+    }
+}
+
+/// The forwarded ports of one IP version.
+#[derive(Debug)]
+pub(super) struct Forwarder {
+    is_v6: bool,
+    secret: [u8; 32],
+    /// Ports that the router may still forward. The node closes them when it stops or moves.
+    held: Vec<(Way, Lease)>,
+}
+
+impl Forwarder {
+    pub(super) fn new(is_v6: bool, secret: [u8; 32]) -> Self {
+        Self { is_v6, secret, held: Vec::new() }
+    }
+
+    /// Asks for the ports whenever that is due. Returns when nobody wishes for any.
+    pub(super) async fn keep_forwarded(&mut self, mut wishes: watch::Receiver<Wish>, report: &watch::Sender<Report>) {
+        if wishes.wait_for(|wish| !wish.listening.is_empty()).await.is_err() {
+            return;
+        }
+        let (mut asked, mut asked_round, mut due, mut failures) = (None, 0, Instant::now(), 0);
+        loop {
+            let Wish { listening, round } = wishes.borrow_and_update().clone();
+            let host = self.find_host(&listening);
+            let ports = list_ports(&listening, host);
+            let has_moved = asked.as_ref() != Some(&ports);
+            if has_moved {
+                self.tell(report, host, if ports.is_empty() { RouterAnswer::NotAsked } else { RouterAnswer::Awaited });
+                // A router refuses a port that it still forwards to another address.
+                self.close_all_but(&ports).await;
+            }
+            if has_moved || asked_round != round {
+                (asked, asked_round, due, failures) = (Some(ports.clone()), round, Instant::now(), 0);
+            }
+            if let Some(host) = host.filter(|_| !ports.is_empty() && Instant::now() >= due) {
+                let answer = self.ask(host, &ports).await;
+                let leases = answer.list_leases();
+                let is_complete = leases.len() == ports.len();
+                let retry = (!is_complete).then(|| RETRY.after(failures));
+                let renewals = leases.iter().filter_map(|lease| lease.lasts).map(|lasts| lasts / 2);
+                due = Instant::now() + renewals.chain(retry).fold(RENEWED_WITHIN, Duration::min);
+                failures = if is_complete { 0 } else { failures.saturating_add(1) };
+                self.tell(report, Some(host), answer);
+                sleep(SHORTEST_PAUSE).await;
+            }
+            if let Ok(Err(_closed)) = timeout(CHECK_EVERY, wishes.changed()).await {
+                return;
+            }
+        }
+    }
+
+    fn tell(&self, report: &watch::Sender<Report>, host: Option<IpAddr>, answer: RouterAnswer) {
+        report.send_modify(|report| match host {
+            _ if self.is_v6 => report.v6 = answer,
+            Some(IpAddr::V4(home)) => (report.home, report.v4) = (Some(home), answer),
+            _ => (report.home, report.v4) = (None, answer),
+        });
+    }
+
+    /// Returns this machine's address behind the router. The router gets no request for those of containers.
+    fn find_host(&self, listening: &[Multiaddr]) -> Option<IpAddr> {
+        if !self.is_v6 {
+            return find_source(ROUTERS.into()).filter(|own| matches!(own, IpAddr::V4(own) if own.is_private()));
+        }
+        let is_server = listening.iter().any(|own| is_public(own) && !is_v6(own));
+        find_source(FAR_V6.into()).filter(|own| is_public_ip(*own) && !is_server)
+    }
+
+    /// Tries all protocols, until the router forwards ports in one.
+    async fn ask(&mut self, host: IpAddr, ports: &[Port]) -> RouterAnswer {
+        let ways = list_ways(host, find_gateway(host).await);
+        // The search for UPnP takes seconds if nobody answers, so it runs meanwhile.
+        let mut search = pin!(maybe_done(upnp::search(host)));
+        let first = {
+            let mut asking = pin!(self.ask_in_turn(ways, ports));
+            tokio::select! {
+                answer = &mut asking => answer,
+                () = &mut search => asking.await,
+            }
+        };
+        if !first.list_leases().is_empty() {
+            return first;
+        }
+        search.as_mut().await;
+        let found = search.take_output().flatten().map(|router| Way::Upnp(Box::new(router)));
+        match self.ask_in_turn(found.into_iter().collect(), ports).await {
+            RouterAnswer::Silent => first,
+            answer => answer,
+        }
+    }
+
+    async fn ask_in_turn(&mut self, ways: Vec<Way>, ports: &[Port]) -> RouterAnswer {
+        let mut first = RouterAnswer::Silent;
+        for way in ways {
+            let answer = self.ask_over(way, ports).await;
+            if !answer.list_leases().is_empty() {
+                return answer;
+            }
+            if first == RouterAnswer::Silent {
+                first = answer;
+            }
+        }
+        first
+    }
+
+    async fn ask_over(&mut self, way: Way, ports: &[Port]) -> RouterAnswer {
+        let (mut leases, mut refusal) = (Vec::new(), None);
+        for port in ports {
+            // Codes contain the outside port, so it should stay.
+            let before = self.held.iter().find(|(_, lease)| lease.port == *port);
+            let outside = before.map_or(port.inside, |(_, lease)| lease.outside).port();
+            match way.forward(*port, outside, &self.secret).await {
+                Ok(lease) => {
+                    self.held.retain(|(_, old)| old.port != *port);
+                    self.held.push((way.clone(), lease));
+                    leases.push(lease);
+                }
+                Err(Failure::Silent) if leases.is_empty() && refusal.is_none() => return RouterAnswer::Silent,
+                Err(Failure::Silent) => refusal = refusal.or(Some(Refusal::NoAnswer)),
+                Err(Failure::Refused(why)) => refusal = refusal.or(Some(why)),
+            }
+        }
+        RouterAnswer::Given(way.name(), leases, refusal)
+    }
+
+    pub(super) async fn close(&mut self) {
+        self.close_all_but(&[]).await;
+    }
+
+    async fn close_all_but(&mut self, ports: &[Port]) {
+        let old: Vec<_> = self.held.extract_if(.., |(_, lease)| !ports.contains(&lease.port)).collect();
+        let mut closing = Vec::new();
+        for (way, lease) in &old {
+            closing.push(way.close(*lease, &self.secret));
+        }
+        join_all(closing).await;
+    }
+}
+
+/// Lists the ports on which this node listens at an address.
+pub(crate) fn list_ports(listening: &[Multiaddr], host: Option<IpAddr>) -> Vec<Port> {
+    let read = |own: &Multiaddr| match (ip(own).filter(|ip| Some(*ip) == host)?, port(own)?) {
+        (host, Protocol::Tcp(port) | Protocol::Udp(port)) => {
+            Some(Port { inside: SocketAddr::new(host, port), is_tcp: is_tcp(own) })
+        }
+        _ => None,
+    };
+    let mut ports: Vec<_> = listening.iter().filter_map(read).collect();
+    ports.sort_by_key(|port| (!port.is_tcp, port.inside));
+    ports
+}
+
+/// Returns the router through which this machine reaches the internet.
+async fn find_gateway(host: IpAddr) -> Option<IpAddr> {
+    let far: IpAddr = if host.is_ipv4() { FAR_V4.into() } else { FAR_V6.into() };
+    let route = tokio::task::spawn_blocking(move || RouteManager::new()?.find_route(&far)).await;
+    route.ok()?.ok()??.gateway().filter(|gateway| !gateway.is_unspecified())
+}
+
+/// Lists the ways to ask without a search.
+fn list_ways(host: IpAddr, gateway: Option<IpAddr>) -> Vec<Way> {
+    match (host, gateway) {
+        (_, None) => Vec::new(),
+        (IpAddr::V4(_), Some(router)) => vec![Way::Pcp(router), Way::NatPmp(router)],
+        // PCP opens the address from which the request comes, so that must not be link-local. Routers also listen at the address 0
+        // of their network (RFC 4291, 2.6.1), and many at 1.
+        (IpAddr::V6(own), Some(router)) if is_link_local(router) => {
+            let network = own.to_bits() & (u128::MAX << 64);
+            [0, 1].map(|last| Way::Pcp(Ipv6Addr::from_bits(network | last).into())).into()
+        }
+        (IpAddr::V6(_), Some(router)) => vec![Way::Pcp(router)],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_router_hears_of_one_address_alone() {
+        let listening = ["/ip4/172.17.0.1/tcp/1", "/ip4/192.168.1.7/udp/2/quic-v1", "/ip4/192.168.1.7/tcp/1"];
+        let listening = listening.map(|address| address.parse().unwrap());
+        let ports = list_ports(&listening, Some([192, 168, 1, 7].into()));
+        let expected = [("192.168.1.7:1", true), ("192.168.1.7:2", false)];
+        assert_eq!(ports, expected.map(|(inside, is_tcp)| Port { inside: inside.parse().unwrap(), is_tcp }));
+        assert!(list_ports(&listening, None).is_empty());
+    }
+}

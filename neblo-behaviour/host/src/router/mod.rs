@@ -1,0 +1,112 @@
+//! Asks the home router to forward ports, and to let IPv6 in.
+//!
+//! | a node | in |
+//! |---|---|
+//! | asks again in time, and in each new network | `forwarder` |
+//! | speaks UPnP | `upnp` |
+//! | speaks PCP and NAT-PMP | `pcp` |
+//! | reads what the router has answered | `answer` |
+
+mod answer;
+mod forwarder;
+mod pcp;
+mod upnp;
+
+use std::net::Ipv4Addr;
+
+use libp2p::{Multiaddr, identity::Keypair};
+use tokio::sync::{oneshot, watch};
+use tokio::task::AbortHandle;
+
+use self::forwarder::Forwarder;
+pub(crate) use self::forwarder::list_ports;
+use crate::reachability::{Lease, Port, Refusal, RouterAnswer};
+
+/// Lifetime that the node asks for. Ports of a node that has crashed close after it.
+const LEASE_SECONDS: u32 = 3_600;
+
+/// The reason why a port is not forwarded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Failure {
+    /// The router does not speak this protocol.
+    Silent,
+    Refused(Refusal),
+}
+
+/// The node's wishes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Wish {
+    listening: Vec<Multiaddr>,
+    /// Grows when the router may have forgotten the ports.
+    round: u64,
+}
+
+/// The router's answers so far.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Report {
+    /// This machine's address on the home network. Containers have private addresses too.
+    pub(crate) home: Option<Ipv4Addr>,
+    pub(crate) v4: RouterAnswer,
+    pub(crate) v6: RouterAnswer,
+}
+
+/// The task that talks to the router. It ends with this value.
+#[derive(Debug)]
+pub(crate) struct Router {
+    wish: watch::Sender<Wish>,
+    report: watch::Receiver<Report>,
+    closing: Option<oneshot::Sender<oneshot::Sender<()>>>,
+    task: AbortHandle,
+}
+
+impl Router {
+    /// Starts the task. It sends nothing until the node listens in a home network.
+    pub(crate) fn start(identity: &Keypair) -> Self {
+        // After a crash, the node must ask for the same ports in the same name.
+        let secret = blake3::derive_key("neblo 1 router", &identity.to_protobuf_encoding().unwrap_or_default());
+        let (wish, wished) = watch::channel(Wish::default());
+        let (reports, mut report) = watch::channel(Report { v4: RouterAnswer::Awaited, ..Report::default() });
+        report.mark_changed();
+        let (closing, closed) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            let [mut v4, mut v6] = [false, true].map(|is_v6| Forwarder::new(is_v6, secret));
+            let forwarding = async {
+                tokio::join!(v4.keep_forwarded(wished.clone(), &reports), v6.keep_forwarded(wished.clone(), &reports))
+            };
+            let _reply = tokio::select! {
+                reply = closed => reply,
+                _ = forwarding => return,
+            };
+            tokio::join!(v4.close(), v6.close());
+        });
+        Self { wish, report, closing: Some(closing), task: task.abort_handle() }
+    }
+
+    /// Names the addresses on which this node listens.
+    pub(crate) fn set_listening(&self, listening: &[Multiaddr]) {
+        if self.wish.borrow().listening != listening {
+            self.wish.send_modify(|wish| wish.listening = listening.to_vec());
+        }
+    }
+
+    /// Asks for all ports again. The router may have restarted, or be another one with the same address.
+    pub(crate) fn ask_again(&self) {
+        self.wish.send_modify(|wish| wish.round = wish.round.wrapping_add(1));
+    }
+
+    /// Returns the report if it is new.
+    pub(crate) fn take_report(&mut self) -> Option<Report> {
+        self.report.has_changed().unwrap_or(false).then(|| self.report.borrow_and_update().clone())
+    }
+
+    /// Closes all ports, and then drops `reply`.
+    pub(crate) fn close(&mut self, reply: oneshot::Sender<()>) {
+        let _has_ended = self.closing.take().map(|closing| closing.send(reply));
+    }
+}
+
+impl Drop for Router {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}

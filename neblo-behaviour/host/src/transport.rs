@@ -1,0 +1,66 @@
+//! The transports of a node: QUIC, TCP and circuits, to IP addresses and host names.
+
+use std::time::Duration;
+
+use futures::{AsyncRead, AsyncWrite};
+use libp2p::core::transport::{Boxed, timeout::TransportTimeout};
+use libp2p::core::{Transport, muxing::StreamMuxerBox, upgrade::Version};
+use libp2p::{PeerId, noise, quic, relay, tcp, yamux};
+use neblo_behaviour::swarm::QuicWindows;
+
+use crate::Builder;
+use crate::behaviour::{CircuitQueue, HostNames, SharedPort};
+use crate::muxer::MuxerConfig;
+
+/// Most Yamux streams on one connection. Each takes 256 KiB of the connection's 1 GiB, so the windows together can grow by 32 MiB.
+const YAMUX_STREAMS: usize = 3968;
+/// Streams a peer may open on one QUIC connection. Two control, 32 data and 64 circuit streams fit, with those of
+/// identify and ping.
+const QUIC_STREAMS: u32 = 256;
+/// Idle time before a QUIC connection sends a packet, so that home routers do not forget it. Many forget UDP after 30 s.
+const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(25);
+/// Time after which a silent QUIC connection ends. Tuned by hand: a lost packet of those above is repeated several times.
+const QUIC_SILENT: Duration = Duration::from_secs(40);
+/// Time limit for a dial or an incoming handshake, as in libp2p's builder.
+const CONNECTS_WITHIN: Duration = Duration::from_secs(10);
+
+pub(crate) type BoxedTransport = Boxed<(PeerId, StreamMuxerBox)>;
+
+pub(crate) fn build_transport(
+    builder: &Builder,
+    circuits: relay::client::Transport,
+) -> Result<BoxedTransport, noise::Error> {
+    let tcp = tcp::Config::default().nodelay(true);
+    let by_name = join(upgrade(tcp::tokio::Transport::new(tcp.clone()), builder)?, build_quic(builder));
+    let by_name = HostNames::new(by_name, builder.is_local()).boxed();
+    let by_number = join(build_quic(builder), upgrade(SharedPort::new(tcp), builder)?);
+    // TCP and QUIC leave circuits and names to the others.
+    let all = join(by_number, join(upgrade(CircuitQueue::new(circuits), builder)?, by_name));
+    Ok(TransportTimeout::new(all, CONNECTS_WITHIN).boxed())
+}
+
+/// Uses the first transport for all addresses that it supports.
+fn join(first: BoxedTransport, second: BoxedTransport) -> BoxedTransport {
+    first.or_transport(second).map(|connected, _| connected.into_inner()).boxed()
+}
+
+/// Adds Noise and Yamux to a transport of bytes.
+fn upgrade<T>(transport: T, builder: &Builder) -> Result<BoxedTransport, noise::Error>
+where
+    T: Transport<Dial: Send, ListenerUpgrade: Send, Error: Send + Sync> + Send + Unpin + 'static,
+    T::Output: AsyncRead + AsyncWrite + Send + Unpin,
+{
+    let secure = transport.upgrade(Version::V1Lazy).authenticate(noise::Config::new(&builder.identity)?);
+    let mut config = yamux::Config::default();
+    config.set_max_num_streams(YAMUX_STREAMS);
+    Ok(secure.multiplex(MuxerConfig(config)).boxed())
+}
+
+fn build_quic(builder: &Builder) -> BoxedTransport {
+    let (mut config, windows) = (quic::Config::new(&builder.identity), QuicWindows::of(&builder.protocol));
+    config.max_concurrent_stream_limit = QUIC_STREAMS;
+    config.keep_alive_interval = QUIC_KEEP_ALIVE;
+    config.max_idle_timeout = u32::try_from(QUIC_SILENT.as_millis()).unwrap_or(u32::MAX);
+    (config.max_stream_data, config.max_connection_data) = (windows.stream, windows.connection);
+    quic::tokio::Transport::new(config).map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection))).boxed()
+}
