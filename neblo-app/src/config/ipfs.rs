@@ -11,9 +11,14 @@ use crate::{codes::address, problem::Problem};
 /// Name of the table.
 pub(super) const TABLE: &str = "ipfs";
 
-/// A bootstrap peer of the public IPFS network. The others in kubo's list have RSA keys, which this program cannot check.
-const PUBLIC_BOOTSTRAP: &str =
-    "/dnsaddr/va1.bootstrap.libp2p.io/p2p/12D3KooWKnDdG3iXw9eTFijk3EWSunZcFi54Zka4wmtqtt6rPxc8";
+/// The bootstrap peers of the public IPFS network. The last one serves networks that break the lookup of TXT records.
+const PUBLIC_BOOTSTRAP: [&str; 5] = [
+    "/dnsaddr/bootstrap.libp2p.io/p2p/QmNnooDu7bfjPFoTZYxMNLWUQJyrVwtbZg5gBMjTezGAJN",
+    "/dnsaddr/bootstrap.libp2p.io/p2p/QmQCU2EcMqAqQPR2i9bChDtGNJchTbq5TbXJJ16u19uLTa",
+    "/dnsaddr/bootstrap.libp2p.io/p2p/QmbLHAnMoJPWSCR5Zhtx6BHJX9KiKNN6tpvbUcqanj75Nb",
+    "/dnsaddr/bootstrap.libp2p.io/p2p/QmcZf59bWwK5XFi76CZX8cbJ4BhTzzA3gU1ZjYZcYW3dwt",
+    "/ip4/104.131.131.82/tcp/4001/p2p/QmaCpDMGvV2BGHeYERUEnRQAwe3N8SzbUtfsmvsqQLuvuJ",
+];
 
 /// Settings for meeting through IPFS.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -28,7 +33,7 @@ pub(crate) struct Ipfs {
 
 impl Default for Ipfs {
     fn default() -> Self {
-        Self { meet: None, bootstrap: PUBLIC_BOOTSTRAP.parse().into_iter().collect() }
+        Self { meet: None, bootstrap: PUBLIC_BOOTSTRAP.iter().filter_map(|address| address.parse().ok()).collect() }
     }
 }
 
@@ -74,7 +79,7 @@ mod tests {
     fn meeting_is_off_until_the_file_turns_it_on() {
         let path = Path::new("neblo.toml");
         let usual = Ipfs::parse("lan = true", path).unwrap();
-        assert!(!usual.is_on() && usual.bootstrap.len() == 1);
+        assert!(!usual.is_on() && usual.bootstrap.len() == PUBLIC_BOOTSTRAP.len());
         let text = "lan = true\n[ipfs]\nmeet = true\nbootstrap = []\n";
         let ipfs = Ipfs::parse(text, path).unwrap();
         assert!(ipfs.is_on() && ipfs.bootstrap.is_empty());

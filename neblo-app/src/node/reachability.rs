@@ -75,7 +75,12 @@ pub(super) fn describe_router(facts: &Reachability) -> Option<String> {
         RouterAnswer::Silent => Some("does not answer UPnP, NAT-PMP or PCP".to_owned()),
         answer => describe_answer(answer, ""),
     };
-    let v6 = describe_answer(&facts.router_v6, " over IPv6");
+    let v6 = match &facts.router_v6 {
+        RouterAnswer::Silent if facts.router_v4 != RouterAnswer::Silent => {
+            Some("does not answer PCP over IPv6".to_owned())
+        }
+        answer => describe_answer(answer, " over IPv6"),
+    };
     let both: Vec<_> = v4.into_iter().chain(v6).collect();
     (!both.is_empty()).then(|| both.join("; "))
 }
@@ -83,6 +88,9 @@ pub(super) fn describe_router(facts: &Reachability) -> Option<String> {
 fn describe_answer(answer: &RouterAnswer, version: &str) -> Option<String> {
     let (protocol, leases, refusal) = match answer {
         RouterAnswer::Private(protocol) => return Some(format!("has no public address itself ({protocol})")),
+        RouterAnswer::NoAddress(protocol) => {
+            return Some(format!("has no public address itself{version}, or is offline ({protocol})"));
+        }
         RouterAnswer::Given(protocol, leases, refusal) => (protocol, leases, refusal),
         _ => return None,
     };
@@ -127,6 +135,7 @@ pub(super) fn describe_ipfs(facts: &Reachability) -> Option<String> {
             "none of its hosts answers; check the network, and `bootstrap` under [ipfs]".to_owned()
         }
         IpfsState::NoPlace => "no public relay has given you a place yet".to_owned(),
+        IpfsState::Announcing => "its hosts answer, but do not have your address yet".to_owned(),
         IpfsState::Findable => "friends find you there".to_owned(),
         _ => "looking for its hosts".to_owned(),
     };

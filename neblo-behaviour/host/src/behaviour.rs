@@ -27,6 +27,7 @@ mod relay_limits;
 mod relay_server;
 mod shared_port;
 
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use libp2p::{
@@ -65,6 +66,12 @@ const REPEATED_AFTER: Duration = Duration::from_secs(3600);
 /// How often a node pings if it meets through IPFS. Public relays do not answer the protocol's probes, and many homes get a new address
 /// each night. Two pings without an answer close a connection, after 100 s at most.
 const PING_RELAYS_EVERY: Duration = Duration::from_secs(30);
+/// Time limit of a walk through the DHT. Each step with dead hosts takes 10 s, and other clients need up to 3 minutes.
+const WALK_WITHIN: Duration = Duration::from_secs(180);
+/// Hosts that a walk asks at once, as in kubo. With libp2p's 3, a few dead hosts stop it.
+const WALK_PARALLELISM: NonZeroUsize = NonZeroUsize::new(10).unwrap();
+/// Most bytes of a reply in the DHT. kubo names 20 hosts with up to 8 KiB each, and the notes.
+const MAX_DHT_REPLY: usize = 256 * 1024;
 /// An idle connection closes after this time.
 const IDLE: Duration = Duration::from_secs(15);
 /// Connections to one peer. Both sides may dial at once, over TCP, over QUIC and through relays.
@@ -156,8 +163,9 @@ pub(crate) fn build_parts(builder: &Builder) -> Result<Parts, Error> {
     Ok(Parts { transport: build_transport(builder, circuits).map_err(|error| failed(&error))?, behaviour, config })
 }
 
-fn build_dht(peer: PeerId) -> Dht {
+pub(crate) fn build_dht(peer: PeerId) -> Dht {
     let mut config = kad::Config::new(kad::PROTOCOL_NAME);
+    config.set_query_timeout(WALK_WITHIN).set_parallelism(WALK_PARALLELISM).set_max_packet_size(MAX_DHT_REPLY);
     // The node's own searches keep its table fresh.
     config.set_periodic_bootstrap_interval(None);
     let mut dht = Dht::with_config(peer, MemoryStore::new(peer), config);

@@ -109,6 +109,8 @@ pub enum RouterAnswer {
     Silent,
     /// Its own address is private. It is behind another router, or its provider shares one address among many.
     Private(&'static str),
+    /// It names no address. That one is private, or the router is offline.
+    NoAddress(&'static str),
     /// It forwards ports, or refuses to. It may grant one port and refuse the other.
     Given(&'static str, Vec<Lease>, Option<Refusal>),
 }
@@ -168,6 +170,8 @@ pub enum IpfsState {
     NoPlace,
     /// So many public relays keep a place for this node.
     Relayed(usize),
+    /// This node needs no public relay, but no search has found its note yet.
+    Announcing,
     /// This node needs no public relay, and friends find it in the DHT.
     Findable,
 }

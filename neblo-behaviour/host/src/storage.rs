@@ -12,7 +12,7 @@ use crate::address::find_peer;
 const MAX_KNOWN: usize = 32;
 const MAX_ADDRESSES: usize = 4;
 /// Most remembered hosts of IPFS. Many of them stay for months.
-const MAX_IPFS_HOSTS: usize = 16;
+const MAX_IPFS_HOSTS: usize = 32;
 
 /// Keeps the state of a host in one network across restarts.
 pub trait Storage: std::fmt::Debug + Send + Sync + 'static {
@@ -69,6 +69,9 @@ impl SavedState {
     }
 
     pub(crate) fn add_ipfs_hosts(&mut self, hosts: &[Multiaddr]) {
+        if hosts.iter().all(|host| self.ipfs_hosts.contains(host)) {
+            return;
+        }
         self.ipfs_hosts.retain(|known| !hosts.contains(known));
         self.ipfs_hosts.extend_from_slice(hosts);
         self.ipfs_hosts.drain(..self.ipfs_hosts.len().saturating_sub(MAX_IPFS_HOSTS));

@@ -161,13 +161,17 @@ impl Keys<PeerId> for SwarmKeys {
     }
 
     fn verify(&self, peer: &PeerId, identity: &[u8], message: &[u8], signature: &[u8]) -> bool {
-        PublicKey::try_decode_protobuf(identity)
-            .is_ok_and(|key| key.to_peer_id() == *peer && key.verify(message, signature))
+        decode_member_key(identity).is_some_and(|key| key.to_peer_id() == *peer && key.verify(message, signature))
     }
 
     fn verify_key(&self, identity: &[u8], message: &[u8], signature: &[u8]) -> bool {
-        PublicKey::try_decode_protobuf(identity).is_ok_and(|key| key.verify(message, signature))
+        decode_member_key(identity).is_some_and(|key| key.verify(message, signature))
     }
+}
+
+/// Decodes the key of a member. Only some programs can check RSA keys, and all must agree on who is a member.
+fn decode_member_key(identity: &[u8]) -> Option<PublicKey> {
+    PublicKey::try_decode_protobuf(identity).ok().filter(|key| key.key_type() != libp2p_identity::KeyType::RSA)
 }
 
 #[cfg(test)]

@@ -76,7 +76,8 @@ impl AddressManager {
             (0, None) => IpfsState::Searching,
             (0, Some(false)) => IpfsState::Unanswered,
             (0, Some(true)) if self.needs_public_relays() => IpfsState::NoPlace,
-            (0, Some(true)) => IpfsState::Findable,
+            (0, Some(true)) if meeting.is_findable() => IpfsState::Findable,
+            (0, Some(true)) => IpfsState::Announcing,
         })
     }
 

@@ -3,6 +3,8 @@
 //! Each member leaves a note under a key that only members can derive. The note holds its addresses, mostly places at public relays. The
 //! key changes each day, so the hosts that keep the notes cannot follow a circle by its key.
 
+mod note;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -11,38 +13,29 @@ use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::protocol::backoff::Backoff;
-use neblo_behaviour::swarm::address::has_public_host;
+use neblo_behaviour::swarm::address::{has_public_host, is_public, is_tcp};
 
-use super::reservations::Reservations;
+use self::note::Note;
+use super::{is_supported, reservations::Reservations};
 use crate::behaviour::Dht;
 use crate::swarm::AnySwarm;
 
 const DAY: u64 = 86_400;
 /// Seconds by which the clocks of friends may differ.
 const CLOCKS_WITHIN: u64 = 3_600;
-/// Pauses between searches. A friend who comes later finds this node, so they may become rare.
-const SEARCH: Backoff = Backoff { first: Duration::from_secs(3), longest: Duration::from_secs(1_800) };
+/// Pauses between searches. A friend who comes later finds this node, so they could become rare. But kubo forgets the addresses in a note
+/// 15 minutes after its writer was last connected, and a search connects to the hosts that keep the note.
+const SEARCH: Backoff = Backoff { first: Duration::from_secs(3), longest: Duration::from_secs(600) };
 /// Longest pause while this node needs a relay. It gets to know relays by searching.
 const SEARCH_FOR_RELAYS: Duration = Duration::from_secs(120);
-/// Time for which the addresses must stay before the node writes its note. Its second relay follows the first after a second.
-const SETTLED_AFTER: Duration = Duration::from_secs(2);
-/// Interval at which the node writes its note again. The hosts that keep it come and go.
-const NOTE_EVERY: Duration = Duration::from_secs(3_600);
-/// The same after no host has taken it.
-const NOTE_AGAIN_AFTER: Duration = Duration::from_secs(30);
+/// Time for a note to arrive before a search looks for it.
+const ARRIVES_WITHIN: Duration = Duration::from_secs(1);
+/// Most hosts that the node remembers of one search.
+const MAX_REMEMBERED: usize = 20;
 /// Most writers of notes that one search dials. Hosts near the key can add false ones.
 const MAX_DIALLED: usize = 32;
 /// Most addresses of a friend to pass on.
 const MAX_ADDRESSES: usize = 4;
-
-/// This node's note in the DHT.
-#[derive(Debug)]
-struct Note {
-    day: u64,
-    addresses: BTreeSet<Multiaddr>,
-    due: Instant,
-    writing: Option<QueryId>,
-}
 
 /// The state of meeting through IPFS.
 #[derive(Debug)]
@@ -53,7 +46,13 @@ pub(crate) struct Meeting {
     /// Places at public relays.
     pub(super) places: Reservations,
     note: Note,
+    /// When a search checks that the note has arrived.
+    check_due: Option<Instant>,
     searching: Vec<QueryId>,
+    /// Whether the running search has found this node's note. `None` if the note was not sent when it began.
+    has_found_note: Option<bool>,
+    /// Hosts that have answered the last search, until somebody takes them.
+    answered: Vec<Multiaddr>,
     /// When the last search ended, and how many have followed each other.
     searched: Option<(Instant, u32)>,
     /// Whether any host has answered the last search. `None` before it has ended.
@@ -72,12 +71,14 @@ fn read_clock() -> u64 {
 impl Meeting {
     /// Prepares to meet the members of a network. Its full name contains its secret.
     pub(crate) fn new(full_network: &str, entries: Vec<Multiaddr>) -> Self {
-        let now = Instant::now();
         Self {
             secret: blake3::derive_key("neblo 1 meeting", full_network.as_bytes()),
             entries,
-            places: Reservations::default(),
-            note: Note { day: 0, addresses: BTreeSet::new(), due: now, writing: None },
+            places: Reservations::among_strangers(),
+            note: Note::new(Instant::now()),
+            check_due: None,
+            has_found_note: None,
+            answered: Vec::new(),
             searching: Vec::new(),
             searched: None,
             is_answered: None,
@@ -113,13 +114,14 @@ impl Meeting {
         let Some(dht) = swarm.behaviour_mut().dht.as_mut().map(|dht| &mut dht.inner) else { return };
         let longest = if needs_relay { SEARCH_FOR_RELAYS } else { SEARCH.longest };
         let is_due = self.searched.is_none_or(|(at, before)| now >= at + SEARCH.after(before).min(longest));
-        if is_due && self.searching.is_empty() {
-            self.search(dht, unix);
+        if (is_due || self.check_due.is_some_and(|due| now >= due)) && self.searching.is_empty() {
+            self.search(dht, unix, now);
         }
-        self.write_note(dht, addresses, unix / DAY, now);
+        let key = self.derive_key(unix / DAY);
+        self.note.maintain(dht, key, addresses, now);
     }
 
-    fn search(&mut self, dht: &mut Dht, unix: u64) {
+    fn search(&mut self, dht: &mut Dht, unix: u64, now: Instant) {
         // The table may have lost them while this machine was offline.
         for entry in &self.entries {
             if let Some(Protocol::P2p(peer)) = entry.iter().last() {
@@ -127,21 +129,9 @@ impl Meeting {
             }
         }
         self.dialled.clear();
+        self.check_due = self.check_due.filter(|due| now < *due);
+        self.has_found_note = (self.note.is_sent() && self.check_due.is_none()).then_some(false);
         self.searching = self.list_keys(unix).into_iter().map(|key| dht.get_providers(key)).collect();
-    }
-
-    fn write_note(&mut self, dht: &mut Dht, addresses: BTreeSet<Multiaddr>, day: u64, now: Instant) {
-        let note = &mut self.note;
-        if note.addresses != addresses || note.day != day {
-            (note.addresses, note.day, note.due) = (addresses, day, now + SETTLED_AFTER);
-        }
-        if now < note.due || note.writing.is_some() || note.addresses.is_empty() {
-            return;
-        }
-        let key = self.derive_key(day);
-        (self.note.writing, self.note.due) = (dht.start_providing(key.clone()).ok(), now + NOTE_EVERY);
-        // The query goes on. Without this, libp2p would repeat the keys of all former days.
-        dht.stop_providing(&key);
     }
 
     pub(super) fn on_dht_event(&mut self, swarm: &mut dyn AnySwarm, event: &kad::Event, now: Instant) {
@@ -152,29 +142,52 @@ impl Meeting {
         if !step.last {
             return;
         }
-        let is_answered = stats.num_successes() > 0;
-        if self.note.writing.take_if(|writing| writing == id).is_some() {
-            if !is_answered {
-                self.note.due = self.note.due.min(now + NOTE_AGAIN_AFTER);
-            } else if !self.had_company {
-                // Of two friends that start together, the later one finds the other now.
-                self.search_soon();
-            }
-        } else if self.searching.contains(id) {
+        let Some(dht) = swarm.behaviour_mut().dht.as_mut().map(|dht| &mut dht.inner) else { return };
+        if self.searching.contains(id) {
             self.searching.retain(|searching| searching != id);
-            self.is_answered = Some(is_answered);
+            self.is_answered = Some(stats.num_successes() > 0);
             if self.searching.is_empty() {
-                self.searched = Some((now, self.searched.map_or(0, |(_, before)| before.saturating_add(1))));
+                self.end_search(dht, now);
             }
+            return;
         }
+        let was_sent = self.note.is_sent();
+        for host in self.note.on_query_end(dht, *id, result, now) {
+            let _is_connected = swarm.dial(DialOpts::peer_id(host).build());
+        }
+        if self.note.is_sent() && !was_sent {
+            // Of two friends that start together, the later one also finds the other in that search.
+            (self.check_due, self.has_found_note) = (Some(now + ARRIVES_WITHIN), None);
+        }
+    }
+
+    fn end_search(&mut self, dht: &mut Dht, now: Instant) {
+        self.searched = Some((now, self.searched.map_or(0, |(_, before)| before.saturating_add(1))));
+        if let Some(is_found) = self.has_found_note.take() {
+            self.note.record_search(is_found, now);
+        }
+        self.answered = list_connected_hosts(dht);
+    }
+
+    /// Whether a search has found this node's note.
+    pub(super) fn is_findable(&self) -> bool {
+        self.note.is_confirmed
+    }
+
+    /// Returns hosts that have answered since the last call.
+    pub(super) fn take_answered(&mut self) -> Vec<Multiaddr> {
+        std::mem::take(&mut self.answered)
     }
 
     /// Dials the writer of a note. The DHT knows its addresses only while the search runs.
     fn dial(&mut self, swarm: &mut dyn AnySwarm, writer: PeerId) {
-        let is_new = writer != *swarm.local_peer_id() && !swarm.is_connected(&writer);
-        if is_new && self.dialled.len() < MAX_DIALLED && self.dialled.insert(writer) {
+        if writer == *swarm.local_peer_id() {
+            self.has_found_note = self.has_found_note.map(|_| true);
+        } else if !swarm.is_connected(&writer) && self.dialled.len() < MAX_DIALLED && !self.dialled.contains(&writer) {
             // Another dial may be trying old addresses.
-            let _no_address = swarm.dial(DialOpts::peer_id(writer).condition(PeerCondition::Disconnected).build());
+            let dial = swarm.dial(DialOpts::peer_id(writer).condition(PeerCondition::Disconnected).build());
+            // A host may name a writer without its addresses, and the next one with them.
+            self.dialled.extend(dial.is_ok().then_some(writer));
         }
     }
 
@@ -196,6 +209,20 @@ impl Meeting {
     }
 }
 
+/// Lists some hosts of the routing table that are connected now, each with one address.
+fn list_connected_hosts(dht: &mut Dht) -> Vec<Multiaddr> {
+    let mut hosts = Vec::new();
+    for bucket in dht.kbuckets() {
+        for entry in bucket.iter().filter(|entry| entry.status == kad::NodeStatus::Connected) {
+            let usable = entry.node.value.iter().filter(|address| is_public(address) && is_supported(address));
+            let best = usable.min_by_key(|address| !is_tcp(address));
+            hosts.extend(best.and_then(|address| address.clone().with_p2p(*entry.node.key.preimage()).ok()));
+        }
+    }
+    hosts.truncate(MAX_REMEMBERED);
+    hosts
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -209,6 +236,21 @@ mod tests {
         for around_midnight in [8 * DAY - 60, 8 * DAY + 60] {
             assert_eq!(one.list_keys(around_midnight), [one.derive_key(7), one.derive_key(8)]);
         }
+    }
+
+    #[tokio::test]
+    async fn a_writer_is_dialled_once_a_host_names_its_addresses() {
+        let config = neblo_behaviour::Config::default().with_join_cost(0);
+        let builder = crate::Host::builder(libp2p::identity::Keypair::generate_ed25519(), config).with_ipfs([]);
+        let crate::behaviour::Parts { transport, behaviour, config } = crate::behaviour::build_parts(&builder).unwrap();
+        let mut swarm = libp2p::Swarm::new(transport, behaviour, builder.identity.public().to_peer_id(), config);
+        let (mut meeting, writer) = (Meeting::new("a/secret", Vec::new()), PeerId::random());
+        meeting.dial(&mut swarm, writer);
+        assert!(meeting.dialled.is_empty());
+        // No transport supports it, so nothing leaves this machine.
+        swarm.behaviour_mut().dht.as_mut().unwrap().inner.add_address(&writer, "/memory/1".parse().unwrap());
+        meeting.dial(&mut swarm, writer);
+        assert!(meeting.dialled.contains(&writer));
     }
 
     #[test]

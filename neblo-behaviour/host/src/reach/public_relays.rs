@@ -41,6 +41,11 @@ impl AddressManager {
         self.meeting.iter().flat_map(|meeting| meeting.places.list_places()).collect()
     }
 
+    /// Returns hosts of IPFS that have answered since the last call.
+    pub(crate) fn take_ipfs_hosts(&mut self) -> Vec<Multiaddr> {
+        self.meeting.iter_mut().flat_map(|meeting| meeting.take_answered()).collect()
+    }
+
     /// Lists the addresses of the friends that the DHT has led to.
     pub(crate) fn list_found(&self) -> Vec<Multiaddr> {
         self.meeting.iter().flat_map(|meeting| meeting.list_found()).collect()

@@ -25,6 +25,9 @@ const LONGEST: usize = 21;
 /// Relays to remember after their connections have closed.
 const MAX_FORMER: usize = 16;
 
+/// Time after which a public relay counts as steady. A busy one closes the connections of its guests within minutes.
+const STEADY_AFTER: Duration = Duration::from_secs(1_800);
+
 /// The relays that a node needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Need {
@@ -81,6 +84,8 @@ pub(super) struct Reservations {
     offers: BTreeMap<PeerId, Vec<Multiaddr>>,
     /// Peers that relayed and are no longer connected, the latest last.
     former: VecDeque<(PeerId, Vec<Multiaddr>)>,
+    /// Public relays whose last place has lasted for long. `None` among members, where all relays are alike in that.
+    steady: Option<BTreeMap<PeerId, Vec<Multiaddr>>>,
     backoffs: BTreeMap<PeerId, Backoff>,
     /// Relays whose last answer was that they are full.
     full: BTreeSet<PeerId>,
@@ -92,6 +97,11 @@ pub(super) struct Reservations {
 }
 
 impl Reservations {
+    /// Creates reservations at public relays. It returns to steady ones, because each change makes the addresses in codes stale.
+    pub(super) fn among_strangers() -> Self {
+        Self { steady: Some(BTreeMap::new()), ..Self::default() }
+    }
+
     /// Records that a connected peer relays, and where others dial it.
     pub(super) fn add_offer(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) {
         self.former.retain(|(former, _)| *former != peer);
@@ -172,7 +182,14 @@ impl Reservations {
     /// Gives up a reservation, and leaves its relay alone for a while.
     fn lose(&mut self, listener: ListenerId, now: Instant) {
         let Some(at) = self.all.iter().position(|reservation| reservation.listener == listener) else { return };
-        let Reservation { relay, since, granted, .. } = self.all.remove(at);
+        let Reservation { relay, since, granted, address, .. } = self.all.remove(at);
+        if let Some(steady) = &mut self.steady {
+            steady.remove(&relay);
+            if granted && now >= since + STEADY_AFTER && steady.len() < MAX_FORMER {
+                steady.insert(relay, vec![address]);
+                return;
+            }
+        }
         let wait = match self.backoffs.get(&relay) {
             Some(backoff) => (backoff.wait * 2).min(LONGEST_BACKOFF),
             // This machine may have slept, or be in another network now.
@@ -247,13 +264,14 @@ impl Reservations {
         useless
     }
 
-    /// Chooses a relay and its address: a connected one if possible, then a former one, and last of all one that has failed.
+    /// Chooses a relay and its address: a steady or a connected one if possible, then a former one, and last of all one that has failed.
     fn choose(&self, over: Over, now: Instant) -> Option<(PeerId, Multiaddr)> {
         let former = |has_failed: bool| {
             let all = self.former.iter().map(|(peer, addresses)| (peer, addresses));
             all.filter(move |(peer, _)| self.backoffs.contains_key(peer) == has_failed)
         };
-        self.choose_among(self.offers.iter(), over, now)
+        self.choose_among(self.steady.iter().flatten(), over, now)
+            .or_else(|| self.choose_among(self.offers.iter(), over, now))
             .or_else(|| self.choose_among(former(false), over, now))
             .or_else(|| self.choose_among(former(true), over, now))
     }
@@ -410,6 +428,23 @@ mod tests {
             assert!(reservations.choose(Over::Any, lost + wait).is_some_and(|(chosen, _)| chosen == relay));
             reservations.remove_offer(&relay);
         }
+    }
+
+    #[test]
+    fn a_public_relay_that_has_kept_a_place_for_long_is_asked_first() {
+        let (mut reservations, start) = (Reservations::among_strangers(), Instant::now());
+        let other = add_offer(&mut reservations, &[V4]);
+        let choose = |reservations: &Reservations, at| reservations.choose(Over::Any, at).map(|(relay, _)| relay);
+        let listener = add(&mut reservations, false, start);
+        let (steady, lost) = (reservations.all[0].relay, start + STEADY_AFTER);
+        reservations.grant(listener);
+        reservations.lose(listener, lost);
+        assert_eq!(choose(&reservations, lost), Some(steady));
+        // This time it does not answer.
+        let listener = add(&mut reservations, false, lost);
+        reservations.all[0].relay = steady;
+        reservations.lose(listener, lost);
+        assert_eq!(choose(&reservations, lost + LONGEST_BACKOFF), Some(other));
     }
 
     #[test]

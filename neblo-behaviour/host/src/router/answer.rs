@@ -6,7 +6,7 @@ use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::swarm::address::is_public_ip;
 
 use super::Report;
-use crate::reachability::{Lease, RouterAnswer};
+use crate::reachability::{Lease, Refusal, RouterAnswer};
 
 impl RouterAnswer {
     pub(super) fn list_leases(&self) -> &[Lease] {
@@ -16,12 +16,23 @@ impl RouterAnswer {
         }
     }
 
+    /// Says how much an answer tells. A router without a public address may say only "no resources" in one of its protocols.
+    pub(super) fn rank(&self) -> u8 {
+        match self {
+            Self::Given(_, leases, _) if !leases.is_empty() => 3,
+            Self::Given(_, _, Some(Refusal::NoAddress)) => 2,
+            Self::Given(..) => 1,
+            _ => 0,
+        }
+    }
+
     /// Returns the answer as a program should see it. Ports at a private address help nobody.
     pub(crate) fn describe(&self) -> Self {
         match self {
             Self::Given(protocol, leases, _) if leases.iter().any(|lease| !is_public_ip(lease.outside.ip())) => {
                 Self::Private(protocol)
             }
+            Self::Given(protocol, leases, Some(Refusal::NoAddress)) if leases.is_empty() => Self::NoAddress(protocol),
             answer => answer.clone(),
         }
     }
@@ -40,7 +51,7 @@ impl Report {
 
     /// Whether the router has no public IPv4 address itself.
     pub(crate) fn lacks_public_address(&self) -> bool {
-        matches!(self.v4.describe(), RouterAnswer::Private(_))
+        matches!(self.v4.describe(), RouterAnswer::Private(_) | RouterAnswer::NoAddress(_))
     }
 
     /// A router without a public address.

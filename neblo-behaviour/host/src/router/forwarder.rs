@@ -1,6 +1,6 @@
 //! Keeps the ports of one IP version forwarded. Leases end, routers restart, and laptops move.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -12,11 +12,12 @@ use route_manager::RouteManager;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Failure, Lease, Port, Refusal, Report, RouterAnswer, Wish, pcp, upnp};
+use super::{Failure, Lease, Port, Refusal, Report, RouterAnswer, Wish, nat_pmp, pcp, upnp};
 use crate::name_lookup::find_source;
 
 /// The address at which UPnP clients search for routers.
 const ROUTERS: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);
+const SSDP_PORT: u16 = 1900;
 /// Addresses for documentation. They select the route to the internet, and nothing is sent to them.
 const FAR_V4: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 const FAR_V6: Ipv6Addr = Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1);
@@ -32,9 +33,9 @@ const RENEWED_WITHIN: Duration = Duration::from_secs(1_800);
 /// A protocol, and the router that may speak it.
 #[derive(Clone, Debug)]
 enum Way {
-    Pcp(IpAddr),
+    Pcp(SocketAddr),
     NatPmp(IpAddr),
-    Upnp(Box<upnp::Gateway>),
+    Upnp(Box<upnp::Service>),
 }
 
 impl Way {
@@ -50,7 +51,7 @@ impl Way {
     async fn forward(&self, port: Port, outside: u16, secret: &[u8; 32]) -> Result<Lease, Failure> {
         match self {
             Self::Pcp(router) => pcp::forward(*router, port, outside, secret).await,
-            Self::NatPmp(router) => pcp::forward_by_nat_pmp(*router, port, outside).await,
+            Self::NatPmp(router) => nat_pmp::forward(*router, port, outside).await,
             Self::Upnp(router) => upnp::forward(router, port, outside, secret).await,
         }
     }
@@ -58,7 +59,7 @@ impl Way {
     async fn close(&self, lease: Lease, secret: &[u8; 32]) {
         match self {
             Self::Pcp(router) => pcp::close(*router, lease.port, secret).await,
-            Self::NatPmp(router) => pcp::close_by_nat_pmp(*router, lease.port).await,
+            Self::NatPmp(router) => nat_pmp::close(*router, lease.port).await,
             Self::Upnp(router) => upnp::close(router, lease).await,
         }
     }
@@ -135,7 +136,7 @@ impl Forwarder {
     async fn ask(&mut self, host: IpAddr, ports: &[Port]) -> RouterAnswer {
         let ways = list_ways(host, find_gateway(host).await);
         // The search for UPnP takes seconds if nobody answers, so it runs meanwhile.
-        let mut search = pin!(maybe_done(upnp::search(host)));
+        let mut search = pin!(maybe_done(upnp::search(host, (ROUTERS, SSDP_PORT).into())));
         let first = {
             let mut asking = pin!(self.ask_in_turn(ways, ports));
             tokio::select! {
@@ -148,10 +149,8 @@ impl Forwarder {
         }
         search.as_mut().await;
         let found = search.take_output().flatten().map(|router| Way::Upnp(Box::new(router)));
-        match self.ask_in_turn(found.into_iter().collect(), ports).await {
-            RouterAnswer::Silent => first,
-            answer => answer,
-        }
+        let second = self.ask_in_turn(found.into_iter().collect(), ports).await;
+        if second.rank() >= first.rank() { second } else { first }
     }
 
     async fn ask_in_turn(&mut self, ways: Vec<Way>, ports: &[Port]) -> RouterAnswer {
@@ -161,7 +160,7 @@ impl Forwarder {
             if !answer.list_leases().is_empty() {
                 return answer;
             }
-            if first == RouterAnswer::Silent {
+            if answer.rank() > first.rank() {
                 first = answer;
             }
         }
@@ -216,22 +215,28 @@ pub(crate) fn list_ports(listening: &[Multiaddr], host: Option<IpAddr>) -> Vec<P
 }
 
 /// Returns the router through which this machine reaches the internet.
-async fn find_gateway(host: IpAddr) -> Option<IpAddr> {
+async fn find_gateway(host: IpAddr) -> Option<SocketAddr> {
     let far: IpAddr = if host.is_ipv4() { FAR_V4.into() } else { FAR_V6.into() };
     let route = tokio::task::spawn_blocking(move || RouteManager::new()?.find_route(&far)).await;
-    route.ok()?.ok()??.gateway().filter(|gateway| !gateway.is_unspecified())
+    let route = route.ok()?.ok()??;
+    Some(match route.gateway().filter(|gateway| !gateway.is_unspecified())? {
+        IpAddr::V6(gateway) if gateway.is_unicast_link_local() => {
+            SocketAddrV6::new(gateway, pcp::ROUTER_PORT, 0, route.if_index().unwrap_or_default()).into()
+        }
+        gateway => (gateway, pcp::ROUTER_PORT).into(),
+    })
 }
 
 /// Lists the ways to ask without a search.
-fn list_ways(host: IpAddr, gateway: Option<IpAddr>) -> Vec<Way> {
+fn list_ways(host: IpAddr, gateway: Option<SocketAddr>) -> Vec<Way> {
     match (host, gateway) {
         (_, None) => Vec::new(),
-        (IpAddr::V4(_), Some(router)) => vec![Way::Pcp(router), Way::NatPmp(router)],
-        // PCP opens the address from which the request comes, so that must not be link-local. Routers also listen at the address 0
-        // of their network (RFC 4291, 2.6.1), and many at 1.
-        (IpAddr::V6(own), Some(router)) if is_link_local(router) => {
+        (IpAddr::V4(_), Some(router)) => vec![Way::Pcp(router), Way::NatPmp(router.ip())],
+        // Some routers listen only at a global address. They have the address 0 of their network (RFC 4291, 2.6.1), and many have 1.
+        (IpAddr::V6(own), Some(router)) if is_link_local(router.ip()) => {
             let network = own.to_bits() & (u128::MAX << 64);
-            [0, 1].map(|last| Way::Pcp(Ipv6Addr::from_bits(network | last).into())).into()
+            let guess = |last| (Ipv6Addr::from_bits(network | last), pcp::ROUTER_PORT).into();
+            [router, guess(0), guess(1)].map(Way::Pcp).into()
         }
         (IpAddr::V6(_), Some(router)) => vec![Way::Pcp(router)],
     }

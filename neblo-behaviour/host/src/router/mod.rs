@@ -4,11 +4,12 @@
 //! |---|---|
 //! | asks again in time, and in each new network | `forwarder` |
 //! | speaks UPnP | `upnp` |
-//! | speaks PCP and NAT-PMP | `pcp` |
+//! | speaks PCP and NAT-PMP | `pcp`, `nat_pmp` |
 //! | reads what the router has answered | `answer` |
 
 mod answer;
 mod forwarder;
+mod nat_pmp;
 mod pcp;
 mod upnp;
 
