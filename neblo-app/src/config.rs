@@ -2,6 +2,7 @@
 
 mod file;
 mod ipfs;
+mod released;
 pub(crate) mod settings;
 
 use std::path::{Path, PathBuf};
@@ -17,7 +18,8 @@ use crate::{
     units::Cap,
 };
 
-pub(crate) use self::ipfs::Ipfs;
+use self::ipfs::Ipfs;
+pub use self::released::{Config, Limits, Paths};
 pub use crate::codes::address::{bootstrap_peer, check_listen};
 pub use crate::network::{NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network};
 pub use neblo_host::address::default_listen;
@@ -27,37 +29,30 @@ pub const CONFIG_FILE: &str = "neblo.toml";
 
 /// Fewest connections that keep ring and paths.
 pub const MIN_CONNECTIONS: u32 = 16;
+/// Least memory for others. The idle connections of a full node take half of it.
+const MIN_MEMORY: u64 = 64 << 20;
 
-/// Settings of a node.
+/// All settings of a node. Those that [`Config`] has too are documented there.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
-    /// Name of the network. Nodes of different networks never connect.
-    pub network: String,
-    /// The secret of a closed network. Only people with an invitation have it.
-    pub secret: Option<NetworkSecret>,
-    /// Addresses to listen on. Port 0 takes a free port and keeps it across restarts.
+pub(crate) struct Settings {
+    pub(crate) network: String,
+    pub(crate) secret: Option<NetworkSecret>,
     #[serde(deserialize_with = "address::deserialize_all")]
-    pub listen: Vec<Multiaddr>,
-    /// Members of the network to join through, each ending in `/p2p/<peer id>`.
+    pub(crate) listen: Vec<Multiaddr>,
     #[serde(deserialize_with = "address::deserialize_all")]
-    pub bootstrap: Vec<Multiaddr>,
-    /// Addresses at which others reach this node from outside, such as a forwarded port.
+    pub(crate) bootstrap: Vec<Multiaddr>,
     #[serde(deserialize_with = "address::deserialize_all")]
-    pub announce: Vec<Multiaddr>,
-    /// Whether to find nodes on the home network by mDNS. It shows this node's peer id to everyone there.
-    pub lan: bool,
-    /// Number of members at which a subgroup is full, 2 to 150.
-    pub subgroup_size: usize,
-    /// Difficulty of the weekly proof of work in bits, 0 to 30. The whole network must use the same value.
-    pub join_cost: u8,
-    /// Settings for paths.
-    pub paths: Paths,
-    /// Limits.
-    pub limits: Limits,
+    pub(crate) announce: Vec<Multiaddr>,
+    pub(crate) lan: bool,
+    pub(crate) subgroup_size: usize,
+    pub(crate) join_cost: u8,
+    pub(crate) paths: PathSettings,
+    pub(crate) limits: LimitSettings,
+    pub(crate) ipfs: Ipfs,
 }
 
-impl Default for Config {
+impl Default for Settings {
     fn default() -> Self {
         Self {
             network: "neblo".into(),
@@ -68,8 +63,9 @@ impl Default for Config {
             lan: false,
             subgroup_size: USUAL_SUBGROUP_SIZE,
             join_cost: neblo_behaviour::protocol::cost::USUAL_JOIN_COST,
-            paths: Paths::default(),
-            limits: Limits::default(),
+            paths: PathSettings::default(),
+            limits: LimitSettings::default(),
+            ipfs: Ipfs::default(),
         }
     }
 }
@@ -77,41 +73,23 @@ impl Default for Config {
 /// Settings for building paths.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Paths {
-    /// `hardened`, or `paper` for the paper's exact mechanism, which leaks requesters and publishers in ways that
-    /// `hardened` prevents. Nodes of different policies never connect.
-    pub policy: Policy,
-    /// Probability, 0 to 0.95, that a relay passes a path on to another relay instead of the leader. It matters only
-    /// under the paper's policy, and for paths of older nodes. All other paths have exactly three relays (design D10).
-    pub p: f64,
-    /// Longest path. Only for the paper's policy.
-    pub ttl: u8,
-    /// Seconds between checks of the paths through this node. Only for the paper's policy.
-    pub timer: u64,
-    /// Whether to publish over a second path with another first relay. Downloads then continue without a pause when one
-    /// path breaks. But two peers instead of one know that this node publishes or searches. Only for the hardened
-    /// policy.
-    pub second_path: bool,
-    /// Average seconds until this node starts or replaces its paths for searching and downloading. A path that is
-    /// needed earlier starts earlier. Random times keep the leader from linking these paths to the node. With 0 they
-    /// start at once and are never replaced. Only for the hardened policy.
-    pub search_anew: u64,
-    /// After a start, earlier publications, downloads and exposed services return within so many seconds, at random
-    /// times. The leader sees who joins meanwhile. A longer time hides this node among more of them.
-    ///
-    /// If a circle no longer lists a publication or service, it returns within two minutes, unless this is 0.
-    pub return_within: u64,
-    /// Whether to share while fewer than four computers are here. The others can then tell what this node does. Without a value, commands
-    /// in a terminal ask once.
-    pub allow_weak: Option<bool>,
+pub(crate) struct PathSettings {
+    pub(crate) policy: Policy,
+    pub(crate) p: f64,
+    pub(crate) ttl: u8,
+    pub(crate) timer: u64,
+    pub(crate) second_path: bool,
+    pub(crate) search_anew: u64,
+    pub(crate) return_within: u64,
+    pub(crate) allow_weak: Option<bool>,
 }
 
-/// Longest [`Paths::return_within`]: a day.
+/// Longest [`PathSettings::return_within`]: a day.
 const MAX_RETURN_WITHIN: u64 = 86_400;
 
-impl Paths {
+impl PathSettings {
     /// Converts these settings to the library's policy.
-    pub fn policy(&self) -> neblo_behaviour::PathPolicy {
+    pub(crate) fn policy(&self) -> neblo_behaviour::PathPolicy {
         let policy = match self.policy {
             Policy::Hardened => neblo_behaviour::PathPolicy::hardened(),
             Policy::Paper => neblo_behaviour::PathPolicy::paper(),
@@ -123,7 +101,7 @@ impl Paths {
     }
 }
 
-impl Default for Paths {
+impl Default for PathSettings {
     fn default() -> Self {
         let policy = neblo_behaviour::PathPolicy::hardened();
         Self {
@@ -143,24 +121,19 @@ impl Default for Paths {
 /// Limits of a node. With the defaults, a node at home goes unnoticed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Limits {
-    /// Whether this node relays for home nodes while it is dialable.
-    pub relay: bool,
-    /// Most connections, counting both directions.
-    pub connections: u32,
-    /// Most concurrent streams relayed for others.
-    pub relayed_streams: usize,
-    /// Most bytes a second relayed for others. Circuits of home nodes have this limit too, but keep it only on average.
-    pub relayed_rate: Cap,
-    /// Most bytes a second uploaded from this node's publications.
-    pub upload_rate: Cap,
-    /// Most bytes a second for downloads.
-    pub download_rate: Cap,
-    /// Most bytes on disk for all unfinished and failed downloads, in any folder.
-    pub disk: Cap,
+pub(crate) struct LimitSettings {
+    pub(crate) relay: bool,
+    pub(crate) connections: u32,
+    pub(crate) relayed_streams: usize,
+    pub(crate) relayed_rate: Cap,
+    pub(crate) upload_rate: Cap,
+    pub(crate) download_rate: Cap,
+    pub(crate) disk: Cap,
+    /// Most bytes in all buffers that others can fill.
+    pub(crate) memory: Cap,
 }
 
-impl Default for Limits {
+impl Default for LimitSettings {
     fn default() -> Self {
         Self {
             relay: true,
@@ -170,6 +143,7 @@ impl Default for Limits {
             upload_rate: Cap::Unlimited,
             download_rate: Cap::Unlimited,
             disk: Cap::mib(64 * 1024),
+            memory: Cap::mib(512),
         }
     }
 }
@@ -195,9 +169,9 @@ pub struct Overrides {
     pub path_policy: Option<Policy>,
 }
 
-impl Config {
+impl Settings {
     /// Loads the settings of the node in `data_dir`. A missing file is an error only if the command line names it.
-    pub fn load(data_dir: &Path, over: Overrides) -> Result<Self, Problem> {
+    pub(crate) fn load(data_dir: &Path, over: Overrides) -> Result<Self, Problem> {
         let (path, named) = match over.file {
             Some(path) => (path, true),
             None => (data_dir.join(CONFIG_FILE), false),
@@ -233,22 +207,14 @@ impl Config {
     }
 
     /// Parses a config file. Errors mention `path`.
-    pub fn parse(text: &str, path: &Path) -> Result<Self, Problem> {
-        let read = || {
-            let mut table = toml::de::DeTable::parse(text)?;
-            table.get_mut().remove(ipfs::TABLE);
-            Self::deserialize(toml::de::Deserializer::from(table))
-        };
-        let config = read().map_err(|mut error| {
-            error.set_input(Some(text));
-            explain_error(text, path, &error)
-        })?;
-        Ipfs::parse(text, path)?;
-        Ok(config)
+    pub(crate) fn parse(text: &str, path: &Path) -> Result<Self, Problem> {
+        let settings: Self = toml::from_str(text).map_err(|error| explain_error(text, path, &error))?;
+        settings.ipfs.bootstrap.iter().try_for_each(|address| bootstrap_peer(address).map(drop))?;
+        Ok(settings)
     }
 
     /// Checks the values of the settings.
-    pub fn check(&self) -> Result<(), Problem> {
+    pub(crate) fn check(&self) -> Result<(), Problem> {
         check_network(&self.network)?;
         if !(2..=150).contains(&self.subgroup_size) {
             return Err(Problem::usage(format!("a subgroup of {} members is not possible", self.subgroup_size))
@@ -287,6 +253,22 @@ impl Config {
             ))
             .hint(format!("set limits.connections to {MIN_CONNECTIONS} or more")));
         }
+        if self.limits.memory.bytes().is_some_and(|bytes| bytes < MIN_MEMORY) {
+            return Err(Problem::usage(format!("{} of memory are too little for the connections", self.limits.memory))
+                .hint(format!("set limits.memory to \"{} MiB\" or more", MIN_MEMORY >> 20)));
+        }
+        Ok(())
+    }
+
+    /// Refuses to meet through IPFS in an open network. Anybody could derive its key from its name, and list its members.
+    pub(crate) fn check_meeting(&self) -> Result<(), Problem> {
+        if self.ipfs.is_on() && self.secret.is_none() {
+            return Err(Problem::usage(format!(
+                "network {} has no secret, so it cannot meet through IPFS",
+                self.network
+            ))
+            .hint("found one that has: neblo new NAME --meet-through-ipfs"));
+        }
         Ok(())
     }
 }
@@ -319,7 +301,7 @@ fn next_step(text: &str, error: &toml::de::Error) -> &'static str {
 
 /// Tells where a setting belongs that is in the wrong part of the file.
 fn find_place(name: &str) -> Option<&'static str> {
-    let all = toml::Value::try_from(Config::default()).ok()?;
+    let all = toml::Value::try_from(Settings::default()).ok()?;
     let is_in = |part: &str| all.get(part).is_some_and(|part| part.get(name).is_some());
     match name {
         "meet" => Some("move it below a line `[ipfs]`"),
@@ -335,17 +317,17 @@ mod tests {
     use super::*;
     use neblo_fuzz::{Run, fuzz_tests};
 
-    fn parse(text: &str) -> Result<Config, Problem> {
-        let config = Config::parse(text, Path::new("neblo.toml"))?;
+    fn parse(text: &str) -> Result<Settings, Problem> {
+        let config = Settings::parse(text, Path::new("neblo.toml"))?;
         config.check()?;
         Ok(config)
     }
 
     #[test]
     fn an_empty_file_gives_the_defaults_and_they_survive_toml() {
-        assert_eq!(parse("").unwrap(), Config::default());
-        let text = toml::to_string(&Config::default()).unwrap();
-        assert_eq!(parse(&text).unwrap(), Config::default());
+        assert_eq!(parse("").unwrap(), Settings::default());
+        let text = toml::to_string(&Settings::default()).unwrap();
+        assert_eq!(parse(&text).unwrap(), Settings::default());
     }
 
     #[test]
@@ -370,6 +352,7 @@ mod tests {
             upload_rate = 1000000
             download_rate = "unlimited"
             disk = "2 GiB"
+            memory = "128 MiB"
             "#,
         )
         .unwrap();
@@ -381,7 +364,7 @@ mod tests {
         assert_eq!(config.limits.relayed_rate, Cap::mib(10));
         assert_eq!(config.limits.upload_rate, Cap::Bytes(1_000_000));
         assert_eq!(config.limits.download_rate, Cap::Unlimited);
-        assert_eq!(config.limits.disk, Cap::mib(2048));
+        assert_eq!((config.limits.disk, config.limits.memory), (Cap::mib(2048), Cap::mib(128)));
     }
 
     #[test]
@@ -423,6 +406,7 @@ mod tests {
             ("[limits]\nupload_rate = \"fast\"", "fast"),
             ("[limits]\nupload_rate = 0", "unlimited"),
             ("[limits]\nconnections = 3", "3 connections"),
+            ("[limits]\nmemory = \"1 MiB\"", "too little"),
             ("[paths]\np = 0.96", "0.96"),
             ("[paths]\np = -0.1", "-0.1"),
             ("[paths]\np = nan", "NaN"),
@@ -446,7 +430,7 @@ mod tests {
     }
 
     fn fuzz(run: Run) {
-        let usual = toml::to_string(&Config::default()).unwrap();
+        let usual = toml::to_string(&Settings::default()).unwrap();
         let short = "network = \"chess\"\nlan = true\n[paths]\np = 0.5\n[limits]\ndisk = \"2 GiB\"\n".to_owned();
         run.fuzz_text("settings", &[usual, short], |text| {
             let Ok(config) = parse(text) else { return false };

@@ -17,7 +17,7 @@ use prometheus_client::{
 };
 use tokio::net::TcpListener;
 
-use super::{NodeUse, Status, responses::ErrorResponse};
+use super::{CommandStatus, NodeUse, responses::ErrorResponse};
 use crate::{node::Service, problem::Problem};
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -39,12 +39,12 @@ async fn answer(State(service): State<Service>, headers: HeaderMap) -> Result<Re
         return Ok(StatusCode::FORBIDDEN.into_response());
     }
     let mut text = String::new();
-    let registry = collect(&service.status().await?, service.describe_use());
+    let registry = collect(&service.report_status().await?, service.describe_use());
     encode(&mut text, &registry).map_err(|error| Problem::failed(error.to_string()))?;
     Ok(([(header::CONTENT_TYPE, OPEN_METRICS)], text).into_response())
 }
 
-fn collect(status: &Status, using: NodeUse) -> Registry {
+fn collect(status: &CommandStatus, using: NodeUse) -> Registry {
     let mut registry = Registry::with_prefix("neblo");
     let gauges = [
         ("ready", "1 if the node can publish and search", usize::from(status.ready)),
@@ -58,6 +58,7 @@ fn collect(status: &Status, using: NodeUse) -> Registry {
         ("uploads", "Streams over which others fetch from the node", using.uploads),
         ("service_connections", "Connections to exposed services", using.connections),
         ("relayed_streams", "Streams that the node relays for others", status.relayed_streams),
+        ("buffer_bytes", "Bytes in the buffers that others can fill", status.memory_used),
     ];
     for (name, help, value) in gauges {
         let gauge = Gauge::<u64, AtomicU64>::default();

@@ -1,95 +1,53 @@
 //! Answers of `neblo status`, `neblo paths` and `neblo peers`.
 
+mod released;
+
 use serde::{Deserialize, Serialize};
 
-/// `neblo status`.
+pub use self::released::Status;
+
+/// `neblo status` with all its keys. Those that [`Status`] has too are documented there.
+///
+/// A command may ask a node of an earlier release, so each new key needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Status {
-    /// Version of the program that runs the node.
-    pub version: String,
-    /// The node's libp2p identity.
-    pub peer_id: String,
-    /// Addresses others can join through, each with `/p2p/<peer id>`.
-    pub listen_addrs: Vec<String>,
-    /// Name of the network.
-    pub network: String,
-    /// Whether the node can publish and search: its ring has four nodes or more. Missing paths are built on demand.
-    pub ready: bool,
-    /// Place on the ring, once subscribed.
-    pub ring: Option<Ring>,
-    /// The subgroup, once joined.
-    pub subgroup: Option<Subgroup>,
-    /// Publications that this node offers.
-    pub publications: usize,
-    /// Those that a leader has acknowledged.
-    pub publications_held: usize,
-    /// The node's own paths.
-    pub paths: PathState,
-    /// Peers among which this node hides.
-    pub anonymity_set: usize,
-    /// Chance in percent that others know which paths are this node's, if a tenth of those peers work together.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub odds_of_exposure: Option<u8>,
-    /// Peers connected now.
-    pub connections: usize,
-    /// The node's reachability.
-    #[serde(default)]
-    pub reachability: Reachability,
-    /// Streams relayed for others now.
-    pub relayed_streams: usize,
-    /// Bytes relayed for others since the start.
-    pub relayed_bytes: u64,
-    /// Rows in the directory, as a leader.
-    pub directory_rows: usize,
-    /// Leaders known, as a leader.
-    pub leaders: usize,
-    /// Counts of `neblo expose` and `neblo connect`.
-    #[serde(default)]
-    pub services: super::Services,
-    /// Counters since the start: frames, bytes by kind, drops, dials, violations.
-    #[serde(default)]
-    pub counters: std::collections::BTreeMap<String, u64>,
-    /// Seconds by which most peers' clocks are ahead of this computer's; negative if they are behind.
-    #[serde(default)]
-    pub clock_ahead: i64,
-    /// The computers of a small network. `None` in a larger one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub computers: Option<super::Computers>,
-    /// The circle, if the network is one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub circle: Option<super::Circle>,
-    /// Whether the user agrees to share among fewer than four computers. `None` if nobody has asked yet.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub allows_weak: Option<bool>,
-    /// The reason why the node is cut off, or the latest failure of a bootstrap address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub trouble: Option<String>,
-    /// The user's next step.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next_step: Option<String>,
-}
-
-impl Status {
-    /// Counts those among whom a user hides, the user included: people in a circle, or else the computers of a small network.
-    pub(crate) fn count_people(&self) -> Option<usize> {
-        let computers = self.computers.as_ref().map(|computers| computers.here);
-        self.circle.as_ref().map(|circle| circle.people_here).or(computers)
-    }
-}
-
-/// `neblo status` as commands and the page get it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct CommandStatus {
-    #[serde(flatten)]
-    pub(crate) status: Status,
-    #[serde(flatten)]
-    pub(crate) notes: ReachNotes,
-}
-
-/// The answers of those who help others to reach a node, in words for its user.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct ReachNotes {
-    /// The answer of the home router.
+    pub(crate) version: String,
+    pub(crate) peer_id: String,
+    pub(crate) listen_addrs: Vec<String>,
+    pub(crate) network: String,
+    pub(crate) ready: bool,
+    pub(crate) ring: Option<Ring>,
+    pub(crate) subgroup: Option<Subgroup>,
+    pub(crate) publications: usize,
+    pub(crate) publications_held: usize,
+    pub(crate) paths: PathState,
+    pub(crate) anonymity_set: usize,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) odds_of_exposure: Option<u8>,
+    pub(crate) connections: usize,
+    #[serde(default)]
+    pub(crate) reachability: Reachability,
+    pub(crate) relayed_streams: usize,
+    pub(crate) relayed_bytes: u64,
+    pub(crate) directory_rows: usize,
+    pub(crate) leaders: usize,
+    #[serde(default)]
+    pub(crate) services: super::Services,
+    #[serde(default)]
+    pub(crate) counters: std::collections::BTreeMap<String, u64>,
+    #[serde(default)]
+    pub(crate) clock_ahead: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) computers: Option<super::Computers>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) circle: Option<super::Circle>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) allows_weak: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) trouble: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) next_step: Option<String>,
+    /// The answer of the home router, in words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) router: Option<String>,
     /// A lack of places at relays.
@@ -101,6 +59,20 @@ pub(crate) struct ReachNotes {
     /// Whether the router or IPFS may soon give this node a better address.
     #[serde(default, rename = "awaits_address")]
     pub(crate) is_pending: bool,
+    /// Bytes in the buffers that others can fill.
+    #[serde(default)]
+    pub(crate) memory_used: usize,
+    /// Connections and tunnels that were cut off since the start, because those buffers were full.
+    #[serde(default)]
+    pub(crate) memory_cuts: u64,
+}
+
+impl CommandStatus {
+    /// Counts those among whom a user hides, the user included: people in a circle, or else the computers of a small network.
+    pub(crate) fn count_people(&self) -> Option<usize> {
+        let computers = self.computers.as_ref().map(|computers| computers.here);
+        self.circle.as_ref().map(|circle| circle.people_here).or(computers)
+    }
 }
 
 /// Reachability of a node.

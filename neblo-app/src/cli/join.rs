@@ -23,7 +23,7 @@ use crate::{
     api::{self, Client},
     codes::invitation::{CircleInvitation, Invitation, JoinCode},
     config::{
-        CONFIG_FILE, Config, Ipfs, Overrides, Policy, bootstrap_peer,
+        CONFIG_FILE, Overrides, Policy, Settings, bootstrap_peer,
         settings::{self, Shared},
     },
     node::{self, DataDir, Remembered, describe_circle, explain_wait},
@@ -87,14 +87,15 @@ impl Join {
             stop_newcomer(env, &data_dir, network).await?;
         }
         // Reports errors in the settings before anything is written.
-        let before = Config::load(&data_dir, Overrides::default())?;
-        let mut ipfs = Ipfs::load(&data_dir.join(CONFIG_FILE))?;
+        let before = Settings::load(&data_dir, Overrides::default())?;
+        let mut ipfs = before.ipfs.clone();
         // A code does not overrule a user who has turned it off.
         ipfs.meet = Some(self.reach.meet_through_ipfs || ipfs.meet.unwrap_or(meets));
-        ipfs.check(&Config { network: network.clone(), secret: invitation.split_network().1, ..before.clone() })?;
+        let after = Settings { network: network.clone(), secret: invitation.split_network().1, ipfs, ..before.clone() };
+        after.check_meeting()?;
         claim(&data_dir, network)?;
         save(&data_dir, &invitation, circle.as_ref(), &before, self.same_network, env.out)?;
-        if ipfs.is_on() {
+        if after.ipfs.is_on() {
             save_meeting(env, &data_dir)?;
         }
         let starts_in_background = self.reach.starts_in_background();
@@ -108,8 +109,8 @@ impl Join {
             background::start(env, &data_dir, write_node_args(&data_dir, network, &over)).await?;
             return env.say_if_slow("looking for your friends", report_entry(env.out, &Client::new(&data_dir))).await;
         }
-        let config = Config::load(&data_dir, over)?;
-        node::run(&data_dir, config, env.out).await
+        let config = Settings::load(&data_dir, over)?;
+        node::run_with_metrics(&data_dir, config, env.out, None).await
     }
 }
 
@@ -122,7 +123,7 @@ async fn stop_newcomer(env: &Env, data_dir: &Path, network: &str) -> Result<(), 
     }
     let client = Client::new(data_dir);
     let is_outside =
-        |status: api::Status| status.ring.is_none() || status.circle.is_some_and(|circle| circle.is_removed);
+        |status: api::CommandStatus| status.ring.is_none() || status.circle.is_some_and(|circle| circle.is_removed);
     if !client.get("/v1/status").await.is_ok_and(is_outside) {
         return Err(refusal.hint(format!("to use this code, run `{}`, and join again", env.write_command("stop"))));
     }
@@ -134,7 +135,7 @@ async fn stop_newcomer(env: &Env, data_dir: &Path, network: &str) -> Result<(), 
 async fn report_entry(out: Output, client: &Client) -> Result<(), Problem> {
     let deadline = Instant::now() + ENTERS_WITHIN;
     loop {
-        let status: api::Status = client.get("/v1/status").await?;
+        let status: api::CommandStatus = client.get("/v1/status").await?;
         if status.ring.as_ref().is_some_and(|ring| ring.successors > 0) {
             out.say(format_args!("you are in: {}", describe_circle(&status)));
             return Ok(());
@@ -152,7 +153,7 @@ fn save(
     data_dir: &Path,
     invitation: &Invitation,
     circle: Option<&CircleInvitation>,
-    before: &Config,
+    before: &Settings,
     same_network: bool,
     out: Output,
 ) -> Result<(), Problem> {
@@ -208,7 +209,7 @@ fn is_other_circle(data: &DataDir, circle: Option<&CircleInvitation>) -> Result<
 }
 
 /// All peers that a node knows in a network.
-fn known_peers(remembered: &Remembered, config: &Config, network: &str) -> BTreeSet<PeerId> {
+fn known_peers(remembered: &Remembered, config: &Settings, network: &str) -> BTreeSet<PeerId> {
     let addresses = remembered.known.get(network).into_iter().flatten().chain(&config.bootstrap);
     let relays = remembered.relays.get(network).into_iter().flatten();
     let relays = relays.filter_map(|(_, peer)| peer.parse().ok());

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     api::{Client, CommandStatus},
     config::{
-        CONFIG_FILE, Config, Overrides,
+        CONFIG_FILE, Overrides, Settings,
         settings::{self, Shared},
     },
     network::{NetworkSecret, check_title, shorten_title},
@@ -57,7 +57,7 @@ impl New {
             return Err(Problem::usage(format!("you are already in a network named {name}"))
                 .hint(format!("choose another name, or start your node there: neblo up --network {name}")));
         }
-        let before = Config::load(&data_dir, Overrides::default())?;
+        let before = Settings::load(&data_dir, Overrides::default())?;
         claim(&data_dir, name)?;
         let shared = Shared {
             network: name.clone(),
@@ -86,9 +86,9 @@ impl New {
 async fn wait_for_address(client: &Client) -> Result<(), Problem> {
     let begun = Instant::now();
     loop {
-        let CommandStatus { notes, .. } = client.get("/v1/status").await?;
-        let within = if notes.ipfs.is_some() { RELAY_WITHIN } else { ROUTER_WITHIN };
-        if !notes.is_pending || begun.elapsed() > within {
+        let status: CommandStatus = client.get("/v1/status").await?;
+        let within = if status.ipfs.is_some() { RELAY_WITHIN } else { ROUTER_WITHIN };
+        if !status.is_pending || begun.elapsed() > within {
             return Ok(());
         }
         sleep(Duration::from_millis(100)).await;
@@ -105,7 +105,7 @@ fn was_used(data_dir: &std::path::Path, name: &str) -> Result<bool, Problem> {
     if !data_dir.join(crate::node::IDENTITY_FILE).exists() {
         return Ok(false);
     }
-    let config = Config::load(data_dir, Overrides::default())?;
+    let config = Settings::load(data_dir, Overrides::default())?;
     let remembered = DataDir::open(data_dir)?.remembered();
     Ok(config.secret.is_some() || config.network == name || remembered.known.contains_key(name))
 }

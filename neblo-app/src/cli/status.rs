@@ -49,7 +49,7 @@ impl Status {
                 Err(problem) => Err(problem),
             };
             match (&status, deadline) {
-                (Ok(told), Some(deadline)) if !told.status.ready && Instant::now() < deadline => {}
+                (Ok(told), Some(deadline)) if !told.ready && Instant::now() < deadline => {}
                 // The node may be starting.
                 (Err(problem), Some(deadline)) if problem.code == Code::NotRunning && Instant::now() < deadline => {
                     if !has_explained && begun.elapsed() > STARTS_WITHIN {
@@ -62,15 +62,15 @@ impl Status {
             sleep(Duration::from_millis(100)).await;
         };
         env.out.data(&told, if self.details { describe_details } else { describe });
-        if self.wait_ready.is_some() && !told.status.ready {
-            return Err(explain_wait(&told.status));
+        if self.wait_ready.is_some() && !told.ready {
+            return Err(explain_wait(&told));
         }
         Ok(())
     }
 }
 
 /// Describes the node to its user: who is here, how private it is, and what to do.
-fn describe(api::CommandStatus { status, notes }: &api::CommandStatus) -> String {
+fn describe(status: &api::CommandStatus) -> String {
     let state = if status.ready {
         format!("READY: {}", describe_circle(status))
     } else {
@@ -82,9 +82,7 @@ fn describe(api::CommandStatus { status, notes }: &api::CommandStatus) -> String
         text.push_str(&format!("\nprivacy     {privacy}"));
     }
     // While everything works, an open port is no task. `neblo invite` names it to those who need it.
-    let to_do = status.reachability.to_do.clone().filter(|_| !status.ready);
-    let reach = api::Reachability { to_do, ..status.reachability.clone() };
-    text.push_str(&format!("\n{}", describe_reachability(&reach, notes, &status.listen_addrs)));
+    text.push_str(&format!("\n{}", describe_reachability(status, !status.ready)));
     text.push_str(&describe_clock(status.clock_ahead));
     if let Some(trouble) = status.trouble.as_ref().filter(|trouble| !text.contains(*trouble)) {
         text.push_str(&format!("\ntrouble     {trouble}"));
@@ -101,7 +99,7 @@ fn count_shared(publications: usize) -> String {
 }
 
 /// Says how well the node's user is hidden, if others could guess.
-fn describe_privacy(status: &api::Status) -> Option<String> {
+fn describe_privacy(status: &api::CommandStatus) -> Option<String> {
     let is_removed = status.circle.as_ref().is_some_and(|circle| circle.is_removed);
     let here = status.count_people().filter(|_| !is_removed)?;
     match here {
@@ -114,7 +112,7 @@ fn describe_privacy(status: &api::Status) -> Option<String> {
     }
 }
 
-fn describe_details(api::CommandStatus { status, notes }: &api::CommandStatus) -> String {
+fn describe_details(status: &api::CommandStatus) -> String {
     let state = match &status.ring {
         _ if status.ready => "READY".to_owned(),
         Some(_) => format!("NOT READY: {}", explain_wait(status)),
@@ -160,12 +158,16 @@ fn describe_details(api::CommandStatus { status, notes }: &api::CommandStatus) -
         "offering    {} ({} held by leaders)\n{}\nlinks       {} direct, {} relayed\nrelaying    {} streams, {} so far",
         status.publications,
         status.publications_held,
-        describe_reachability(&status.reachability, notes, &status.listen_addrs),
+        describe_reachability(status, true),
         status.reachability.direct,
         status.reachability.relayed,
         status.relayed_streams,
         human(status.relayed_bytes)
     ));
+    text.push_str(&format!("\nmemory      {} in buffers for others", human(status.memory_used as u64)));
+    if status.memory_cuts > 0 {
+        text.push_str(&format!("; {} connections cut off at limits.memory", status.memory_cuts));
+    }
     if let Some(odds) = status.odds_of_exposure {
         text.push_str(&describe_odds(odds, status.anonymity_set, others));
     }
@@ -204,8 +206,10 @@ fn describe_clock(ahead: i64) -> String {
     format!("\nclock       this computer's clock is {by} {how} others: correct it")
 }
 
-/// Describes how others reach the node at `addresses`, with advice for the user.
-fn describe_reachability(reach: &api::Reachability, notes: &api::ReachNotes, addresses: &[String]) -> String {
+/// Describes how others reach the node. With `advises`, it also says what the user can do.
+fn describe_reachability(status: &api::CommandStatus, advises: bool) -> String {
+    let (reach, addresses) = (&status.reachability, &status.listen_addrs);
+    let to_do = reach.to_do.clone().filter(|_| advises);
     let how = match reach.state {
         Reached::Checking => "not known yet".to_owned(),
         Reached::Public | Reached::Forwarded if !reach.is_tested => {
@@ -222,7 +226,7 @@ fn describe_reachability(reach: &api::Reachability, notes: &api::ReachNotes, add
         Reached::Unreachable => "by nobody who is not connected already".to_owned(),
     };
     let mut text = format!("reachable   {how}");
-    let lines = [("router", &notes.router), ("relays", &notes.places), ("IPFS", &notes.ipfs), ("to do", &reach.to_do)];
+    let lines = [("router", &status.router), ("relays", &status.places), ("IPFS", &status.ipfs), ("to do", &to_do)];
     for (name, line) in lines {
         text.extend(line.iter().map(|line| format!("\n{name:<12}{line}")));
     }
@@ -242,8 +246,11 @@ mod tests {
     fn a_node_on_loopback_is_reachable_from_this_machine_only() {
         let reach = api::Reachability { state: Reached::Local, ..api::Reachability::default() };
         let describe = |addresses: &[&str]| {
-            let addresses: Vec<_> = addresses.iter().map(|address| (*address).to_owned()).collect();
-            describe_reachability(&reach, &api::ReachNotes::default(), &addresses)
+            let listen_addrs = addresses.iter().map(|address| (*address).to_owned()).collect();
+            describe_reachability(
+                &api::CommandStatus { reachability: reach.clone(), listen_addrs, ..Default::default() },
+                true,
+            )
         };
         let (machine, home) = ("/ip4/127.0.0.1/tcp/4001", "/ip4/192.168.1.2/tcp/4001");
         assert!(describe(&[machine]).contains("from this machine only"));

@@ -1,12 +1,9 @@
-//! The table `[ipfs]` of `neblo.toml`. Programs build [`Config`](super::Config) field by field, so it can get no further field.
-
-use std::path::Path;
+//! The table `[ipfs]` of `neblo.toml`.
 
 use libp2p::Multiaddr;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
-use super::{Config, bootstrap_peer, explain_error, file};
-use crate::{codes::address, problem::Problem};
+use crate::codes::address;
 
 /// Name of the table.
 pub(super) const TABLE: &str = "ipfs";
@@ -21,7 +18,7 @@ const PUBLIC_BOOTSTRAP: [&str; 5] = [
 ];
 
 /// Settings for meeting through IPFS.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Ipfs {
     /// Whether to find friends through the DHT and the relays of IPFS. Without a value, a code may turn it on.
@@ -38,53 +35,27 @@ impl Default for Ipfs {
 }
 
 impl Ipfs {
-    /// Reads the table from a settings file. Both may be absent.
-    pub(crate) fn load(path: &Path) -> Result<Self, Problem> {
-        file::read(path)?.map_or_else(|| Ok(Self::default()), |text| Self::parse(&text, path))
-    }
-
-    pub(super) fn parse(text: &str, path: &Path) -> Result<Self, Problem> {
-        #[derive(Deserialize)]
-        struct File {
-            #[serde(default)]
-            ipfs: Ipfs,
-        }
-        let File { ipfs } = toml::from_str(text).map_err(|error| explain_error(text, path, &error))?;
-        ipfs.bootstrap.iter().try_for_each(|address| bootstrap_peer(address).map(drop))?;
-        Ok(ipfs)
-    }
-
     pub(crate) fn is_on(&self) -> bool {
         self.meet == Some(true)
-    }
-
-    /// Refuses to meet in an open network. Anybody could derive its key from its name, and list its members.
-    pub(crate) fn check(&self, config: &Config) -> Result<(), Problem> {
-        if self.is_on() && config.secret.is_none() {
-            return Err(Problem::usage(format!(
-                "network {} has no secret, so it cannot meet through IPFS",
-                config.network
-            ))
-            .hint("found one that has: neblo new NAME --meet-through-ipfs"));
-        }
-        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
+    use crate::config::Settings;
 
     #[test]
     fn meeting_is_off_until_the_file_turns_it_on() {
         let path = Path::new("neblo.toml");
-        let usual = Ipfs::parse("lan = true", path).unwrap();
+        let usual = Settings::parse("lan = true", path).unwrap().ipfs;
         assert!(!usual.is_on() && usual.bootstrap.len() == PUBLIC_BOOTSTRAP.len());
         let text = "lan = true\n[ipfs]\nmeet = true\nbootstrap = []\n";
-        let ipfs = Ipfs::parse(text, path).unwrap();
-        assert!(ipfs.is_on() && ipfs.bootstrap.is_empty());
-        let open = Config::parse(text, path).unwrap();
-        assert!(open.lan && ipfs.check(&open).unwrap_err().message.contains("no secret"));
+        let open = Settings::parse(text, path).unwrap();
+        assert!(open.ipfs.is_on() && open.ipfs.bootstrap.is_empty());
+        assert!(open.lan && open.check_meeting().unwrap_err().message.contains("no secret"));
     }
 
     #[test]
@@ -92,7 +63,7 @@ mod tests {
         for (text, says) in
             [("[ipfs]\nmet = true", "line 2"), ("[ipfs]\nbootstrap = [\"/ip4/192.0.2.7/tcp/1\"]", "name a peer")]
         {
-            let problem = Config::parse(text, Path::new("neblo.toml")).unwrap_err();
+            let problem = Settings::parse(text, Path::new("neblo.toml")).unwrap_err();
             assert!(problem.message.contains(says), "{}", problem.message);
         }
     }

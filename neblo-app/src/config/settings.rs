@@ -8,7 +8,7 @@ use serde::Deserialize;
 use toml_edit::{Array, DocumentMut, Item, Table, Value};
 
 use crate::{
-    config::{Config, Policy, file::read},
+    config::{Policy, Settings, file::read},
     network::NetworkSecret,
     problem::Problem,
 };
@@ -27,17 +27,17 @@ pub(crate) fn named_network(path: &Path) -> Result<Option<String>, Problem> {
 /// The settings shared by all nodes of a network, and peers to join through.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Shared {
-    /// See [`Config::network`].
+    /// See [`Settings::network`].
     pub(crate) network: String,
-    /// See [`Config::secret`].
+    /// See [`Settings::secret`].
     pub(crate) secret: Option<NetworkSecret>,
-    /// See [`Config::join_cost`].
+    /// See [`Settings::join_cost`].
     pub(crate) join_cost: u8,
-    /// See [`Config::subgroup_size`].
+    /// See [`Settings::subgroup_size`].
     pub(crate) subgroup_size: u8,
     /// See [`crate::config::Paths::policy`].
     pub(crate) policy: Policy,
-    /// Added to [`Config::bootstrap`].
+    /// Added to [`Settings::bootstrap`].
     pub(crate) bootstrap: Vec<Multiaddr>,
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn save_announce(path: &Path, announce: &[Multiaddr]) -> Result<(), P
 fn change_file(path: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<(), Problem> {
     let before = read(path)?.unwrap_or_default();
     // Refuses to change an invalid file.
-    Config::parse(&before, path)?;
+    Settings::parse(&before, path)?;
     let after = change_text(&before, change).map_err(|error| {
         Problem::usage(format!("config {}: {error}", path.display())).hint("correct the file, then try again")
     })?;
@@ -175,7 +175,7 @@ mod tests {
         let path = dir.path().join("neblo.toml");
         save(&path, &shared()).unwrap();
         let text = read(&path).unwrap().unwrap();
-        let config = Config::parse(&text, &path).unwrap();
+        let config = Settings::parse(&text, &path).unwrap();
         assert_eq!((config.network.as_str(), config.join_cost, config.subgroup_size), ("chess", 12, 75));
         assert_eq!(config.secret, shared().secret);
         assert_eq!((config.bootstrap, config.paths.policy), (vec![address(1)], Policy::Hardened));
@@ -197,7 +197,7 @@ mod tests {
             assert!(text.contains(kept), "{kept:?} in {text}");
         }
         assert_eq!(text.matches('\n').count(), text.matches("\r\n").count());
-        let config = Config::parse(&text, &path).unwrap();
+        let config = Settings::parse(&text, &path).unwrap();
         assert_eq!(config.bootstrap, [address(1), address(2)]);
         assert_eq!(config.limits.connections, 64);
         save(&path, &shared()).unwrap();
@@ -231,13 +231,13 @@ mod tests {
         let utf16 = "\u{feff}lan = true\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         run.fuzz("settings file", &[text.into(), utf16], |bytes| {
             let path = Path::new("neblo.toml");
-            let before = decode(bytes).and_then(|text| Some((Config::parse(&text, path).ok()?, text)));
+            let before = decode(bytes).and_then(|text| Some((Settings::parse(&text, path).ok()?, text)));
             let Some((before, Ok(text))) =
                 before.map(|(before, text)| (before, change_text(&text, |document| set_shared(document, &shared()))))
             else {
                 return false;
             };
-            let after = Config::parse(&text, path).unwrap();
+            let after = Settings::parse(&text, path).unwrap();
             assert_eq!((after.network.as_str(), after.join_cost), ("chess", 12));
             assert_eq!((after.lan, after.limits, after.listen), (before.lan, before.limits, before.listen));
             true

@@ -12,7 +12,7 @@ use super::{
     net::{self, Net},
     trouble::{find_local_trouble, find_trouble},
 };
-use crate::{config::Config, output::Output, problem::Problem, tasks};
+use crate::{config::Settings, output::Output, problem::Problem, tasks};
 
 /// First pause before the node explains again why it waits. It grows fourfold each time.
 const FIRST_REMINDER_AFTER: Duration = Duration::from_secs(20);
@@ -26,7 +26,7 @@ const MAX_ERRORS: usize = 16;
 /// Joins the ring on behalf of a node.
 #[derive(Debug)]
 pub(super) struct Joiner {
-    pub(super) config: Config,
+    pub(super) config: Settings,
     pub(super) net: Arc<Net>,
     pub(super) data: Arc<DataDir>,
     pub(super) out: Output,

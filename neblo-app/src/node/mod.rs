@@ -27,7 +27,7 @@ use neblo_behaviour::swarm::Handle;
 use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::{
-    config::{CONFIG_FILE, Config, Ipfs},
+    config::{Config, Settings},
     output::Output,
     problem::Problem,
     tasks,
@@ -49,22 +49,22 @@ pub struct Node {
     handle: Handle,
     service: Service,
     tasks: Vec<AbortHandle>,
-    config: Config,
+    config: Settings,
     data: Arc<DataDir>,
 }
 
 impl Node {
     /// Starts a node. It listens but has not joined a ring yet.
     ///
-    /// It meets its friends through IPFS if the network has a secret, and `neblo.toml` in its data directory says so.
+    /// Settings that `config` has no field for, such as `[ipfs]` and `limits.memory`, come from `neblo.toml` in its data directory.
     pub async fn start(data: DataDir, config: Config) -> Result<Self, Problem> {
-        let ipfs = load_ipfs(data.path(), &config);
-        Self::start_with(data, config, &ipfs).await
+        let settings = Settings::from_released(config, data.path());
+        Self::start_with(data, settings).await
     }
 
-    async fn start_with(data: DataDir, config: Config, ipfs: &Ipfs) -> Result<Self, Problem> {
+    async fn start_with(data: DataDir, config: Settings) -> Result<Self, Problem> {
         let data = Arc::new(data);
-        let net = Arc::new(Net::start(&config, ipfs, data.clone()).await?);
+        let net = Arc::new(Net::start(&config, data.clone()).await?);
         let handle = net.host().handle().clone();
         let (service, tasks) = Service::start(handle.clone(), net.clone(), data.clone(), config.clone()).await?;
         Ok(Self { net, handle, service, tasks, config, data })
@@ -118,13 +118,4 @@ impl Drop for Node {
         self.tasks.iter().for_each(AbortHandle::abort);
         self.net.host().kill();
     }
-}
-
-/// Reads the settings for IPFS. A program may have its settings elsewhere, so a damaged file stops no node.
-fn load_ipfs(data_dir: &std::path::Path, config: &Config) -> Ipfs {
-    let ipfs = Ipfs::load(&data_dir.join(CONFIG_FILE)).and_then(|ipfs| ipfs.check(config).map(|()| ipfs));
-    ipfs.unwrap_or_else(|_| {
-        tracing::warn!(target: "neblo", "the settings do not allow meeting through IPFS");
-        Ipfs::default()
-    })
 }

@@ -10,9 +10,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::{datadir::DataDir, reachability};
 use crate::{
-    api::{Direction, Peer, ReachNotes, Reachability},
+    api::{Direction, Peer, Reachability},
     codes::address::Reach,
-    config::{Config, Ipfs},
+    config::Settings,
     problem::Problem,
 };
 
@@ -28,7 +28,7 @@ pub struct Net {
 
 impl Net {
     /// Starts the host. It listens, but has not joined a ring yet.
-    pub(super) async fn start(config: &Config, ipfs: &Ipfs, data: Arc<DataDir>) -> Result<Self, Problem> {
+    pub(super) async fn start(config: &Settings, data: Arc<DataDir>) -> Result<Self, Problem> {
         let mut protocol = configure_protocol(config);
         protocol.circle = data.read_circle()?;
         let mut builder = Host::builder(data.identity()?, protocol)
@@ -39,13 +39,16 @@ impl Net {
             .with_mdns(config.lan)
             .with_relaying(config.limits.relay)
             .with_relay_rate(config.limits.relayed_rate.bytes())
-            .with_max_connections(config.limits.connections);
-        if ipfs.is_on() {
-            builder = builder.with_ipfs(ipfs.bootstrap.clone());
+            .with_max_connections(config.limits.connections)
+            .with_memory_limit(
+                config.limits.memory.bytes().and_then(|bytes| bytes.try_into().ok()).unwrap_or(usize::MAX),
+            );
+        if config.ipfs.is_on() {
+            builder = builder.with_ipfs(config.ipfs.bootstrap.clone());
         }
         Ok(Self {
             host: builder.start().await.map_err(explain)?,
-            meets: ipfs.is_on(),
+            meets: config.ipfs.is_on(),
             has_secret: config.secret.is_some(),
         })
     }
@@ -86,16 +89,6 @@ impl Net {
     /// Describes how others reach this node.
     pub fn reachability(&self) -> Reachability {
         reachability::describe(&self.host.reachability(), self.has_secret && !self.meets)
-    }
-
-    pub(crate) fn notes(&self) -> ReachNotes {
-        let facts = self.host.reachability();
-        ReachNotes {
-            router: reachability::describe_router(&facts),
-            places: reachability::describe_shortage(&facts),
-            ipfs: reachability::describe_ipfs(&facts),
-            is_pending: facts.awaits_address,
-        }
     }
 
     /// Whether this node meets its friends through IPFS.
@@ -143,7 +136,7 @@ impl Storage for HostStorage {
     }
 }
 
-fn configure_protocol(config: &Config) -> neblo_behaviour::Config {
+fn configure_protocol(config: &Settings) -> neblo_behaviour::Config {
     // The node claims these resources under the paper's policy.
     let cpu = std::thread::available_parallelism().ok().and_then(|cpu| u32::try_from(cpu.get()).ok());
     let bandwidth = config.limits.relayed_rate.bytes().map(|rate| u32::try_from(rate / 1024).unwrap_or(u32::MAX));

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::Service;
 use crate::{
-    api::{Computers, Status},
+    api::{CommandStatus, Computers},
     output::Output,
     problem::{Code, Problem},
 };
@@ -51,7 +51,7 @@ pub(super) async fn report_readiness(service: Service, out: Output) {
     let mut had_twin = false;
     loop {
         sleep(Duration::from_secs(1)).await;
-        let status = match service.status().await {
+        let status = match service.report_status().await {
             Ok(status) => status,
             Err(problem) if problem.code == Code::NotRunning => return,
             // The node was suspended for a minute.
@@ -84,7 +84,7 @@ pub(super) async fn report_readiness(service: Service, out: Output) {
 }
 
 /// Returns the seconds after which the user learns why the node is not ready.
-fn choose_delay(was_ready: bool, status: &Status) -> Option<u64> {
+fn choose_delay(was_ready: bool, status: &CommandStatus) -> Option<u64> {
     if was_ready {
         return Some(REPORT_LOSS_AFTER);
     }
@@ -95,7 +95,7 @@ fn choose_delay(was_ready: bool, status: &Status) -> Option<u64> {
 }
 
 /// Describes to users among how many others they are.
-pub(crate) fn describe_circle(status: &Status) -> String {
+pub(crate) fn describe_circle(status: &CommandStatus) -> String {
     match &status.computers {
         Some(computers) => computers.to_string(),
         None => format!("you hide among {} others", status.anonymity_set),
@@ -103,22 +103,22 @@ pub(crate) fn describe_circle(status: &Status) -> String {
 }
 
 /// Nodes that must be here before this one shares anything.
-fn needed_nodes(status: &Status) -> usize {
+fn needed_nodes(status: &CommandStatus) -> usize {
     if status.allows_weak == Some(true) { 2 } else { AnonymitySet::LEAST }
 }
 
 /// Nodes on the ring that this one can see, itself included.
-fn count_nodes(status: &Status) -> Option<usize> {
+fn count_nodes(status: &CommandStatus) -> Option<usize> {
     status.ring.as_ref().map(|ring| ring.successors.saturating_add(1))
 }
 
 /// Whether this node is connected to others that are not on its ring of `nodes` yet.
-fn knows_more(nodes: usize, status: &Status) -> bool {
+fn knows_more(nodes: usize, status: &CommandStatus) -> bool {
     status.connections >= nodes
 }
 
 /// Explains why a node is not ready.
-pub(crate) fn explain_wait(status: &Status) -> Problem {
+pub(crate) fn explain_wait(status: &CommandStatus) -> Problem {
     if let (Some(trouble), Some(next)) = (&status.trouble, &status.next_step) {
         return Problem::new(Code::Unreachable, trouble).hint(next);
     }
@@ -148,7 +148,7 @@ pub(crate) fn explain_wait(status: &Status) -> Problem {
     Problem::new(Code::Unreachable, message).hint(next)
 }
 
-fn describe_trouble(status: &Status) -> String {
+fn describe_trouble(status: &CommandStatus) -> String {
     status.trouble.as_ref().map(|trouble| format!(": {trouble}")).unwrap_or_default()
 }
 
@@ -160,15 +160,15 @@ mod tests {
     #[test]
     fn each_reason_to_wait_has_its_own_next_step() {
         let (trouble, next_step) = (Some("no network".to_owned()), Some("plug it in".to_owned()));
-        let cut_off = Status { ring: Some(Ring::default()), trouble, next_step, ..Status::default() };
+        let cut_off = CommandStatus { ring: Some(Ring::default()), trouble, next_step, ..CommandStatus::default() };
         assert_eq!(explain_wait(&cut_off).to_string(), "no network\n  next: plug it in");
-        let explain = |ring| explain_wait(&Status { ring, ..Status::default() }).to_string();
+        let explain = |ring| explain_wait(&CommandStatus { ring, ..CommandStatus::default() }).to_string();
         let with_successors = |successors| explain(Some(Ring { successors, ..Ring::default() }));
         assert!(explain(None).contains("check that a friend's node is running"));
         assert!(with_successors(0).contains("neblo invite"));
         assert!(with_successors(2).contains("--allow-weak"));
         assert!(with_successors(3).contains("neblo paths"));
-        let joining = Status { ring: Some(Ring::default()), connections: 5, ..Status::default() };
+        let joining = CommandStatus { ring: Some(Ring::default()), connections: 5, ..CommandStatus::default() };
         assert!(explain_wait(&joining).to_string().contains("wait a little longer"));
     }
 }

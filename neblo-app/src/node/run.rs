@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::{DataDir, IDENTITY_FILE, Node, ready};
 use crate::{
     api::{self, Listening},
-    config::{CONFIG_FILE, Config, Ipfs, MIN_CONNECTIONS},
+    config::{CONFIG_FILE, Config, MIN_CONNECTIONS, Settings},
     output::Output,
     problem::{Code, Problem},
     tasks,
@@ -21,15 +21,13 @@ use crate::{
 
 /// Runs a node until it is asked to stop.
 pub async fn run(data_dir: &Path, config: Config, out: Output) -> Result<(), Problem> {
-    let ipfs = super::load_ipfs(data_dir, &config);
-    run_with_metrics(data_dir, config, &ipfs, out, None).await
+    run_with_metrics(data_dir, Settings::from_released(config, data_dir), out, None).await
 }
 
 /// The same, with metrics at a port of loopback.
 pub(crate) async fn run_with_metrics(
     data_dir: &Path,
-    mut config: Config,
-    ipfs: &Ipfs,
+    mut config: Settings,
     out: Output,
     metrics_port: Option<u16>,
 ) -> Result<(), Problem> {
@@ -41,7 +39,7 @@ pub(crate) async fn run_with_metrics(
     let metrics = OptionFuture::from(metrics_port.map(api::metrics::bind)).await.transpose()?;
     let (network, is_closed) = (config.network.clone(), config.secret.is_some());
     let mut node = tokio::select! {
-        node = Node::start_with(data, config, ipfs) => node?,
+        node = Node::start_with(data, config) => node?,
         () = signals.wait_for_signal() => return Err(Problem::new(Code::Interrupted, "interrupted")),
     };
     if node.data.detect_copy() {
@@ -111,7 +109,7 @@ async fn tell_page(page: &Page, out: Output) {
 }
 
 /// Keeps fewer connections if the system allows too few open files.
-fn limit_connections(config: &mut Config, out: Output) {
+fn limit_connections(config: &mut Settings, out: Output) {
     let allowed = descriptors::raise_limit();
     let connections = choose_connections(config.limits.connections, allowed);
     if connections < config.limits.connections {

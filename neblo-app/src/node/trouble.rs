@@ -11,12 +11,12 @@ use super::{
 };
 use crate::{
     codes::address::Reach,
-    config::{CONFIG_FILE, Config, Paths, Policy, bootstrap_peer},
+    config::{CONFIG_FILE, PathSettings, Policy, Settings, bootstrap_peer},
     problem::{Code, Problem, quote},
 };
 
 /// Explains what cuts this node off, if it knows that.
-pub(super) fn find_trouble(net: &Net, data: &DataDir, config: &Config) -> Option<Problem> {
+pub(super) fn find_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<Problem> {
     find_local_trouble(net, data, config).or_else(|| find_other_settings(net, data, config)).or_else(|| {
         if net.connected() > 0 {
             return None;
@@ -32,7 +32,7 @@ pub(super) fn find_trouble(net: &Net, data: &DataDir, config: &Config) -> Option
 }
 
 /// Explains why a newcomer cannot reach the node through which it joins. It names the address that works in most places.
-fn find_closed_door(net: &Net, config: &Config) -> Option<Problem> {
+fn find_closed_door(net: &Net, config: &Settings) -> Option<Problem> {
     let failed = config
         .bootstrap
         .iter()
@@ -70,7 +70,7 @@ fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &DialCaus
 }
 
 /// Explains that the nodes which this one joins through have other settings.
-fn find_other_settings(net: &Net, data: &DataDir, config: &Config) -> Option<Problem> {
+fn find_other_settings(net: &Net, data: &DataDir, config: &Settings) -> Option<Problem> {
     let own = match data.read_membership() {
         Ok(Some(_)) => CIRCLE_HASH.to_owned(),
         _ => hash_network(config, config.join_cost, config.paths.policy),
@@ -98,13 +98,13 @@ fn find_other_settings(net: &Net, data: &DataDir, config: &Config) -> Option<Pro
 }
 
 /// The hash in the protocol names of a node with these settings.
-fn hash_network(config: &Config, join_cost: u8, policy: Policy) -> String {
+fn hash_network(config: &Settings, join_cost: u8, policy: Policy) -> String {
     let protocol = neblo_behaviour::Config::default().with_network(config.full_network()).with_join_cost(join_cost);
-    protocol.with_path_policy(Paths { policy, ..config.paths.clone() }.policy()).network_hash()
+    protocol.with_path_policy(PathSettings { policy, ..config.paths.clone() }.policy()).network_hash()
 }
 
 /// The same for causes on this computer alone.
-pub(super) fn find_local_trouble(net: &Net, data: &DataDir, config: &Config) -> Option<Problem> {
+pub(super) fn find_local_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<Problem> {
     find_twin(net, data).or_else(|| {
         (net.connected() == 0 && is_offline(&config.listen, &net.addresses())).then(|| {
             unreachable("this computer has no network connection")

@@ -12,7 +12,7 @@ use crate::{
         address::Reach,
         invitation::{Invitation, InvitedPeer, JoinCode, MAX_ADDRESSES, MAX_PEERS},
     },
-    config::Config,
+    config::Settings,
     node::Net,
     problem::{Code, Problem},
 };
@@ -96,7 +96,7 @@ struct Candidate {
 /// dial it, or could when it last ran: at `outside`. Bootstrap peers, relays and `known` members follow, the connected ones before
 /// those that are away. Peers that only some newcomers could reach are left out.
 fn invited_peers(
-    config: &Config,
+    config: &Settings,
     net: &Net,
     known: &[Multiaddr],
     outside: Vec<Multiaddr>,

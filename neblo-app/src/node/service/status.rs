@@ -4,10 +4,10 @@ use neblo_behaviour::protocol::interface;
 
 use super::{Service, failure, small_circle::count_nodes};
 use crate::{
-    api::{self, PathState, Paths, Peer, Range, Ring, Role, Status, Subgroup},
+    api::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Status, Subgroup},
     config::Policy,
     node::membership::explain_removal,
-    node::net,
+    node::{net, reachability},
     problem::Problem,
 };
 
@@ -18,13 +18,13 @@ impl Service {
         status.map_err(|failure| failure::explain("read the state of the node", &failure))
     }
 
-    /// The node's status for commands and the page.
-    pub(crate) async fn report_status(&self) -> Result<api::CommandStatus, Problem> {
-        Ok(api::CommandStatus { status: self.status().await?, notes: self.0.net.notes() })
-    }
-
     /// The node's status.
     pub async fn status(&self) -> Result<Status, Problem> {
+        self.report_status().await.map(CommandStatus::into_released)
+    }
+
+    /// The node's status with all its keys.
+    pub(crate) async fn report_status(&self) -> Result<CommandStatus, Problem> {
         let status = self.protocol_status().await?;
         let ring = status.address.map(|address| Ring {
             address: address.to_string(),
@@ -48,7 +48,8 @@ impl Service {
         let is_removed = circle.as_ref().is_some_and(|circle| circle.is_removed);
         let trouble = if is_removed { Some(explain_removal()) } else { self.find_trouble() };
         let (lists, lists_held) = self.0.offers.count_lists();
-        Ok(Status {
+        let (facts, budget) = (net.host().reachability(), net.host().memory_budget());
+        Ok(CommandStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             peer_id: net.peer_id().to_string(),
             listen_addrs: net.addresses().iter().map(ToString::to_string).collect(),
@@ -73,6 +74,12 @@ impl Service {
                 .then(|| (100.0 * status.odds_of_exposure(status.carriers.div_ceil(10))).round() as u8),
             connections: net.connected(),
             reachability: net.reachability(),
+            router: reachability::describe_router(&facts),
+            places: reachability::describe_shortage(&facts),
+            ipfs: reachability::describe_ipfs(&facts),
+            is_pending: facts.awaits_address,
+            memory_used: budget.used(),
+            memory_cuts: budget.cuts(),
             relayed_streams: status.relayed_streams,
             relayed_bytes: self.handle().relayed_bytes(),
             directory_rows: status.rows,
