@@ -6,6 +6,7 @@
 
 use std::io;
 
+use neblo_host::MultiplexedStream;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::compat::{Compat, FuturesAsyncReadCompatExt};
@@ -21,12 +22,12 @@ const LENGTH: usize = 2;
 /// A connection in a tunnel. Dropping it before both directions have ended breaks it for the other side.
 #[derive(Debug)]
 pub struct Connection {
-    stream: Compat<yamux::Stream>,
+    stream: Compat<MultiplexedStream>,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Connection {
-    pub(super) fn new(stream: yamux::Stream, permit: OwnedSemaphorePermit) -> Self {
+    pub(super) fn new(stream: MultiplexedStream, permit: OwnedSemaphorePermit) -> Self {
         Self { stream: stream.compat(), _permit: permit }
     }
 }

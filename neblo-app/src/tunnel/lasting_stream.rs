@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncWrite};
+use neblo_host::{Account, Charge};
 use tokio::sync::{mpsc, watch};
 
 use super::segments::Segments;
@@ -52,6 +53,8 @@ pub struct LastingStream<S> {
     stream: Option<S>,
     next: mpsc::Receiver<S>,
     segments: Segments,
+    /// The memory of `segments`.
+    charge: Charge,
     /// Bytes of `stream`.
     input: Box<[u8]>,
     /// The part of `input` that is not read yet.
@@ -115,12 +118,18 @@ impl<S> StreamSupply<S> {
 impl<S> LastingStream<S> {
     /// Begins on a stream after the greeting. The other side must do so, too.
     pub fn new(stream: S) -> (Self, StreamSupply<S>) {
+        Self::with_account(stream, &Account::default())
+    }
+
+    /// The same for a tunnel whose memory counts in this account.
+    pub(crate) fn with_account(stream: S, account: &Account) -> (Self, StreamSupply<S>) {
         let (sender, next) = mpsc::channel(1);
         let (status, statuses) = watch::channel(Status::OPEN);
         let mut this = Self {
             stream: None,
             next,
             segments: Segments::default(),
+            charge: account.open_charge(),
             input: vec![0; CHUNK].into(),
             arrived: 0..0,
             is_flushed: true,
@@ -135,6 +144,10 @@ impl<S> LastingStream<S> {
 
     pub(super) fn status(&self) -> watch::Receiver<Status> {
         self.status.subscribe()
+    }
+
+    pub(super) fn account(&self) -> Account {
+        self.charge.account().clone()
     }
 
     fn set_state(&self, state: StreamState) {
@@ -254,6 +267,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for LastingStream<S> {
             return Poll::Ready(Err(ended.err().unwrap_or(ErrorKind::BrokenPipe).into()));
         }
         let taken = self.segments.write(bytes);
+        let memory = self.segments.count_memory();
+        self.charge.set(memory);
         let _sent_later = self.poll_send(cx, false);
         if taken == 0 && !bytes.is_empty() {
             self.writer = Some(cx.waker().clone());

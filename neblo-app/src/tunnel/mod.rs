@@ -32,4 +32,5 @@ pub use endpoint::{Endpoint, EndpointError, Listener, LocalStream};
 pub use forward::{Connection, Rates, forward};
 pub use greeting::{EARLY, TunnelId, check_greeting, read_tunnel, send_greeting, send_tunnel};
 pub use lasting_stream::{LastingStream, StreamState, StreamSupply, WAIT_FOR_STREAM};
+pub(crate) use mux::accept_with_account;
 pub use mux::{Tunnel, accept};

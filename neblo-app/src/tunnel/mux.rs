@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncWrite};
+use neblo_host::{Account, Multiplexer, yamux};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Interval, interval};
 
@@ -29,11 +30,15 @@ const MAX_REQUESTS: usize = 64;
 /// Interval of checks. A tunnel closes if it has no connection at two checks in a row.
 const CHECK_INTERVAL: Duration = Duration::from_secs(120);
 
-fn config() -> yamux::Config {
+fn multiplex<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: S,
+    mode: yamux::Mode,
+    account: Account,
+) -> Multiplexer<ReadAhead<S>> {
     let mut config = yamux::Config::default();
     config.set_max_num_streams(YAMUX_LIMIT);
     config.set_max_connection_receive_window(Some(MAX_WAITING));
-    config
+    Multiplexer::new(ReadAhead::new(stream, &account), config, mode, account)
 }
 
 /// The side of a tunnel that opens connections. Cheap to clone.
@@ -55,19 +60,31 @@ struct OpenRequest {
 impl Tunnel {
     /// Creates a tunnel on a stream after the greeting. A task runs it until the stream breaks or nobody uses it.
     pub fn new<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(stream: S) -> Self {
-        Self::start(stream, watch::channel(Status::OPEN).1)
+        Self::with_account(stream, Account::default())
+    }
+
+    /// The same, and its memory counts in this account.
+    pub(crate) fn with_account<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
+        stream: S,
+        account: Account,
+    ) -> Self {
+        Self::start(stream, watch::channel(Status::OPEN).1, account)
     }
 
     /// Creates a tunnel that goes on over another stream when one is cut.
     pub fn lasting<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(stream: LastingStream<S>) -> Self {
-        let status = stream.status();
-        Self::start(stream, status)
+        let (status, account) = (stream.status(), stream.account());
+        Self::start(stream, status, account)
     }
 
-    fn start<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(stream: S, status: watch::Receiver<Status>) -> Self {
+    fn start<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
+        stream: S,
+        status: watch::Receiver<Status>,
+        account: Account,
+    ) -> Self {
         let (sender, requests) = mpsc::channel(MAX_REQUESTS);
         let room = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        let connection = yamux::Connection::new(ReadAhead::new(stream), config(), yamux::Mode::Client);
+        let connection = multiplex(stream, yamux::Mode::Client, account);
         let mut opener = Opener {
             connection,
             requests,
@@ -112,7 +129,7 @@ impl Tunnel {
 
 /// Opens connections on request, and moves their bytes.
 struct Opener<S> {
-    connection: yamux::Connection<S>,
+    connection: Multiplexer<S>,
     requests: mpsc::Receiver<OpenRequest>,
     waiting: Option<OpenRequest>,
     room: Arc<Semaphore>,
@@ -159,7 +176,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Opener<S> {
             }
             match self.connection.poll_next_inbound(cx) {
                 // Only this side opens connections.
-                Poll::Ready(Some(Ok(stream))) => drop(stream),
+                Poll::Ready(Ok(stream)) => drop(stream),
                 Poll::Ready(_) => return Poll::Ready(()),
                 Poll::Pending => return Poll::Pending,
             }
@@ -168,13 +185,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Opener<S> {
 }
 
 /// Accepts the connections of a tunnel until it ends. The greeting must have been checked.
-pub async fn accept<S>(stream: S, mut handle: impl FnMut(Connection))
+pub async fn accept<S>(stream: S, handle: impl FnMut(Connection))
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    accept_with_account(stream, Account::default(), handle).await;
+}
+
+/// The same, and the tunnel's memory counts in this account.
+pub(crate) async fn accept_with_account<S>(stream: S, account: Account, mut handle: impl FnMut(Connection))
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let room = Arc::new(Semaphore::new(MAX_ACCEPTED));
-    let mut connection = yamux::Connection::new(ReadAhead::new(stream), config(), yamux::Mode::Server);
-    while let Some(Ok(stream)) = poll_fn(|cx| connection.poll_next_inbound(cx)).await {
+    let mut connection = multiplex(stream, yamux::Mode::Server, account);
+    while let Ok(stream) = poll_fn(|cx| connection.poll_next_inbound(cx)).await {
         // Without a permit, the connection is dropped. The other side sees that.
         if let Ok(permit) = room.clone().try_acquire_owned() {
             handle(Connection::new(stream, permit));

@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use futures::{AsyncRead, AsyncWrite};
+use neblo_host::{Account, Charge};
 
 /// Most bytes read ahead. Tuned by hand: each relay makes room in steps of half a window, and windows grow to some MiB on fast links.
 const MAX_AHEAD: usize = 4 << 20;
@@ -22,11 +23,12 @@ pub(super) struct ReadAhead<S> {
     stream: S,
     /// Bytes that Yamux has not taken yet.
     ahead: VecDeque<u8>,
+    charge: Charge,
 }
 
 impl<S: AsyncRead + Unpin> ReadAhead<S> {
-    pub(super) fn new(stream: S) -> Self {
-        Self { stream, ahead: VecDeque::new() }
+    pub(super) fn new(stream: S, account: &Account) -> Self {
+        Self { stream, ahead: VecDeque::new(), charge: account.open_charge() }
     }
 
     /// Reads what has arrived. The task wakes when more arrives.
@@ -37,6 +39,7 @@ impl<S: AsyncRead + Unpin> ReadAhead<S> {
         {
             self.ahead.extend(chunk.get(..length).unwrap_or_default());
         }
+        self.charge.set(self.ahead.capacity());
     }
 }
 
@@ -49,6 +52,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ReadAhead<S> {
         if self.ahead.is_empty() {
             // Frees the memory.
             self.ahead = VecDeque::new();
+            self.charge.set(0);
         }
         Poll::Ready(read)
     }
@@ -89,7 +93,7 @@ mod tests {
     #[tokio::test]
     async fn arrived_bytes_are_read_after_the_stream_broke() {
         let (here, there) = duplex(8);
-        let (mut here, mut there) = (ReadAhead::new(here.compat()), there.compat());
+        let (mut here, mut there) = (ReadAhead::new(here.compat(), &Account::default()), there.compat());
         there.write_all(b"hello").await.unwrap();
         assert!(here.write_all(&[0; 100]).now_or_never().is_none(), "the pipe is full");
         assert_eq!(here.ahead, b"hello");

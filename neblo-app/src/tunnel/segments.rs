@@ -71,6 +71,11 @@ impl Segments {
         taken.len()
     }
 
+    /// Returns the bytes of memory for data that may have to be sent again.
+    pub(super) fn count_memory(&self) -> usize {
+        self.outgoing.kept.capacity()
+    }
+
     /// Returns whether [`write`](Self::write) takes more bytes.
     pub(super) fn has_room(&self) -> bool {
         self.outgoing.kept.len() < MAX_KEPT

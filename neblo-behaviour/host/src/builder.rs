@@ -11,7 +11,7 @@ use neblo_behaviour::swarm::address::is_loopback;
 use crate::address::default_listen;
 use crate::behaviour::{Parts, build_parts};
 use crate::own_behaviour::{Both, OwnBehaviour};
-use crate::{Error, Host, SavedState, Storage};
+use crate::{Error, Host, MemoryBudget, SavedState, Storage};
 
 /// Configures and starts a [`Host`].
 #[derive(Debug)]
@@ -30,6 +30,7 @@ pub struct Builder {
     pub(crate) relays: bool,
     pub(crate) max_connections: u32,
     pub(crate) relay_rate: Option<u64>,
+    pub(crate) budget: MemoryBudget,
 }
 
 impl Builder {
@@ -47,6 +48,7 @@ impl Builder {
             relays: true,
             max_connections: 256,
             relay_rate: None,
+            budget: MemoryBudget::new(512 << 20),
         }
     }
 
@@ -107,6 +109,14 @@ impl Builder {
     /// Limits the connections, counting both directions. Default: 256.
     pub fn with_max_connections(mut self, connections: u32) -> Self {
         self.max_connections = connections;
+        self
+    }
+
+    /// Limits the bytes in all buffers that others can fill. Past it, the person who holds most is cut off. Default: 512 MiB.
+    ///
+    /// An idle connection counts about 200 KiB, and a busy stream some MiB.
+    pub fn with_memory_limit(mut self, bytes: usize) -> Self {
+        self.budget = MemoryBudget::new(bytes);
         self
     }
 

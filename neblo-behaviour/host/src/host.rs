@@ -30,11 +30,12 @@ pub use self::state::Peer;
 use self::state::{Shared, SwarmState};
 use self::task::{Request, run_swarm};
 use crate::address::find_dialable_peer;
+use crate::budget::PeerAccounts;
 use crate::reach::{AddressManager, Meeting};
 use crate::reachability::Reachability;
 use crate::router::Router;
 use crate::swarm::AnySwarm;
-use crate::{Builder, DialFailure, Error};
+use crate::{Builder, DialFailure, Error, MemoryBudget};
 
 /// Time after the last report of a twin until the node counts as alone again. Peers report one again whenever they connect,
 /// and for two minutes after it has ended.
@@ -58,6 +59,7 @@ struct Inner {
     handle: Handle,
     bootstrap: Vec<Multiaddr>,
     uses_mdns: bool,
+    budget: MemoryBudget,
     shared: Arc<Shared>,
     requests: mpsc::Sender<Request>,
     task: AbortHandle,
@@ -82,7 +84,7 @@ impl Host {
     pub(crate) async fn start(builder: Builder, mut swarm: Box<dyn AnySwarm>) -> Result<Self, Error> {
         // A node that listens only on loopback needs no port forwarding.
         let router = (!builder.is_local()).then(|| Router::start(&builder.identity));
-        let Builder { protocol, storage, saved, bootstrap, uses_mdns, .. } = builder;
+        let Builder { protocol, storage, saved, bootstrap, uses_mdns, budget, .. } = builder;
         let meeting =
             builder.ipfs.map(|ipfs| Meeting::new(&protocol.network, [ipfs, saved.ipfs_hosts.clone()].concat()));
         let friends = bootstrap.iter().chain(&saved.known).filter_map(find_dialable_peer);
@@ -110,13 +112,14 @@ impl Host {
         }
         let (peer_id, handle) = (*swarm.local_peer_id(), swarm.behaviour().neblo.handle());
         let (requests, received) = mpsc::channel(4);
-        let running = run_swarm(swarm, shared.clone(), reach, received);
+        let running = run_swarm(swarm, shared.clone(), reach, PeerAccounts::new(budget.clone()), received);
         let task = tokio::spawn(async move {
             let _storage = storage;
             running.await;
         });
         let (task, leaving) = (task.abort_handle(), CancellationToken::new());
-        let host = Self(Arc::new(Inner { peer_id, handle, bootstrap, uses_mdns, shared, requests, task, leaving }));
+        let host =
+            Self(Arc::new(Inner { peer_id, handle, bootstrap, uses_mdns, budget, shared, requests, task, leaving }));
         // An error means that the node has stopped. Other calls report that.
         let _stopped = host.handle().prefer_relays(first_relays).await;
         Ok(host)
@@ -161,6 +164,11 @@ impl Host {
     /// Returns how others reach this node.
     pub fn reachability(&self) -> Reachability {
         self.0.shared.lock().reachability.clone()
+    }
+
+    /// Returns the budget for memory that others can fill. A program can charge buffers of its own to it.
+    pub fn memory_budget(&self) -> &MemoryBudget {
+        &self.0.budget
     }
 
     /// Returns the number of paths lost since the start.

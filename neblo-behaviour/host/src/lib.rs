@@ -4,6 +4,7 @@
 
 pub mod address;
 mod behaviour;
+mod budget;
 mod builder;
 mod error;
 mod host;
@@ -17,6 +18,7 @@ mod storage;
 mod swarm;
 mod transport;
 
+pub use budget::{Account, Charge, MemoryBudget, MultiplexedStream, Multiplexer};
 pub use builder::Builder;
 pub use error::{DialCause, DialFailure, Error};
 pub use host::{Host, Joined, Peer};
@@ -24,3 +26,4 @@ pub use libp2p;
 pub use neblo_behaviour;
 pub use own_behaviour::OwnBehaviour;
 pub use storage::{SavedState, Storage};
+pub use yamux;

@@ -6,6 +6,7 @@
 mod pings;
 mod writing;
 
+use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -15,84 +16,103 @@ use futures::future::{Ready, ready};
 use futures::io::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
-use libp2p::yamux;
 use tokio::time::{Sleep, sleep};
+use yamux::{ConnectionError, Mode};
 
 use self::pings::FewPings;
 use self::writing::WatchedWrites;
+use crate::{Account, MultiplexedStream, Multiplexer};
 
 /// Time for a connection to close. Tuned by hand: the system still sends what it has taken by then.
 const CLOSES_WITHIN: Duration = Duration::from_secs(3);
+/// Most streams on one connection. Each takes 256 KiB of the connection's 1 GiB, so the windows together can grow by 32 MiB.
+const MAX_STREAMS: usize = 3968;
+/// Most new streams that wait for the swarm, as in libp2p. Further ones are reset.
+const MAX_ACCEPTED: usize = 256;
 
-/// Creates the muxers of connections.
+/// Creates the muxer of a connection with this account.
 #[derive(Clone, Debug)]
-pub(crate) struct MuxerConfig(pub(crate) yamux::Config);
+pub(crate) struct MuxerConfig(pub(crate) Account);
+
+impl MuxerConfig {
+    fn start<C: AsyncRead + AsyncWrite + Unpin>(self, socket: C, mode: Mode) -> Ready<io::Result<Muxer<C>>> {
+        let mut config = yamux::Config::default();
+        config.set_max_num_streams(MAX_STREAMS);
+        let inner = Multiplexer::new(FewPings::new(WatchedWrites::new(socket)), config, mode, self.0);
+        ready(Ok(Muxer { inner, accepted: VecDeque::new(), deadline: None }))
+    }
+}
 
 impl UpgradeInfo for MuxerConfig {
-    type Info = <yamux::Config as UpgradeInfo>::Info;
-    type InfoIter = <yamux::Config as UpgradeInfo>::InfoIter;
+    type Info = &'static str;
+    type InfoIter = [&'static str; 1];
 
     fn protocol_info(&self) -> Self::InfoIter {
-        self.0.protocol_info()
+        ["/yamux/1.0.0"]
     }
 }
 
-impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for MuxerConfig {
+impl<C: AsyncRead + AsyncWrite + Unpin> InboundConnectionUpgrade<C> for MuxerConfig {
     type Output = Muxer<C>;
     type Error = io::Error;
     type Future = Ready<io::Result<Muxer<C>>>;
 
-    fn upgrade_inbound(self, socket: C, info: Self::Info) -> Self::Future {
-        ready(self.0.upgrade_inbound(FewPings::new(WatchedWrites::new(socket)), info).into_inner().map(Muxer::new))
+    fn upgrade_inbound(self, socket: C, _: Self::Info) -> Self::Future {
+        self.start(socket, Mode::Server)
     }
 }
 
-impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C> for MuxerConfig {
+impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for MuxerConfig {
     type Output = Muxer<C>;
     type Error = io::Error;
     type Future = Ready<io::Result<Muxer<C>>>;
 
-    fn upgrade_outbound(self, socket: C, info: Self::Info) -> Self::Future {
-        ready(self.0.upgrade_outbound(FewPings::new(WatchedWrites::new(socket)), info).into_inner().map(Muxer::new))
+    fn upgrade_outbound(self, socket: C, _: Self::Info) -> Self::Future {
+        self.start(socket, Mode::Client)
     }
 }
 
 /// Splits a connection into streams.
 #[derive(Debug)]
 pub(crate) struct Muxer<C> {
-    inner: yamux::Muxer<FewPings<WatchedWrites<C>>>,
+    inner: Multiplexer<FewPings<WatchedWrites<C>>>,
+    /// Streams that the peer has opened, and that the swarm has not taken yet.
+    accepted: VecDeque<MultiplexedStream>,
     /// Runs while the connection closes.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
-impl<C> Muxer<C> {
-    fn new(inner: yamux::Muxer<FewPings<WatchedWrites<C>>>) -> Self {
-        Self { inner, deadline: None }
-    }
-}
+impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
+    type Substream = MultiplexedStream;
+    type Error = ConnectionError;
 
-impl<C: AsyncRead + AsyncWrite + Unpin + 'static> StreamMuxer for Muxer<C> {
-    type Substream = yamux::Stream;
-    type Error = yamux::Error;
-
-    fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<yamux::Stream, yamux::Error>> {
-        Pin::new(&mut self.inner).poll_inbound(cx)
+    fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Self::Substream, Self::Error>> {
+        match self.accepted.pop_front() {
+            Some(stream) => Poll::Ready(Ok(stream)),
+            None => self.inner.poll_next_inbound(cx),
+        }
     }
 
-    fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<yamux::Stream, yamux::Error>> {
-        Pin::new(&mut self.inner).poll_outbound(cx)
+    fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Self::Substream, Self::Error>> {
+        self.inner.poll_new_outbound(cx)
     }
 
-    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), yamux::Error>> {
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
         let deadline = self.deadline.get_or_insert_with(|| Box::pin(sleep(CLOSES_WITHIN)));
         if deadline.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Ok(()));
         }
-        Pin::new(&mut self.inner).poll_close(cx)
+        self.inner.poll_close(cx)
     }
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<StreamMuxerEvent, yamux::Error>> {
-        Pin::new(&mut self.inner).poll(cx)
+    /// Yamux moves bytes only while somebody asks it for new streams.
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<StreamMuxerEvent, Self::Error>> {
+        let stream = std::task::ready!(self.inner.poll_next_inbound(cx))?;
+        if self.accepted.len() < MAX_ACCEPTED {
+            self.accepted.push_back(stream);
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
     }
 }
 
@@ -107,7 +127,7 @@ mod tests {
     #[tokio::test]
     async fn a_connection_closes_even_if_its_peer_does_not_read() {
         let (socket, _peer) = duplex(1);
-        let config = MuxerConfig(yamux::Config::default());
+        let config = MuxerConfig(Account::default());
         let muxer = config.upgrade_outbound(socket.compat(), "/yamux/1.0.0").await.unwrap();
         timeout(2 * CLOSES_WITHIN, muxer.close()).await.expect("it closes in time").unwrap();
     }

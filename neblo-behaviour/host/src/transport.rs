@@ -5,15 +5,14 @@ use std::time::Duration;
 use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::transport::{Boxed, timeout::TransportTimeout};
 use libp2p::core::{Transport, muxing::StreamMuxerBox, upgrade::Version};
-use libp2p::{PeerId, noise, quic, relay, tcp, yamux};
+use libp2p::{PeerId, noise, quic, relay, tcp};
 use neblo_behaviour::swarm::QuicWindows;
 
 use crate::Builder;
 use crate::behaviour::{CircuitQueue, HostNames, SharedPort};
+use crate::budget::QuicMuxer;
 use crate::muxer::MuxerConfig;
 
-/// Most Yamux streams on one connection. Each takes 256 KiB of the connection's 1 GiB, so the windows together can grow by 32 MiB.
-const YAMUX_STREAMS: usize = 3968;
 /// Streams a peer may open on one QUIC connection. Two control, 32 data and 64 circuit streams fit, with those of
 /// identify and ping.
 const QUIC_STREAMS: u32 = 256;
@@ -51,9 +50,8 @@ where
     T::Output: AsyncRead + AsyncWrite + Send + Unpin,
 {
     let secure = transport.upgrade(Version::V1Lazy).authenticate(noise::Config::new(&builder.identity)?);
-    let mut config = yamux::Config::default();
-    config.set_max_num_streams(YAMUX_STREAMS);
-    Ok(secure.multiplex(MuxerConfig(config)).boxed())
+    let budget = builder.budget.clone();
+    Ok(secure.multiplex_ext(move |peer, _| MuxerConfig(budget.open_for(*peer))).boxed())
 }
 
 fn build_quic(builder: &Builder) -> BoxedTransport {
@@ -62,5 +60,9 @@ fn build_quic(builder: &Builder) -> BoxedTransport {
     config.keep_alive_interval = QUIC_KEEP_ALIVE;
     config.max_idle_timeout = u32::try_from(QUIC_SILENT.as_millis()).unwrap_or(u32::MAX);
     (config.max_stream_data, config.max_connection_data) = (windows.stream, windows.connection);
-    quic::tokio::Transport::new(config).map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection))).boxed()
+    let budget = builder.budget.clone();
+    let count = move |(peer, connection), _| {
+        (peer, StreamMuxerBox::new(QuicMuxer::new(connection, windows.stream, budget.open_for(peer))))
+    };
+    quic::tokio::Transport::new(config).map(count).boxed()
 }

@@ -10,6 +10,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::events::record_event;
 use super::state::Shared;
+use crate::budget::PeerAccounts;
 use crate::reach::AddressManager;
 use crate::swarm::AnySwarm;
 
@@ -32,6 +33,7 @@ pub(super) async fn run_swarm(
     mut swarm: Box<dyn AnySwarm>,
     shared: Arc<Shared>,
     mut reach: AddressManager,
+    mut accounts: PeerAccounts,
     mut requests: mpsc::Receiver<Request>,
 ) {
     let swarm = &mut *swarm;
@@ -66,6 +68,7 @@ pub(super) async fn run_swarm(
             reach.ask_again();
         }
         reach.maintain(swarm);
+        accounts.update(swarm, reach.list_members());
         record_reach(&shared, &mut reach);
     }
 }

@@ -565,6 +565,16 @@ impl AddressManager {
         }
     }
 
+    /// Lists the connected peers that speak NEBLO, each with its network on the internet if it has one.
+    pub(crate) fn list_members(&self) -> BTreeMap<PeerId, Option<Prefix>> {
+        let mut members = BTreeMap::new();
+        for connection in self.connections.values().filter(|it| self.guests.is_member(&it.peer)) {
+            let network: &mut Option<_> = members.entry(connection.peer).or_default();
+            *network = network.or(connection.network);
+        }
+        members
+    }
+
     /// Dialable addresses of connected peers that relay, with their peer ids.
     pub(crate) fn list_relays(&self) -> Vec<Multiaddr> {
         self.reservations.list_offers()

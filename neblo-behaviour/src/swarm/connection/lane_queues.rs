@@ -94,6 +94,11 @@ impl LaneQueues {
         self.is_empty(Lane::Urgent) && self.is_empty(Lane::App)
     }
 
+    /// Returns the size of the frames in both lanes.
+    pub(crate) fn count_bytes(&self) -> usize {
+        self.urgent.frames.lock().bytes + self.app.frames.lock().bytes
+    }
+
     pub(crate) fn clear(&self) {
         for queue in [&self.urgent, &self.app] {
             let mut frames = queue.frames.lock();

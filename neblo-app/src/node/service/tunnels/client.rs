@@ -146,8 +146,9 @@ impl Service {
     /// Opens a tunnel, which lasts until nobody uses it.
     async fn open_tunnel(&self, link: &ConnectLink, allow_weak: bool) -> Result<Tunnel, Problem> {
         let Reached { mut stream, can_last, hit } = self.reach(link, allow_weak, None).await?;
+        let account = self.0.net.host().memory_budget().open_anonymous(link.key);
         if !can_last {
-            return Ok(Tunnel::new(stream));
+            return Ok(Tunnel::with_account(stream, account));
         }
         let begin = async {
             tunnel::send_tunnel(&mut stream, None).await?;
@@ -155,7 +156,7 @@ impl Service {
         };
         let begun = timeout(OPEN_WITHIN, begin).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         let id = begun.map_err(|error| explain_cut(&error))?;
-        let (stream, supply) = LastingStream::new(stream);
+        let (stream, supply) = LastingStream::with_account(stream, &account);
         let keeper = TunnelKeeper { service: self.clone(), link: link.clone(), allow_weak, id, hit };
         tasks::spawn(keeper.run(supply));
         Ok(Tunnel::lasting(stream))

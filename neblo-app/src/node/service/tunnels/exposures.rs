@@ -159,6 +159,7 @@ impl Service {
             to,
             exposure.password,
             self.rates(),
+            self.0.net.host().memory_budget().clone(),
             self.0.served_streams.clone(),
             self.0.tunnels.orderly_end.clone(),
         ));

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures::{AsyncRead, AsyncWrite, AsyncWriteExt, StreamExt};
 use neblo_behaviour::swarm::{AnonymousStream, Incoming, IncomingStream};
+use neblo_host::{Account, MemoryBudget};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -35,6 +36,7 @@ pub(super) struct TunnelServer {
     /// The reason why the address refused the last connection.
     refusal: Mutex<Option<String>>,
     rates: Rates,
+    budget: MemoryBudget,
     /// All streams to this node, also those to other addresses.
     served_streams: Arc<ServedStreams>,
     tunnels: LastingTunnels<AnonymousStream>,
@@ -54,6 +56,7 @@ impl TunnelServer {
         to: Endpoint,
         password: Password,
         rates: Rates,
+        budget: MemoryBudget,
         served_streams: Arc<ServedStreams>,
         orderly_end: Arc<OrderlyEnd>,
     ) -> Self {
@@ -63,6 +66,7 @@ impl TunnelServer {
             connections: Arc::default(),
             refusal: Mutex::default(),
             rates,
+            budget,
             served_streams,
             tunnels: LastingTunnels::default(),
             stop: orderly_end.token(),
@@ -109,6 +113,7 @@ impl TunnelServer {
 
     /// Serves a stream, which begins a tunnel or continues one.
     async fn serve(self: Arc<Self>, stream: IncomingStream, activity: Activity, served: Arc<ServedTunnel>) {
+        let account = self.budget.open_anonymous(stream.publication.0);
         let greeting = timeout(GREET_WITHIN, self.read_greeting(stream));
         let greeting = tokio::select! {
             greeting = greeting => greeting,
@@ -117,15 +122,15 @@ impl TunnelServer {
         match greeting {
             Ok(Ok(Greeted::Once(stream))) => {
                 tokio::select! {
-                    () = self.carry(ActiveStream::new(stream, activity), &served.connections) => {}
+                    () = self.carry(ActiveStream::new(stream, activity), account, &served.connections) => {}
                     () = served.stop.cancelled() => {}
                 }
             }
             Ok(Ok(Greeted::First(stream, id))) => {
                 let _open = self.orderly_end.add();
-                let (stream, mut supply) = LastingStream::new(stream);
+                let (stream, mut supply) = LastingStream::with_account(stream, &account);
                 self.tunnels.lock().insert(id.clone(), supply.clone());
-                let mut carrying = pin!(self.carry(ActiveStream::new(stream, activity), &served.connections));
+                let mut carrying = pin!(self.carry(ActiveStream::new(stream, activity), account, &served.connections));
                 let is_over = tokio::select! {
                     () = &mut carrying => true,
                     () = self.wait_for_end(&served, &mut supply) => false,
@@ -185,12 +190,12 @@ impl TunnelServer {
     }
 
     /// Carries the connections of a tunnel until it ends, and counts them.
-    async fn carry<S>(self: &Arc<Self>, stream: S, connections: &Arc<AtomicUsize>)
+    async fn carry<S>(self: &Arc<Self>, stream: S, account: Account, connections: &Arc<AtomicUsize>)
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let mut forwarding = JoinSet::new();
-        tunnel::accept(stream, |connection| {
+        tunnel::accept_with_account(stream, account, |connection| {
             while forwarding.try_join_next().is_some() {}
             let (server, counted) = (self.clone(), [&self.connections, connections].map(Counted::new));
             forwarding.spawn(async move {

@@ -1,0 +1,140 @@
+//! Tests that others cannot fill more of a node's memory than `limits.memory` allows.
+
+use std::fs;
+use std::future::poll_fn;
+use std::os::unix::net::UnixListener;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use futures::{AsyncWriteExt, FutureExt, StreamExt, future::join_all, stream};
+use libp2p::core::muxing::{StreamMuxerBox, StreamMuxerExt};
+use libp2p::core::transport::{DialOpts, PortUse};
+use libp2p::core::{Endpoint, Transport, upgrade::Version};
+use libp2p::{Multiaddr, identity::Keypair, noise, quic, tcp, yamux};
+use tempfile::tempdir;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::timeout;
+
+use crate::harness::{Download, Node, bytes, wait_until};
+use crate::services::Connected;
+
+const LIMIT: u64 = 64 << 20;
+const WITHIN: Duration = Duration::from_secs(120);
+/// Incoming connections that a node accepts, less some for the members.
+const STRANGERS: usize = 180;
+/// Streams that a node lets a peer open, and those of them that it negotiates at once. The data of the others waits.
+const STREAMS: usize = 256;
+const NEGOTIATED: usize = 128;
+/// Connections that a tunnel carries.
+const IN_TUNNEL: usize = 256;
+
+fn start(dir: &Path, name: &str, limits: &str, first: Option<&Node>) -> Node {
+    let dir = dir.join(name);
+    fs::create_dir(&dir).unwrap();
+    fs::write(dir.join("neblo.toml"), format!("join_cost = 0\n[paths]\nallow_weak = true\n[limits]\n{limits}"))
+        .unwrap();
+    let mut args = vec!["--listen", "/ip4/127.0.0.1/tcp/0", "--listen", "/ip4/127.0.0.1/udp/0/quic-v1"];
+    args.extend(first.iter().flat_map(|first| ["--bootstrap", &first.bootstrap[0]]));
+    Node::start(&dir, &args)
+}
+
+/// Reads a size in bytes from the system's status of a process.
+fn measure(node: &Node, name: &str) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{}/status", node.process_id())).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+    line.split_whitespace().next().unwrap().parse::<u64>().unwrap() * 1024
+}
+
+/// Connects with a new identity, opens all streams that it may, fills them, and reads nothing. Returns when the connection ends.
+async fn fill_connection(address: &str) -> Option<()> {
+    let (key, is_quic) = (Keypair::generate_ed25519(), address.contains("quic"));
+    let mut transport = if is_quic {
+        let transport = quic::tokio::Transport::new(quic::Config::new(&key));
+        transport.map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection))).boxed()
+    } else {
+        let transport = tcp::tokio::Transport::new(tcp::Config::default()).upgrade(Version::V1);
+        transport.authenticate(noise::Config::new(&key).unwrap()).multiplex(yamux::Config::default()).boxed()
+    };
+    let opts = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
+    let (_, mut muxer) = transport.dial(address.parse::<Multiaddr>().unwrap(), opts).unwrap().await.ok()?;
+    let mut streams = Vec::new();
+    while let Some(Ok(stream)) = poll_fn(|cx| muxer.poll_outbound_unpin(cx)).now_or_never() {
+        streams.push(stream);
+        if streams.len() == STREAMS {
+            break;
+        }
+    }
+    let filling = async {
+        let window = vec![0; if is_quic { 1 << 20 } else { 256 << 10 }];
+        for (number, stream) in streams.iter_mut().enumerate() {
+            // The length of a protocol's name, which never follows.
+            stream.write_all(if number < NEGOTIATED { &[19] } else { &window }).await.ok()?;
+            tokio::task::yield_now().await;
+        }
+        Some(())
+    };
+    let running = async { while poll_fn(|cx| muxer.poll_inbound_unpin(cx)).await.is_ok() {} };
+    tokio::select! {
+        None = filling => None,
+        () = running => Some(()),
+    }
+}
+
+/// Opens a tunnel's worth of connections, and sends until they break.
+async fn fill_tunnel(at: &str) {
+    let fill = async |_| {
+        let mut connection = tokio::net::TcpStream::connect(at).await?;
+        socket2::SockRef::from(&connection).set_send_buffer_size(16 << 10)?;
+        while connection.write_all(&[0; 16 << 10]).await.is_ok() {}
+        std::io::Result::Ok(())
+    };
+    join_all((0..IN_TUNNEL).map(fill)).await;
+}
+
+#[test]
+fn strangers_and_tunnels_stay_within_the_limit_while_a_download_goes_on() {
+    let dir = tempdir().unwrap();
+    let dir = dir.path();
+    let node = start(dir, "node", &format!("memory = {LIMIT}"), None);
+    let friend = start(dir, "friend", "upload_rate = \"256 KiB\"", Some(&node));
+    let guest = start(dir, "guest", "", Some(&node));
+    let is_ready =
+        |node: &&Node| Some(node.status()).is_some_and(|it| it["ready"] == true && it["subgroup"]["members"] == 3);
+    wait_until(WITHIN, "all are ready", || [&node, &friend, &guest].iter().all(is_ready).then_some(()));
+    // This service reads nothing.
+    let (socket, film) = (dir.join("service"), dir.join("film"));
+    let service = UnixListener::bind(&socket).unwrap();
+    socket2::SockRef::from(&service).listen(1024).unwrap();
+    let exposed = node.run(&["expose", &format!("unix:{}", socket.display()), "--json"]).expect(0).json();
+    let tunnel = Connected::start(&guest, exposed[0]["link"].as_str().unwrap());
+    fs::write(&film, bytes(64 << 20, 0)).unwrap();
+    let mut download = Download::start(&node, &friend.publish(&film, &[]), &dir.join("copy"));
+    download.wait_bytes(1, WITHIN);
+
+    let (before, runtime) = (measure(&node, "VmRSS:"), tokio::runtime::Runtime::new().unwrap());
+    let count_cuts = || node.status()["memory_cuts"].as_u64().unwrap();
+    let strangers = || (0..).map(|number| fill_connection(&node.bootstrap[number % 2]));
+    let fill = |what: &str, filling: &mut (dyn Future<Output = ()> + Unpin)| {
+        let cuts = count_cuts();
+        runtime.block_on(async { timeout(WITHIN, filling).await }).unwrap_or_else(|_| panic!("{what} go on for ever"));
+        let (cuts, grown) = (count_cuts() - cuts, measure(&node, "VmHWM:") - before);
+        println!("{what}: {cuts} cut off; the process has grown by {} MiB at most", grown >> 20);
+        // The allocator cannot give freed memory of one thread to another.
+        assert!(cuts > 0 && grown < 2 * LIMIT, "{what}");
+    };
+    // Those that fit stay until the node closes them as idle.
+    let all_at_once = stream::iter(strangers().take(STRANGERS)).buffer_unordered(STRANGERS).take(STRANGERS * 3 / 4);
+    fill("many strangers", &mut Box::pin(all_at_once.count().map(drop)));
+    fill("few strangers", &mut Box::pin(stream::iter(strangers()).buffer_unordered(6).take(8).count().map(drop)));
+    fill("tunnels", &mut Box::pin(fill_tunnel(&tunnel.at)));
+
+    let (since, deadline) = (Instant::now(), Instant::now() + WITHIN);
+    loop {
+        let (at, event) = download.wait_event(deadline).unwrap().expect("the download goes on");
+        assert!(event["event"] != "retrying" && download.error.is_none(), "{event}");
+        if at > since && event["event"] == "progress" {
+            break;
+        }
+    }
+    download.wait_bytes(download.done + 1, WITHIN);
+}
