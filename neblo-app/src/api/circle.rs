@@ -44,6 +44,9 @@ pub(crate) struct ListedCode {
     /// Those of them that are here now.
     pub(crate) here: usize,
     pub(crate) is_removed: bool,
+    /// Whether the node had lost it, as after a restored backup. Its name, its age and its number of people are unknown then.
+    #[serde(default)]
+    pub(crate) is_recovered: bool,
 }
 
 /// Names the code to take back: its number, its name, or the code itself.

@@ -47,7 +47,7 @@ impl Remove {
                 computers => format!("took back code {}, and removed {}", code.number, count_computers(computers)),
             });
         }
-        let status: api::Status = client.get("/v1/status").await?;
+        let status: api::CommandStatus = client.get("/v1/status").await?;
         if status.circle.is_some_and(|circle| circle.people_here < 2) {
             env.out.say("note: your friends learn of it once one of them meets this computer");
         }
@@ -65,6 +65,9 @@ fn describe(code: &ListedCode) -> String {
         0 => "nobody seen yet".to_owned(),
         computers => format!("{}, {} here", count_computers(computers), code.here),
     };
+    if code.is_recovered {
+        return format!("{:>3}  made after the backup that you restored; {state}", code.number);
+    }
     let people = if code.people > 1 { format!(" for {} people", code.people) } else { String::new() };
     let name = code.name.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
     format!("{:>3}  {name}made{people} {} ago; {state}", code.number, describe_time(code.age))

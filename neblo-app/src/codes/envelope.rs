@@ -16,6 +16,8 @@ use crate::pasted::clean;
 const MAX_TEXT: usize = 16 * 1024;
 /// Most bytes of a code without a length. Version 1 needs 117.
 const MAX_WITHOUT_LENGTH: usize = 1280;
+/// Most places in a text at which a code is looked for.
+const MAX_PLACES: usize = 8;
 /// Bytes of version and length.
 const HEADER: usize = 3;
 const CHECKSUM: usize = 4;
@@ -52,8 +54,25 @@ pub(super) fn read(scheme: Scheme, text: &str) -> Result<(u8, Vec<u8>), CodeErro
         return Err(CodeError::Foreign(None));
     }
     let cleaned = clean(text).to_ascii_uppercase();
-    let found = cleaned.rsplit_once(&scheme.prefix().to_ascii_uppercase());
-    let (_, data) = found.ok_or_else(|| CodeError::Foreign(Scheme::find(text)))?;
+    // A message may also mention the prefix, before or after the code.
+    let places: Vec<_> = cleaned.split(&scheme.prefix().to_ascii_uppercase()).skip(1).collect();
+    let mut failures = Vec::new();
+    for data in places.into_iter().rev().take(MAX_PLACES) {
+        match read_at(scheme, data) {
+            Ok(code) => return Ok(code),
+            Err(error) => failures.push((data.chars().take_while(is_base32).count(), error)),
+        }
+    }
+    let longest = failures.into_iter().max_by_key(|(len, _)| *len);
+    Err(longest.map_or_else(|| CodeError::Foreign(Scheme::find(text)), |(_, error)| error))
+}
+
+fn is_base32(c: &char) -> bool {
+    matches!(c, 'A'..='Z' | '2'..='7')
+}
+
+/// Reads the code at the start of `data`, which follows a prefix.
+fn read_at(scheme: Scheme, data: &str) -> Result<(u8, Vec<u8>), CodeError> {
     let (bytes, header) = if has_length(scheme) {
         (decode(data, read_length(data)?)?, HEADER)
     } else {
@@ -88,7 +107,7 @@ fn decode(data: &str, len: usize) -> Result<Vec<u8>, CodeError> {
 
 /// Decodes the first `count` characters.
 fn decode_start(data: &str, count: usize) -> Result<Vec<u8>, CodeError> {
-    if let Some((at, c)) = data.chars().take(count).enumerate().find(|(_, c)| !matches!(c, 'A'..='Z' | '2'..='7')) {
+    if let Some((at, c)) = data.chars().take(count).enumerate().find(|(_, c)| !is_base32(c)) {
         return Err(CodeError::Character(c, at + 1));
     }
     let start = data.get(..count).ok_or(CodeError::CutOff(data.len()))?;
@@ -144,6 +163,16 @@ mod tests {
         let lines: Vec<_> = code.as_bytes().chunks(60).map(|line| std::str::from_utf8(line).unwrap()).collect();
         let mail = format!("Join us:\r\n> {}\r\nSee you", lines.join("\r\n> "));
         assert_eq!(read(Scheme::Invitation, &mail), Ok((2, fields)));
+    }
+
+    #[test]
+    fn a_message_may_mention_the_prefix() {
+        for scheme in [Scheme::Invitation, Scheme::Connect] {
+            let (code, prefix) = (write(scheme, 1, &[7; 51]), scheme.prefix());
+            let send = |code: &str| read(scheme, &format!("My {prefix} code:\n{code}\nCopy it from {prefix} on. Bye"));
+            assert_eq!(send(&code), Ok((1, vec![7; 51])));
+            assert_eq!(send(&code.replacen("a4d", "a4e", 1)), Err(CodeError::Checksum), "{code}");
+        }
     }
 
     #[test]

@@ -32,6 +32,9 @@ pub(crate) struct IssuedCode {
     /// Seconds since 1970.
     pub(crate) made: u64,
     pub(crate) is_removed: bool,
+    /// Whether the database had lost it, as after a restored backup. Then `made` is when the node learnt of it again.
+    #[serde(default)]
+    pub(crate) is_recovered: bool,
 }
 
 impl Membership {

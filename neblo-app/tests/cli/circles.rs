@@ -149,6 +149,37 @@ impl Drop for Member {
 }
 
 #[test]
+fn a_founder_who_restores_a_backup_can_take_later_codes_back() {
+    let dir = tempdir().unwrap();
+    let (dir, up) = (dir.path(), [&["up", "--background"][..], &LISTEN].concat());
+    let (founder, founded) = Member::start(dir, "founder", &["new", "photos"]);
+    let first = Member::join(dir, "first", founded[1]["code"].as_str().unwrap());
+    founder.wait_for_members(2, 2);
+    let copy = |from: &Path, to: &Path| {
+        founder.run(&["stop"]).expect(0);
+        let _is_absent = fs::remove_dir_all(to);
+        assert!(std::process::Command::new("cp").arg("-r").args([from, to]).status().unwrap().success());
+        founder.run(&up).expect(0);
+    };
+    copy(&founder.0, &dir.join("backup"));
+    let (used, unused) = (founder.invite(&["--for", "Eve"]), founder.invite(&[]));
+    let later = Member::join(dir, "later", &used);
+    first.wait_for_members(3, 3);
+    copy(&dir.join("backup"), &founder.0);
+    founder.wait_for_members(3, 3);
+
+    let listed = founder.ask(&["remove"]);
+    assert!(listed.len() == 2 && listed[1]["is_recovered"] == true && listed[1]["here"] == 1, "{listed:?}");
+    assert!(founder.run(&["remove", "Eve"]).expect(4).stderr.contains("backup"));
+    founder.run(&["remove", &first.invite(&[])]).expect(4);
+    assert_eq!(founder.ask(&["remove", "2"])[0]["computers"], 1);
+    assert_eq!(founder.ask(&["remove", &unused])[0]["number"], 3);
+    for member in [later, Member::join(dir, "last", &unused)] {
+        member.wait_for("it is removed", |status| status["circle"]["is_removed"] == true);
+    }
+}
+
+#[test]
 fn a_circle_counts_people_and_takes_codes_back() {
     let dir = tempdir().unwrap();
     let dir = dir.path();

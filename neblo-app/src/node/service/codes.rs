@@ -1,5 +1,6 @@
 //! Makes the codes of a circle, lists them, and takes them back.
 
+use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use neblo_behaviour::swarm::circle::{self, CircleStatus, CodeKey, Invite, MAX_STEPS};
@@ -53,6 +54,7 @@ impl Service {
                 people: invite.people,
                 made: read_clock(),
                 is_removed: false,
+                is_recovered: false,
             });
             Ok(Some(CircleInvitation { title: membership.title.clone(), invite }))
         })
@@ -93,9 +95,35 @@ impl Service {
         }))
     }
 
+    /// Adds own codes that the database lacks, because it is older than they are. Returns the circle with them.
+    ///
+    /// A `pasted` code names its inviter. And the first code of each member is one of the founder's.
+    async fn recover_codes(&self, pasted: Option<&Invite>) -> Result<(Membership, CircleStatus), Problem> {
+        let (membership, status) = self.read_circle().await?.ok_or_else(explain_open_network)?;
+        let chain = membership.read_chain()?;
+        let used =
+            status.nodes.iter().filter_map(|node| node.codes.first().cloned()).filter(|_| chain.steps.is_empty());
+        let own = used.chain(pasted.filter(|invite| invite.inviter == chain).map(circle::name_code));
+        let mut lost: BTreeSet<_> = own.map(|key| hex::encode(&*key)).collect();
+        membership.codes.iter().for_each(|code| _ = lost.remove(&code.key));
+        if lost.is_empty() {
+            return Ok((membership, status));
+        }
+        let add = move |membership: &mut Membership| {
+            // Another command may have added them meanwhile.
+            membership.codes.iter().for_each(|code| _ = lost.remove(&code.key));
+            let made = read_clock();
+            let recover = |key| IssuedCode { key, name: None, people: 1, made, is_removed: false, is_recovered: true };
+            membership.codes.extend(lost.into_iter().map(recover));
+            Ok(membership.clone())
+        };
+        let service = self.clone();
+        Ok((run_blocking(move || service.change_membership(add)).await?, status))
+    }
+
     /// Lists the codes that this node has made.
     pub(crate) async fn list_codes(&self) -> Result<Vec<ListedCode>, Problem> {
-        let (membership, status) = self.read_circle().await?.ok_or_else(explain_open_network)?;
+        let (membership, status) = self.recover_codes(None).await?;
         let list = |(number, code): (usize, IssuedCode)| {
             let key = read_key(&code);
             let came = || status.nodes.iter().filter(|node| node.codes.contains(&key));
@@ -106,6 +134,7 @@ impl Service {
                 computers: came().count(),
                 here: came().filter(|node| node.is_here).count(),
                 is_removed: code.is_removed,
+                is_recovered: code.is_recovered,
                 name: code.name,
             }
         };
@@ -114,10 +143,18 @@ impl Service {
 
     /// Takes back the codes that the user means. Returns them with the computers that were behind them.
     pub(crate) async fn remove_codes(&self, typed: &str) -> Result<Vec<ListedCode>, Problem> {
+        let pasted = typed.parse::<JoinCode>().ok().and_then(|code| code.circle).map(|circle| circle.invite);
+        let codes = self.recover_codes(pasted.as_ref()).await?.0.codes;
         let mut listed = self.list_codes().await?;
-        let codes = self.0.membership.lock().iter().flat_map(|membership| membership.codes.clone()).collect::<Vec<_>>();
-        let meant = find_meant(&codes, typed);
+        let meant = find_meant(&codes, typed, pasted.as_ref());
         listed.retain(|code| meant.contains(&code.number));
+        if listed.is_empty() && pasted.is_none() && codes.iter().any(|code| code.is_recovered && !code.is_removed) {
+            return Err(Problem::new(
+                Code::NotFound,
+                "no code has this name; those made after your backup have lost theirs",
+            )
+            .hint("`neblo remove` lists them with numbers; or give it the code that you sent"));
+        }
         if listed.is_empty() {
             return Err(Problem::new(Code::NotFound, "you have made no such code")
                 .hint("`neblo remove` lists your codes; `neblo unpublish` stops sharing a file"));
@@ -144,11 +181,11 @@ fn read_key(code: &IssuedCode) -> CodeKey {
 }
 
 /// Returns the numbers of the codes with this number, name or text. One friend may have got several.
-fn find_meant(codes: &[IssuedCode], typed: &str) -> Vec<usize> {
+fn find_meant(codes: &[IssuedCode], typed: &str, pasted: Option<&Invite>) -> Vec<usize> {
     if let Ok(number) = typed.trim().parse() {
         return vec![number];
     }
-    let pasted = typed.parse::<JoinCode>().ok().and_then(|code| code.circle).map(|it| circle::name_code(&it.invite));
+    let pasted = pasted.map(circle::name_code);
     let is_meant = |code: &IssuedCode| match &pasted {
         Some(key) => read_key(code) == *key,
         None => code.name.as_ref().is_some_and(|name| fold(name) == fold(typed.trim())),
