@@ -13,9 +13,8 @@ use crate::router::Kind;
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// The host uses relays until somebody can connect to it.
-#[test]
-fn firewall() {
-    let Some(mut lab) = Lab::open() else { return };
+pub(crate) fn firewall() {
+    let mut lab = Lab::open();
     let kinds = [Kind::Open, Kind::Open, Kind::Open, Kind::Port];
     let hosts: Vec<_> = kinds.into_iter().map(|kind| lab.host(kind)).collect();
     hosts[1].block_incoming();

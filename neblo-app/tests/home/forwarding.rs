@@ -1,7 +1,7 @@
 //! Tests routers that forward ports on request, as most home routers do: with UPnP, PCP or NAT-PMP.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -36,6 +36,12 @@ table ip old { chain input { type filter hook input priority -1; udp dport 5351 
 }
 ";
 
+/// Like a Fritz!Box, the router hears PCP over IPv6 only at its link-local address.
+const ONLY_LINK_LOCAL: &str = "
+table ip6 local { chain input { type filter hook input priority -1; udp dport 5351 ip6 daddr != fe80::/10 drop; }
+}
+";
+
 const ALLOW: &str = "allow 1024-65535 0.0.0.0/0 1024-65535";
 const DENY: &str = "deny 0-65535 0.0.0.0/0 0-65535";
 
@@ -46,18 +52,19 @@ struct Daemon {
 }
 
 impl Daemon {
-    /// Makes a host's router answer this protocol. Returns `None` if `miniupnpd` is missing.
-    fn start(host: &Host, protocol: &str, permission: &str) -> Option<Self> {
-        if let Err(error) = Command::new("miniupnpd").arg("--version").output() {
-            let _unseen = writeln!(io::stderr(), "skipped: no router forwards ports here: miniupnpd: {error}");
-            return None;
-        }
+    /// Makes a host's router answer this protocol.
+    fn start(host: &Host, protocol: &str, permission: &str) -> Self {
+        Self::start_at(host, "wan", protocol, permission)
+    }
+
+    /// The same for a router that takes the address of this device for its outside one.
+    fn start_at(host: &Host, outside: &str, protocol: &str, permission: &str) -> Self {
         let (router, dir) = (host.router(), TempDir::with_prefix("neblo-router-").unwrap());
         router.filter(TABLES.to_owned() + if protocol == "NAT-PMP" { NO_PCP } else { "" }).expect("the tables load");
         router.set_links(&["route add 239.0.0.0/8 dev lan"]).expect("the router hears searches");
         let (upnp, others) = if protocol == "UPnP" { ("yes", "no") } else { ("no", "yes") };
         let settings = [
-            "ext_ifname=wan",
+            &format!("ext_ifname={outside}"),
             "listening_ip=lan",
             "http_port=0",
             &format!("enable_upnp={upnp}"),
@@ -80,7 +87,7 @@ impl Daemon {
         wait_until(WITHIN, "miniupnpd listens", || {
             fs::read_to_string(&log).unwrap().to_lowercase().contains("listening").then_some(())
         });
-        Some(Self { process, _dir: dir })
+        Self { process, _dir: dir }
     }
 }
 
@@ -116,13 +123,12 @@ fn connect(net: &Net, status: &serde_json::Value, host: std::net::IpAddr) -> Soc
 }
 
 /// Each protocol opens a port, another one if that is taken, and closes it when the node stops.
-#[test]
-fn each_protocol() {
+pub(crate) fn each_protocol() {
     const PROTOCOLS: [&str; 3] = ["UPnP", "PCP", "NAT-PMP"];
-    let Some(mut lab) = Lab::open() else { return };
+    let mut lab = Lab::open();
     let homes = PROTOCOLS.map(|_| lab.host(Kind::Port));
     let routers = homes.iter().zip(PROTOCOLS).map(|(host, protocol)| Daemon::start(host, protocol, ALLOW));
-    let Some(_routers) = routers.collect::<Option<Vec<_>>>() else { return };
+    let _routers: Vec<_> = routers.collect();
     let besides = homes.each_ref().map(Host::beside);
     let hosts = [lab.host(Kind::Open)].into_iter().chain(homes).chain(besides).collect();
     let mut net = Net::start_on(lab, hosts);
@@ -148,15 +154,13 @@ fn each_protocol() {
 }
 
 /// One router refuses, and says so. Another one lets IPv6 in.
-#[test]
-fn refusal_and_ipv6() {
-    let Some(mut lab) = Lab::open() else { return };
+pub(crate) fn refusal_and_ipv6() {
+    let mut lab = Lab::open();
     let hosts = vec![lab.public(Families::Both), lab.host(Kind::Port), lab.host(Kind::Port)];
     let v6 = hosts[2].add_ipv6();
     hosts[0].add_route_to(v6);
-    let Some(_routers) = Daemon::start(&hosts[1], "UPnP", DENY).zip(Daemon::start(&hosts[2], "PCP", ALLOW)) else {
-        return;
-    };
+    hosts[2].router().filter(ONLY_LINK_LOCAL.to_owned()).expect("the table loads");
+    let _routers = [Daemon::start(&hosts[1], "UPnP", DENY), Daemon::start(&hosts[2], "PCP", ALLOW)];
     let net = Net::start_on(lab, hosts);
     wait_router(&net, 1, &["refuses to forward ports (UPnP: "]);
     wait_until(WITHIN, "the advice fits the refusal", || {
@@ -168,10 +172,29 @@ fn refusal_and_ipv6() {
     assert_eq!(closed.unwrap_err().kind(), io::ErrorKind::TimedOut, "the router drops all other ports");
 }
 
+/// The provider shares one address among many homes. Then no setting of the router helps, and the advice says what does.
+pub(crate) fn shared_address() {
+    const PROTOCOLS: [&str; 2] = ["UPnP", "PCP"];
+    let mut lab = Lab::open();
+    let hosts = vec![lab.host(Kind::Open), lab.host(Kind::Port), lab.host(Kind::Port)];
+    let modem = ["link add modem type bridge", "link set modem up", "addr add 100.64.0.7/10 dev modem"];
+    let _routers = [0, 1].map(|at| {
+        hosts[at + 1].router().set_links(&modem).expect("the router has a private address");
+        Daemon::start_at(&hosts[at + 1], "modem", PROTOCOLS[at], ALLOW)
+    });
+    let net = Net::start_on(lab, hosts);
+    for number in [1, 2] {
+        wait_router(&net, number, &["has no public address itself"]);
+        let advice = wait_until(WITHIN, "it has advice", || {
+            Some(net.nodes[number].status()["reachability"]["to_do"].as_str()?.to_owned())
+        });
+        assert!(advice.starts_with("ask your internet provider"), "{advice}");
+    }
+}
+
 /// A user follows the advice of `neblo status`: forwards the node's ports in the router, and restarts the node.
-#[test]
-fn forwarded_by_hand() {
-    let Some(lab) = Lab::open() else { return };
+pub(crate) fn forwarded_by_hand() {
+    let lab = Lab::open();
     let mut net = Net::start(lab, &[Kind::Open, Kind::Open, Kind::Port]);
     let end = Instant::now() + 2 * WITHIN;
     let ask = |net: &Net| net.ask(2, &["status"], end).ok().map(|status| status["reachability"].clone());
@@ -205,11 +228,10 @@ fn forwarded_by_hand() {
 
 /// The router forwards a port to a home node, and others join through it. Hosts in the same home cannot dial that port,
 /// so they find the node through a relay.
-#[test]
-fn forwarded() {
-    let Some(mut lab) = Lab::open() else { return };
+pub(crate) fn forwarded() {
+    let mut lab = Lab::open();
     let mut hosts = vec![lab.host(Kind::Open), lab.host(Kind::Port)];
-    let Some(_router) = Daemon::start(&hosts[1], "UPnP", ALLOW) else { return };
+    let _router = Daemon::start(&hosts[1], "UPnP", ALLOW);
     let beside = hosts[1].beside();
     hosts.push(beside);
     let net = Net::start_on(lab, hosts);

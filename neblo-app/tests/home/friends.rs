@@ -14,13 +14,13 @@ const PHOTO: usize = 5_000_000;
 const READY: Duration = Duration::from_secs(30);
 
 /// Starts the first friend, and others at home. Each of them reaches the first one over one transport.
-fn meet(homes: &[(Kind, &str)]) -> Option<Net> {
-    let mut net = Net::start(Lab::open_alone()?, &[Kind::Open]);
+fn meet(homes: &[(Kind, &str)]) -> Net {
+    let mut net = Net::start(Lab::open_alone(), &[Kind::Open]);
     for (kind, transport) in homes {
         net.add(*kind, transport);
     }
     net.since = Instant::now();
-    Some(net)
+    net
 }
 
 /// Homes whose routers let holes through. Each one starts with another transport than its neighbour.
@@ -50,9 +50,8 @@ fn fetch(net: &Net, number: usize, photo: &Published) -> Duration {
 }
 
 /// All friends get direct connections, whichever transport each one has used before. So does one that has moved.
-#[test]
-fn friends() {
-    let Some(mut net) = meet(&HOMES) else { return };
+pub(crate) fn friends() {
+    let mut net = meet(&HOMES);
     let met = wait_direct(&net, net.since, READY);
     assert!(met.is_some(), "relayed: {:?}", net.list_indirect());
     net.move_host(3);
@@ -68,11 +67,8 @@ fn friends() {
 }
 
 /// Routers let no hole through, so all goes through the first friend.
-#[test]
-fn relayed_friends() {
-    let Some(net) = meet(&[(Kind::Symmetric, "udp"), (Kind::UdpBlocked, "tcp"), (Kind::Symmetric, "tcp")]) else {
-        return;
-    };
+pub(crate) fn relayed_friends() {
+    let net = meet(&[(Kind::Symmetric, "udp"), (Kind::UdpBlocked, "tcp"), (Kind::Symmetric, "tcp")]);
     let photo = publish(&net, 1);
     let took = [2, 3].map(|number| fetch(&net, number, &photo));
     println!("a relayed photo took {took:.1?}");
@@ -93,22 +89,18 @@ fn measure(net: &Net, what: &str, since: Instant) {
     assert!(direct.is_some_and(|direct| direct < READY), "relayed: {:?}", net.list_indirect());
 }
 
-#[test]
-#[ignore = "it takes minutes"]
-fn friends_start_often() {
+pub(crate) fn friends_start_often() {
     for start in 0..15 {
         let mut homes = HOMES;
         // Any of them may have used another transport than the others.
         homes.rotate_left(start % 3);
-        let Some(net) = meet(&homes) else { return };
+        let net = meet(&homes);
         measure(&net, &format!("start {start}"), net.since);
     }
 }
 
-#[test]
-#[ignore = "it takes a quarter of an hour"]
-fn a_friend_sleeps() {
-    let Some(mut net) = meet(&HOMES) else { return };
+pub(crate) fn a_friend_sleeps() {
+    let mut net = meet(&HOMES);
     for moves in [false, true, false, true] {
         net.nodes[3].signal(Signal::Stop);
         if moves {

@@ -1,58 +1,19 @@
 //! Tests friends who are all behind routers, and meet through IPFS. The only public hosts run kubo.
 
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use data_encoding::BASE64;
-use libp2p::identity::Keypair;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::exchange::{Exchange, show};
 use crate::harness::{is_one_ring, neblo, wait_until};
+use crate::kubo::Kubo;
 use crate::lab::{Host, Lab};
 use crate::nodes::Net;
 use crate::router::Kind;
-use crate::space::tie;
 
 const READY: Duration = Duration::from_secs(60);
-
-/// A running kubo.
-struct Kubo {
-    process: Child,
-    address: String,
-}
-
-impl Kubo {
-    /// Starts kubo. It relays if it has a bootstrap peer, so that nodes must find their relays in the DHT.
-    fn start(host: &Host, dir: &Path, bootstrap: Option<&Self>) -> Self {
-        let library = std::env::var_os("NEBLO_KUBO").expect("NEBLO_KUBO names kubo's library; see CONTRIBUTING.md");
-        // A host keeps its identity.
-        let key = Keypair::ed25519_from_bytes(*blake3::hash(host.public.to_string().as_bytes()).as_bytes()).unwrap();
-        let peer = key.public().to_peer_id().to_string();
-        let mut command = Command::new("python3");
-        command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/home/kubo.py")).arg(library);
-        command.arg(dir.join(host.public.to_string())).arg(host.public.to_string());
-        command.arg(&peer).arg(BASE64.encode(&key.to_protobuf_encoding().unwrap()));
-        command.args(bootstrap.iter().flat_map(|first| ["--relay", "--bootstrap", &first.address]));
-        let mut command = tie(&command);
-        // It writes a log into its working directory.
-        command.current_dir(dir).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut process = host.spawn(command).expect("python3 starts");
-        let mut lines = BufReader::new(process.stdout.as_mut().unwrap()).lines().map_while(Result::ok);
-        assert!(lines.any(|line| line == "ready"), "kubo does not start");
-        Self { process, address: format!("/ip4/{}/tcp/4001/p2p/{peer}", host.public) }
-    }
-}
-
-impl Drop for Kubo {
-    fn drop(&mut self) {
-        let _ended_already = self.process.kill();
-        let _reaped = self.process.wait();
-    }
-}
 
 /// Starts a bootstrap peer, and a relay on each of the other hosts.
 fn start_ipfs(first: &Host, relays: &[Host], dir: &Path) -> Vec<Kubo> {
@@ -93,10 +54,8 @@ fn check(net: &Net, what: &str) {
     assert!(exchange.failures().is_empty(), "not everything works, see above");
 }
 
-#[test]
-#[ignore = "it needs kubo, and takes minutes"]
-fn twelve_homes_meet() {
-    let Some(mut lab) = Lab::open() else { return };
+pub(crate) fn twelve_homes_meet() {
+    let mut lab = Lab::open();
     let dir = TempDir::with_prefix("neblo-kubo-").unwrap();
     let first = lab.host(Kind::Open);
     let [today, tomorrow] = [(); 2].map(|()| [(); 3].map(|()| lab.host(Kind::Open)));
@@ -135,10 +94,8 @@ fn twelve_homes_meet() {
 }
 
 /// All relays change while the founder runs. Then a friend uses an old code, and moves. Nobody can help a third one.
-#[test]
-#[ignore = "it needs kubo, and takes minutes"]
-fn an_old_code_leads_to_a_friend() {
-    let Some(mut lab) = Lab::open() else { return };
+pub(crate) fn an_old_code_leads_to_a_friend() {
+    let mut lab = Lab::open();
     let dir = TempDir::with_prefix("neblo-kubo-").unwrap();
     let [first, today, tomorrow] = [(); 3].map(|()| lab.host(Kind::Open));
     let mut ipfs = start_ipfs(&first, std::slice::from_ref(&today), dir.path());
@@ -177,10 +134,30 @@ fn an_old_code_leads_to_a_friend() {
     println!("{status}");
 }
 
+/// The way into the DHT is a host with an RSA key. Later that host is gone, and the node enters through others that it remembers.
+pub(crate) fn a_note_arrives() {
+    let mut lab = Lab::open();
+    let dir = TempDir::with_prefix("neblo-kubo-").unwrap();
+    let [first, other, founder] = [(); 3].map(|()| lab.host(Kind::Open));
+    let mut ipfs = start_ipfs(&first, std::slice::from_ref(&other), dir.path());
+    assert!(ipfs[0].address.contains("/p2p/Qm"), "{}", ipfs[0].address);
+    let mut net = Net::prepare(lab, format!("[ipfs]\nbootstrap = [\"{}\"]\n", ipfs[0].address));
+    found(&founder, &net.make_data_dir(), &["--meet-through-ipfs"]);
+    net.resume(founder);
+    let wait_found = |net: &Net, what| {
+        wait_until(READY, what, || (net.nodes[0].status()["ipfs"] == "friends find you there").then_some(()));
+    };
+    wait_found(&net, "a search finds the note");
+    net.nodes[0].run(&["stop"]).expect(0);
+    net.nodes[0].wait(READY);
+    drop(ipfs.remove(0));
+    net.restart(&[0]);
+    wait_found(&net, "the same without the bootstrap peer");
+}
+
 /// Without the option, a node sends nothing to IPFS, and tells its user of that way out.
-#[test]
-fn meeting_is_off_until_asked_for() {
-    let Some(mut lab) = Lab::open() else { return };
+pub(crate) fn meeting_is_off_until_asked_for() {
+    let mut lab = Lab::open();
     let (ipfs, founder) = (lab.host(Kind::Open), lab.host(Kind::Port));
     let listener = ipfs.inside(|| std::net::TcpListener::bind("0.0.0.0:4001")).unwrap();
     listener.set_nonblocking(true).unwrap();

@@ -4,7 +4,7 @@
 //! members from one network. Routers have no UPnP, and hosts at home cannot reach their own public address.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpStream};
 use std::process::{Child, Command};
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -63,30 +63,21 @@ pub(crate) enum Families {
 }
 
 impl Lab {
-    /// Creates an internet without hosts, or returns `None` if that is impossible.
-    pub(crate) fn open() -> Option<Self> {
+    /// Creates an internet without hosts.
+    pub(crate) fn open() -> Self {
         let shared = MACHINE.read().unwrap_or_else(PoisonError::into_inner);
-        Some(Self { _shared: Some(shared), ..Self::make_or_explain()? })
+        Self { _shared: Some(shared), ..Self::make().expect("a lab") }
     }
 
     /// The same, but no other lab runs meanwhile. Use it for nodes with deadlines: several such labs starve each other on two cores.
-    pub(crate) fn open_alone() -> Option<Self> {
+    pub(crate) fn open_alone() -> Self {
         let alone = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
-        Some(Self { _alone: Some(alone), ..Self::make_or_explain()? })
+        Self { _alone: Some(alone), ..Self::make().expect("a lab") }
     }
 
-    /// Prints the reason of a failure on stderr, bypassing the test's output capture.
-    fn make_or_explain() -> Option<Self> {
-        match Self::make() {
-            Ok(lab) => Some(lab),
-            Err(why) => {
-                let _unseen = writeln!(
-                    io::stderr(),
-                    "skipped: there are no home networks here, which take root, unshare, setpriv, ip and nft: {why}"
-                );
-                None
-            }
-        }
+    /// Says why this machine cannot create a lab.
+    pub(crate) fn check() -> Result<(), String> {
+        Self::make().map(drop)
     }
 
     fn make() -> Result<Self, String> {

@@ -9,10 +9,8 @@ use crate::nodes::Net;
 use crate::router::Kind;
 
 /// With 16 connections, a node has 10 places. The eleventh home and the relay both tell their users.
-#[test]
-#[ignore = "it runs twelve nodes"]
-fn a_full_relay_is_named() {
-    let Some(lab) = Lab::open() else { return };
+pub(crate) fn a_full_relay_is_named() {
+    let lab = Lab::open();
     let mut net = Net::start(lab, &[Kind::Open]);
     fs::write(net.path("n0/neblo.toml"), "[limits]\nconnections = 16\n").unwrap();
     net.restart_one(0);

@@ -110,9 +110,8 @@ fn probe_tcp(home: &Host, a: &Host, b: &Host) -> Seen {
     Seen { one_port: seen[0] == seen[1], same_as_inside: seen[0].port() == 4001, heard: heard.into_iter().collect() }
 }
 
-#[test]
-fn routers_do_what_their_kinds_say() {
-    let Some(mut lab) = Lab::open_alone() else { return };
+pub(crate) fn routers_do_what_their_kinds_say() {
+    let mut lab = Lab::open_alone();
     let (a, b) = (lab.host(Kind::Open), lab.host(Kind::Open));
     let anyone = ["another host", "another port", "asked"];
     for kind in [Kind::Open].into_iter().chain(Kind::HOMES) {
@@ -174,9 +173,8 @@ fn punch_tcp(homes: [&Host; 2], meet: &Host) -> bool {
     })
 }
 
-#[test]
-fn holes_are_punched_where_routers_allow_it() {
-    let Some(mut lab) = Lab::open_alone() else { return };
+pub(crate) fn holes_are_punched_where_routers_allow_it() {
+    let mut lab = Lab::open_alone();
     let meet = lab.host(Kind::Open);
     let homes = Kind::HOMES.map(|kind| [lab.host(kind), lab.host(kind)]);
     std::thread::scope(|scope| {
@@ -194,9 +192,8 @@ fn holes_are_punched_where_routers_allow_it() {
     });
 }
 
-#[test]
-fn hosts_of_one_home_talk_and_families_do_not_mix() {
-    let Some(mut lab) = Lab::open_alone() else { return };
+pub(crate) fn hosts_of_one_home_talk_and_families_do_not_mix() {
+    let mut lab = Lab::open_alone();
     let hears = |from: &Host, to: &Host| {
         let server = open_udp(to, 0);
         let at = (to.address, server.local_addr().unwrap().port());
@@ -215,9 +212,8 @@ fn hosts_of_one_home_talk_and_families_do_not_mix() {
     assert!(!hears(&v4, &v6) && !hears(&v6, &v4));
 }
 
-#[test]
-fn a_host_is_counted_and_cut_off() {
-    let Some(mut lab) = Lab::open_alone() else { return };
+pub(crate) fn a_host_is_counted_and_cut_off() {
+    let mut lab = Lab::open_alone();
     let (home, server) = (lab.host(Kind::Port), lab.host(Kind::Open));
     let (socket, answers) = (open_udp(&home, 0), open_udp(&server, 7001));
     let ask = |within| {
@@ -235,9 +231,8 @@ fn a_host_is_counted_and_cut_off() {
     assert!(ask(SOON));
 }
 
-#[test]
-fn a_host_moves_to_another_home() {
-    let Some(mut lab) = Lab::open_alone() else { return };
+pub(crate) fn a_host_moves_to_another_home() {
+    let mut lab = Lab::open_alone();
     let (mut host, server) = (lab.host(Kind::Port), lab.host(Kind::Open));
     let answers = open_udp(&server, 7001);
     let find_public = |host: &Host| {

@@ -19,9 +19,8 @@ fn pair_all(nodes: usize) -> Vec<(usize, usize)> {
 }
 
 /// Every node downloads the file of every other node. The last one has joined with an invitation from a node at home.
-#[test]
-fn quick() {
-    let Some(lab) = Lab::open_alone() else { return };
+pub(crate) fn quick() {
+    let lab = Lab::open_alone();
     let end = Instant::now() + Duration::from_secs(110);
     let [friend, others @ ..] = Kind::HOMES;
     let kinds: Vec<_> = [Kind::Open; 2].into_iter().chain(others).collect();
@@ -35,9 +34,8 @@ fn quick() {
 }
 
 /// Nodes with both IP versions connect nodes with only one.
-#[test]
-fn families() {
-    let Some(mut lab) = Lab::open_alone() else { return };
+pub(crate) fn families() {
+    let mut lab = Lab::open_alone();
     let end = Instant::now() + Duration::from_secs(60);
     let families = [Families::Both, Families::Both, Families::V4, Families::V6, Families::V4, Families::V6];
     let hosts = families.map(|families| lab.public(families));
@@ -51,11 +49,9 @@ fn families() {
 }
 
 /// Nodes of release 0.1 and of this one are one network, and nodes at home reach both.
-#[test]
-#[ignore = "it needs the program of release 0.1"]
-fn released() {
+pub(crate) fn released() {
     let released = std::env::var_os("NEBLO_RELEASED").expect("NEBLO_RELEASED names the program of release 0.1");
-    let Some(mut lab) = Lab::open_alone() else { return };
+    let mut lab = Lab::open_alone();
     let end = Instant::now() + Duration::from_secs(110);
     let hosts = (0..4).map(|_| lab.host(Kind::Open)).collect();
     let mut net = Net::start_mixed(lab, hosts, Some((released.into(), 2)));
@@ -70,9 +66,8 @@ fn released() {
 }
 
 /// Two nodes on one home network connect directly, not through the router.
-#[test]
-fn neighbours() {
-    let Some(mut lab) = Lab::open_alone() else { return };
+pub(crate) fn neighbours() {
+    let mut lab = Lab::open_alone();
     let mut hosts: Vec<_> = [Kind::Open, Kind::Open, Kind::Open, Kind::Port].map(|kind| lab.host(kind)).into();
     hosts.push(hosts[3].beside());
     let net = Net::start_on(lab, hosts);
@@ -82,9 +77,8 @@ fn neighbours() {
 }
 
 /// Two nodes on one home network find each other without any address.
-#[test]
-fn without_addresses() {
-    let Some(mut lab) = Lab::open_alone() else { return };
+pub(crate) fn without_addresses() {
+    let mut lab = Lab::open_alone();
     let dir = TempDir::with_prefix("neblo-lan-").unwrap();
     let first = lab.host(Kind::Port);
     let hosts = [first.beside(), first];

@@ -55,21 +55,19 @@ fn sum_up(frames: &[Option<u64>]) -> [u64; 2] {
     [frames[frames.len() / 2], frames[frames.len() - 1]]
 }
 
-#[test]
-#[ignore = "it takes many minutes"]
-fn whole() {
+pub(crate) fn whole() {
     let homes = Kind::HOMES.iter().flat_map(|kind| [*kind; HOMES_OF_A_KIND]);
     let kinds: Vec<_> = [Kind::Open; PUBLIC].into_iter().chain(homes).collect();
     let pairs = pair_kinds(&kinds);
     let mut faults = Faults::default();
 
-    let Some(lab) = Lab::open() else { return };
+    let lab = Lab::open();
     let net = Net::start(lab, &[Kind::Open; NODES]);
     let plain = Exchange::run(&net, &pairs, READY, Instant::now() + EXCHANGE);
     println!("\nall public\n{plain}");
     drop(net);
 
-    let Some(lab) = Lab::open() else { return };
+    let lab = Lab::open();
     let mut net = Net::start(lab, &kinds);
     let exchange = Exchange::run(&net, &pairs, READY, Instant::now() + EXCHANGE);
     println!("\n{PUBLIC} public, {} at home\n{exchange}", NODES - PUBLIC);

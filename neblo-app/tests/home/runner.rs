@@ -1,0 +1,58 @@
+//! Runs the tests whose tools this machine has, and reports the others as ignored. With `CI=true`, a missing tool fails.
+
+use std::process::{Command, ExitCode};
+use std::sync::OnceLock;
+use std::time::Instant;
+
+use libtest_mimic::{Arguments, Trial};
+
+use crate::lab::Lab;
+
+/// Labs that run at once. Most of the time, their nodes wait for timers.
+const THREADS: usize = 4;
+
+/// What a test needs beside the lab.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    /// A program on the `PATH`.
+    Program(&'static str),
+    /// Many minutes, or a user's help. Only `--ignored` runs it.
+    Request,
+}
+
+/// A test with its name and needs.
+pub(crate) type Test = (&'static str, fn(), &'static [Need]);
+
+/// Says what this machine lacks for a test.
+fn find_lack(needs: &[Need]) -> Option<String> {
+    static LAB: OnceLock<Result<(), String>> = OnceLock::new();
+    if let Err(why) = LAB.get_or_init(Lab::check) {
+        return Some(format!("home networks take root, unshare, setpriv, ip and nft: {why}"));
+    }
+    needs.iter().find_map(|need| match need {
+        Need::Program(name) => Command::new(name).arg("--version").output().err().map(|why| format!("{name}: {why}")),
+        Need::Request => None,
+    })
+}
+
+pub(crate) fn run(tests: &[Test]) -> ExitCode {
+    let mut arguments = Arguments::from_args();
+    arguments.test_threads.get_or_insert(THREADS);
+    let is_ci = std::env::var("CI").is_ok_and(|ci| ci == "true");
+    let prepare = |&(name, test, needs): &Test| {
+        let (lack, is_on_request) = (find_lack(needs), needs.contains(&Need::Request));
+        let is_skipped = lack.is_some() && !is_ci;
+        if let Some(lack) = lack.as_ref().filter(|_| is_skipped && !is_on_request && !arguments.list) {
+            eprintln!("{name} is ignored: {lack}");
+        }
+        let run = move || {
+            lack.map_or(Ok(()), Err)?;
+            let began = Instant::now();
+            test();
+            println!("{name} took {:.0?}", began.elapsed());
+            Ok(())
+        };
+        Trial::test(name, run).with_ignored_flag(is_on_request || is_skipped)
+    };
+    libtest_mimic::run(&arguments, tests.iter().map(prepare).collect()).exit_code()
+}
