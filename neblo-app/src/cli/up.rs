@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     codes::address::{self, bootstrap_peer, check_announce, check_listen},
-    config::{CONFIG_FILE, Config, Ipfs, Overrides, Policy, settings},
+    config::{CONFIG_FILE, Overrides, Policy, Settings, settings},
     node,
     problem::Problem,
 };
@@ -66,7 +66,7 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
   [ipfs]
   meet = false                   # find friends through IPFS, if nobody can
                                  # open a port; its hosts see your IP address
-  bootstrap = [\"...\"]            # hosts that lead into IPFS; a public one
+  bootstrap = [\"...\"]            # hosts that lead into IPFS; public ones
   [limits]
   connections = 256
   relayed_streams = 256
@@ -74,6 +74,7 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
   relayed_rate = \"unlimited\"     # number of bytes per second, or \"10 MiB/s\"
   upload_rate = \"unlimited\"
   download_rate = \"unlimited\"
+  memory = \"512 MiB\"             # for all buffers that others can fill
   disk = \"64 GiB\"                # for unfinished and failed downloads")]
 pub(super) struct Up {
     #[command(flatten)]
@@ -151,7 +152,7 @@ impl Up {
         let file = self.config.clone().unwrap_or_else(|| data_dir.join(CONFIG_FILE));
         let reach = self.reach.overrides();
         let reach_args = write_reach_args(&reach);
-        let config = Config::load(
+        let mut config = Settings::load(
             &data_dir,
             Overrides {
                 file: self.config,
@@ -162,9 +163,8 @@ impl Up {
                 ..reach
             },
         )?;
-        let mut ipfs = Ipfs::load(&file)?;
-        ipfs.meet = meets.then_some(true).or(ipfs.meet);
-        ipfs.check(&config)?;
+        config.ipfs.meet = meets.then_some(true).or(config.ipfs.meet);
+        config.check_meeting()?;
         claim(&data_dir, &config.network)?;
         if meets && is_own_file {
             settings::save_meeting(&file)?;
@@ -174,7 +174,7 @@ impl Up {
         if starts_in_background {
             return background::start(env, &data_dir, std::env::args_os().skip(1)).await;
         }
-        node::run_with_metrics(&data_dir, config, &ipfs, env.out, self.metrics).await
+        node::run_with_metrics(&data_dir, config, env.out, self.metrics).await
     }
 }
 

@@ -15,6 +15,8 @@ mod harness;
 mod invitations;
 mod kills;
 mod losses;
+#[cfg(target_os = "linux")]
+mod memory;
 mod page;
 mod paper;
 mod presence;

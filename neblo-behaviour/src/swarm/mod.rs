@@ -47,8 +47,8 @@ mod tests;
 mod timeout;
 
 pub use crate::protocol::interface::{
-    Announcement, CatalogueState, Hit, Migration, Ownership, Passage, Passing, PublicationId, Purpose, Recipients,
-    Refusal, Regeneration, Role, ShelfRow, Status,
+    Announcement, CatalogueState, Details, Hit, Migration, Ownership, Passage, Passing, PublicationId, Purpose,
+    Recipients, Refusal, Regeneration, Role, ShelfRow, Status,
 };
 pub use behaviour::{Behaviour, SwarmConfig};
 pub use callbacks::{

@@ -99,26 +99,22 @@ fn a_full_ttl_that_rarely_changes_reveals_nobody() {
 
 // ---- members behind routers -------------------------------------------------------------------------------------------
 
-/// A third of the members are dialable, including all colluders. Home nodes need a dialable first relay, and last relays must be
-/// dialable.
+/// A third of the members are dialable, including all colluders. Holes lead to the others, so the colluders gain nothing.
 #[test]
-fn colluders_that_can_be_dialled_are_on_more_paths() {
+fn colluders_that_can_be_dialled_are_on_no_more_paths() {
     let (n, dialable, c) = (75, 25, 7);
+    let share = f64::from(c) / f64::from(n);
     let equal = places(15, Setting::hardened(n).into(), c, (40, 20));
-    let [share, rule] = [1.0 / f64::from(n), 1.0 / f64::from(dialable)].map(|each| f64::from(c) * each);
-    let [first, last, both] = equal[0].shares();
-    near("all can be dialled: first relay", first, share, 0.01);
-    near("last relay", last, share, 0.01);
-    near("both", both, share * share, 0.005);
     let found = places(15, Setting::hardened(n).with_relayed(n - dialable), c, (40, 20));
-    let [first, last, both] = found[1].shares();
-    near("owners that cannot be dialled: first relay", first, rule, 0.02);
-    near("last relay", last, rule, 0.02);
-    near("both", both, rule * rule, 0.02);
-    let [first, last, _] = found[0].shares();
-    near("owners that can be dialled: first relay", first, share, 0.02);
-    near("last relay", last, rule, 0.02);
-    println!("all owners: {:.3?}", found[0].with(found[1]).shares());
+    for (owners, places) in
+        [("all can be dialled", equal[0]), ("public owners", found[0]), ("owners at home", found[1])]
+    {
+        let [first, last, both] = places.shares();
+        println!("{owners}: {:.3?}", [first, last, both]);
+        near(&format!("{owners}: first relay"), first, share, 0.01);
+        near(&format!("{owners}: last relay"), last, share, 0.01);
+        near(&format!("{owners}: both"), both, share * share, 0.005);
+    }
 }
 
 // ---- again and again -------------------------------------------------------------------------------------------------

@@ -50,7 +50,7 @@ use self::{
 use super::{datadir::DataDir, membership::Membership, net::Net, trouble};
 use crate::{
     codes::link::{Inside, LinkError, Target, Wanted},
-    config::Config,
+    config::Settings,
     disks::Disks,
     index::{Index, Location},
     problem::{Code, Problem},
@@ -68,7 +68,7 @@ struct Inner {
     handle: Handle,
     net: Arc<Net>,
     data: Arc<DataDir>,
-    config: Config,
+    config: Settings,
     /// Its place in a circle, as the database has it.
     membership: parking_lot::Mutex<Option<Membership>>,
     disks: Disks,
@@ -94,7 +94,7 @@ impl Service {
         handle: Handle,
         net: Arc<Net>,
         data: Arc<DataDir>,
-        config: Config,
+        config: Settings,
     ) -> Result<(Self, Vec<AbortHandle>), Problem> {
         let index = Index::open(&Location::Memory).map_err(|error| Problem::failed(error.to_string()))?;
         let disks =
@@ -166,7 +166,7 @@ impl Service {
         &self.0.handle
     }
 
-    fn config(&self) -> &Config {
+    fn config(&self) -> &Settings {
         &self.0.config
     }
 

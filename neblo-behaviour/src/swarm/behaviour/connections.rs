@@ -16,7 +16,7 @@ use crate::protocol::interface::{Command, Lane, MAX_FRAME, Refusal};
 use crate::protocol::link::LinkMessage;
 use crate::protocol::node::{Frame, Hello, Input};
 use crate::swarm::connection::lane_queues::{APP, DIALLING, LaneQueues, URGENT};
-use crate::swarm::connection::{Job, Mailbox};
+use crate::swarm::connection::{AnyFrame, Job, Mailbox};
 use crate::swarm::counters::count;
 use crate::swarm::stream::StreamRequest;
 use crate::swarm::stream::header::ANSWER_TIMEOUT;
@@ -180,13 +180,15 @@ impl Behaviour {
     }
 
     /// Trusts a connection again if the peer has answered the probe on it. The answer arrives over another connection.
-    pub(super) fn read_probe_answers(&mut self, peer: PeerId, frames: &[Frame<PeerId>]) {
+    pub(super) fn read_probe_answers(&mut self, peer: PeerId, frames: &[AnyFrame]) {
         if !self.with_deadlines.contains(&peer) {
             return;
         }
         let Some(state) = self.peers.get_mut(&peer) else { return };
         for frame in frames {
-            if let Frame::Link(LinkMessage { nonce, answer: true, .. }) = frame {
+            if let AnyFrame::Released(frame) = frame
+                && let Frame::Link(LinkMessage { nonce, answer: true, .. }) = &**frame
+            {
                 for link in state.links.values_mut() {
                     link.probe = link.probe.filter(|probe| probe.nonce != *nonce);
                 }

@@ -275,6 +275,11 @@ impl Behaviour {
         self.sleeps
     }
 
+    /// Lists the peers for which frames wait, each with the bytes of those frames.
+    pub fn list_queued(&self) -> impl Iterator<Item = (PeerId, usize)> {
+        self.peers.iter().map(|(peer, state)| (*peer, state.lanes.count_bytes())).filter(|(_, bytes)| *bytes > 0)
+    }
+
     /// Returns the protocol's state, for tests and measurements.
     pub fn node(&self) -> &Node<PeerId> {
         &self.node

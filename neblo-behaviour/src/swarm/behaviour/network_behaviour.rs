@@ -20,10 +20,11 @@ use super::connections::CHECK_EVERY;
 use super::sleep_detector::LOOK_EVERY;
 use crate::protocol::Timer;
 use crate::protocol::context::Contact;
+use crate::protocol::interface::Command;
 use crate::protocol::node::{Frame, Hello, Input};
 use crate::protocol::prefix::Prefix;
 use crate::swarm::address::is_circuit;
-use crate::swarm::connection::{Handler, ToBehaviour};
+use crate::swarm::connection::{AnyFrame, Handler, ToBehaviour};
 use crate::swarm::counters::count;
 use crate::swarm::event::Event;
 use crate::swarm::multicast::{Gate, GateIn, Multicast, MulticastRequest};
@@ -234,7 +235,10 @@ impl Behaviour {
             }
             ToBehaviour::Frames(frames, guard) => {
                 self.read_probe_answers(peer, &frames);
-                let received = |frame| Input::Received { from: peer, frame: Box::new(frame) };
+                let received = |frame| match frame {
+                    AnyFrame::Released(frame) => Input::Received { from: peer, frame },
+                    AnyFrame::Private(frame) => Input::Command(Command::ReceiveFrame { from: peer, frame }),
+                };
                 self.inputs.extend(frames.into_iter().map(received));
                 self.batches.push(guard);
             }

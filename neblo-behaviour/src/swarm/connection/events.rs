@@ -25,6 +25,14 @@ pub enum Violation {
     Header,
 }
 
+/// A frame that has arrived.
+#[derive(Debug)]
+pub enum AnyFrame {
+    Released(Box<Frame<PeerId>>),
+    /// The bytes of a frame that [`Frame`] cannot hold.
+    Private(Vec<u8>),
+}
+
 /// An event from the handler to the behaviour.
 #[derive(Debug)]
 pub enum ToBehaviour {
@@ -37,7 +45,7 @@ pub enum ToBehaviour {
     /// A lane failed too often although the remote speaks NEBLO.
     Broken,
     /// Frames, in order of arrival within each lane.
-    Frames(Vec<Frame<PeerId>>, BatchGuard),
+    Frames(Vec<AnyFrame>, BatchGuard),
     /// The remote broke the protocol.
     Violation(Violation),
     /// The remote requests a stream.

@@ -19,7 +19,7 @@ use libp2p_swarm::handler::{
 };
 use libp2p_swarm::{Stream, SubstreamProtocol};
 
-use super::events::{ToBehaviour, Violation};
+use super::events::{AnyFrame, ToBehaviour, Violation};
 use super::idle_timeout::{IdleTimeout, IdleTimeouts};
 use super::lane_queues::LaneQueues;
 use super::lanes::{Broken, FramingError, LaneReader, LaneWriter, is_not_supported};
@@ -76,7 +76,7 @@ pub struct Handler {
     outbound: [LaneWriter; 2],
     inbound: [LaneReader; 2],
     /// The next batch. It waits until the behaviour has handled the last one.
-    frames: Vec<Frame<PeerId>>,
+    frames: Vec<AnyFrame>,
     frame_bytes: usize,
     /// The remote's limit on frame size.
     max_frame: usize,
@@ -245,18 +245,24 @@ impl Handler {
 
     fn on_frame(&mut self, lane: Lane, bytes: &Bytes) -> Result<(), Violation> {
         let inbound = &mut self.inbound[lane_index(lane)];
-        let frame = Frame::<PeerId>::from_shared(bytes);
         if !inbound.has_hello {
-            let Ok(Frame::Hello(hello)) = frame else { return Err(Violation::Hello) };
+            let Ok(Frame::<PeerId>::Hello(hello)) = Frame::from_shared(bytes) else { return Err(Violation::Hello) };
             inbound.has_hello = true;
             self.on_hello(hello);
             return Ok(());
         }
+        let frame = match Frame::<PeerId>::read_private(bytes) {
+            Err(WireError::UnknownKind) => Frame::from_shared(bytes).map(|frame| AnyFrame::Released(Box::new(frame))),
+            private => private.map(AnyFrame::Private),
+        };
         match frame {
-            Ok(Frame::Hello(_)) => return Err(Violation::Hello),
             Ok(frame) => {
-                if matches!(frame, Frame::Link(LinkMessage { answer: false, .. })) {
-                    self.idle_timeout.record_probe();
+                if let AnyFrame::Released(frame) = &frame {
+                    match **frame {
+                        Frame::Hello(_) => return Err(Violation::Hello),
+                        Frame::Link(LinkMessage { answer: false, .. }) => self.idle_timeout.record_probe(),
+                        _ => {}
+                    }
                 }
                 self.frames.push(frame);
                 self.frame_bytes += bytes.len();

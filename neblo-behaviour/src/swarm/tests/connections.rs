@@ -25,6 +25,20 @@ fn is_about_addresses(input: &Input<PeerId>) -> bool {
     matches!(input, Input::Addresses(_) | Input::CircuitRelays(_))
 }
 
+#[tokio::test]
+async fn a_node_hears_of_a_direct_connection_and_of_a_private_frame() {
+    use crate::protocol::interface::{Command, Event};
+
+    let mut nodes = vec![tcp().await, tcp().await];
+    let (to, report) = (contact(&nodes[1]), vec![0x82, 8, 0xa1, 1, 0xf5]);
+    nodes[0].behaviour_mut().execute(Output::Event(Event::SendFrame { to, lane: Lane::Urgent, frame: report.clone() }));
+    let is_report = |input: &Input<PeerId>| matches!(input, Input::Command(Command::ReceiveFrame { frame, .. }) if *frame == report);
+    run(&mut nodes, |nodes| inputs(&mut nodes[1]).iter().any(is_report)).await;
+    let is_direct =
+        |input: &Input<PeerId>| matches!(input, Input::Command(Command::RecordConnection { is_direct: true, .. }));
+    assert!(inputs(&mut nodes[1]).iter().any(is_direct));
+}
+
 async fn frames_arrive_in_order(mut nodes: Vec<Swarm<Behaviour>>) {
     let peers: Vec<_> = nodes.iter().map(contact).collect();
     for nonce in 0..50 {

@@ -53,7 +53,7 @@ async fn a_failed_renewal_is_retried_at_the_next_check() {
         Publication { expiry_day: node.service.today() + RENEWAL_DAYS, ..publication(&node, dir.path(), "a.txt") };
     old.row = node.service.store().put_publication(&old, &[]).unwrap();
     // Announcements fail from here on.
-    node.swarm.abort();
+    node.net.host().kill();
     node.service.maintain(old.clone()).await;
     assert_eq!(node.service.store().publication(old.row).unwrap(), Some(old));
 }
@@ -77,7 +77,7 @@ async fn unpublishing_keeps_hash_trees_that_others_need() {
     // A lost tree is rebuilt from the source.
     let row = service.store().put_publication(&file, &[]).unwrap();
     // Announcements fail from here on, without a delay.
-    node.swarm.abort();
+    node.net.host().kill();
     service.maintain(service.store().publication(row).unwrap().unwrap()).await;
     assert!(tree.exists());
     assert_eq!(service.publications().await.unwrap()[0].state, api::PublicationState::Announcing);
