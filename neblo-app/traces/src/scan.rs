@@ -1,7 +1,7 @@
 //! One pass over a file and the files within it.
 //!
-//! Each format has one function, `scrub`. It keeps what is known to be needed, and notes the traces in all that it drops. So the warning and
-//! the cleaning cannot disagree. What is not recognised is dropped all the same.
+//! Each format has one function, `scrub`. It keeps the parts that are known to be needed, and drops all others.
+//! It notes the traces that it recognises in them. So one function serves both the warning and the copy.
 
 use std::io::{self, Cursor, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -12,8 +12,9 @@ pub(crate) const MAX_FIELD: usize = 1024;
 pub(crate) const NOBODY: &str = "Author";
 
 /// Programs write these where they know no name.
-const PLACEHOLDERS: &str = "author,autor,auteur,anonymous,unknown,unknown author,none,null,n/a,user,owner,admin,administrator,\
-    default,public,shared,all users,microsoft office user,windows user,valued acer customer,valued customer,openpyxl,python-docx,apache poi,picasa,artist,photographer";
+const PLACEHOLDERS: &str = "author,autor,auteur,anonymous,unknown,unknown author,none,null,n/a,user,owner,admin,\
+    administrator,default,public,shared,all users,microsoft office user,windows user,\
+    valued acer customer,valued customer,openpyxl,python-docx,apache poi,picasa,artist,photographer";
 
 /// The things that a file tells about its owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,7 +57,7 @@ impl Traces {
     }
 }
 
-/// What a field of metadata tells.
+/// The meaning of a field of metadata.
 #[derive(Clone, Copy)]
 pub(crate) enum Field {
     Author,

@@ -7,7 +7,7 @@ use quick_xml::events::BytesStart;
 use super::xml::{self, Action, Rules};
 use super::{opaque, xlsb};
 use crate::bytes::{Fields, decode_text, is_among};
-use crate::error::{ENCRYPTED, SIGNED, require};
+use crate::error::SIGNED;
 use crate::kind::Kind;
 use crate::metadata::properties::{self, get_attribute};
 use crate::scan::Scan;
@@ -50,7 +50,7 @@ pub(crate) fn scrub_part(name: &str, mut bytes: Vec<u8>, scan: &mut Scan) -> io:
         scan.refuse(SIGNED);
         return Ok(None);
     }
-    require(name != "meta-inf/manifest.xml" || !bytes.holds(b":encryption-data"), ENCRYPTED)?;
+
     if name.contains("vbaprojectsignature") {
         scan.refuse("it has signed macros");
         return Ok(None);
@@ -135,14 +135,16 @@ fn judge_element(parent: &str, element: &BytesStart) -> Action {
     }
 }
 
-fn judge_attribute(element: &str, name: &str) -> Action {
-    match (element, name.rsplit(':').next().unwrap_or(name)) {
+fn judge_attribute(element: &BytesStart, name: &str) -> Action {
+    match (element.local_name().as_ref(), name.rsplit(':').next().unwrap_or(name)) {
         _ if name.starts_with("xmlns") => Action::Keep,
         (_, "author" | "userName" | "refreshedBy" | "creator")
         | ("cmAuthor" | "author" | "userInfo" | "chgData", "name")
         | ("person", "displayName")
         | ("AuthorEntry", "Name")
         | ("scenario", "user") => Action::Anonymise,
+        // Excel names such a view after its user.
+        ("customWorkbookView", "name") if get_attribute(element, "personalView").is_some() => Action::Anonymise,
         (_, "initials" | "userId" | "providerId" | "userProvider") | ("AuthorEntry", "Initials" | "ResolutionID") => {
             Action::Empty
         }

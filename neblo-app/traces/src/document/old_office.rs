@@ -72,7 +72,7 @@ pub(crate) fn blank_excel(stream: &mut [u8], is_excel_97: bool, scan: &mut Scan)
             DRAWINGS => drawings.push(range),
             // The printer.
             0x4d => record.zero(if kind == CONTINUE { 0..length } else { 2..66 }),
-            // Who saved the workbook. Spaces fill the record, but some programs leave an earlier name in them.
+            // The user who saved the workbook. Some programs leave an earlier name in the padding.
             0x5c => {
                 let _ = blank_excel_name(record, 0, scan);
                 record
@@ -81,7 +81,7 @@ pub(crate) fn blank_excel(stream: &mut [u8], is_excel_97: bool, scan: &mut Scan)
                     .filter(|it| **it != 0)
                     .for_each(|it| *it = b' ');
             }
-            // Who wrote a comment, reserved the workbook, or refreshed a pivot table.
+            // The user who wrote a comment, reserved the workbook, or refreshed a pivot table.
             0x1c if is_excel_97 => blank_excel_name(record, 8, scan).unwrap_or_default(),
             0x5b if is_excel_97 => blank_excel_name(record, 4, scan).unwrap_or_default(),
             0xc6 if is_excel_97 => blank_excel_name(record, 18, scan).unwrap_or_default(),

@@ -96,6 +96,7 @@ pub(crate) fn scrub_data_urls(text: &[u8], scan: &mut Scan) -> io::Result<Vec<u8
             text[start..].iter().take_while(|it| it.is_ascii_alphanumeric() || b"+/=&#; \t\r\n".contains(it)).count();
         let data = String::from_utf8_lossy(&text[start..start + length]);
         let data = data.split("&quot").next().unwrap_or_default();
+        let data = data.find('=').map_or(data, |end| &data[..end + if data[end..].starts_with("==") { 2 } else { 1 }]);
         let kind = &text[start.saturating_sub(48).max(at)..start];
         let is_media =
             ["image/", "video/", "audio/", "/pdf"].iter().any(|it| kind.holds(it.as_bytes())) && !kind.holds(b"icon");

@@ -28,8 +28,8 @@ fn judge_element(_: &str, element: &BytesStart) -> Action {
     }
 }
 
-fn judge_attribute(element: &str, name: &str) -> Action {
-    match (element, name) {
+fn judge_attribute(element: &BytesStart, name: &str) -> Action {
+    match (element.local_name().as_ref(), name) {
         // The layers of Inkscape.
         (_, "inkscape:label" | "inkscape:groupmode") => Action::Keep,
         // The source of a diagram, with the browser that saved it.

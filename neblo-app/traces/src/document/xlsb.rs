@@ -23,9 +23,9 @@ fn blank_names(bytes: &mut [u8], scan: &mut Scan) -> io::Result<()> {
         let start = match kind {
             // The author of comments, and the folder of the workbook.
             632 | 2071 => 0,
-            // Who reserved the workbook.
+            // The user who reserved the workbook.
             548 => 4,
-            // Who refreshed a pivot table.
+            // The user who refreshed a pivot table.
             179 if record.read_le(16, 1)? & 1 == 1 => 21,
             _ => continue,
         };

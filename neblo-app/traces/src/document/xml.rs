@@ -6,10 +6,13 @@ use quick_xml::events::{BytesStart, Event};
 
 use super::opaque;
 use crate::bytes::{decode_text, encode_like};
-use crate::error::call_damaged;
+use crate::error::{TOO_LARGE, call_damaged, require};
 use crate::metadata::{paths, properties};
 use crate::scan::Scan;
 use crate::traces::{Field, NOBODY};
+
+/// Old drawings of Office leave a tag open for each line of their text.
+const MAX_DEPTH: usize = 100_000;
 
 /// What to do with an element or an attribute. Login names in the attributes that stay are always masked.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,15 +33,17 @@ pub(crate) enum Action {
 pub(crate) struct Rules {
     /// Takes the name of the parent, and the element.
     pub(crate) element: fn(&str, &BytesStart) -> Action,
-    /// Takes the name of the element without its prefix, and the name of the attribute with it.
-    pub(crate) attribute: fn(&str, &str) -> Action,
+    /// Takes the element, and the name of the attribute.
+    pub(crate) attribute: fn(&BytesStart, &str) -> Action,
 }
 
 pub(crate) fn rewrite(bytes: &[u8], rules: &Rules, scan: &mut Scan) -> io::Result<Vec<u8>> {
     let text = decode_text(bytes);
     let xml = text.trim_start_matches('\u{feff}');
     let mut cleaned = String::with_capacity(text.len()) + &text[..text.len() - xml.len()];
-    let (mut reader, mut parents) = (properties::open(xml), Vec::<String>::new());
+    // Old drawings of Office have conditions that are no XML. The reader takes them for text.
+    let readable = xml.replace("<![if", "_![if").replace("<![endif", "_![endif");
+    let (mut reader, mut parents) = (properties::open(&readable), Vec::<String>::new());
     // Excel starts each comment with its author and a colon.
     let mut labels = std::collections::BTreeSet::new();
     loop {
@@ -49,7 +54,7 @@ pub(crate) fn rewrite(bytes: &[u8], rules: &Rules, scan: &mut Scan) -> io::Resul
             Event::Eof => return Ok(encode_like(bytes, cleaned)),
             Event::Start(it) => (it, true),
             Event::Empty(it) => (it, false),
-            // Programs sign their work there. Old drawings of Office have conditions in them.
+            // Programs sign their work there. Old drawings of Office have conditions there.
             Event::Comment(_) if !source.starts_with("<!--[") => continue,
             Event::Text(_) if labels.contains(source.trim()) => {
                 cleaned += &format!("{NOBODY}:{}", &source[source.trim_end().len()..]);
@@ -71,6 +76,7 @@ pub(crate) fn rewrite(bytes: &[u8], rules: &Rules, scan: &mut Scan) -> io::Resul
             }
         }
         if action == Action::Keep {
+            require(parents.len() < MAX_DEPTH, TOO_LARGE)?;
             parents.extend(is_open.then(|| element.name().0.to_owned()));
             continue;
         }
@@ -102,7 +108,7 @@ fn rewrite_attributes(element: &BytesStart, rules: &Rules, scan: &mut Scan) -> O
     let (mut tag, mut is_changed) = (element.name().0.to_owned(), false);
     for attribute in element.html_attributes().with_checks(false).map_while(Result::ok) {
         let (name, old) = (attribute.key.0, &*attribute.value);
-        let new = match (rules.attribute)(element.local_name().as_ref(), name) {
+        let new = match (rules.attribute)(element, name) {
             Action::Drop => None,
             Action::Mask => Some(paths::mask_connection(old, &mut scan.traces).into()),
             Action::Empty => Some("".into()),

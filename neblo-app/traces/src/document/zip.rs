@@ -9,7 +9,7 @@ use rawzip::{
 };
 
 use super::office;
-use crate::bytes::Source;
+use crate::bytes::{Fields, Source};
 use crate::error::{DAMAGED, ENCRYPTED, TOO_LARGE, refuse, require};
 use crate::kind::Kind;
 use crate::scan::Scan;
@@ -78,6 +78,10 @@ pub(crate) fn scrub(from: &mut dyn Source, to: &mut dyn Write, scan: &mut Scan) 
     let archive = ZipArchive::from_seekable(from, &mut vec![0; RECOMMENDED_BUFFER_SIZE]).map_err(convert)?;
     let parts = list_parts(&archive)?;
     let is_document = parts.iter().any(|it| office::is_mark(&it.normalise_name()));
+    // OpenDocument says only in its list of parts that they are encrypted.
+    if let Some(manifest) = parts.iter().find(|it| it.name == b"META-INF/manifest.xml") {
+        require(!unpack(&archive, manifest, scan)?.holds(b":encryption-data"), ENCRYPTED)?;
+    }
     let mut copy = ZipArchiveWriter::new(to);
     for part in &parts {
         scan.go_on()?;

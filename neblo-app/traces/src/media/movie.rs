@@ -7,6 +7,7 @@ use super::layout::{Layout, MAX_RANGES};
 use super::{boxes, samples, tags};
 use crate::bytes::{Fields, Source, is_among};
 use crate::error::{ENCRYPTED, TOO_LARGE, require};
+use crate::metadata;
 use crate::scan::Scan;
 
 /// A film with many languages has dozens.
@@ -15,6 +16,9 @@ const MAX_TRACKS: usize = 256;
 const SEARCHED: (usize, u64) = (200, 16 << 10);
 /// The box that marks a film as a sphere.
 const SPHERICAL: &[u8] = b"\xff\xcc\x82\x63\xf8\x55\x4a\x93";
+
+/// Camcorders mark the date and the place in H.264 with the end of this id.
+const CAMCORDER: &[u8] = b"\x0c\x9a\x66MDPM";
 
 /// Returns the children that a box needs, if it has children.
 fn list_needed(kind: &[u8; 4]) -> Option<&'static str> {
@@ -76,6 +80,14 @@ fn is_needed(track: &[u8], chunks: &[Range<u64>], from: &mut dyn Source, scan: &
         let sources = boxes::find(track, "mdia/minf/dinf/dref").unwrap_or_default().skip(8);
         if boxes::list(sources).iter().any(|it| sources.read_be(it.body.start, 4).is_ok_and(|flags| flags & 1 == 0)) {
             scan.refuse("it refers to other files");
+        }
+        if let Some(first) = chunks.first().filter(|_| handler == b"vide") {
+            let start = first.start.min(from.measure()?);
+            let frame = from.read_at(start, (first.end - first.start).min(SEARCHED.1))?;
+            if frame.holds(CAMCORDER) || (frame.starts_with(b"\xff\xd8") && frame.holds(b"Exif\0\0")) {
+                metadata::search(&frame, &mut scan.traces);
+                scan.refuse("it has data of the camera within its frames");
+            }
         }
         return Ok(true);
     }

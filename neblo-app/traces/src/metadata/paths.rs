@@ -90,7 +90,9 @@ fn locate_login(bytes: &[u8], separator: usize) -> Option<std::ops::Range<usize>
     let home = HOMES.into_iter().find(|it| ends_with(it))?;
     let lead = before[..before.len() - home.len()].rsplit(|it| ends_path(it) || *it == b' ').next()?;
     let is_on_server = home.contains('.');
-    let is_on_web = lead.windows(4).any(|it| it.eq_ignore_ascii_case(b"http") || it == b"www.");
+    // Web sites have folders with the short names too.
+    let is_on_web =
+        home.len() <= "users".len() && lead.windows(4).any(|it| it.eq_ignore_ascii_case(b"http") || it == b"www.");
     // Old paths of macOS have colons throughout. Elsewhere, "Home:" is a word.
     let is_path = match bytes[separator] {
         b':' => lead.ends_with(b":"),

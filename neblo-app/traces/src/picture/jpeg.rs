@@ -53,7 +53,7 @@ fn encode_segment(marker: u8, body: &[u8]) -> Vec<u8> {
 pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
     let mut cleaned = vec![0xff, START];
     let mut pieces = BTreeMap::<&[u8], Vec<(usize, &[u8])>>::new();
-    let (mut at, mut has_scan, mut has_exif) = (2, false, false);
+    let (mut at, mut has_scan, mut has_exif, mut is_broken) = (2, false, false, false);
     while let Some(start) = find_marker(&bytes, at) {
         let marker = bytes[start + 1];
         if marker == END && has_scan {
@@ -65,8 +65,13 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
             at = start + 2;
             continue;
         }
-        let Ok(body) = read_body(&bytes, start) else { break };
+        let Ok(body) = read_body(&bytes, start) else {
+            is_broken = true;
+            break;
+        };
         at = start + 4 + body.len();
+        // A flipped bit in a scan looks like a marker. Viewers may show what follows it, so it must not be dropped.
+        is_broken |= has_scan && marker != SCAN && !bytes.has_at(at, &[0xff]);
         if let Some(needed) = reduce(marker, body) {
             cleaned.extend(encode_segment(marker, &needed));
         } else if let Some((name, header)) = SPLIT.iter().find(|(name, _)| body.starts_with(name)) {
@@ -95,14 +100,14 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
         note_segment(&pieces.into_iter().map(|it| it.1).collect::<Vec<_>>().concat(), scan);
     }
     note_trailer(bytes.skip(at), scan);
-    require(has_scan, DAMAGED)?;
+    require(has_scan && !is_broken, DAMAGED)?;
     Ok(cleaned)
 }
 
 fn note_segment(body: &[u8], scan: &mut Scan) {
     let traces = &mut scan.traces;
     metadata::search(body, traces);
-    // What a maker's broken table hides is dropped with it.
+    // A broken table does no harm, since the segment is dropped.
     if body.starts_with(b"FFF\0") {
         let _ = makers::note_flir(body, traces);
     } else if let Some(xmp) = body.strip_prefix(b"http://ns.adobe.com/xap/1.0/\0").filter(|it| it.holds(b"\0r\0d\0f")) {

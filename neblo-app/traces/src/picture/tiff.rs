@@ -13,6 +13,8 @@ use crate::scan::Scan;
 
 /// A long fax or a stack from a microscope has thousands.
 const MAX_PAGES: usize = 20_000;
+/// At most, a page has a strip for each line.
+const MAX_PIECES: usize = 1 << 20;
 const COMPRESSION: usize = 259;
 const JPEG: usize = 7;
 /// The tags with the offsets and the lengths of strips and tiles, and of the picture and its transparency in JPEG XR.
@@ -73,6 +75,7 @@ fn copy_page<'a>(tiff: &Tiff, page: &Ifd<'a>, writer: &mut Writer, scan: &mut Sc
             let rest = tiff.bytes.skip(offset);
             let mut piece = rest[..length.min(rest.len())].to_vec();
             require(length == 0 || !piece.is_empty(), DAMAGED)?;
+            require(offsets.len() < MAX_PIECES, TOO_LARGE)?;
             require(writer.bytes.len() <= 2 * tiff.bytes.len() + (1 << 20), TOO_LARGE)?;
             if tiff.get_number(page, COMPRESSION) == Some(JPEG) && piece.starts_with(b"\xff\xd8\xff") {
                 piece = scan.scrub_embedded(&piece);

@@ -127,6 +127,7 @@ fn names_and_properties_go_but_what_a_reader_sees_stays() {
             "<authors><author>Author</author></authors><t>Author:</t>",
         ),
         (r#"<dbPr connection="DSN=a;UID=kim;PWD=b"/>"#, r#"<dbPr connection="DSN=a;UID=;PWD="/>"#),
+        ("<xml><![if a]><br><![endif]></xml>", "<xml><![if a]><br><![endif]></xml>"),
         ("<text:meta><text:span>Hi</text:span></text:meta>", "<text:meta><text:span>Hi</text:span></text:meta>"),
     ] {
         assert_eq!(String::from_utf8(scrub_part("a.xml", part.as_bytes())).unwrap(), cleaned);

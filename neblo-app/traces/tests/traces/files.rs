@@ -104,6 +104,7 @@ fn files_that_cannot_be_cleaned_are_refused() {
         (b"\x7fELF\x02\x01\x01\0".to_vec(), "it is of a kind that NEBLO cannot clean"),
         (["text ".repeat(300_000).into_bytes(), read("place.jpg")].concat(), "it is of a kind that NEBLO cannot clean"),
         (b"<gpx><wpt lat='1.2' lon='3.4'/></gpx>".to_vec(), "it is a list of places"),
+        ([&read("plain.jpg")[..680], b"\xff\xe5\0\x04", &[7; 20], b"\xff\xd9"].concat(), "it is damaged"),
         (read("place.png")[..100].to_vec(), "it is damaged"),
     ] {
         assert_eq!(try_cleaning(&bytes).unwrap_err(), why);

@@ -6,7 +6,7 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use memchr::memmem;
 use neblo_traces::{MAX_BYTES, inspect, write_cleaned};
 
-use crate::support::{WRITER, find, holds, read, scrub, store};
+use crate::support::{WRITER, find, holds, read, scrub, store, try_cleaning};
 
 pub(crate) fn wrap(kind: &[u8; 4], body: &[u8]) -> Vec<u8> {
     [&(body.len() as u32 + 8).to_be_bytes(), kind, body].concat()
@@ -70,6 +70,14 @@ fn tracks_of_positions_and_data_between_samples_are_dropped_but_subtitles_stay()
         assert_eq!(memmem::find(&cleaned, sample), memmem::find(&build_drive(), sample));
     }
     assert_eq!(memmem::find_iter(&cleaned, b"trak").count(), 2);
+}
+
+#[test]
+fn a_film_whose_frames_have_exif_is_refused() {
+    let frame = read("place.jpg");
+    let film = [wrap(b"mdat", &frame), wrap(b"moov", &build_track(b"vide", b"jpeg", 8, frame.len() as u32))].concat();
+    assert!(find(&film).place);
+    assert_eq!(try_cleaning(&film).unwrap_err(), "it has data of the camera within its frames");
 }
 
 #[test]
