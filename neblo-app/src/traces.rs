@@ -67,12 +67,12 @@ pub(crate) fn check(names: &Names) -> Report {
     let select = |has: fn(&Finding) -> bool| found.findings.iter().filter(|it| has(it)).map(|it| &it.path).collect();
     let people: BTreeSet<_> = found.findings.iter().flat_map(|it| &it.traces.authors).collect();
     let places =
-        list(select(|it| it.traces.place)).map(|files| format!("others can see where a photo was taken in {files}"));
+        list(select(|it| it.traces.place)).map(|files| format!("others can see where a photo or film was taken in {files}"));
     let authors = list(select(|it| !it.traces.authors.is_empty())).zip(list_examples(people));
     let authors = authors.map(|(files, people)| format!("others can see names of authors ({people}) in {files}"));
     let sorts = Sorts { places: places.is_some(), names: authors.is_some() };
     let unreadable = list(found.unreadable.iter().collect()).map(|files| {
-        format!("cannot look for places and names in {files}: damaged, encrypted, too large or of an old format")
+        format!("cannot look for places and names in {files}: damaged, encrypted, too large or of a format that NEBLO does not read")
     });
     let skipped = (found.skipped > 0)
         .then(|| format!("looking for places and names took too long; files not checked: {}", found.skipped));

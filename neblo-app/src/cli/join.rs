@@ -17,6 +17,7 @@ use super::{
     data_dir::{DataDirs, claim, is_running, read_network},
     input::read_input,
     stop::stop_node,
+    last_start::{save_reach_args, write_reach_args},
     up::{ReachArgs, save_announced, save_meeting},
 };
 use crate::{
@@ -109,6 +110,7 @@ impl Join {
             background::start(env, &data_dir, write_node_args(&data_dir, network, &over)).await?;
             return env.say_if_slow("looking for your friends", report_entry(env.out, &Client::new(&data_dir))).await;
         }
+        save_reach_args(&data_dir, &write_reach_args(&over))?;
         let config = Settings::load(&data_dir, over)?;
         node::run_with_metrics(&data_dir, config, env.out, None).await
     }
@@ -244,13 +246,6 @@ pub(super) fn write_node_args(data_dir: &Path, network: &str, over: &Overrides) 
     args.extend(["--network".into(), network.into()]);
     args.extend(write_reach_args(over).into_iter().map(OsString::from));
     args
-}
-
-/// The options of `neblo up` that say how others reach the node. The settings remember an announced address.
-fn write_reach_args(over: &Overrides) -> Vec<String> {
-    let listen = over.listen.iter().map(|address| ["--listen".to_owned(), address.to_string()]);
-    let lan = over.lan.then(|| "--lan".to_owned());
-    listen.flatten().chain(lan).collect()
 }
 
 #[cfg(test)]

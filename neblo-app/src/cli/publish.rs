@@ -77,7 +77,7 @@ pub(super) struct Publish {
     /// Share the new versions of everything that you share and that has changed
     #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "dates", "moved"])]
     changed: bool,
-    /// Publish a copy without places, names, devices and dates; it leaves out what it cannot clean; your files stay as they are
+    /// Publish a copy without places, names, devices and dates of making; what cannot be cleaned is left out
     #[arg(long)]
     clean: bool,
     /// Publish your own files again, after --clean

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use tempfile::tempdir;
@@ -105,25 +104,3 @@ fn a_node_restores_its_socket_and_lock_but_stops_without_its_database() {
     wait_until(soon, "it says why", || node.stderr().contains("database").then_some(()));
 }
 
-#[test]
-fn a_node_starts_on_a_machine_that_is_offline() {
-    let without_network = |program: &str| {
-        let mut command = Command::new("unshare");
-        // Many machines have no name server until they are online.
-        let unnamed = "mount --bind /dev/null /etc/resolv.conf && exec \"$@\"";
-        command.args(["--map-root-user", "--net", "--mount", "sh", "-c", unnamed, "sh", program]);
-        command.env_remove("NEBLO_DATA_DIR").stdin(Stdio::null());
-        command
-    };
-    if !without_network("true").status().is_ok_and(|status| status.success()) {
-        println!("skipped: no network namespace can be made here");
-        return;
-    }
-    let dir = tempdir().unwrap();
-    let command = without_network(env!("CARGO_BIN_EXE_neblo"));
-    // The node waits some seconds for each IPv4 listener, so the test has only one of them.
-    let listen = ["--listen", "/ip4/0.0.0.0/tcp/0", "--listen", "/ip6/::/udp/0/quic-v1"];
-    let node = Node::start_with(command, &dir.path().join("data"), &listen, |mut command| command.spawn());
-    assert!(node.bootstrap.is_empty());
-    assert_eq!(node.status()["ready"], false);
-}

@@ -3,7 +3,8 @@
 #![allow(dead_code, reason = "each test uses a part of it")]
 
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{Shutdown, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -494,25 +495,38 @@ impl Drop for Download {
     }
 }
 
-/// A small file system. Dropping it unmounts it.
-#[derive(Debug)]
-pub(crate) struct SmallDisk {
-    pub(crate) path: PathBuf,
+/// A running `neblo connect`.
+pub(crate) struct Connected {
+    child: Child,
+    pub(crate) at: String,
 }
 
-impl SmallDisk {
-    /// Mounts a file system at `path`, if the machine allows it.
-    pub(crate) fn mount(path: PathBuf, options: &str) -> Option<Self> {
-        fs::create_dir_all(&path).unwrap();
-        let mounted =
-            Command::new("mount").args(["-t", "tmpfs", "-o", options, "neblo-test"]).arg(&path).output().ok()?;
-        mounted.status.success().then_some(Self { path })
+impl Connected {
+    pub(crate) fn start(node: &Node, link: &str) -> Self {
+        let mut command = neblo();
+        command.args(["connect", link, "--allow-weak", "--json", "--data-dir"]).arg(&node.data_dir);
+        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+        let mut line = String::new();
+        BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        let event: Value = serde_json::from_str(&line).unwrap();
+        Self { child, at: event["at"].as_str().unwrap_or_else(|| panic!("{line}")).to_owned() }
+    }
+
+    /// Sends a request, closes that direction, and returns the answer.
+    pub(crate) fn ask(&self, request: &[u8]) -> std::io::Result<Vec<u8>> {
+        let mut stream = TcpStream::connect(&self.at)?;
+        stream.set_read_timeout(Some(Duration::from_secs(60)))?;
+        stream.write_all(request)?;
+        stream.shutdown(Shutdown::Write)?;
+        let mut answer = Vec::new();
+        stream.read_to_end(&mut answer).map(|_| answer)
     }
 }
 
-impl Drop for SmallDisk {
+impl Drop for Connected {
     fn drop(&mut self) {
-        let _stays_if_it_fails = Command::new("umount").arg("-l").arg(&self.path).status();
+        let _ended_already = self.child.kill();
+        let _reaped = self.child.wait();
     }
 }
 

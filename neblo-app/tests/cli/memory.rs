@@ -15,8 +15,7 @@ use tempfile::tempdir;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 
-use crate::harness::{Download, Node, bytes, wait_until};
-use crate::services::Connected;
+use crate::harness::{Connected, Download, Node, bytes, wait_until};
 
 const LIMIT: u64 = 64 << 20;
 const WITHIN: Duration = Duration::from_secs(120);

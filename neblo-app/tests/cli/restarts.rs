@@ -1,4 +1,4 @@
-//! Tests restarts, folders, several publishers and full disks.
+//! Tests restarts, folders and several publishers.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::harness::{Download, Net, Signal, SmallDisk, bytes, is_member, neblo, wait_until};
+use crate::harness::{Download, Net, Signal, bytes, is_member, neblo, wait_until};
 
 /// Publications return at once after a restart.
 const CONFIG: &str =
@@ -49,7 +49,7 @@ fn files(folder: &Path) -> Vec<(String, Vec<u8>)> {
 }
 
 #[test]
-fn downloads_survive_restarts_deaths_and_full_disks() {
+fn downloads_survive_restarts_and_deaths() {
     let mut net = Net::with_config(9, 5, CONFIG);
     let statuses = net.wait_ready(SOON);
     let mut members = (1..net.nodes.len()).filter(|number| is_member(&statuses[*number]));
@@ -63,12 +63,9 @@ fn downloads_survive_restarts_deaths_and_full_disks() {
 
     a_killed_requester_resumes(&mut net, requester, &link, &content);
     a_folder_is_offered_again_after_a_restart(&mut net, publisher, requester);
-    std::thread::scope(|scope| {
-        scope.spawn(|| a_full_disk_keeps_partial_data(&net, other, requester));
         a_folder_larger_than_the_cap_is_refused(&net, publisher, other, &content);
         a_changed_source_ends_a_download_but_keeps_its_data(&net, publisher, other);
         another_publisher_takes_over(&net, publisher, second, other, &link, &content);
-    });
 }
 
 /// Without `--allow-weak`, a download needs four nodes.
@@ -254,58 +251,3 @@ fn another_publisher_takes_over(
     assert!(fs::read(&target).unwrap() == content, "the bytes differ");
 }
 
-fn a_full_disk_keeps_partial_data(net: &Net, publisher: usize, requester: usize) {
-    let (source, content) = (net.path("film.mkv"), bytes(12 << 20, 5));
-    fs::write(&source, &content).unwrap();
-    let (node, link) = (&net.nodes[requester], &net.nodes[publisher].publish(&source, &[]));
-    let failed = |mut download: Download, code: i32| -> Value {
-        assert_eq!(download.wait_end(SOON), Some(code), "{:?}", download.error);
-        download.error.take().expect("an error as the last line")
-    };
-    let below_a_file = source.join("target");
-    let error = failed(Download::start(node, link, &below_a_file), 2);
-    assert!(error["message"].as_str().unwrap().contains("film.mkv is a file"), "{error}");
-
-    let Some(disk) = SmallDisk::mount(net.path("disk"), "size=24m") else {
-        println!("skipped: full and read-only disks, because nothing can be mounted here");
-        return;
-    };
-    // The download fits when it starts. Then another program fills the disk.
-    let target = disk.path.join("fetched");
-    let mut download = Download::start(node, link, &target);
-    download.wait_bytes(2 * MIB, SOON);
-    let filler = disk.path.join("filler");
-    fs::write(&filler, vec![1; 64 << 20]).unwrap_err();
-    let error = failed(download, 7);
-    let part = disk.path.join("fetched.neblo-part");
-    let said = error.to_string();
-    assert_eq!(error["code"], "partial");
-    assert!(said.contains("disk is full") && said.contains(part.to_str().unwrap()), "{said}");
-    assert!(part.exists() && !target.exists());
-    // A download that does not fit fails before it writes anything.
-    let other = disk.path.join("other");
-    let error = failed(Download::start(node, link, &other), 1);
-    assert!(error["message"].as_str().unwrap().contains("more bytes are needed"), "{error}");
-    assert!(!disk.path.join("other.neblo-part").exists());
-
-    fs::remove_file(filler).unwrap();
-    let mut again = Download::start(node, link, &target);
-    assert_eq!(again.wait_end(SOON), Some(0), "{:?}", again.error);
-    assert!(again.resumed > Some(0), "it started over");
-    assert!(fs::read(&target).unwrap() == content, "the bytes differ");
-
-    // Cancelling a download frees its space even on a full disk.
-    fs::remove_file(&target).unwrap();
-    let mut download = Download::start(node, link, &target);
-    download.wait_bytes(2 * MIB, SOON);
-    fs::write(disk.path.join("filler"), vec![1; 64 << 20]).unwrap_err();
-    failed(download, 7);
-    let id = listed(net, requester, &target)["id"].to_string();
-    node.run(&["transfers", "--cancel", &id]).expect(0);
-    assert!(!part.exists());
-    assert_eq!(listed(net, requester, &target)["state"], "cancelled");
-
-    let locked = SmallDisk::mount(net.path("locked"), "size=64m,ro").expect("another disk");
-    let error = failed(Download::start(node, link, &locked.path.join("fetched")), 1);
-    assert!(error["message"].as_str().unwrap().contains("Read-only"), "{error}");
-}

@@ -5,8 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use crate::failures::{CONFIG, find_relay};
-use crate::harness::{Net, Signal, bytes, wait_until};
-use crate::services::Connected;
+use crate::harness::{Connected, Net, Signal, bytes, wait_until};
 
 const WITHIN: Duration = Duration::from_secs(60);
 

@@ -1,7 +1,9 @@
-//! Tests nodes behind all common kinds of home router, in a small internet of network namespaces.
+//! Tests nodes in people's homes: behind all common kinds of router, with drives that come and go, and with other programs.
 //!
-//! `runner` finds out which tests this machine can run.
+//! The routers are a small internet of network namespaces. `runner` finds out which tests this machine can run.
 
+#[cfg(target_os = "linux")]
+mod drives;
 #[cfg(target_os = "linux")]
 mod exchange;
 #[cfg(target_os = "linux")]
@@ -10,6 +12,8 @@ mod firewall;
 mod forwarding;
 #[cfg(target_os = "linux")]
 mod friends;
+#[cfg(target_os = "linux")]
+mod full_disk;
 #[path = "../cli/harness.rs"]
 #[cfg(target_os = "linux")]
 mod harness;
@@ -22,9 +26,13 @@ mod lab;
 #[cfg(target_os = "linux")]
 mod nodes;
 #[cfg(target_os = "linux")]
+mod offline;
+#[cfg(target_os = "linux")]
 mod places;
 #[cfg(target_os = "linux")]
 mod probe;
+#[cfg(target_os = "linux")]
+mod programs;
 #[cfg(target_os = "linux")]
 mod quick;
 #[cfg(target_os = "linux")]
@@ -34,11 +42,13 @@ mod runner;
 #[cfg(target_os = "linux")]
 mod space;
 #[cfg(target_os = "linux")]
+mod views;
+#[cfg(target_os = "linux")]
 mod whole;
 
 #[cfg(target_os = "linux")]
 fn main() -> std::process::ExitCode {
-    use runner::Need::{self, Program, Request};
+    use runner::Need::{self, Glibc, Lab, Program, Request};
 
     const MINIUPNPD: Need = Program("miniupnpd");
     const KUBO: Need = Program("ipfs");
@@ -50,32 +60,41 @@ fn main() -> std::process::ExitCode {
     }
     // They start in this order. Those that run alone come first.
     runner::run(&list! {
-        probe::routers_do_what_their_kinds_say: [],
-        probe::holes_are_punched_where_routers_allow_it: [],
-        probe::hosts_of_one_home_talk_and_families_do_not_mix: [],
-        probe::a_host_is_counted_and_cut_off: [],
-        probe::a_host_moves_to_another_home: [],
-        friends::friends: [],
-        friends::relayed_friends: [],
-        quick::quick: [],
-        quick::families: [],
-        quick::neighbours: [],
-        quick::without_addresses: [],
-        firewall::firewall: [],
-        forwarding::each_protocol: [MINIUPNPD],
-        forwarding::refusal_and_ipv6: [MINIUPNPD],
-        forwarding::shared_address: [MINIUPNPD],
-        forwarding::forwarded_by_hand: [],
-        forwarding::forwarded: [MINIUPNPD],
-        ipfs::a_note_arrives: [KUBO],
-        ipfs::meeting_is_off_until_asked_for: [],
-        friends::friends_start_often: [Request],
-        friends::a_friend_sleeps: [Request],
-        ipfs::twelve_homes_meet: [KUBO, Request],
-        ipfs::an_old_code_leads_to_a_friend: [KUBO, Request],
-        places::a_full_relay_is_named: [Request],
-        quick::released: [Request],
-        whole::whole: [Request],
+        probe::routers_do_what_their_kinds_say: [Lab],
+        probe::holes_are_punched_where_routers_allow_it: [Lab],
+        probe::hosts_of_one_home_talk_and_families_do_not_mix: [Lab],
+        probe::a_host_is_counted_and_cut_off: [Lab],
+        probe::a_host_moves_to_another_home: [Lab],
+        friends::friends: [Lab],
+        friends::relayed_friends: [Lab],
+        quick::quick: [Lab],
+        quick::families: [Lab],
+        quick::neighbours: [Lab],
+        quick::without_addresses: [Lab],
+        firewall::firewall: [Lab],
+        forwarding::each_protocol: [Lab, MINIUPNPD],
+        forwarding::refusal_and_ipv6: [Lab, MINIUPNPD],
+        forwarding::shared_address: [Lab, MINIUPNPD],
+        forwarding::forwarded_by_hand: [Lab],
+        forwarding::forwarded: [Lab, MINIUPNPD],
+        ipfs::a_note_arrives: [Lab, KUBO],
+        ipfs::meeting_is_off_until_asked_for: [Lab],
+        drives::files_arrive_whole_on_a_drive_that_comes_late: [Lab],
+        drives::a_network_drive_that_is_off_stops_only_its_own_files: [Glibc],
+        drives::names_that_a_stick_cannot_have_become_others_there_and_nowhere_else: [Lab, Program("mount.exfat-fuse")],
+        drives::a_mount_point_without_its_drive_is_never_shared: [Lab],
+        full_disk::a_full_disk_keeps_partial_data: [Lab],
+        views::files_arrive_where_the_user_looks_with_the_users_rights: [Lab],
+        offline::a_node_starts_on_a_machine_that_is_offline: [Lab],
+        programs::git_clones_through_a_port_and_through_a_pipe: [Program("git")],
+        programs::curl_reads_a_hundred_pages_at_once: [Program("curl")],
+        friends::friends_start_often: [Lab, Request],
+        friends::a_friend_sleeps: [Lab, Request],
+        ipfs::twelve_homes_meet: [Lab, KUBO, Request],
+        ipfs::an_old_code_leads_to_a_friend: [Lab, KUBO, Request],
+        places::a_full_relay_is_named: [Lab, Request],
+        quick::released: [Lab, Request],
+        whole::whole: [Lab, Request],
     })
 }
 

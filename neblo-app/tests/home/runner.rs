@@ -11,9 +11,13 @@ use crate::lab::Lab;
 /// Labs that run at once. Most of the time, their nodes wait for timers.
 const THREADS: usize = 4;
 
-/// What a test needs beside the lab.
+/// What a test needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
+    /// The right to make network namespaces and to mount drives.
+    Lab,
+    /// The C library of GNU on 64 bits, in which the test replaces functions.
+    Glibc,
     /// A program on the `PATH`.
     Program(&'static str),
     /// Many minutes, or a user's help. Only `--ignored` runs it.
@@ -26,10 +30,14 @@ pub(crate) type Test = (&'static str, fn(), &'static [Need]);
 /// Says what this machine lacks for a test.
 fn find_lack(needs: &[Need]) -> Option<String> {
     static LAB: OnceLock<Result<(), String>> = OnceLock::new();
-    if let Err(why) = LAB.get_or_init(Lab::check) {
-        return Some(format!("home networks take root, unshare, setpriv, ip and nft: {why}"));
-    }
     needs.iter().find_map(|need| match need {
+        Need::Lab => {
+            let lack = LAB.get_or_init(Lab::check).as_ref().err();
+            lack.map(|why| format!("it takes root, unshare, setpriv, ip and nft: {why}"))
+        }
+        Need::Glibc => {
+            (!cfg!(all(target_env = "gnu", target_pointer_width = "64"))).then(|| "it takes glibc".to_owned())
+        }
         Need::Program(name) => Command::new(name).arg("--version").output().err().map(|why| format!("{name}: {why}")),
         Need::Request => None,
     })

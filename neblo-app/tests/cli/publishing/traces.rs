@@ -37,7 +37,7 @@ fn scripts_are_warned_and_may_leave_out_places_names_and_dates() {
     let (from, to, folder) = (&net.nodes[1], &net.nodes[2], net.path("trip"));
     fs::create_dir_all(folder.join("day")).unwrap();
     let long_ago = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000);
-    for name in ["place.jpg", "place.tif", "letter.odt", "plain.png"] {
+    for name in ["place.jpg", "place.dng", "letter.odt", "plain.png"] {
         fs::copy(locate(name), folder.join("day").join(name)).unwrap();
         fs::File::open(folder.join("day").join(name)).unwrap().set_modified(long_ago).unwrap();
     }
@@ -51,7 +51,7 @@ fn scripts_are_warned_and_may_leave_out_places_names_and_dates() {
     const DAY: Duration = Duration::from_secs(86_400);
 
     let (said, _, day) = share(&[], "as it is");
-    assert!(said.contains("where a photo was taken in trip/day/place.jpg, trip/day/place.tif\n"), "{said}");
+    assert!(said.contains("where a photo or film was taken in trip/day/place.dng, trip/day/place.jpg\n"), "{said}");
     assert!(said.contains("(Test Reader, Test Writer) in trip/day/letter.odt"), "{said}");
     assert_eq!(fs::read(day.join("place.jpg")).unwrap(), fs::read(locate("place.jpg")).unwrap());
     assert!(is_old(&day));
@@ -60,8 +60,8 @@ fn scripts_are_warned_and_may_leave_out_places_names_and_dates() {
     assert!(!is_old(&share(&["--no-dates"], "undated").2));
 
     let (said, link, day) = share(&["--clean"], "cleaned");
-    assert!(said.contains("cannot clean them: day/place.tif") && !said.contains("others can see"), "{said}");
-    assert!(!day.join("place.tif").exists() && !is_old(&day));
+    assert!(said.contains("cannot clean them: day/place.dng") && !said.contains("others can see"), "{said}");
+    assert!(!day.join("place.dng").exists() && !is_old(&day));
     for name in ["place.jpg", "letter.odt", "plain.png"] {
         assert!(neblo_traces::inspect(&day.join(name)).unwrap().is_empty(), "{name}");
         assert_eq!(fs::read(folder.join("day").join(name)).unwrap(), fs::read(locate(name)).unwrap(), "{name}");
@@ -70,7 +70,7 @@ fn scripts_are_warned_and_may_leave_out_places_names_and_dates() {
     let is_gone = || fs::read_dir(from.data_dir.join("copies")).unwrap().next().is_none().then_some(());
     wait_until(SOON, "the copy is deleted", is_gone);
 
-    let refused = from.run(&["publish", "--clean", locate("place.tif").to_str().unwrap()]).expect(1);
+    let refused = from.run(&["publish", "--clean", locate("place.dng").to_str().unwrap()]).expect(1);
     assert!(refused.stderr.contains("cannot clean"), "{}", refused.stderr);
 }
 
@@ -81,7 +81,7 @@ fn people_are_asked_about_traces_and_once_about_new_versions() {
     let node = &net.nodes[1];
     for (name, answer, is_original) in [("place.jpg", "\n", false), ("place.png", "y\n", true)] {
         let asked = run_in_terminal(node, &format!("publish '{}'", locate(name).display()), answer).expect(0);
-        assert_eq!(asked.stdout.matches("where a photo was taken").count(), 1, "{}", asked.stdout);
+        assert_eq!(asked.stdout.matches("where a photo or film was taken").count(), 1, "{}", asked.stdout);
         let listed = node.run(&["list", "--json"]).json();
         let shared = listed.iter().find(|it| it["name"] == name).unwrap()["path"].as_str().unwrap();
         assert_eq!(neblo_traces::inspect(Path::new(shared)).unwrap().place, is_original, "{name}");

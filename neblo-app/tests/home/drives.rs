@@ -18,23 +18,24 @@ struct Drive {
 }
 
 impl Drive {
-    /// `None` if the machine does not allow to mount it.
-    fn plug_in(net: &Net, name: &str) -> Option<Self> {
+    fn plug_in(net: &Net, name: &str) -> Self {
         let drive = Self { folder: net.path(&format!("{name}-disk")), at: net.path(name) };
         fs::create_dir_all(&drive.folder).unwrap();
         fs::create_dir_all(&drive.at).unwrap();
-        drive.mount().then_some(drive)
+        assert!(drive.mount());
+        drive
     }
 
-    /// A USB stick with exFAT. `None` if the machine has no driver for it, or does not allow to mount it.
-    fn plug_in_stick(net: &Net) -> Option<Self> {
+    /// A USB stick with exFAT.
+    fn plug_in_stick(net: &Net) -> Self {
         let stick = Self { folder: net.path("stick-image"), at: net.path("stick") };
         fs::File::create(&stick.folder).unwrap().set_len(16 * MIB).unwrap();
         fs::create_dir(&stick.at).unwrap();
         let works = |command: &mut Command| command.output().is_ok_and(|output| output.status.success());
         let is_mounted = works(Command::new("mkfs.exfat").arg(&stick.folder))
             && works(Command::new("mount").args(["-t", "exfat-fuse", "-o", "loop"]).args([&stick.folder, &stick.at]));
-        is_mounted.then_some(stick)
+        assert!(is_mounted);
+        stick
     }
 
     fn mount(&self) -> bool {
@@ -65,11 +66,10 @@ fn wait_for_reason(node: &Node, path: &Path) {
     });
 }
 
-#[test]
-fn files_arrive_whole_on_a_drive_that_comes_late() {
+pub(crate) fn files_arrive_whole_on_a_drive_that_comes_late() {
     let mut net = Net::with_config(5, 12, CONFIG);
-    let Some(late) = Drive::plug_in(&net, "late") else { return };
-    let pulled = Drive::plug_in(&net, "pulled").unwrap();
+    let late = Drive::plug_in(&net, "late");
+    let pulled = Drive::plug_in(&net, "pulled");
     net.wait_ready(SOON);
     let film = bytes(12 << 20, 1);
     fs::write(net.path("film.mkv"), &film).unwrap();
@@ -132,12 +132,8 @@ int open64(const char *path, int flags, ...) {
 }
 "#;
 
-/// Starts a node for which the folder `nas` is a network drive. It is off while the file `off` exists. `None` if this
-/// system cannot imitate that.
-fn start_with_network_drive(net: &Net, dir: &Path) -> Option<Node> {
-    if !cfg!(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64")) {
-        return None;
-    }
+/// Starts a node for which the folder `nas` is a network drive. It is off while the file `off` exists.
+fn start_with_network_drive(net: &Net, dir: &Path) -> Node {
     let [source, library] = ["drive.c", "drive.so"].map(|name| net.path(name));
     fs::write(&source, NETWORK_DRIVE).unwrap();
     let built = Command::new("cc").args(["-shared", "-fPIC", "-w", "-o"]).args([&library, &source]).status();
@@ -149,14 +145,13 @@ fn start_with_network_drive(net: &Net, dir: &Path) -> Option<Node> {
     let args =
         ["--listen", "/ip4/127.0.0.1/tcp/0", "--network", "test", "--subgroup-size", "12", "--bootstrap"].into_iter();
     let args: Vec<_> = args.chain([net.nodes[0].bootstrap[0].as_str()]).collect();
-    Some(Node::start_with(command, dir, &args, |mut command| command.spawn()))
+    Node::start_with(command, dir, &args, |mut command| command.spawn())
 }
 
-#[test]
-fn a_network_drive_that_is_off_stops_only_its_own_files() {
+pub(crate) fn a_network_drive_that_is_off_stops_only_its_own_files() {
     let net = Net::with_config(4, 12, CONFIG);
     let dir = net.path("user");
-    let Some(mut node) = start_with_network_drive(&net, &dir) else { return };
+    let mut node = start_with_network_drive(&net, &dir);
     node.run(&["status", "--wait-ready"]).expect(0);
     let (nas, off) = (net.path("nas"), net.path("off"));
     fs::create_dir(&nas).unwrap();
@@ -172,7 +167,7 @@ fn a_network_drive_that_is_off_stops_only_its_own_files() {
     node.wait(SOON);
 
     fs::write(&off, "").unwrap();
-    let mut node = start_with_network_drive(&net, &dir).unwrap();
+    let mut node = start_with_network_drive(&net, &dir);
     node.run(&["status", "--wait-ready"]).expect(0);
     let say_why = |said: &str| assert!(said.contains("/nas does not answer"), "{said}");
     let list = || node.run(&["list", "--json"]).expect(0).json();
@@ -188,7 +183,7 @@ fn a_network_drive_that_is_off_stops_only_its_own_files() {
     node.signal(Signal::Terminate);
     assert_eq!(node.wait(SOON), Some(0));
 
-    let node = start_with_network_drive(&net, &dir).unwrap();
+    let node = start_with_network_drive(&net, &dir);
     fs::remove_file(&off).unwrap();
     wait_until(SOON, "the film has arrived", || nas.join("film.mkv").exists().then_some(()));
     assert_eq!(fs::read(nas.join("film.mkv")).unwrap(), film);
@@ -198,10 +193,9 @@ fn a_network_drive_that_is_off_stops_only_its_own_files() {
     });
 }
 
-#[test]
-fn names_that_a_stick_cannot_have_become_others_there_and_nowhere_else() {
+pub(crate) fn names_that_a_stick_cannot_have_become_others_there_and_nowhere_else() {
     let net = Net::with_config(5, 12, CONFIG);
-    let Some(stick) = Drive::plug_in_stick(&net) else { return eprintln!("SKIPPED: it needs root and exfat-fuse") };
+    let stick = Drive::plug_in_stick(&net);
     net.wait_ready(SOON);
     let names = [
         ("12:30", "12_30 (2)"),
@@ -233,11 +227,10 @@ fn names_that_a_stick_cannot_have_become_others_there_and_nowhere_else() {
     assert_eq!(fs::read_to_string(stick.at.join("12_30")).unwrap(), "12:30");
 }
 
-#[test]
-fn a_mount_point_without_its_drive_is_never_shared() {
+pub(crate) fn a_mount_point_without_its_drive_is_never_shared() {
     let net = Net::with_config(2, 12, "join_cost = 3\n[paths]\nallow_weak = true\n");
     net.wait_ready(SOON);
-    let (node, music) = (&net.nodes[1], Drive::plug_in(&net, "music").unwrap());
+    let (node, music) = (&net.nodes[1], Drive::plug_in(&net, "music"));
     let path = music.at.to_str().unwrap();
     fs::write(music.at.join("song"), "la la").unwrap();
     let link = node.publish(&music.at, &["--follow"]);

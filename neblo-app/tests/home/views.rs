@@ -30,12 +30,7 @@ fn mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().permissions().mode() & 0o777
 }
 
-#[test]
-fn files_arrive_where_the_user_looks_with_the_users_rights() {
-    if !after("true", "true").status().is_ok_and(|status| status.success()) {
-        println!("skipped: no file system can be mounted here");
-        return;
-    }
+pub(crate) fn files_arrive_where_the_user_looks_with_the_users_rights() {
     let net = Net::start(4, 12);
     let [own, read_only, shared] = ["own", "read-only", "shared"].map(|name| net.path(name));
     for folder in [&own, &read_only, &shared] {
