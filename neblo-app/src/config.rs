@@ -111,7 +111,7 @@ impl Default for PathSettings {
             timer: policy.timer.as_secs(),
             second_path: policy.second_path,
             search_anew: policy.search_anew.map_or(0, |after| after.as_secs()),
-            // Tuned by hand: people expect that a link works again some seconds after a restart.
+            // People expect that a link works again some seconds after a restart.
             return_within: 5,
             allow_weak: None,
         }

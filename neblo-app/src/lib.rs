@@ -1,36 +1,29 @@
 #![doc = include_str!("../README.md")]
 #![deny(missing_docs)]
+#![cfg_attr(not(feature = "commands"), allow(dead_code, unused_imports, reason = "only the commands need some parts"))]
 
-pub mod api;
-mod cbor;
-pub mod cli;
-mod codes;
-pub mod config;
-pub mod content;
-pub mod demo;
-mod desktop;
-mod disks;
-pub mod files;
-pub mod index;
-pub mod metadata;
-pub mod names;
-mod network;
+// Front ends call the node. It moves data over streams, keeps it in storage, and all of them read and write formats.
+mod formats;
+mod frontend;
 pub mod node;
-pub mod output;
-pub mod pasted;
-pub mod problem;
-mod progress_bar;
-pub mod query;
-mod released;
-mod spelling;
-pub mod store;
-mod tasks;
-mod traces;
-pub mod transfer;
-pub mod tunnel;
-pub mod units;
+mod storage;
+mod streams;
 
-pub use codes::{address, invitation, link};
-pub use files::Files;
+pub mod config;
+pub mod problem;
+mod released;
+mod tasks;
+
+pub use formats::codes::{address, invitation, link};
+use formats::{cbor, codes, network, spelling};
+pub use formats::{metadata, names, pasted, query, units};
+#[cfg(feature = "commands")]
+pub use frontend::cli;
+#[cfg(feature = "demo")]
+pub use frontend::demo;
+pub use frontend::{api, files, files::Files, output};
 pub use neblo_behaviour;
 pub use problem::Problem;
+pub use storage::{content, index, store};
+use storage::{disks, traces};
+pub use streams::{transfer, tunnel};

@@ -1,12 +1,17 @@
 //! Errors with a cause and a next step, used by the program, its API and its exit codes.
 
+mod next_step;
+
 use std::fmt;
 
 pub(crate) use neblo_platform::shell::quote;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::next_step::{NextStep, NodeProblem};
+
 /// Kinds of failure. Each has its own exit code (see [`Code::exit`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Code {
     /// Something outside the program failed, such as the file system.
@@ -60,6 +65,7 @@ impl Code {
 
 /// A failure, described for users and programs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Problem {
     /// The kind.
     pub code: Code,

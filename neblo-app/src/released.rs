@@ -3,16 +3,14 @@
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::time::Duration;
 
-use tokio::sync::mpsc;
-
 use crate::{
     api::{
-        ExtendedGetRequest, ExtendedPublishRequest, GetEvent, GetOptions, GetRequest, PublishEvent, PublishOptions,
-        PublishRequest, SearchOptions, SearchRequest,
+        ExtendedGetRequest, ExtendedPublishRequest, GetOptions, GetRequest, PublishOptions, PublishRequest,
+        SearchOptions, SearchRequest,
     },
     content::{MemoryTarget, OrderedTarget, PartFile, Root},
     index::Index,
-    node::{DataDir, Net, Service},
+    node::{DataDir, Net},
     problem::Problem,
     store::{DataDirLock, Entry, PublicationRow, Store, StoreError},
     transfer::{Fetcher, RateLimiter, Sources},
@@ -50,26 +48,9 @@ impl From<SearchRequest> for SearchOptions {
     }
 }
 
-impl Service {
-    /// Downloads content, or watches a running download of it. [`GetEvent`] lists the events.
-    ///
-    /// The download continues when the reader disconnects, unless its data goes to `events`.
-    pub async fn get(
-        &self,
-        request: impl Into<ExtendedGetRequest>,
-        events: mpsc::Sender<GetEvent>,
-    ) -> Result<(), Problem> {
-        self.get_with(request.into().into(), events).await
-    }
-
-    /// Publishes a file or folder. [`PublishEvent`] lists the events. If the reader disconnects, it publishes nothing,
-    /// because nobody would get the link.
-    pub async fn publish(
-        &self,
-        request: impl Into<ExtendedPublishRequest>,
-        events: mpsc::Sender<PublishEvent>,
-    ) -> Result<(), Problem> {
-        self.publish_with(request.into().into(), events).await
+impl From<StoreError> for Problem {
+    fn from(error: StoreError) -> Self {
+        Self::failed(error.to_string())
     }
 }
 

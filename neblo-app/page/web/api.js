@@ -4,9 +4,9 @@ const KEY = 'neblo-key';
 
 /** A failure with a cause and a next step. `code` is the node's, or `locked` without a session. */
 export class Problem extends Error {
-  constructor({ code, message, hint }) {
+  constructor({ code, message, hint, next }) {
     super(message);
-    Object.assign(this, { code, hint });
+    Object.assign(this, { code, hint, next });
   }
 }
 

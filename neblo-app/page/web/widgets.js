@@ -69,15 +69,17 @@ export function heading(title, lead, ...more) {
 
 export const empty = (symbol, title, text, ...more) => h('div.empty', {}, icon(symbol), h('h2', {}, title), h('p', {}, text), more);
 
-/** The node's advice. Some of it is for a terminal, and says so. */
-export function advice(hint) {
+/** The next step in the page's words. Without those, it shows the node's `hint`, which may be for a terminal. */
+export function advice(hint, next) {
+  const words = next?.step === 'advice' ? next.text : texts.steps[next?.step];
+  if (words) return h('span.advice', {}, formatSentence(words));
   return hint && h('span.advice', {}, /neblo \w| --?[a-z]/.test(hint) ? texts.inTerminal(hint.replaceAll('`', '')) : formatSentence(hint));
 }
 
 export function problemAt(place) {
   const problem = findProblem(place);
   if (!problem) return null;
-  return h('p.problem', { role: 'alert' }, formatSentence(problem.message || texts.noAnswer), ' ', advice(problem.hint));
+  return h('p.problem', { role: 'alert' }, formatSentence(problem.message || texts.noAnswer), ' ', advice(problem.hint, problem.next));
 }
 
 let copied = null;

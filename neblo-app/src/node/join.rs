@@ -75,11 +75,8 @@ impl Joiner {
 
     /// Explains why the node waits. A former member's friends get some time to answer first.
     fn explain_wait(&self) -> Option<Problem> {
-        if self.net.host().was_member() {
-            find_local_trouble(&self.net, &self.data, &self.config)
-        } else {
-            find_trouble(&self.net, &self.data, &self.config)
-        }
+        let find = if self.net.host().was_member() { find_local_trouble } else { find_trouble };
+        find(&self.net, &self.data, &self.config).map(Problem::from)
     }
 
     /// Names the likely cause of a long wait.
@@ -88,7 +85,7 @@ impl Joiner {
             Problem::failed("your friend's node answers, but has not joined the others itself")
                 .hint("ask your friend what `neblo status` says there")
         } else {
-            find_trouble(&self.net, &self.data, &self.config).unwrap_or_else(|| {
+            find_trouble(&self.net, &self.data, &self.config).map(Problem::from).unwrap_or_else(|| {
                 Problem::failed("no known peer answers")
                     .hint("check that a friend's node is running; if it is on your home network, add --lan")
             })

@@ -5,7 +5,7 @@ use neblo_behaviour::swarm::circle::{self, Chain, Circle, Invite};
 use serde::{Deserialize, Serialize};
 
 use super::DataDir;
-use crate::problem::{Code, Problem};
+use crate::problem::{Code, NodeProblem, Problem};
 
 /// Database setting that stores the [`Membership`].
 const MEMBERSHIP: &str = "circle";
@@ -59,9 +59,9 @@ fn explain_damage() -> Problem {
 }
 
 /// Explains that this node is no member any more.
-pub(super) fn explain_removal() -> Problem {
-    Problem::new(Code::Unreachable, "your invitation has been taken back, or that of the friend who invited you")
-        .hint("ask for a new code, and join with it")
+pub(super) fn explain_removal() -> NodeProblem {
+    NodeProblem::new(Code::Unreachable, "your invitation has been taken back, or that of the friend who invited you")
+        .advise("ask for a new code, and join with it")
 }
 
 impl DataDir {

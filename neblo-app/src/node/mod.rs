@@ -1,25 +1,47 @@
-//! A node: the swarm, its services and the tasks that run them.
+//! A node: a host, and the subjects that share it. It states facts, and the front ends word them.
 //!
 //! | a node | in |
 //! |---|---|
-//! | does what commands and programs ask for | `service` |
+//! | does what programs ask for | `service` |
+//! | publishes files, and serves them | `publications` |
+//! | downloads | `downloads` |
+//! | searches, and answers searches as a leader | `search` |
+//! | exposes local ports, and connects to those of others | `tunnels` |
+//! | shares host, settings and catalogue among these | `context` |
+//! | keeps hash trees and copies | `contents` |
 //! | runs its host, which is [`neblo_host`] | `net` |
 //! | starts and ends with `neblo up` | `run` |
-//! | joins the network, and tells its user about it | `join`, `ready`, `trouble` |
-//! | tells its user how others reach it | `reachability` |
+//! | joins the network, and tells its user about it | `join`, `ready`, `trouble`, `reachability`, `presence` |
 //! | keeps its identity and the peers that it knows | `datadir`, `memory`, `membership` |
+//! | explains failures of the protocol | `failure` |
+//! | recognises the drive of a download or publication | `mount` |
+//! | lets one task at a time work on a path | `path_locks` |
+//! | ends idle streams when many are open | `served_streams` |
 
-mod circle;
+mod contents;
+mod context;
 mod datadir;
+mod downloads;
+mod failure;
 mod join;
 pub(crate) mod membership;
 mod memory;
+mod mount;
 mod net;
+mod path_locks;
+mod presence;
+mod publications;
 mod reachability;
 mod ready;
+#[cfg(feature = "page")]
 mod run;
+mod search;
+mod served_streams;
 mod service;
+#[cfg(test)]
+mod tests;
 mod trouble;
+mod tunnels;
 
 use std::sync::Arc;
 
@@ -29,7 +51,8 @@ use tokio::task::{AbortHandle, JoinHandle};
 use crate::{
     config::{Config, Settings},
     output::Output,
-    problem::Problem,
+    problem::{NodeProblem, Problem},
+    store::StoreError,
     tasks,
 };
 
@@ -38,7 +61,9 @@ pub(crate) use datadir::IDENTITY_FILE;
 pub use memory::Remembered;
 pub use net::Net;
 pub(crate) use ready::{describe_circle, explain_wait};
+#[cfg(feature = "page")]
 pub use run::run;
+#[cfg(feature = "page")]
 pub(crate) use run::run_with_metrics;
 pub use service::Service;
 
@@ -66,7 +91,8 @@ impl Node {
         let data = Arc::new(data);
         let net = Arc::new(Net::start(&config, data.clone()).await?);
         let handle = net.host().handle().clone();
-        let (service, tasks) = Service::start(handle.clone(), net.clone(), data.clone(), config.clone()).await?;
+        let (service, tasks) =
+            Service::start(context::Context::new(net.clone(), data.clone(), config.clone())?).await?;
         Ok(Self { net, handle, service, tasks, config, data })
     }
 
@@ -118,4 +144,17 @@ impl Drop for Node {
         self.tasks.iter().for_each(AbortHandle::abort);
         self.net.host().kill();
     }
+}
+
+impl From<StoreError> for NodeProblem {
+    fn from(error: StoreError) -> Self {
+        Self::failed(error.to_string())
+    }
+}
+
+/// Runs `work`, which uses only the data directory, on a thread that may block. For other files see `Context::run_at`.
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, NodeProblem> + Send + 'static,
+) -> Result<T, NodeProblem> {
+    tasks::spawn_blocking(work).await?
 }

@@ -9,7 +9,7 @@ use super::Service;
 use crate::{
     api::{CommandStatus, Computers},
     output::Output,
-    problem::{Code, Problem},
+    problem::{Code, NextStep, NodeProblem, Problem},
 };
 
 /// Seconds without paths before the node says so. Most paths are rebuilt sooner.
@@ -20,15 +20,13 @@ const EXPLAIN_NODES_AFTER: u64 = 2;
 const EXPLAIN_PATHS_AFTER: u64 = 20;
 
 /// Explains that too few computers are here to share anything.
-pub(super) fn explain_few(computers: &Computers) -> Problem {
-    let problem = |text: String| Problem::new(Code::Unreachable, text);
+pub(super) fn explain_few(computers: &Computers) -> NodeProblem {
+    let problem = |text: String| NodeProblem::new(Code::Unreachable, text);
     match (computers.here, computers.away.is_empty()) {
-        (0 | 1, true) => {
-            problem(computers.to_string()).hint("invite a friend with `neblo invite`; you can then share at once")
-        }
-        (0 | 1, false) => problem(computers.to_string()).hint("wait until a friend starts the computer again"),
+        (0 | 1, true) => problem(computers.to_string()).next(NextStep::Invite),
+        (0 | 1, false) => problem(computers.to_string()).advise("wait until a friend starts the computer again"),
         _ => problem(format!("{computers}; with fewer than {}, the others can tell what you do", AnonymitySet::LEAST))
-            .hint("if you trust them, add --allow-weak to your commands; otherwise wait for more friends"),
+            .next(NextStep::AllowWeak),
     }
 }
 
@@ -57,7 +55,7 @@ pub(super) async fn report_readiness(service: Service, out: Output) {
             // The node was suspended for a minute.
             Err(_) => continue,
         };
-        let twin = service.find_twin();
+        let twin = service.node.find_twin().map(Problem::from);
         let has_twin = twin.is_some();
         if let Some(twin) = twin.filter(|_| !had_twin) {
             out.say(format_args!("warning: {twin}"));
@@ -133,7 +131,8 @@ pub(crate) fn explain_wait(status: &CommandStatus) -> Problem {
             "wait a little longer; if it stays like this, compare the network's name in `neblo status`",
         ),
         Some(nodes) if nodes < needed => {
-            return explain_few(status.computers.as_ref().unwrap_or(&Computers { here: nodes, away: Vec::new() }));
+            return explain_few(status.computers.as_ref().unwrap_or(&Computers { here: nodes, away: Vec::new() }))
+                .into();
         }
         Some(_)
             if needed > 2 && status.circle.as_ref().is_some_and(|circle| (1..needed).contains(&circle.people_here)) =>

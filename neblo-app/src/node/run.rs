@@ -62,14 +62,15 @@ pub(crate) async fn run_with_metrics(
         out.say("others can join with a code from `neblo invite`, or through:");
         out.data(&listening, |listening| listening.bootstrap.join("\n"));
     }
-    let page = Arc::new(Page::new(api::build_router(node.service.clone())));
+    let router = api::build_router(node.service.clone());
+    let page = Arc::new(Page::new(router.clone()));
     tell_page(&page, out).await;
 
     // A service manager may wait for this before it starts other programs.
     process::report_ready();
 
     let stop = CancellationToken::new();
-    let api = tasks::spawn(api::keep_serving(node.data.clone(), socket, node.service.clone(), page, stop.clone()));
+    let api = tasks::spawn(api::keep_serving(node.data.clone(), socket, api::add_opening(router, page), stop.clone()));
     let metrics = metrics.map(|listener| tasks::spawn(api::metrics::serve(listener, node.service.clone())));
     let mut joining = node.join(out);
     let ready = tasks::spawn(ready::report_readiness(node.service.clone(), out));

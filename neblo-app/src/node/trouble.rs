@@ -12,11 +12,11 @@ use super::{
 use crate::{
     codes::address::Reach,
     config::{CONFIG_FILE, PathSettings, Policy, Settings, bootstrap_peer},
-    problem::{Code, Problem, quote},
+    problem::{Code, NextStep, NodeProblem, quote},
 };
 
 /// Explains what cuts this node off, if it knows that.
-pub(super) fn find_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<Problem> {
+pub(super) fn find_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
     find_local_trouble(net, data, config).or_else(|| find_other_settings(net, data, config)).or_else(|| {
         if net.connected() > 0 {
             return None;
@@ -24,7 +24,7 @@ pub(super) fn find_trouble(net: &Net, data: &DataDir, config: &Settings) -> Opti
         if data.remembered().known.get(&config.network).is_none_or(Vec::is_empty) {
             return find_closed_door(net, config);
         }
-        Some(unreachable("none of your friends can be reached").hint(
+        Some(unreachable("none of your friends can be reached").advise(
             "check this computer's network connection. If it works, the friend whose computer connects you is away: your node joins the others by \
              itself once one of them can be reached",
         ))
@@ -32,7 +32,7 @@ pub(super) fn find_trouble(net: &Net, data: &DataDir, config: &Settings) -> Opti
 }
 
 /// Explains why a newcomer cannot reach the node through which it joins. It names the address that works in most places.
-fn find_closed_door(net: &Net, config: &Settings) -> Option<Problem> {
+fn find_closed_door(net: &Net, config: &Settings) -> Option<NodeProblem> {
     let failed = config
         .bootstrap
         .iter()
@@ -42,15 +42,14 @@ fn find_closed_door(net: &Net, config: &Settings) -> Option<Problem> {
     Some(explain_closed_door(address, reach, &why))
 }
 
-fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &DialCause) -> Problem {
+fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &DialCause) -> NodeProblem {
     if reach == Some(Reach::Lan) && *why == DialCause::NoAnswer {
-        return unreachable("your code works only in the home network of the friend who made it").hint(
-            "ask a friend whose computer others can reach for a code, or your friend to open a port: `neblo invite` there says how",
-        );
+        return unreachable("your code works only in the home network of the friend who made it")
+            .next(NextStep::AskForReachableCode);
     }
     if is_circuit(address) {
         return unreachable("your friend's computer is not at the relay that your code names")
-            .hint("ask your friend whether NEBLO runs there; `neblo status` tells on both sides whether IPFS answers");
+            .next(NextStep::AskWhetherRunning { port: None });
     }
     let mut parts = address.iter();
     let host = match parts.next() {
@@ -64,13 +63,12 @@ fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &DialCaus
         Some(Protocol::Udp(port)) => format!("UDP {port}"),
         _ => "its port".to_owned(),
     };
-    unreachable(&format!("your friend's computer at {host} cannot be reached ({why})")).hint(format!(
-        "ask your friend whether NEBLO runs there, and whether router and firewall let {port} in: `neblo status` there tells both"
-    ))
+    unreachable(&format!("your friend's computer at {host} cannot be reached ({why})"))
+        .next(NextStep::AskWhetherRunning { port: Some(port) })
 }
 
 /// Explains that the nodes which this one joins through have other settings.
-fn find_other_settings(net: &Net, data: &DataDir, config: &Settings) -> Option<Problem> {
+fn find_other_settings(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
     let own = match data.read_membership() {
         Ok(Some(_)) => CIRCLE_HASH.to_owned(),
         _ => hash_network(config, config.join_cost, config.paths.policy),
@@ -81,7 +79,7 @@ fn find_other_settings(net: &Net, data: &DataDir, config: &Settings) -> Option<P
     let Some((cost, policy)) = all.find(|(cost, policy)| hash_network(config, *cost, *policy) == theirs) else {
         return Some(
             unreachable(&format!("your friend's node answers, but is not in this network, {}", config.network))
-                .hint("join with a code from `neblo invite` there: it has the network's name and settings"),
+                .next(NextStep::AskForMatchingCode),
         );
     };
     let (theirs, own) = if cost != config.join_cost {
@@ -93,7 +91,7 @@ fn find_other_settings(net: &Net, data: &DataDir, config: &Settings) -> Option<P
     };
     Some(
         unreachable(&format!("your friend's node has {theirs}, but this one has {own}, and all nodes need the same"))
-            .hint(format!("change it on one side, here in {file}, and restart that node")),
+            .advise(format!("change it on one side, here in {file}, and restart that node")),
     )
 }
 
@@ -104,20 +102,20 @@ fn hash_network(config: &Settings, join_cost: u8, policy: Policy) -> String {
 }
 
 /// The same for causes on this computer alone.
-pub(super) fn find_local_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<Problem> {
+pub(super) fn find_local_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
     find_twin(net, data).or_else(|| {
         (net.connected() == 0 && is_offline(&config.listen, &net.addresses())).then(|| {
             unreachable("this computer has no network connection")
-                .hint("connect it to a network; the node then joins the others by itself")
+                .advise("connect it to a network; the node then joins the others by itself")
         })
     })
 }
 
 /// Explains that another node runs with this identity.
-pub(super) fn find_twin(net: &Net, data: &DataDir) -> Option<Problem> {
+pub(super) fn find_twin(net: &Net, data: &DataDir) -> Option<NodeProblem> {
     net.host().has_twin().then(|| {
         let file = quote(&data.path().join(IDENTITY_FILE));
-        unreachable("another node runs with the same identity, and the two cut each other off").hint(format!(
+        unreachable("another node runs with the same identity, and the two cut each other off").advise(format!(
             "was this computer or its data directory copied? Stop one of the two nodes, delete its identity, here {file}, and start it \
              again: it gets a new one"
         ))
@@ -130,8 +128,8 @@ fn is_offline(wanted: &[Multiaddr], now: &[Multiaddr]) -> bool {
     !wanted.iter().all(is_local) && now.iter().all(is_local)
 }
 
-fn unreachable(message: &str) -> Problem {
-    Problem::new(Code::Unreachable, message)
+fn unreachable(message: &str) -> NodeProblem {
+    NodeProblem::new(Code::Unreachable, message)
 }
 
 #[cfg(test)]

@@ -103,4 +103,3 @@ fn a_node_restores_its_socket_and_lock_but_stops_without_its_database() {
     assert_eq!(node.wait(soon), Some(1));
     wait_until(soon, "it says why", || node.stderr().contains("database").then_some(()));
 }
-

@@ -63,9 +63,9 @@ fn downloads_survive_restarts_and_deaths() {
 
     a_killed_requester_resumes(&mut net, requester, &link, &content);
     a_folder_is_offered_again_after_a_restart(&mut net, publisher, requester);
-        a_folder_larger_than_the_cap_is_refused(&net, publisher, other, &content);
-        a_changed_source_ends_a_download_but_keeps_its_data(&net, publisher, other);
-        another_publisher_takes_over(&net, publisher, second, other, &link, &content);
+    a_folder_larger_than_the_cap_is_refused(&net, publisher, other, &content);
+    a_changed_source_ends_a_download_but_keeps_its_data(&net, publisher, other);
+    another_publisher_takes_over(&net, publisher, second, other, &link, &content);
 }
 
 /// Without `--allow-weak`, a download needs four nodes.
@@ -250,4 +250,3 @@ fn another_publisher_takes_over(
     assert_eq!(download.wait_end(SOON), Some(0), "{:?}", download.error);
     assert!(fs::read(&target).unwrap() == content, "the bytes differ");
 }
-

@@ -88,6 +88,7 @@ fn main() -> std::process::ExitCode {
         offline::a_node_starts_on_a_machine_that_is_offline: [Lab],
         programs::git_clones_through_a_port_and_through_a_pipe: [Program("git")],
         programs::curl_reads_a_hundred_pages_at_once: [Program("curl")],
+        programs::python_publishes_searches_and_downloads: [Program("python3")],
         friends::friends_start_often: [Lab, Request],
         friends::a_friend_sleeps: [Lab, Request],
         ipfs::twelve_homes_meet: [Lab, KUBO, Request],

@@ -1,4 +1,4 @@
-//! Tests git and curl with services of other nodes.
+//! Tests NEBLO with other programs: git and curl use services, and Python calls the API.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -98,4 +98,17 @@ pub(crate) fn curl_reads_a_hundred_pages_at_once() {
     net.nodes[3].run(&["unpublish", site]).expect(0);
     assert!(browser.ask(b"gone").unwrap_or_default().is_empty());
     net.nodes[4].run(&["connect", site, "0", "--allow-weak"]).expect(4);
+}
+
+pub(crate) fn python_publishes_searches_and_downloads() {
+    let net = Net::start(5, 20);
+    net.wait_ready(WITHIN);
+    let (file, folder) = (net.path("holiday.txt"), net.path("fetched"));
+    fs::write(&file, "The sea was calm.").unwrap();
+    fs::create_dir(&folder).unwrap();
+    let mut python = Command::new("python3");
+    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/share.py"));
+    let output = python.args([&net.nodes[1].data_dir, &net.nodes[2].data_dir, &file, &folder]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(fs::read(folder.join("holiday.txt")).unwrap(), b"The sea was calm.");
 }

@@ -61,7 +61,7 @@ pub(crate) type Dht = kad::Behaviour<MemoryStore>;
 
 /// How often a connection repeats libp2p's identify, and its ping. Peers push changes, and the protocol has probes of its own.
 ///
-/// Tuned by hand: with libp2p's 5 minutes and 15 s, they take more than all frames of an idle node.
+/// With libp2p's 5 minutes and 15 s, they take more than all frames of an idle node.
 const REPEATED_AFTER: Duration = Duration::from_secs(3600);
 /// How often a node pings if it meets through IPFS. Public relays do not answer the protocol's probes, and many homes get a new address
 /// each night. Two pings without an answer close a connection, after 100 s at most.

@@ -23,7 +23,7 @@ use self::pings::FewPings;
 use self::writing::WatchedWrites;
 use crate::{Account, MultiplexedStream, Multiplexer};
 
-/// Time for a connection to close. Tuned by hand: the system still sends what it has taken by then.
+/// Time for a connection to close. The system still sends what it has taken by then.
 const CLOSES_WITHIN: Duration = Duration::from_secs(3);
 /// Most streams on one connection. Each takes 256 KiB of the connection's 1 GiB, so the windows together can grow by 32 MiB.
 const MAX_STREAMS: usize = 3968;

@@ -18,7 +18,7 @@ use crate::muxer::MuxerConfig;
 const QUIC_STREAMS: u32 = 256;
 /// Idle time before a QUIC connection sends a packet, so that home routers do not forget it. Many forget UDP after 30 s.
 const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(25);
-/// Time after which a silent QUIC connection ends. Tuned by hand: a lost packet of those above is repeated several times.
+/// Time after which a silent QUIC connection ends. A lost packet of those above is repeated several times.
 const QUIC_SILENT: Duration = Duration::from_secs(40);
 /// Time limit for a dial or an incoming handshake, as in libp2p's builder.
 const CONNECTS_WITHIN: Duration = Duration::from_secs(10);

@@ -13,7 +13,7 @@ function judge() {
   const { here, people, away } = countOthers();
   const words = texts.headline;
   const inviting = button(texts.invite.title, invite, { look: 'main' });
-  if (status.trouble) return { mood: 'bad', title: formatSentence(status.trouble), text: advice(status.next_step) };
+  if (status.trouble) return { mood: 'bad', title: formatSentence(status.trouble), text: advice(status.next_step, status.next) };
   if (!status.ring) return { mood: 'busy', title: words.joining };
   if (here === 0 && away.length) return { mood: 'warn', title: words.allAway, text: words.lastLeft(formatDuration(away[0])) };
   if (here === 0) return { mood: 'warn', title: words.alone, text: words.aloneNext, action: inviting };

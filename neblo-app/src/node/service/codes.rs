@@ -5,13 +5,14 @@ use std::time::SystemTime;
 
 use neblo_behaviour::swarm::circle::{self, CircleStatus, CodeKey, Invite, MAX_STEPS};
 
-use super::{Service, failure, run_blocking};
+use super::Service;
 use crate::{
     api::{self, InviteRequest, ListedCode},
     codes::invitation::{CircleInvitation, JoinCode},
     network::check_title,
     node::membership::{IssuedCode, Membership},
-    problem::{Code, Problem},
+    node::{failure, run_blocking},
+    problem::{Code, NextStep, NodeProblem},
     spelling::fold,
 };
 
@@ -22,26 +23,28 @@ fn read_clock() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs())
 }
 
-fn explain_open_network() -> Problem {
-    Problem::usage("in this network, all codes are alike, and none can be taken back")
-        .hint("found one that knows who invited whom: neblo new NAME; to stop sharing a file: neblo unpublish")
+fn explain_open_network() -> NodeProblem {
+    NodeProblem::usage("in this network, all codes are alike, and none can be taken back").next(NextStep::FoundCircle)
 }
 
 impl Service {
     /// Changes and saves the membership. It blocks.
-    fn change_membership<T>(&self, change: impl FnOnce(&mut Membership) -> Result<T, Problem>) -> Result<T, Problem> {
-        let mut saved = self.0.membership.lock();
+    fn change_membership<T>(
+        &self,
+        change: impl FnOnce(&mut Membership) -> Result<T, NodeProblem>,
+    ) -> Result<T, NodeProblem> {
+        let mut saved = self.node.membership.lock();
         let mut membership = saved.clone().ok_or_else(explain_open_network)?;
         let result = change(&mut membership)?;
-        self.0.data.save_membership(Some(&membership))?;
+        self.node.data.save_membership(Some(&membership))?;
         *saved = Some(membership);
         Ok(result)
     }
 
     /// Signs a new code and remembers it. Returns `None` in a network that is no circle. It blocks.
-    pub(super) fn issue_code(&self, request: InviteRequest) -> Result<Option<CircleInvitation>, Problem> {
+    pub(super) fn issue_code(&self, request: InviteRequest) -> Result<Option<CircleInvitation>, NodeProblem> {
         let InviteRequest { name, people } = request;
-        if self.0.membership.lock().is_none() && name.is_none() && people.is_none() {
+        if self.node.membership.lock().is_none() && name.is_none() && people.is_none() {
             return Ok(None);
         }
         name.as_deref().map_or(Ok(()), check_title)?;
@@ -60,31 +63,31 @@ impl Service {
         })
     }
 
-    fn sign_code(&self, membership: &Membership, people: Option<u8>) -> Result<Invite, Problem> {
+    fn sign_code(&self, membership: &Membership, people: Option<u8>) -> Result<Invite, NodeProblem> {
         let chain = membership.read_chain()?;
         let ask_founder = format!("ask the founder of {} for a code", membership.title);
         if !chain.steps.is_empty() && people.is_some_and(|people| people > 0) {
-            return Err(Problem::usage("those whom you invite count as one person with you").hint(ask_founder));
+            return Err(NodeProblem::usage("those whom you invite count as one person with you").advise(ask_founder));
         }
         if membership.codes.len() >= MAX_CODES {
-            return Err(Problem::usage(format!("this node has made {MAX_CODES} codes"))
-                .hint("send one of them again, or let a friend invite"));
+            return Err(NodeProblem::usage(format!("this node has made {MAX_CODES} codes"))
+                .advise("send one of them again, or let a friend invite"));
         }
-        circle::invite(&self.0.data.identity()?, &chain, people.unwrap_or(1)).ok_or_else(|| {
-            Problem::usage(format!("you cannot invite: {MAX_STEPS} invitations lie between the founder and you"))
-                .hint(ask_founder)
+        circle::invite(&self.node.data.identity()?, &chain, people.unwrap_or(1)).ok_or_else(|| {
+            NodeProblem::usage(format!("you cannot invite: {MAX_STEPS} invitations lie between the founder and you"))
+                .advise(ask_founder)
         })
     }
 
-    async fn read_circle(&self) -> Result<Option<(Membership, CircleStatus)>, Problem> {
-        let Some(membership) = self.0.membership.lock().clone() else { return Ok(None) };
-        let status = self.handle().describe_circle().await;
+    async fn read_circle(&self) -> Result<Option<(Membership, CircleStatus)>, NodeProblem> {
+        let Some(membership) = self.node.membership.lock().clone() else { return Ok(None) };
+        let status = self.node.handle().describe_circle().await;
         let status = status.map_err(|failure| failure::explain("read the state of the node", &failure))?;
         Ok(status.map(|status| (membership, status)))
     }
 
     /// Describes the circle for `neblo status`.
-    pub(super) async fn describe_circle(&self) -> Result<Option<api::Circle>, Problem> {
+    pub(super) async fn describe_circle(&self) -> Result<Option<api::Circle>, NodeProblem> {
         let Some((membership, status)) = self.read_circle().await? else { return Ok(None) };
         Ok(Some(api::Circle {
             is_founder: membership.read_chain()?.steps.is_empty(),
@@ -98,7 +101,7 @@ impl Service {
     /// Adds own codes that the database lacks, because it is older than they are. Returns the circle with them.
     ///
     /// A `pasted` code names its inviter. And the first code of each member is one of the founder's.
-    async fn recover_codes(&self, pasted: Option<&Invite>) -> Result<(Membership, CircleStatus), Problem> {
+    async fn recover_codes(&self, pasted: Option<&Invite>) -> Result<(Membership, CircleStatus), NodeProblem> {
         let (membership, status) = self.read_circle().await?.ok_or_else(explain_open_network)?;
         let chain = membership.read_chain()?;
         let used =
@@ -122,7 +125,7 @@ impl Service {
     }
 
     /// Lists the codes that this node has made.
-    pub(crate) async fn list_codes(&self) -> Result<Vec<ListedCode>, Problem> {
+    pub(crate) async fn list_codes(&self) -> Result<Vec<ListedCode>, NodeProblem> {
         let (membership, status) = self.recover_codes(None).await?;
         let list = |(number, code): (usize, IssuedCode)| {
             let key = read_key(&code);
@@ -142,25 +145,24 @@ impl Service {
     }
 
     /// Takes back the codes that the user means. Returns them with the computers that were behind them.
-    pub(crate) async fn remove_codes(&self, typed: &str) -> Result<Vec<ListedCode>, Problem> {
+    pub(crate) async fn remove_codes(&self, typed: &str) -> Result<Vec<ListedCode>, NodeProblem> {
         let pasted = typed.parse::<JoinCode>().ok().and_then(|code| code.circle).map(|circle| circle.invite);
         let codes = self.recover_codes(pasted.as_ref()).await?.0.codes;
         let mut listed = self.list_codes().await?;
         let meant = find_meant(&codes, typed, pasted.as_ref());
         listed.retain(|code| meant.contains(&code.number));
         if listed.is_empty() && pasted.is_none() && codes.iter().any(|code| code.is_recovered && !code.is_removed) {
-            return Err(Problem::new(
+            return Err(NodeProblem::new(
                 Code::NotFound,
                 "no code has this name; those made after your backup have lost theirs",
             )
-            .hint("`neblo remove` lists them with numbers; or give it the code that you sent"));
+            .next(NextStep::ListCodes));
         }
         if listed.is_empty() {
-            return Err(Problem::new(Code::NotFound, "you have made no such code")
-                .hint("`neblo remove` lists your codes; `neblo unpublish` stops sharing a file"));
+            return Err(NodeProblem::new(Code::NotFound, "you have made no such code").next(NextStep::ListCodes));
         }
         for (_, code) in (1..).zip(&codes).filter(|(number, _)| meant.contains(number)) {
-            let removed = self.handle().remove_code(read_key(code)).await;
+            let removed = self.node.handle().remove_code(read_key(code)).await;
             removed.map_err(|failure| failure::explain("take the code back", &failure))?;
         }
         let service = self.clone();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::swarm::address::{ip, is_circuit, is_tcp};
 
-use super::{Service, run_blocking};
+use super::Service;
 use crate::{
     api::{self, Reached},
     codes::{
@@ -13,33 +13,28 @@ use crate::{
         invitation::{Invitation, InvitedPeer, JoinCode, MAX_ADDRESSES, MAX_PEERS},
     },
     config::Settings,
-    node::Net,
-    problem::{Code, Problem},
+    node::{Net, run_blocking},
+    problem::{Code, NodeProblem},
 };
 
 impl Service {
-    /// Creates a code with which others join the network.
-    pub fn invitation(&self) -> Result<api::Invitation, Problem> {
-        self.write_invitation(api::InviteRequest::default()).map(|told| told.invitation)
-    }
-
-    /// Like `invitation`, for a command, which also tells its user where the code works.
-    pub(crate) async fn invite(&self, request: api::InviteRequest) -> Result<api::CommandInvitation, Problem> {
+    /// Creates a code with which others join the network, and says where it works.
+    pub(crate) async fn invite(&self, request: api::InviteRequest) -> Result<api::CommandInvitation, NodeProblem> {
         let service = self.clone();
         run_blocking(move || service.write_invitation(request)).await
     }
 
-    fn write_invitation(&self, request: api::InviteRequest) -> Result<api::CommandInvitation, Problem> {
-        let config = self.config();
-        let remembered = self.0.data.remembered();
+    pub(super) fn write_invitation(&self, request: api::InviteRequest) -> Result<api::CommandInvitation, NodeProblem> {
+        let config = self.node.config();
+        let remembered = self.node.data.remembered();
         let first_relays = remembered.relays.get(&config.network).into_iter().flatten();
         let first_relays = first_relays.filter_map(|(_, peer)| peer.parse().ok()).collect();
         let known = remembered.known.get(&config.network).map_or(&[][..], Vec::as_slice);
         let outside = remembered.outside.get(&config.network).cloned().unwrap_or_default();
-        let (reach, peers) = invited_peers(config, &self.0.net, known, outside, &first_relays);
+        let (reach, peers) = invited_peers(config, &self.node.net, known, outside, &first_relays);
         let Some(reach) = reach else {
-            return Err(Problem::new(Code::Unreachable, "this node has no address, and is connected to nobody")
-                .hint("check the network connection of this machine, then invite again"));
+            return Err(NodeProblem::new(Code::Unreachable, "this node has no address, and is connected to nobody")
+                .advise("check the network connection of this machine, then invite again"));
         };
         let invitation = Invitation {
             network: config.full_network(),
@@ -49,16 +44,16 @@ impl Service {
             peers,
         };
         let invitation = invitation.shortened();
-        let meets = self.0.net.meets();
-        let how = self.0.net.reachability();
-        let here: BTreeSet<_> = self.0.net.peers().into_iter().map(|peer| peer.peer_id).collect();
-        let is_here = |peer: &InvitedPeer| peer.id == self.0.net.peer_id() || here.contains(&peer.id.to_string());
+        let meets = self.node.net.meets();
+        let how = self.node.net.reachability();
+        let here: BTreeSet<_> = self.node.net.peers().into_iter().map(|peer| peer.peer_id).collect();
+        let is_here = |peer: &InvitedPeer| peer.id == self.node.net.peer_id() || here.contains(&peer.id.to_string());
         let is_for_later = !invitation.peers.iter().any(is_here);
         let is_public = matches!(how.state, Reached::Public | Reached::Forwarded);
         let next_step = if is_for_later {
             Some("the computers in this code are off now; it works once one of them is back".to_owned())
         } else if reach < Reach::Internet && meets {
-            Some("wait until `neblo status` names a public relay".to_owned())
+            Some("wait until this node has a public relay".to_owned())
         } else {
             how.to_do.filter(|_| reach < Reach::Internet || is_public && !how.is_tested)
         };

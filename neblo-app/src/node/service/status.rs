@@ -2,30 +2,20 @@
 
 use neblo_behaviour::protocol::interface;
 
-use super::{Service, failure, small_circle::count_nodes};
+use super::Service;
 use crate::{
-    api::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Status, Subgroup},
+    api::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Subgroup},
     config::Policy,
+    node::context::{peer_name, small_circle::count_nodes},
     node::membership::explain_removal,
     node::{net, reachability},
-    problem::Problem,
+    problem::NodeProblem,
 };
 
 impl Service {
-    /// The protocol's own status.
-    pub(super) async fn protocol_status(&self) -> Result<interface::Status, Problem> {
-        let status = self.handle().status().await;
-        status.map_err(|failure| failure::explain("read the state of the node", &failure))
-    }
-
     /// The node's status.
-    pub async fn status(&self) -> Result<Status, Problem> {
-        self.report_status().await.map(CommandStatus::into_released)
-    }
-
-    /// The node's status with all its keys.
-    pub(crate) async fn report_status(&self) -> Result<CommandStatus, Problem> {
-        let status = self.protocol_status().await?;
+    pub(crate) async fn report_status(&self) -> Result<CommandStatus, NodeProblem> {
+        let status = self.node.protocol_status().await?;
         let ring = status.address.map(|address| Ring {
             address: address.to_string(),
             range: status
@@ -43,26 +33,28 @@ impl Service {
             candidate: status.candidate,
         });
         let paths = path_state(&status);
-        let net = &self.0.net;
+        let net = &self.node.net;
         let circle = self.describe_circle().await?;
         let is_removed = circle.as_ref().is_some_and(|circle| circle.is_removed);
-        let trouble = if is_removed { Some(explain_removal()) } else { self.find_trouble() };
-        let (lists, lists_held) = self.0.offers.count_lists();
+        let trouble = if is_removed { Some(explain_removal()) } else { self.node.find_trouble() };
+        let next = trouble.as_ref().and_then(|trouble| trouble.next.clone());
+        let (lists, lists_held) = self.publications.count_lists();
         let (facts, budget) = (net.host().reachability(), net.host().memory_budget());
         Ok(CommandStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             peer_id: net.peer_id().to_string(),
             listen_addrs: net.addresses().iter().map(ToString::to_string).collect(),
-            network: self.config().network.clone(),
+            network: self.node.config().network.clone(),
             circle,
             ready: ring.is_some()
                 && !is_removed
                 && subgroup.is_some()
                 && status.ready
-                && count_nodes(&status) >= self.needed_nodes(false),
-            computers: ring.as_ref().and_then(|_| self.count_computers(&status)),
-            allows_weak: self.allows_weak(),
-            next_step: trouble.as_ref().and_then(|trouble| trouble.hint.clone()),
+                && count_nodes(&status) >= self.node.needed_nodes(false),
+            computers: ring.as_ref().and_then(|_| self.node.count_computers(&status)),
+            allows_weak: self.node.allows_weak(),
+            next_step: next.as_ref().map(|step| api::write_hint(step, "")),
+            next,
             trouble: trouble.map(|trouble| trouble.message),
             ring,
             subgroup,
@@ -70,7 +62,7 @@ impl Service {
             publications_held: status.publications_held.saturating_sub(lists_held),
             paths,
             anonymity_set: status.carriers,
-            odds_of_exposure: (self.config().paths.policy == Policy::Hardened && status.carriers > 0)
+            odds_of_exposure: (self.node.config().paths.policy == Policy::Hardened && status.carriers > 0)
                 .then(|| (100.0 * status.odds_of_exposure(status.carriers.div_ceil(10))).round() as u8),
             connections: net.connected(),
             reachability: net.reachability(),
@@ -81,39 +73,31 @@ impl Service {
             memory_used: budget.used(),
             memory_cuts: budget.cuts(),
             relayed_streams: status.relayed_streams,
-            relayed_bytes: self.handle().relayed_bytes(),
+            relayed_bytes: self.node.handle().relayed_bytes(),
             directory_rows: status.rows,
             leaders: status.leaders,
-            services: self.services(),
-            clock_ahead: self.handle().clock_ahead(),
+            services: self.tunnels.services(),
+            clock_ahead: self.node.handle().clock_ahead(),
             counters: status.counters.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
         })
     }
 
-    /// Counts the computers of a small network, and remembers who is here.
-    pub(super) fn count_computers(&self, status: &interface::Status) -> Option<api::Computers> {
-        let network = &self.config().network;
-        let present = status.neighbours.iter().filter_map(|peer| peer_name(peer)).collect();
-        self.0.data.remember(|remembered| remembered.note_present(network, &present));
-        self.0.data.remembered().count_computers(network, &present)
-    }
-
     /// The node's paths and relayed traffic.
-    pub async fn paths(&self) -> Result<Paths, Problem> {
-        let status = self.protocol_status().await?;
+    pub(crate) async fn report_paths(&self) -> Result<Paths, NodeProblem> {
+        let status = self.node.protocol_status().await?;
         Ok(Paths {
             own: path_state(&status),
             anonymity_set: status.carriers,
             relayed_paths: status.relayed_paths,
             relayed_streams: status.relayed_streams,
-            relayed_bytes: self.handle().relayed_bytes(),
-            lost: self.0.net.paths_lost(),
+            relayed_bytes: self.node.handle().relayed_bytes(),
+            lost: self.node.net.paths_lost(),
         })
     }
 
     /// Connected peers.
     pub fn peers(&self) -> Vec<Peer> {
-        self.0.net.peers()
+        self.node.net.peers()
     }
 }
 
@@ -124,8 +108,4 @@ fn path_state(status: &interface::Status) -> PathState {
         building: names(&status.paths_building),
         later: names(&status.paths_later),
     }
-}
-
-fn peer_name(bytes: &[u8]) -> Option<String> {
-    libp2p::PeerId::from_bytes(bytes).ok().map(|peer| peer.to_string())
 }

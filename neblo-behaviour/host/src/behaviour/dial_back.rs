@@ -19,7 +19,7 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::swarm::address::is_public;
 
-/// Time for a client's address to answer. Tuned by hand: libp2p's client waits for less than 10 s.
+/// Time for a client's address to answer. Libp2p's client waits for less than 10 s.
 ///
 /// Many routers drop packets silently, and the dial itself then takes 10 s. The client would repeat the test for ever, and send up to
 /// 100 kB each time.

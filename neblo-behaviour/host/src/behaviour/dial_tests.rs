@@ -14,7 +14,7 @@ use libp2p::{Multiaddr, PeerId};
 /// Interval at which the client starts tests of new addresses.
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 
-/// Most tests in an hour. Tuned by hand: libp2p repeats a test that breaks. Over a slow uplink each one breaks, after sending up to 100 kB.
+/// Most tests in an hour. Libp2p repeats a test that breaks. Over a slow uplink each one breaks, after sending up to 100 kB.
 const MAX_TESTS: usize = 100;
 const HOUR: Duration = Duration::from_secs(3_600);
 

@@ -23,10 +23,10 @@ use libp2p::{Multiaddr, PeerId, dcutr};
 use neblo_behaviour::protocol::backoff::Backoff;
 use neblo_behaviour::swarm::address::is_tcp;
 
-/// Pauses after tries. Tuned by hand: over QUIC, a try takes up to 5 s. Some pairs of routers let no hole through, and each try costs them
+/// Pauses after tries. Over QUIC, a try takes up to 5 s. Some pairs of routers let no hole through, and each try costs them
 /// some dozen packets.
 const PAUSE: Backoff = Backoff { first: Duration::from_secs(4), longest: Duration::from_secs(600) };
-/// Shortest time between two tries that the other end of a circuit begins. Tuned by hand: else it could make this node dial without end.
+/// Shortest time between two tries that the other end of a circuit begins. Else it could make this node dial without end.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// libp2p's handler. It tries once.

@@ -9,7 +9,7 @@ use libp2p::{Multiaddr, PeerId, relay};
 use neblo_behaviour::protocol::context::Time;
 use neblo_behaviour::protocol::rate::{Bucket, Limit};
 
-/// Lifetime of a reservation. It ends sooner with the connection. Tuned by hand: libp2p compares the end with the home node's clock, which
+/// Lifetime of a reservation. It ends sooner with the connection. Libp2p compares the end with the home node's clock, which
 /// may be days off. And a relay without room refuses renewals.
 const RESERVATION_LASTS: Duration = Duration::from_secs(30 * 24 * 3_600);
 /// Most concurrent circuits.
@@ -19,13 +19,13 @@ const MAX_CIRCUITS_PER_PEER: usize = 64;
 /// Lifetime of a circuit.
 const CIRCUIT_LASTS: Duration = Duration::from_secs(24 * 3_600);
 /// Bytes that a circuit carries if the user limits relayed traffic. libp2p cannot slow a circuit down, so this node ends it and admits
-/// the next one in time. Tuned by hand: a member sends about 10 MB of frames a day over all its links.
+/// the next one in time. A member sends about 10 MB of frames a day over all its links.
 const CIRCUIT_BYTES: u64 = 4 << 20;
-/// Circuits that one peer may open at once. Tuned by hand: a joining home node opens one to each neighbour.
+/// Circuits that one peer may open at once. A joining home node opens one to each neighbour.
 const BURST_PER_PEER: u32 = 64;
 /// After that, the peer may open one circuit in this time.
 const CIRCUIT_A_PEER_EVERY: Duration = Duration::from_secs(10);
-/// Circuits that may open at once when relayed bytes are limited. Tuned by hand: as many as one peer may open.
+/// Circuits that may open at once when relayed bytes are limited. As many as one peer may open.
 const BURST: u64 = BURST_PER_PEER as u64;
 
 /// Time in which a circuit's bytes fit this limit on relayed traffic.

@@ -15,9 +15,9 @@ const HEADER: usize = 12;
 const DATA: u8 = 0;
 /// Type and flags of a ping that asks for an answer.
 const PING: [u8; 3] = [2, 0, 1];
-/// Pings that always pass. Tuned by hand: the first one may be slow, because the handshake has only just ended.
+/// Pings that always pass. The first one may be slow, because the handshake has only just ended.
 const FIRST_PINGS: u8 = 2;
-/// Bytes since the last ping that make a connection busy. Tuned by hand: hours of probes, or the first moment of a download.
+/// Bytes since the last ping that make a connection busy. Hours of probes, or the first moment of a download.
 const BUSY: usize = 64 * 1024;
 
 /// A connection that drops the pings of its Yamux while it is idle. Yamux then keeps the last measurement.

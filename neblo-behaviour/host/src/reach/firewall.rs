@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 /// Failed tests in a row that prove a firewall. One node may be wrong, or lie.
 const FAILURES: u32 = 2;
-/// Interval between tests while there seems to be a firewall. Tuned by hand: a test takes up to 100 kB for each address.
+/// Interval between tests while there seems to be a firewall. A test takes up to 100 kB for each address.
 const TEST_EVERY: Duration = Duration::from_secs(1800);
 
 /// The firewall of this host. There is none until tests fail, so that the first node of a network works at once.

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use libp2p::PeerId;
 use neblo_behaviour::protocol::prefix::Prefix;
 
-/// Time for a peer to say which protocols it speaks. Tuned by hand: it takes two round trips.
+/// Time for a peer to say which protocols it speaks. It takes two round trips.
 const SAYS_WITHIN: Duration = Duration::from_secs(10);
-/// Places for one network on the internet while they are scarce. Tuned by hand: the computers of a household.
+/// Places for one network on the internet while they are scarce. The computers of a household.
 const MAX_PER_NETWORK: usize = 4;
 
 /// The peers with a place at this relay.

@@ -11,7 +11,7 @@ use rand::seq::IndexedRandom;
 use super::{AddressManager, Connection};
 use crate::swarm::AnySwarm;
 
-/// Time for a relay to say where it sees this node. Tuned by hand: it takes two round trips over QUIC, and five over TCP.
+/// Time for a relay to say where it sees this node. It takes two round trips over QUIC, and five over TCP.
 const LEARN_WITHIN: Duration = Duration::from_secs(1);
 /// Most addresses to name. libp2p dials eight at once.
 const MAX_NAMED: usize = 8;

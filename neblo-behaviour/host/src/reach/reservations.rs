@@ -18,7 +18,7 @@ const NEXT_AFTER: Duration = Duration::from_secs(1);
 const FIRST_BACKOFF: Duration = Duration::from_secs(10);
 /// Longest backoff for a relay.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(600);
-/// First backoff for a relay that has just served this node. Tuned by hand: a second shows whether the two are still connected.
+/// First backoff for a relay that has just served this node. A second shows whether the two are still connected.
 const BACKOFF_AFTER_SERVICE: Duration = Duration::from_secs(1);
 /// Longest address of a relay. With the relay's peer id it must fit the 64 bytes that a member may state about itself.
 const LONGEST: usize = 21;

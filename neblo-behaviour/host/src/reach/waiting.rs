@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 /// A node joins the ring after this time even if others cannot reach it yet.
 const REACHED_WITHIN: Duration = Duration::from_secs(5);
-/// How long to wait for the other peers once one has answered. Some of them may be off. Tuned by hand: a round trip across the world.
+/// How long to wait for the other peers once one has answered. Some of them may be off. A round trip across the world.
 const OTHERS_WITHIN: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]

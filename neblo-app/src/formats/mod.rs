@@ -1,0 +1,11 @@
+//! What people type and nodes exchange: links, codes, queries, names and metadata.
+
+pub(crate) mod cbor;
+pub(crate) mod codes;
+pub mod metadata;
+pub mod names;
+pub(crate) mod network;
+pub mod pasted;
+pub mod query;
+pub(crate) mod spelling;
+pub mod units;

@@ -1,0 +1,32 @@
+//! Requests and answers for files that the user drops on the page.
+
+use serde::{Deserialize, Serialize};
+
+/// Begins a draft.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct NewDraft {
+    /// Name of the file or folder.
+    pub(crate) name: String,
+}
+
+/// A file of a draft. The body of the request has its bytes.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct DraftFile {
+    /// Begins with the name of the draft.
+    pub(crate) path: String,
+    /// Time of its last change, in milliseconds since 1970.
+    pub(crate) modified: Option<u64>,
+}
+
+/// The content that others would get.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Preview {
+    pub(crate) files: usize,
+    pub(crate) size: u64,
+    pub(crate) warnings: Vec<String>,
+    /// Whether some file tells a place or a name.
+    pub(crate) traces: bool,
+}

@@ -1,0 +1,161 @@
+//! Puts next steps into the words of the commands. The API sends both: the words as `hint`, and the step as `next`.
+
+use std::path::Path;
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::problem::{NextStep, NodeProblem, Problem, quote};
+
+/// A [`Problem`] with its typed next step.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ApiProblem {
+    #[serde(flatten)]
+    pub(super) problem: Problem,
+    /// The next step, for programs that word it themselves. Later releases may add steps.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "read_known_step")]
+    next: Option<NextStep>,
+}
+
+/// Skips a step of a later release. Its `hint` says the same.
+pub(super) fn read_known_step<'de, D: Deserializer<'de>>(from: D) -> Result<Option<NextStep>, D::Error> {
+    Ok(serde_json::from_value(serde_json::Value::deserialize(from)?).ok())
+}
+
+impl ApiProblem {
+    /// Words the next step for a command whose user has selected the node with the options `selection`.
+    pub(super) fn select_node(self, selection: &str) -> Problem {
+        match self.next {
+            Some(step) => self.problem.hint(write_hint(&step, selection)),
+            None => self.problem,
+        }
+    }
+}
+
+impl From<NodeProblem> for ApiProblem {
+    fn from(problem: NodeProblem) -> Self {
+        Self { next: problem.next.clone(), problem: problem.into() }
+    }
+}
+
+impl From<NodeProblem> for Problem {
+    fn from(problem: NodeProblem) -> Self {
+        problem.word(|step| Some(write_hint(step, "")))
+    }
+}
+
+/// Writes a warning for an event or a log, which have text alone.
+pub(crate) fn write_warning(fact: &str, step: &NextStep) -> String {
+    format!("{fact}; {}", write_hint(step, ""))
+}
+
+/// Words a step. A command that cancels gets the options `selection`, because on another node it would delete another download.
+pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
+    let cancel = |id: &u64| format!("neblo transfers --cancel {id}{selection}");
+    match step {
+        NextStep::Advice { text } | NextStep::RunCommand { text } => text.clone(),
+        NextStep::StartNode => "start the node again: neblo up".into(),
+        NextStep::WaitUntilReady => "wait until the node is ready (`neblo status --wait-ready`), then try again".into(),
+        NextStep::CheckConnection => "try again; `neblo status` shows how the node is connected".into(),
+        NextStep::Invite => "invite a friend with `neblo invite`, or wait until one starts the computer".into(),
+        NextStep::AllowWeak => "if you trust them, add --allow-weak to your commands; otherwise wait for more friends".into(),
+        NextStep::AskForReachableCode => {
+            "ask a friend whose computer others can reach for a code, or your friend to open a port: `neblo invite` there says how".into()
+        }
+        NextStep::AskForMatchingCode => {
+            "join with a code from `neblo invite` there: it has the network's name and settings".into()
+        }
+        NextStep::AskWhetherRunning { port: Some(port) } => format!(
+            "ask your friend whether NEBLO runs there, and whether router and firewall let {port} in: `neblo status` there tells both"
+        ),
+        NextStep::AskWhetherRunning { port: None } => {
+            "ask your friend whether NEBLO runs there; `neblo status` tells on both sides whether IPFS answers".into()
+        }
+        NextStep::UseNetwork { network } => format!("use a node started with `--network {network}`"),
+        NextStep::FoundCircle => {
+            "found one that knows who invited whom: neblo new NAME; to stop sharing a file: neblo unpublish".into()
+        }
+        NextStep::ListCodes => {
+            "`neblo remove` lists your codes with numbers, and takes a code that you sent; `neblo unpublish` stops sharing a file".into()
+        }
+        NextStep::CopyWholeLink => "copy the whole link, as `neblo publish` or `neblo search` printed it".into(),
+        NextStep::ReadQueryHelp => "`neblo search --help` explains queries".into(),
+        NextStep::SearchAgain => "search again: neblo search".into(),
+        NextStep::ListFolder { link } => format!("see what is there: neblo list {link}"),
+        NextStep::GetNewVersion { link } => format!("fetch the new version: neblo get {link}"),
+        NextStep::ChooseName => "choose another name with -o".into(),
+        NextStep::ChooseNameOrOverwrite => "choose another name with -o, or replace it with --overwrite".into(),
+        NextStep::ChooseFolder => "choose another folder with -o".into(),
+        NextStep::ChooseWritableFolder => "choose another place with -o, or allow writing".into(),
+        NextStep::AcceptHidden => "if you trust the publisher, add --hidden".into(),
+        NextStep::Retry { kept: Some(kept) } => format!("{kept}: run the same command again"),
+        NextStep::Retry { kept: None } => "its publisher may come back: run the same command again later".into(),
+        NextStep::RetryOrCancel { id, kept } => {
+            format!("{kept}: run the same command again later, or ask for a new link and delete them: {}", cancel(id))
+        }
+        NextStep::WaitOrCancel { id } => {
+            format!("your node goes on when its publisher is back, also if you close this window; to stop it: {}", cancel(id))
+        }
+        NextStep::ConnectDrive { id } => {
+            format!("connect the drive and run the same command again, or give up what is on it: {}", cancel(id))
+        }
+        NextStep::UseNewPath { id } => {
+            format!("the data is still in it: run the same command with its new path, or give up: {}", cancel(id))
+        }
+        NextStep::CancelFirst { id } => format!("wait for it, or stop it first: {}", cancel(id)),
+        NextStep::FreeDiskLimit => format!(
+            "wait for other downloads, delete the data of one (neblo transfers --cancel ID{selection}), or raise limits.disk in neblo.toml"
+        ),
+        NextStep::ListTransfers => "`neblo transfers` lists them".into(),
+        NextStep::AllowSecrets => "to publish it anyway, add --secrets".into(),
+        NextStep::NamePublication => "choose another name with --name, or other tags".into(),
+        NextStep::PublishCopy { first, path, is_folder } => {
+            let first = first.as_ref().map(|first| format!("{first}, or ")).unwrap_or_default();
+            format!("{first}send a copy to the node: {}", write_copy_command(Path::new(path), *is_folder))
+        }
+        NextStep::PublishUncleaned => "to share such a file as it is, publish it by itself with --no-clean".into(),
+        NextStep::ConfirmMove => "connect its drive; if the files have moved for good, publish the path with --moved".into(),
+        NextStep::ListToFollow => "leave out --follow, or show its names to everybody with --listed".into(),
+        NextStep::List => "to list it, add --listed".into(),
+        NextStep::StopCleaning => "to share your own files, add --no-clean".into(),
+        NextStep::TellDates => "to tell them, add --dates".into(),
+        NextStep::PublishChanged => "to share them as they are now: neblo publish --changed".into(),
+        NextStep::ListPublications => "`neblo list` shows what it shares".into(),
+        NextStep::AskAboutService => {
+            "the other node may be offline, or the service may not be running: `neblo list` there shows what it exposes".into()
+        }
+        NextStep::Disconnect => "stop a `neblo connect`, and try again".into(),
+        NextStep::Unexpose => "stop one: neblo unpublish LINK".into(),
+    }
+}
+
+/// Writes the command that publishes a copy of a file under its own name, or of a folder as an archive.
+fn write_copy_command(path: &Path, is_folder: bool) -> String {
+    let name = path.file_name().map_or(path, Path::new);
+    if is_folder {
+        let archive = format!("{}.tar", name.display());
+        return format!("tar c -C {} . | neblo publish - --name {}", quote(path), quote(Path::new(&archive)));
+    }
+    format!("neblo publish - --name {} < {}", quote(name), quote(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_cancels_selects_the_same_node() {
+        let sent = ApiProblem::from(NodeProblem::failed("busy").next(NextStep::CancelFirst { id: 12 }));
+        let json = serde_json::to_value(&sent).unwrap();
+        assert_eq!(json["next"], serde_json::json!({ "step": "cancel_first", "id": 12 }));
+        assert!(json["hint"].as_str().unwrap().ends_with("neblo transfers --cancel 12"));
+        let hint = serde_json::from_value::<ApiProblem>(json).unwrap().select_node(" --network chess").hint.unwrap();
+        assert!(hint.ends_with("neblo transfers --cancel 12 --network chess"), "{hint}");
+    }
+
+    #[test]
+    fn a_step_of_a_later_release_keeps_its_words() {
+        let json = r#"{"code":"failed","message":"m","hint":"h","next":{"step":"later"}}"#;
+        assert_eq!(serde_json::from_str::<ApiProblem>(json).unwrap().select_node("").hint.as_deref(), Some("h"));
+    }
+}

@@ -1,0 +1,61 @@
+//! The API of a running node: HTTP over a Unix socket in its data directory, which only its owner can open. On Windows, a
+//! named pipe takes its place.
+//!
+//! Web sites in the user's browser can reach a local port, but not a socket in the file system. The page reaches the
+//! same calls through the guard of [`neblo_page`]. Long answers are
+//! streams of JSON, one object a line. The last line is a result or an error.
+//!
+//! A command calls [`Client`]. In the node, `routes` passes the request to [`Service`](crate::node::Service). The other modules define
+//! requests and answers, which `--json` prints too. `docs/json.md` documents them for users, and `openapi.json` for programs.
+
+mod circle;
+mod client;
+mod computers;
+mod drafts;
+#[cfg(test)]
+mod fuzz;
+mod getting;
+mod hints;
+#[cfg(feature = "page")]
+pub(crate) mod metrics;
+#[cfg(test)]
+mod openapi;
+mod page;
+mod publishing;
+mod responses;
+mod routes;
+mod searching;
+mod server;
+mod services;
+mod status;
+mod types;
+
+use std::path::{Path, PathBuf};
+
+pub use circle::*;
+pub(crate) use client::cut_off;
+pub use client::{Client, Lines};
+pub use computers::Computers;
+pub(crate) use drafts::{DraftFile, NewDraft, Preview};
+pub use getting::*;
+pub(crate) use hints::{write_hint, write_warning};
+#[cfg(feature = "page")]
+pub(crate) use page::add_opening;
+pub(crate) use page::{PageAddress, PageRequest};
+pub use publishing::*;
+pub(crate) use responses::ErrorResponse;
+pub(crate) use routes::build_router;
+pub use searching::*;
+pub(crate) use server::keep_serving;
+pub use server::{bind, serve};
+pub use services::*;
+pub use status::*;
+pub use types::*;
+
+/// Name of the socket in the data directory.
+pub const SOCKET_FILE: &str = "neblo.sock";
+
+/// The socket of the node on `data_dir`.
+pub fn socket_path(data_dir: &Path) -> PathBuf {
+    data_dir.join(SOCKET_FILE)
+}

@@ -1,0 +1,157 @@
+//! Generates `openapi.json` from the signatures of the handlers, and checks that the file is current.
+
+use std::path::PathBuf;
+
+use axum::{
+    Json,
+    body::Body,
+    extract::{Path, Query, State},
+    http::HeaderMap,
+};
+use schemars::{JsonSchema, SchemaGenerator, generate::SchemaSettings};
+use serde_json::{Value, json};
+
+use super::{
+    ExtendedPublishRequest,
+    responses::{ErrorEvent, ErrorResponse, Events},
+    routes::{REQUEST_HEADER, describe_routes},
+};
+
+const DESCRIPTION: &str = "HTTP over the Unix socket `neblo.sock` in the node's data directory. Paths of files are absolute. Long answers \
+                           are streams with one JSON object a line; their last line is a result or an error. Later releases may add \
+                           fields, events and steps.";
+
+pub(super) struct Document {
+    paths: Value,
+    schemas: SchemaGenerator,
+}
+
+impl Document {
+    pub(super) fn add<Args, H: Handler<Args>>(&mut self, method: &str, path: &str, summary: &str, _handler: H) {
+        let name = path.trim_start_matches("/v1").replace(['/', '-'], "_").replace(['{', '}'], "");
+        let mut operation = json!({ "operationId": format!("{method}{name}"), "summary": summary });
+        H::describe(&mut operation, &mut self.schemas);
+        self.paths[path][method] = operation;
+    }
+}
+
+/// An argument or the result of a handler.
+pub(super) trait Describe {
+    fn describe_input(_operation: &mut Value, _schemas: &mut SchemaGenerator) {}
+    fn describe_output(_operation: &mut Value, _schemas: &mut SchemaGenerator) {}
+}
+
+fn add_parameter(operation: &mut Value, parameter: Value) {
+    match &mut operation["parameters"] {
+        Value::Array(all) => all.push(parameter),
+        none => *none = json!([parameter]),
+    }
+}
+
+fn describe_json<T: JsonSchema>(schemas: &mut SchemaGenerator) -> Value {
+    json!({ "application/json": { "schema": schemas.subschema_for::<T>() } })
+}
+
+impl<S> Describe for State<S> {}
+
+impl<T: JsonSchema> Describe for Json<T> {
+    fn describe_input(operation: &mut Value, schemas: &mut SchemaGenerator) {
+        operation["requestBody"] = json!({ "required": true, "content": describe_json::<T>(schemas) });
+    }
+
+    fn describe_output(operation: &mut Value, schemas: &mut SchemaGenerator) {
+        operation["responses"]["200"] = json!({ "description": "The answer", "content": describe_json::<T>(schemas) });
+    }
+}
+
+impl Describe for Body {
+    fn describe_input(operation: &mut Value, _: &mut SchemaGenerator) {
+        operation["requestBody"] = json!({ "required": true, "content": { "application/octet-stream": {} } });
+    }
+}
+
+impl Describe for HeaderMap {
+    fn describe_input(operation: &mut Value, schemas: &mut SchemaGenerator) {
+        let content = describe_json::<ExtendedPublishRequest>(schemas);
+        add_parameter(
+            operation,
+            json!({ "name": REQUEST_HEADER, "in": "header", "required": true, "content": content }),
+        );
+    }
+}
+
+impl Describe for Path<u32> {
+    fn describe_input(operation: &mut Value, schemas: &mut SchemaGenerator) {
+        let schema = schemas.subschema_for::<u32>();
+        add_parameter(operation, json!({ "name": "draft", "in": "path", "required": true, "schema": schema }));
+    }
+}
+
+impl<T: JsonSchema> Describe for Query<T> {
+    fn describe_input(operation: &mut Value, schemas: &mut SchemaGenerator) {
+        let query = T::json_schema(schemas).to_value();
+        for (name, schema) in query["properties"].as_object().unwrap() {
+            let required = query["required"].as_array().unwrap().contains(&json!(name));
+            add_parameter(operation, json!({ "name": name, "in": "query", "required": required, "schema": schema }));
+        }
+    }
+}
+
+impl<E: JsonSchema> Describe for Events<E> {
+    fn describe_output(operation: &mut Value, schemas: &mut SchemaGenerator) {
+        let line = json!({ "anyOf": [schemas.subschema_for::<E>(), schemas.subschema_for::<ErrorEvent>()] });
+        let content = json!({ "application/x-ndjson": { "schema": line } });
+        operation["responses"]["200"] = json!({ "description": "One event a line", "content": content });
+    }
+}
+
+impl<T: Describe> Describe for Result<T, ErrorResponse> {
+    fn describe_output(operation: &mut Value, schemas: &mut SchemaGenerator) {
+        T::describe_output(operation, schemas);
+        let content = describe_json::<ErrorResponse>(schemas);
+        operation["responses"]["default"] = json!({ "description": "A failure", "content": content });
+    }
+}
+
+pub(super) trait Handler<Args> {
+    fn describe(operation: &mut Value, schemas: &mut SchemaGenerator);
+}
+
+macro_rules! impl_handler {
+    ($($arg:ident)*) => {
+        impl<F: Fn($($arg),*) -> R, R: Future<Output: Describe>, $($arg: Describe),*> Handler<($($arg,)*)> for F {
+            fn describe(operation: &mut Value, schemas: &mut SchemaGenerator) {
+                $($arg::describe_input(operation, schemas);)*
+                R::Output::describe_output(operation, schemas);
+            }
+        }
+    };
+}
+
+impl_handler!(A);
+impl_handler!(A B);
+impl_handler!(A B C);
+impl_handler!(A B C D);
+
+fn generate() -> Value {
+    let settings = SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
+    let mut document = Document { paths: Value::Null, schemas: settings.into_generator() };
+    describe_routes(&mut document);
+    document.add("post", "/v1/page", "Returns an address that lets one browser into the page", super::page::open_page);
+    json!({
+        "openapi": "3.1.0",
+        "info": { "title": "A NEBLO node", "version": "1", "description": DESCRIPTION },
+        "paths": document.paths,
+        "components": { "schemas": document.schemas.take_definitions(true) },
+    })
+}
+
+#[test]
+fn the_file_describes_the_routes() {
+    let (path, current) = (PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("openapi.json"), generate());
+    if std::env::var_os("NEBLO_WRITE_OPENAPI").is_some() {
+        std::fs::write(&path, format!("{current:#}\n")).unwrap();
+    }
+    let saved: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+    assert!(saved == current, "the API has changed: NEBLO_WRITE_OPENAPI=1 cargo test --workspace --lib openapi");
+}

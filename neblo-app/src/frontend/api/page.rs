@@ -1,0 +1,117 @@
+//! The call that opens the page, and the calls that only the page needs.
+
+use std::path::PathBuf;
+
+use axum::{
+    Json,
+    body::Body,
+    extract::{Path, Query, State},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    DraftFile, NewDraft, NodeUse, Preview, PublishEvent, TransferId,
+    responses::{Answer, Events, stream_events},
+};
+use crate::{
+    frontend::desktop,
+    node::Service,
+    problem::{NodeProblem, Problem},
+};
+
+#[cfg(feature = "page")]
+type SharedPage = std::sync::Arc<neblo_page::Page>;
+
+/// `neblo open`: the request.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct PageRequest {
+    pub(crate) port: Option<u16>,
+}
+
+/// `neblo open`: the answer.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct PageAddress {
+    /// It lets one browser in.
+    pub(crate) address: String,
+}
+
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(super) struct ShowRequest {
+    id: u64,
+    /// Show the folder around the download, and not the download itself.
+    folder: bool,
+}
+
+/// Adds the call that hands out addresses of the page. Only the socket has it.
+#[cfg(feature = "page")]
+pub(crate) fn add_opening(api: axum::Router, page: SharedPage) -> axum::Router {
+    api.route("/v1/page", axum::routing::post(open_page).with_state(page))
+}
+
+#[cfg(feature = "page")]
+pub(super) async fn open_page(State(page): State<SharedPage>, Json(request): Json<PageRequest>) -> Answer<PageAddress> {
+    let address = page.open(request.port).await.map_err(|error| {
+        Problem::failed(format!("cannot open a port for the page: {error}")).hint("choose another with --port")
+    })?;
+    Ok(Json(PageAddress { address }))
+}
+
+pub(super) async fn describe_use(State(service): State<Service>) -> Json<NodeUse> {
+    Json(service.describe_use())
+}
+
+pub(super) async fn create_download_folder(State(service): State<Service>) -> Answer<PathBuf> {
+    let folder = desktop::find_download_folder()?;
+    let created = folder.clone();
+    service.node.run_at(&folder, move || Ok(desktop::create_folder(&created)?)).await?;
+    Ok(Json(folder))
+}
+
+pub(super) async fn resume(State(service): State<Service>, Json(TransferId { id }): Json<TransferId>) -> Answer<()> {
+    Ok(Json(service.downloads.resume_transfer(id).await?))
+}
+
+pub(super) async fn show(
+    State(service): State<Service>,
+    Json(ShowRequest { id, folder }): Json<ShowRequest>,
+) -> Answer<()> {
+    let path = service.downloads.find_transfer(id).await?.destination;
+    let at = path.clone();
+    let showing = service.node.run_at(&at, move || {
+        if !path.exists() {
+            return Err(NodeProblem::failed(format!("it is no longer at {}", path.display()))
+                .advise("remove it from the list of downloads, then get it again"));
+        }
+        Ok(desktop::show(path.parent().filter(|_| folder).unwrap_or(&path))?)
+    });
+    Ok(Json(showing.await?))
+}
+
+pub(super) async fn begin_draft(State(service): State<Service>, Json(request): Json<NewDraft>) -> Answer<u32> {
+    Ok(Json(service.publications.begin_draft(&request.name).await?))
+}
+
+pub(super) async fn add_to_draft(
+    State(service): State<Service>,
+    Path(draft): Path<u32>,
+    Query(file): Query<DraftFile>,
+    body: Body,
+) -> Answer<()> {
+    Ok(Json(service.publications.add_to_draft(draft, file, body.into_data_stream()).await?))
+}
+
+pub(super) async fn preview_draft(State(service): State<Service>, Path(draft): Path<u32>) -> Answer<Preview> {
+    Ok(Json(service.publications.preview_draft(draft).await?))
+}
+
+pub(super) async fn publish_draft(State(service): State<Service>, Path(draft): Path<u32>) -> Events<PublishEvent> {
+    stream_events(|events| async move { service.publications.publish_draft(draft, events).await })
+}
+
+pub(super) async fn discard_draft(State(service): State<Service>, Path(draft): Path<u32>) -> Json<()> {
+    service.publications.discard_draft(draft).await;
+    Json(())
+}

@@ -1,0 +1,241 @@
+//! Requests and answers of `neblo publish` and `neblo unpublish`, and the publications that `neblo list` prints.
+
+use std::{io, path::Path};
+
+use neblo_platform::file_id::identify;
+use serde::{Deserialize, Serialize};
+
+use crate::{codes::link::to_short, problem::Problem};
+
+/// `neblo publish`: the request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct PublishRequest {
+    /// Absolute path of the file or folder.
+    pub path: String,
+    /// Name to publish under; the file's own by default.
+    pub name: Option<String>,
+    /// Tags.
+    #[serde(default)]
+    pub tags: Vec<(String, String)>,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub allow_weak: bool,
+}
+
+/// A [`PublishRequest`] with the options added after version 0.1. All are fields of one JSON object.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ExtendedPublishRequest {
+    /// The original request.
+    #[serde(flatten)]
+    pub request: PublishRequest,
+    /// Publish a folder's hidden files too.
+    #[serde(default)]
+    pub hidden: bool,
+    /// Publish private keys, passwords and folders that hold them too.
+    #[serde(default)]
+    pub secrets: bool,
+    /// The file that the user sees at the path. The node refuses if it sees another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<FileId>,
+}
+
+impl From<PublishRequest> for ExtendedPublishRequest {
+    fn from(request: PublishRequest) -> Self {
+        Self { request, ..Self::default() }
+    }
+}
+
+/// All options of publishing. The public requests are frozen, so new options go here.
+///
+/// A choice for privacy holds for later versions too. So each has a second option that ends it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct PublishOptions {
+    pub(crate) path: String,
+    pub(crate) name: Option<String>,
+    #[serde(default)]
+    pub(crate) tags: Vec<(String, String)>,
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
+    #[serde(default)]
+    pub(crate) hidden: bool,
+    #[serde(default)]
+    pub(crate) secrets: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) file: Option<FileId>,
+    /// Publish each new version too, and take the last one back.
+    #[serde(default)]
+    pub(crate) follow: bool,
+    /// Publish it again with the tags and options of the last time.
+    #[serde(default)]
+    pub(crate) again: bool,
+    /// Publish a copy without places, names and dates.
+    #[serde(default)]
+    pub(crate) clean: bool,
+    #[serde(default)]
+    pub(crate) no_clean: bool,
+    /// Do not tell on which days the files were last changed.
+    #[serde(default)]
+    pub(crate) no_dates: bool,
+    #[serde(default)]
+    pub(crate) dates: bool,
+    /// List it, although the last version was unlisted. A tag makes it unlisted.
+    #[serde(default)]
+    pub(crate) listed: bool,
+    /// Accept that it is on another drive than the last version.
+    #[serde(default)]
+    pub(crate) moved: bool,
+    /// Whether the node publishes this version by itself. Nobody can answer a question then.
+    #[serde(skip)]
+    pub(crate) is_automatic: bool,
+}
+
+/// Identifies a file on a running system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct FileId {
+    /// Device number of the file system.
+    pub device: u64,
+    /// Inode number.
+    pub inode: u64,
+}
+
+impl FileId {
+    /// Identifies the file at this path.
+    pub(crate) fn of(path: &Path) -> io::Result<Self> {
+        identify(path).map(|(device, inode)| Self { device, inode })
+    }
+}
+
+/// `neblo publish`: the answer, one event a line.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub enum PublishEvent {
+    /// Reading the source.
+    Hashing {
+        /// Bytes read.
+        done: u64,
+        /// Bytes in all.
+        total: u64,
+    },
+    /// Announcing to the leader.
+    Announcing,
+    /// A warning to show.
+    Warning {
+        /// Its text.
+        message: String,
+    },
+    /// A leader has acknowledged it. The last line.
+    Published(Publication),
+    /// Publishing failed. The last line.
+    Error(Problem),
+}
+
+/// A publication, as `neblo publish` and `neblo list` print it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Publication {
+    /// The `neblo:` link.
+    pub link: String,
+    /// Root of the content's tree, 64 hex digits.
+    pub root: String,
+    /// The published name.
+    pub name: String,
+    /// Size shown to the user.
+    pub size: u64,
+    /// Whether it is a folder.
+    pub collection: bool,
+    /// Where the source is.
+    pub path: String,
+    /// Whether it is offered.
+    pub state: PublicationState,
+    /// The reason why it is not offered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The day it expires on unless it is renewed, days since 1970.
+    pub expiry_day: u32,
+}
+
+/// A [`Publication`], as `neblo list` prints it. All are fields of one JSON object.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ListedPublication {
+    /// The publication.
+    #[serde(flatten)]
+    pub(crate) publication: Publication,
+    /// Whether the node publishes each new version.
+    #[serde(default)]
+    pub(crate) follow: bool,
+    /// Whether only those find it who have the link.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) unlisted: bool,
+    /// The link to give to people. If the node publishes each new version, it leads to the latest one. Empty from older nodes.
+    #[serde(default)]
+    pub(crate) share_link: String,
+    /// Whether its drive has not answered, so that nobody knows if it has changed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) drive_silent: bool,
+    /// Whether its user has yet to say if the node publishes each new version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) undecided: bool,
+    /// The user's file or folder, if `path` is a cleaned copy of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) original: Option<String>,
+    /// Says what the node has left out of this version, or why it publishes no new one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) note: Option<String>,
+}
+
+impl ListedPublication {
+    /// The path that its user has published.
+    pub(crate) fn source_path(&self) -> &str {
+        self.original.as_deref().unwrap_or(&self.publication.path)
+    }
+
+    pub(crate) fn write_link(&self) -> String {
+        if self.share_link.is_empty() { to_short(&self.publication.link) } else { self.share_link.clone() }
+    }
+}
+
+/// The user's answer whether the node publishes each new version of these publications.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct FollowRequest {
+    /// Their paths.
+    pub(crate) paths: Vec<String>,
+    pub(crate) follow: bool,
+}
+
+/// State of a publication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum PublicationState {
+    /// A leader has acknowledged it.
+    Offered,
+    /// It is being announced.
+    Announcing,
+    /// The source has changed, so the node does not serve it.
+    Changed,
+    /// The source is gone, so the node cannot serve it.
+    Missing,
+}
+
+/// `neblo unpublish`: the request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct UnpublishRequest {
+    /// A `neblo:` link or a root.
+    pub target: String,
+}
+
+/// `neblo unpublish`: the answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Unpublished {
+    /// The publications withdrawn.
+    pub unpublished: Vec<Publication>,
+}

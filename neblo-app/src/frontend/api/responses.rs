@@ -1,0 +1,97 @@
+//! The responses that commands and the page share: errors, and streams of events.
+
+use std::marker::PhantomData;
+use std::task::{Poll, ready};
+
+use axum::{
+    Json,
+    body::{Body, Bytes},
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use futures::{FutureExt, stream};
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+
+use super::hints::ApiProblem;
+use crate::problem::{Code, NodeProblem};
+use crate::tasks;
+
+/// Events that wait for a slow reader.
+const MAX_EVENTS: usize = 64;
+
+/// One JSON value, or a failure.
+pub(super) type Answer<T> = Result<Json<T>, ErrorResponse>;
+
+/// A stream of events, one JSON object a line.
+pub(super) struct Events<E>(Body, PhantomData<fn() -> E>);
+
+impl<E> IntoResponse for Events<E> {
+    fn into_response(self) -> Response {
+        ([(header::CONTENT_TYPE, "application/x-ndjson")], self.0).into_response()
+    }
+}
+
+/// The response to a failed request.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ErrorResponse {
+    pub(super) error: ApiProblem,
+}
+
+/// The last line of a stream that has failed.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(super) enum ErrorEvent {
+    Error(ApiProblem),
+}
+
+impl<P: Into<NodeProblem>> From<P> for ErrorResponse {
+    fn from(problem: P) -> Self {
+        Self { error: problem.into().into() }
+    }
+}
+
+impl IntoResponse for ErrorResponse {
+    fn into_response(self) -> Response {
+        let status = match self.error.problem.code {
+            Code::Usage => StatusCode::BAD_REQUEST,
+            Code::NotFound => StatusCode::NOT_FOUND,
+            Code::Unreachable => StatusCode::GATEWAY_TIMEOUT,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        (status, Json(self)).into_response()
+    }
+}
+
+/// Runs `work` and streams its events. The channel closes when the reader disconnects.
+pub(super) fn stream_events<E, W>(work: impl FnOnce(mpsc::Sender<E>) -> W) -> Events<E>
+where
+    E: Serialize + Send + 'static,
+    W: Future<Output = Result<(), NodeProblem>> + Send + 'static,
+{
+    let (sender, mut receiver) = mpsc::channel(MAX_EVENTS);
+    let (mut work, mut failure) = (Some(tasks::spawn(work(sender))), None);
+    let lines = stream::poll_fn(move |context| {
+        if let Some(Poll::Ready(ended)) = work.as_mut().map(|work| work.poll_unpin(context)) {
+            (work, failure) = (None, ended.ok().and_then(Result::err));
+            if failure.is_some() {
+                // Other tasks may still hold senders.
+                receiver.close();
+            }
+        }
+        match ready!(receiver.poll_recv(context)) {
+            Some(event) => Poll::Ready(Some(write_line(&event))),
+            None if work.is_some() => Poll::Pending,
+            None => Poll::Ready(failure.take().map(|problem| write_line(&ErrorEvent::Error(problem.into())))),
+        }
+    });
+    Events(Body::from_stream(lines), PhantomData)
+}
+
+fn write_line(event: &impl Serialize) -> serde_json::Result<Bytes> {
+    let mut line = serde_json::to_vec(event)?;
+    line.push(b'\n');
+    Ok(line.into())
+}

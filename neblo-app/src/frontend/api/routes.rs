@@ -1,0 +1,254 @@
+//! The routes of the API, and their handlers. `openapi.json` is generated from this table.
+
+use axum::{
+    Json, Router,
+    body::Body,
+    extract::{DefaultBodyLimit, State},
+    http::HeaderMap,
+    routing,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed,
+    ExtendedPublishRequest, FolderListing, FolderRequest, GetEvent, GetOptions, InviteRequest, LatestRequest,
+    ListedCode, ListedPublication, ListedTransfer, NodeUse, Paths, Peer, PublishEvent, PublishOptions, RemoveRequest,
+    SearchOptions, Transfer, TransferId, UnexposeRequest, UnpublishRequest, Unpublished, page,
+    responses::{Answer, ErrorResponse, Events, stream_events},
+};
+use crate::{
+    node::Service,
+    problem::{Code, Problem},
+    tasks,
+};
+
+/// The error for an unknown path.
+pub(super) const NO_SUCH_CALL: &str = "the API has no such call";
+/// Header that carries an [`ExtendedPublishRequest`] as JSON when the body is the content.
+pub(super) const REQUEST_HEADER: &str = "neblo-request";
+/// Longest request body, except for published content.
+const MAX_REQUEST: usize = 256 * 1024;
+
+macro_rules! routes {
+    ($($method:ident $path:literal $handler:path: $summary:literal,)*) => {
+        pub(crate) fn build_router(service: Service) -> Router {
+            Router::new()
+                $(.route($path, routing::$method($handler)))*
+                .fallback(async || ErrorResponse::from(Problem::new(Code::NotFound, NO_SUCH_CALL)))
+                .layer(DefaultBodyLimit::max(MAX_REQUEST))
+                .with_state(service)
+        }
+
+        #[cfg(test)]
+        pub(super) fn describe_routes(document: &mut super::openapi::Document) {
+            $(document.add(stringify!($method), $path, $summary, $handler);)*
+        }
+    };
+}
+
+routes! {
+    get "/v1/status" status: "Reports the state of the node",
+    get "/v1/use" page::describe_use: "Counts who uses the node now",
+    post "/v1/stop" stop_node: "Ends the node, and says who used it",
+    post "/v1/allow-weak" allow_weak: "Saves whether the user agrees to share among fewer than four",
+    get "/v1/peers" peers: "Lists the connected peers",
+    get "/v1/paths" paths: "Reports the node's paths, and what it relays",
+
+    get "/v1/invitation" invitation: "Makes a code for a friend",
+    post "/v1/invitation" invite: "Makes a code, and remembers whom it is for",
+    get "/v1/codes" codes: "Lists the codes that this node has made",
+    post "/v1/codes/remove" remove_codes: "Takes a code back",
+
+    get "/v1/publications" publications: "Lists the publications",
+    post "/v1/publish" publish: "Publishes a file or folder",
+    post "/v1/publish/discreetly" publish: "Publishes too. A node that would ignore `clean` and `no_dates` refuses this route",
+    post "/v1/publish/bytes" publish_bytes: "Publishes the body. The node keeps a copy",
+    post "/v1/publications/check" check_publications: "Looks at all published files now",
+    post "/v1/publications/follow" choose_to_follow: "Chooses whether the node publishes each new version",
+    post "/v1/unpublish" unpublish: "Ends a publication",
+
+    post "/v1/drafts" page::begin_draft: "Begins a copy that is not published yet, and returns its number",
+    put "/v1/drafts/{draft}" page::add_to_draft: "Adds the body to a draft, as one file",
+    post "/v1/drafts/{draft}/preview" page::preview_draft: "Says what a draft would share",
+    post "/v1/drafts/{draft}/publish" page::publish_draft: "Publishes a draft",
+    post "/v1/drafts/{draft}/discard" page::discard_draft: "Deletes a draft",
+
+    post "/v1/search" search: "Searches all that is shared",
+    post "/v1/search/hit" hit: "Returns the link of a numbered hit",
+    get "/v1/catalogue/whole" has_whole_catalogue: "Says whether searches stay on this computer",
+    post "/v1/latest" latest: "Returns the link of the latest version behind a `neblo-follow:` link",
+    post "/v1/folder" folder: "Lists the files of a shared folder",
+
+    post "/v1/get" download: "Downloads a link. The download goes on if the caller disconnects",
+    post "/v1/follow" follow: "Downloads each version of a `neblo-follow:` link",
+    post "/v1/download-folder" page::create_download_folder: "Creates the folder NEBLO in the user's downloads, and returns its path",
+    get "/v1/transfers" transfers: "Lists the downloads",
+    post "/v1/transfers/stop" stop: "Stops a download, and keeps its data",
+    post "/v1/transfers/resume" page::resume: "Resumes a stopped download",
+    post "/v1/transfers/cancel" cancel: "Stops a download, and deletes its data",
+    post "/v1/transfers/forget" forget: "Removes ended downloads from the list",
+    post "/v1/transfers/show" page::show: "Opens a download, or its folder, on the node's desktop",
+
+    get "/v1/exposed" exposed: "Lists the exposed addresses",
+    post "/v1/expose" expose: "Lets others reach a local address",
+    post "/v1/unexpose" unexpose: "Stops exposing an address",
+    post "/v1/connect" connect: "Offers another node's service at a local address, until the caller disconnects",
+}
+
+/// Number of a hit of the last search.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct HitNumber {
+    /// The number, from 1.
+    pub(crate) number: usize,
+    /// The terminal in which the user has typed it.
+    #[serde(default)]
+    pub(crate) terminal: Option<u64>,
+}
+
+/// Selects the transfers to remove from the list.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ForgetTransfers {
+    /// One transfer; without it, all finished ones.
+    pub(crate) id: Option<u64>,
+}
+
+async fn status(State(service): State<Service>) -> Answer<super::CommandStatus> {
+    Ok(Json(service.report_status().await?))
+}
+
+async fn stop_node(State(service): State<Service>) -> Json<NodeUse> {
+    Json(service.request_stop())
+}
+
+async fn allow_weak(State(service): State<Service>, Json(allow): Json<bool>) -> Answer<()> {
+    Ok(Json(service.node.allow_weak(allow).await?))
+}
+
+async fn invitation(service: State<Service>) -> Answer<CommandInvitation> {
+    invite(service, Json(InviteRequest::default())).await
+}
+
+async fn invite(State(service): State<Service>, Json(request): Json<InviteRequest>) -> Answer<CommandInvitation> {
+    Ok(Json(service.invite(request).await?))
+}
+
+async fn codes(State(service): State<Service>) -> Answer<Vec<ListedCode>> {
+    Ok(Json(service.list_codes().await?))
+}
+
+async fn remove_codes(State(service): State<Service>, Json(request): Json<RemoveRequest>) -> Answer<Vec<ListedCode>> {
+    Ok(Json(service.remove_codes(&request.code).await?))
+}
+
+async fn peers(State(service): State<Service>) -> Json<Vec<Peer>> {
+    Json(service.peers())
+}
+
+async fn paths(State(service): State<Service>) -> Answer<Paths> {
+    Ok(Json(service.report_paths().await?))
+}
+
+async fn publications(State(service): State<Service>) -> Answer<Vec<ListedPublication>> {
+    Ok(Json(service.publications.list_publications().await?))
+}
+
+async fn check_publications(State(service): State<Service>) -> Json<()> {
+    service.publications.check_publications().await;
+    Json(())
+}
+
+async fn publish(State(service): State<Service>, Json(request): Json<PublishOptions>) -> Events<PublishEvent> {
+    stream_events(|events| async move { service.publications.publish(request, events).await })
+}
+
+async fn choose_to_follow(State(service): State<Service>, Json(request): Json<super::FollowRequest>) -> Answer<()> {
+    service.publications.choose_to_follow(request).await.map(Json).map_err(ErrorResponse::from)
+}
+
+/// The body is the content, so the request travels in a header.
+async fn publish_bytes(
+    State(service): State<Service>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Events<PublishEvent>, ErrorResponse> {
+    let request =
+        headers.get(REQUEST_HEADER).map(|value| serde_json::from_slice::<ExtendedPublishRequest>(value.as_bytes()));
+    let Some(Ok(request)) = request else {
+        return Err(ErrorResponse::from(Problem::usage(format!(
+            "the header {REQUEST_HEADER} needs a request as JSON"
+        ))));
+    };
+    let bytes = body.into_data_stream();
+    Ok(stream_events(|events| async move { service.publications.publish_bytes(request.into(), bytes, events).await }))
+}
+
+async fn unpublish(State(service): State<Service>, Json(request): Json<UnpublishRequest>) -> Answer<Unpublished> {
+    Ok(Json(service.publications.unpublish(request).await?))
+}
+
+async fn exposed(State(service): State<Service>) -> Json<Vec<Exposed>> {
+    Json(service.tunnels.exposed())
+}
+
+async fn expose(State(service): State<Service>, Json(request): Json<ExposeRequest>) -> Answer<Exposed> {
+    Ok(Json(service.tunnels.expose(request).await?))
+}
+
+async fn unexpose(State(service): State<Service>, Json(request): Json<UnexposeRequest>) -> Answer<Exposed> {
+    Ok(Json(service.tunnels.unexpose(request).await?))
+}
+
+async fn connect(State(service): State<Service>, Json(request): Json<ConnectRequest>) -> Events<ConnectEvent> {
+    stream_events(|events| async move { service.tunnels.connect(request, events).await })
+}
+
+async fn search(State(service): State<Service>, Json(request): Json<SearchOptions>) -> Events<CommandSearchEvent> {
+    stream_events(|events| async move { service.search.search(request, events).await })
+}
+
+async fn has_whole_catalogue(State(service): State<Service>) -> Json<bool> {
+    Json(service.node.has_whole_catalogue().await)
+}
+
+async fn hit(State(service): State<Service>, Json(request): Json<HitNumber>) -> Answer<String> {
+    Ok(Json(service.search.find_hit(request.number, request.terminal)?))
+}
+
+async fn latest(State(service): State<Service>, Json(request): Json<LatestRequest>) -> Answer<String> {
+    Ok(Json(service.downloads.find_latest(request.link.parse()?, request.allow_weak).await?.to_string()))
+}
+
+async fn folder(State(service): State<Service>, Json(request): Json<FolderRequest>) -> Answer<FolderListing> {
+    Ok(Json(service.downloads.list_folder(request).await?))
+}
+
+async fn download(State(service): State<Service>, Json(request): Json<GetOptions>) -> Events<GetEvent> {
+    stream_events(|events| async move { service.downloads.get(request, events).await })
+}
+
+async fn follow(State(service): State<Service>, Json(request): Json<GetOptions>) -> Events<GetEvent> {
+    stream_events(|events| async move { service.downloads.follow(request, events).await })
+}
+
+async fn transfers(State(service): State<Service>) -> Answer<Vec<ListedTransfer>> {
+    // The database may wait for the disk.
+    let listed = tasks::spawn_blocking(move || service.downloads.list_transfers()).await.map_err(Problem::from)?;
+    Ok(Json(listed?))
+}
+
+async fn stop(State(service): State<Service>, Json(TransferId { id }): Json<TransferId>) -> Answer<Transfer> {
+    Ok(Json(service.downloads.stop_transfer(id).await?))
+}
+
+async fn cancel(State(service): State<Service>, Json(TransferId { id }): Json<TransferId>) -> Answer<Transfer> {
+    Ok(Json(service.downloads.cancel_transfer(id).await?))
+}
+
+async fn forget(
+    State(service): State<Service>,
+    Json(ForgetTransfers { id }): Json<ForgetTransfers>,
+) -> Answer<Vec<Transfer>> {
+    Ok(Json(service.downloads.forget_transfers(id).await?))
+}

@@ -1,0 +1,178 @@
+//! Requests and answers of `neblo search`, and of `neblo list` with a link.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{index::Order, problem::Problem};
+
+/// `neblo search`: the request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SearchRequest {
+    /// The query as typed.
+    pub query: String,
+    /// Maximum number of hits.
+    pub limit: usize,
+    /// Time to wait for the catalogue or for leaders, in milliseconds.
+    pub timeout_ms: u64,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub allow_weak: bool,
+}
+
+/// All options of a search. The public request is frozen, so new options go here.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct SearchOptions {
+    pub(crate) query: String,
+    pub(crate) limit: usize,
+    pub(crate) timeout_ms: u64,
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
+    /// Whether the command numbers the hits. The node then remembers them for `neblo get NUMBER`.
+    #[serde(default)]
+    pub(crate) numbered: bool,
+    /// The terminal that shows these numbers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) terminal: Option<u64>,
+    #[serde(default)]
+    pub(crate) order: Order,
+    /// Whether files inside folders are hits too.
+    #[serde(default)]
+    pub(crate) looks_inside: bool,
+    /// Files to name with each folder.
+    #[serde(default)]
+    pub(crate) preview: usize,
+    /// Whether the user is still typing. The node then answers at once, and asks no leader.
+    #[serde(default)]
+    pub(crate) is_typing: bool,
+}
+
+/// A [`SearchEvent`] for a command. All are fields of one JSON object.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct CommandSearchEvent {
+    /// The event.
+    #[serde(flatten)]
+    pub(crate) event: SearchEvent,
+    /// For a hit: the day from which on it is shared, in days since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) since_day: Option<u32>,
+    /// For a hit: whether another one says that it is a newer version.
+    #[serde(default)]
+    pub(crate) is_outdated: bool,
+    /// For a file inside a folder: the folder's name, and the subfolders after it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) inside: Option<String>,
+    /// For a folder: path and size of its first files, and how many the catalogue has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) first_files: Vec<(String, u64)>,
+    #[serde(default)]
+    pub(crate) files: usize,
+    /// For the last line: whether the catalogue answers alone.
+    #[serde(default)]
+    pub(crate) is_at_home: bool,
+}
+
+impl From<SearchEvent> for CommandSearchEvent {
+    fn from(event: SearchEvent) -> Self {
+        Self {
+            event,
+            since_day: None,
+            is_outdated: false,
+            inside: None,
+            first_files: Vec::new(),
+            files: 0,
+            is_at_home: false,
+        }
+    }
+}
+
+/// `neblo search`: the answer, one event a line.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub enum SearchEvent {
+    /// A warning to show.
+    Warning {
+        /// Its text.
+        message: String,
+    },
+    /// Something was found.
+    Hit(SearchHit),
+    /// Progress: leaders that have answered so far.
+    Answered {
+        /// Leaders that answered.
+        answered: u32,
+        /// Leaders that were asked.
+        asked: u32,
+    },
+    /// The search is over. The last line.
+    Done {
+        /// Hits with different roots.
+        hits: usize,
+        /// Whether leaders have more hits than the limit.
+        #[serde(default)]
+        more: bool,
+        /// Leaders that answered. The catalogue counts as one.
+        answered: u32,
+        /// Leaders that were asked.
+        asked: u32,
+        /// Time from the query to the last answer.
+        milliseconds: u64,
+    },
+    /// The search failed. The last line.
+    Error(Problem),
+}
+
+/// A search result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SearchHit {
+    /// Published name.
+    pub name: String,
+    /// Size shown to the user.
+    pub size: u64,
+    /// Media type.
+    #[serde(rename = "type")]
+    pub media_type: String,
+    /// Whether it is a folder.
+    pub collection: bool,
+    /// Root of the content's tree, 64 hex digits.
+    pub root: String,
+    /// The `neblo:` link.
+    pub link: String,
+    /// Tags, by key.
+    pub tags: std::collections::BTreeMap<String, String>,
+}
+
+/// Asks for the plain link of the latest version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct LatestRequest {
+    /// A `neblo-follow:` link.
+    pub(crate) link: String,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
+}
+
+/// `neblo list LINK`: the request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct FolderRequest {
+    /// A link, which a path may follow, or a root.
+    pub(crate) target: String,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
+}
+
+/// `neblo list LINK`: the answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct FolderListing {
+    /// The link of the publication.
+    pub(crate) link: String,
+    /// Path and size of each file. Empty if the publication is a single file.
+    pub(crate) files: Vec<(String, u64)>,
+}

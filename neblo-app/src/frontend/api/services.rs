@@ -1,0 +1,118 @@
+//! Requests and answers of `neblo expose`, `neblo connect` and `neblo stop`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::problem::Problem;
+
+/// How many others use a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct NodeUse {
+    /// Streams over which others are fetching this node's publications. One download can have several.
+    pub uploads: usize,
+    /// Connections to services that this node exposes.
+    pub connections: usize,
+    /// Downloads of this node. They resume after the next start.
+    pub downloads: usize,
+}
+
+impl NodeUse {
+    /// Tells the user what the end of the node means for others, a sentence a line.
+    pub fn describe_end(&self) -> String {
+        let sentences = [
+            (self.uploads > 0, "somebody is fetching from you: that download goes on once your node is back"),
+            (self.connections > 0, "somebody is connected to a service of yours: that connection ends"),
+            (self.downloads > 0, "your own downloads go on once your node is back"),
+        ];
+        let sentences: Vec<_> = sentences.into_iter().filter_map(|(holds, text)| holds.then_some(text)).collect();
+        sentences.join("\n")
+    }
+}
+
+/// Exposes a local address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ExposeRequest {
+    /// A port of this machine, an IP address with a port, or `unix:/path`.
+    pub to: String,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub allow_weak: bool,
+}
+
+/// Stops exposing the address of a link.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct UnexposeRequest {
+    /// The link.
+    pub link: String,
+}
+
+/// A local address that others reach by a link.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Exposed {
+    /// The link. Everybody who has it can connect.
+    pub link: String,
+    /// The address.
+    pub to: String,
+    /// Whether a leader knows the service, so that others find it.
+    pub offered: bool,
+    /// The reason why others cannot use it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// Number of connections to it.
+    pub connections: usize,
+    /// A warning to show.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+}
+
+/// Opens the service of a link at a local address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ConnectRequest {
+    /// The link.
+    pub link: String,
+    /// A port of this machine (0 takes a free one) or `unix:/path`.
+    pub at: String,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub allow_weak: bool,
+    /// Take a single connection. The answer ends with it, and with an error if it broke.
+    #[serde(default)]
+    pub once: bool,
+}
+
+/// Events of an opened service. The node closes the local address when their reader goes away.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub enum ConnectEvent {
+    /// A warning to show.
+    Warning {
+        /// Its text.
+        message: String,
+    },
+    /// The service answers, and the address takes connections.
+    Listening {
+        /// The address.
+        at: String,
+    },
+    /// A connection failed.
+    Failed(Problem),
+    /// The service cannot be used. The last line.
+    Error(Problem),
+}
+
+/// Numbers of exposed addresses and connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Services {
+    /// Exposed local addresses.
+    pub exposed: usize,
+    /// Connections to them.
+    pub incoming: usize,
+    /// Connections to services of other nodes.
+    pub outgoing: usize,
+}

@@ -1,0 +1,236 @@
+//! Answers of `neblo status`, `neblo paths` and `neblo peers`.
+
+mod released;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::released::Status;
+
+/// `neblo status` with all its keys. Those that [`Status`] has too are documented there.
+///
+/// A command may ask a node of an earlier release, so each new key needs a default.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct CommandStatus {
+    pub(crate) version: String,
+    pub(crate) peer_id: String,
+    pub(crate) listen_addrs: Vec<String>,
+    pub(crate) network: String,
+    pub(crate) ready: bool,
+    pub(crate) ring: Option<Ring>,
+    pub(crate) subgroup: Option<Subgroup>,
+    pub(crate) publications: usize,
+    pub(crate) publications_held: usize,
+    pub(crate) paths: PathState,
+    pub(crate) anonymity_set: usize,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) odds_of_exposure: Option<u8>,
+    pub(crate) connections: usize,
+    #[serde(default)]
+    pub(crate) reachability: Reachability,
+    pub(crate) relayed_streams: usize,
+    pub(crate) relayed_bytes: u64,
+    pub(crate) directory_rows: usize,
+    pub(crate) leaders: usize,
+    #[serde(default)]
+    pub(crate) services: super::Services,
+    #[serde(default)]
+    pub(crate) counters: std::collections::BTreeMap<String, u64>,
+    #[serde(default)]
+    pub(crate) clock_ahead: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) computers: Option<super::Computers>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) circle: Option<super::Circle>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) allows_weak: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) trouble: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) next_step: Option<String>,
+    /// The same step, typed.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::hints::read_known_step")]
+    pub(crate) next: Option<crate::problem::NextStep>,
+    /// The answer of the home router, in words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) router: Option<String>,
+    /// A lack of places at relays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) places: Option<String>,
+    /// The state of meeting through IPFS, if that is on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ipfs: Option<String>,
+    /// Whether the router or IPFS may soon give this node a better address.
+    #[serde(default, rename = "awaits_address")]
+    pub(crate) is_pending: bool,
+    /// Bytes in the buffers that others can fill.
+    #[serde(default)]
+    pub(crate) memory_used: usize,
+    /// Connections and tunnels that were cut off since the start, because those buffers were full.
+    #[serde(default)]
+    pub(crate) memory_cuts: u64,
+}
+
+impl CommandStatus {
+    /// Counts those among whom a user hides, the user included: people in a circle, or else the computers of a small network.
+    pub(crate) fn count_people(&self) -> Option<usize> {
+        let computers = self.computers.as_ref().map(|computers| computers.here);
+        self.circle.as_ref().map(|circle| circle.people_here).or(computers)
+    }
+}
+
+/// Reachability of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Reachability {
+    /// How others reach it.
+    pub state: Reached,
+    /// Relays that forward traffic to this node.
+    pub relays: usize,
+    /// Their peer ids.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub relay_ids: Vec<String>,
+    /// Whether the router uses a new port for each connection. Few peers can then reach this node without a relay.
+    pub changes_ports: bool,
+    /// Peers connected directly.
+    pub direct: usize,
+    /// Peers connected only through a relay.
+    pub relayed: usize,
+    /// Whether anybody from another network has reached this node directly since its start.
+    #[serde(default)]
+    pub is_tested: bool,
+    /// Advice for the user on how to become reachable directly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to_do: Option<String>,
+}
+
+/// The way in which others reach a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum Reached {
+    /// Not known yet.
+    #[default]
+    Checking,
+    /// At a public address of this host.
+    Public,
+    /// At a port that the router forwards.
+    Forwarded,
+    /// Through relays.
+    Relayed,
+    /// Only from this machine or the home network: no peer outside is connected.
+    Local,
+    /// Not at all: no relay has room.
+    Unreachable,
+}
+
+/// A place on the ring.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Ring {
+    /// The overlay address, 32 hex digits.
+    pub address: String,
+    /// The range owned.
+    pub range: Range,
+    /// Length of the successor list.
+    pub successors: usize,
+    /// Fingers known.
+    pub fingers: usize,
+}
+
+/// Overlay addresses after `after` up to and including `to`, clockwise.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Range {
+    /// The last address before the range, 32 hex digits.
+    pub after: String,
+    /// The last address in it, 32 hex digits.
+    pub to: String,
+}
+
+/// A subgroup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Subgroup {
+    /// Its id, 32 hex digits.
+    pub id: String,
+    /// This node's role in it.
+    pub role: Role,
+    /// Peer id of the leader.
+    pub leader: Option<String>,
+    /// Members, the leader included.
+    pub members: usize,
+    /// Position among the candidates for the next leader, from 1; null for the leader.
+    pub candidate: Option<usize>,
+}
+
+/// A node's role in its subgroup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Role {
+    /// Indexes what the members publish, and searches for them.
+    Leader,
+    /// Publishes, searches and relays.
+    Member,
+}
+
+/// Purposes of paths (`publishing`, `searching`, `downloading`) by state.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct PathState {
+    /// Ready to be used.
+    pub ready: Vec<String>,
+    /// Being built.
+    pub building: Vec<String>,
+    /// Built on demand or at a random time.
+    #[serde(default)]
+    pub later: Vec<String>,
+}
+
+/// `neblo paths`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Paths {
+    /// The node's own paths.
+    pub own: PathState,
+    /// Peers among which this node hides.
+    pub anonymity_set: usize,
+    /// Links of other peers' paths that this node relays.
+    pub relayed_paths: usize,
+    /// Streams relayed for others now.
+    pub relayed_streams: usize,
+    /// Bytes relayed for others since the start.
+    pub relayed_bytes: u64,
+    /// Paths lost and rebuilt since the start.
+    pub lost: u64,
+}
+
+/// A line of `neblo peers`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Peer {
+    /// The peer.
+    pub peer_id: String,
+    /// The address of its oldest connection.
+    pub address: String,
+    /// Which side dialled.
+    pub direction: Direction,
+    /// `tcp` or `quic`.
+    pub transport: String,
+    /// Connections to it.
+    pub connections: u32,
+    /// Seconds since the first of them.
+    pub seconds: u64,
+}
+
+/// Which side dialled a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Direction {
+    /// The other side.
+    Inbound,
+    /// This side.
+    Outbound,
+}

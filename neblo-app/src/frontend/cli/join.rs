@@ -1,0 +1,270 @@
+//! `neblo join`.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::Duration;
+
+use clap::Args;
+use libp2p::PeerId;
+use neblo_platform::shell::END_OF_INPUT;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    Env,
+    ask::{Answered, ask},
+    background,
+    data_dir::{DataDirs, claim, is_running, read_network},
+    input::read_input,
+    last_start::{save_reach_args, write_reach_args},
+    stop::stop_node,
+    up::{ReachArgs, save_announced, save_meeting},
+};
+use crate::{
+    api::{self, Client},
+    codes::invitation::{CircleInvitation, Invitation, JoinCode},
+    config::{
+        CONFIG_FILE, Overrides, Policy, Settings, bootstrap_peer,
+        settings::{self, Shared},
+    },
+    node::{self, DataDir, Remembered, describe_circle, explain_wait},
+    output::Output,
+    problem::{Code, Problem, quote},
+};
+
+/// Time after which the command says why the node is not in yet. Dials to addresses that nobody answers fail after 10 s.
+const ENTERS_WITHIN: Duration = Duration::from_secs(15);
+
+/// Join a friend's network, and run a node there until Ctrl-C
+///
+/// The code is all you need. Next time, `neblo up` returns to the same network. Each network has its own data
+/// directory, and your node has a different identity in each.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  neblo join neblo-join:aeah4aaua...
+  neblo join neblo-join:aeah4aaua... --data-dir /tmp/second
+
+If the code contains line breaks, put it in quotes.
+Networks from `neblo up` with the same name merge once somebody is in both.")]
+pub(super) struct Join {
+    /// Code from `neblo invite`, or - to read it from standard input
+    #[arg(value_name = "CODE", required = true)]
+    code: Vec<String>,
+    /// Join even if the network uses the paper's path policy, which hides less
+    #[arg(long)]
+    accept_paper_policy: bool,
+    /// Join even if this may merge your network with another one of the same name
+    #[arg(long)]
+    same_network: bool,
+    #[command(flatten)]
+    reach: ReachArgs,
+}
+
+impl Join {
+    pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
+        let code = if self.code == ["-"] {
+            read_input(env.out, &format!("paste the code, then press {END_OF_INPUT}"), usize::MAX).await?.concat()
+        } else {
+            self.code.concat()
+        };
+        let JoinCode { invitation, circle, meets } =
+            code.parse().map_err(|error: crate::codes::invitation::InvitationError| {
+                Problem::usage(error.to_string()).hint(error.hint())
+            })?;
+        let network = &invitation.split_network().0.to_owned();
+        if let Some(named) = env.network.as_ref().filter(|named| *named != network) {
+            return Err(Problem::usage(format!("the code is for network {network}, not for {named}"))
+                .hint("leave out --network: the code contains the name"));
+        }
+        if invitation.policy == Policy::Paper && !self.accept_paper_policy {
+            let leaks = format!(
+                "network {network} uses the paper's path policy, which reveals more about who searches and publishes"
+            );
+            confirm(env.out, &leaks, "--accept-paper-policy")?;
+        }
+        let data_dir = env.data_dirs.choose_for_node(Some(network))?;
+        if is_running(&data_dir) {
+            stop_newcomer(env, &data_dir, network).await?;
+        }
+        // Reports errors in the settings before anything is written.
+        let before = Settings::load(&data_dir, Overrides::default())?;
+        let mut ipfs = before.ipfs.clone();
+        // A code does not overrule a user who has turned it off.
+        ipfs.meet = Some(self.reach.meet_through_ipfs || ipfs.meet.unwrap_or(meets));
+        let after = Settings { network: network.clone(), secret: invitation.split_network().1, ipfs, ..before.clone() };
+        after.check_meeting()?;
+        claim(&data_dir, network)?;
+        save(&data_dir, &invitation, circle.as_ref(), &before, self.same_network, env.out)?;
+        if after.ipfs.is_on() {
+            save_meeting(env, &data_dir)?;
+        }
+        let starts_in_background = self.reach.starts_in_background();
+        save_announced(&data_dir, self.reach.announced())?;
+        let over = Overrides { network: Some(network.clone()), ..self.reach.overrides() };
+        env.out.say(format_args!(
+            "joining network {network}; next time, run: {}",
+            write_next_command(&env.data_dirs, &data_dir, network, &over)
+        ));
+        if starts_in_background {
+            background::start(env, &data_dir, write_node_args(&data_dir, network, &over)).await?;
+            return env.say_if_slow("looking for your friends", report_entry(env.out, &Client::new(&data_dir))).await;
+        }
+        save_reach_args(&data_dir, &write_reach_args(&over))?;
+        let config = Settings::load(&data_dir, over)?;
+        node::run_with_metrics(&data_dir, config, env.out, None).await
+    }
+}
+
+/// Stops a node that still tries an earlier code for this network. It refuses to stop any other node.
+async fn stop_newcomer(env: &Env, data_dir: &Path, network: &str) -> Result<(), Problem> {
+    let running = read_network(data_dir);
+    let refusal = Problem::usage(format!("a node of network {running} is already running"));
+    if running != network {
+        return Err(refusal.hint("to be in both networks, choose a new folder with --data-dir"));
+    }
+    let client = Client::new(data_dir);
+    let is_outside =
+        |status: api::CommandStatus| status.ring.is_none() || status.circle.is_some_and(|circle| circle.is_removed);
+    if !client.get("/v1/status").await.is_ok_and(is_outside) {
+        return Err(refusal.hint(format!("to use this code, run `{}`, and join again", env.write_command("stop"))));
+    }
+    env.out.say("your node has not got in with its last code, so it starts again with this one");
+    stop_node(&client).await.map(drop)
+}
+
+/// Says whether the node has found the others, because its own messages go to a file.
+async fn report_entry(out: Output, client: &Client) -> Result<(), Problem> {
+    let deadline = Instant::now() + ENTERS_WITHIN;
+    loop {
+        let status: api::CommandStatus = client.get("/v1/status").await?;
+        if status.ring.as_ref().is_some_and(|ring| ring.successors > 0) {
+            out.say(format_args!("you are in: {}", describe_circle(&status)));
+            return Ok(());
+        }
+        if Instant::now() > deadline {
+            out.say(format_args!("your node goes on trying: {}", explain_wait(&status)));
+            return Ok(());
+        }
+        sleep(Duration::from_millis(200)).await;
+    }
+}
+
+/// Saves the invitation's settings in the data directory. `before` holds the current ones.
+fn save(
+    data_dir: &Path,
+    invitation: &Invitation,
+    circle: Option<&CircleInvitation>,
+    before: &Settings,
+    same_network: bool,
+    out: Output,
+) -> Result<(), Problem> {
+    let data = DataDir::open(data_dir)?;
+    let own = data.identity()?.public().to_peer_id();
+    let mut invitation = invitation.clone();
+    invitation.peers.retain(|peer| peer.id != own);
+    let (name, secret) = invitation.split_network();
+    let network = &name.to_owned();
+    if invitation.peers.is_empty() {
+        return Err(Problem::usage("the code leads back to this node")
+            .hint("send it to a friend, and start this node with `neblo up`"));
+    }
+    let known = known_peers(&data.remembered(), before, network);
+    // If no member has let this node in yet, there is nothing to merge. Its last invitation may have been too old.
+    let is_new = known.is_empty() || data.is_only_invited(network);
+    if !is_new && before.network == *network && (before.secret != secret || is_other_circle(&data, circle)?) {
+        return Err(Problem::usage(format!("you are already in another network named {network}"))
+            .hint("to be in both, choose a new folder with --data-dir"));
+    }
+    // Nobody can merge two circles.
+    if !is_new && circle.is_none() && !invitation.peers.iter().any(|peer| known.contains(&peer.id)) && !same_network {
+        let merges = format!(
+            "you are already in a network named {network}, but know nobody in this code; if it is for another one, \
+             both become one, and all members can find what you publish"
+        );
+        confirm(out, &merges, "--same-network, or keep the networks apart with --data-dir and a new folder")?;
+    }
+    match circle {
+        Some(CircleInvitation { title, invite }) => data.accept_invite(invite, title)?,
+        None => data.save_membership(None)?,
+    }
+    if is_new {
+        data.set_invited(Some(network))?;
+    }
+    let shared = Shared {
+        network: network.clone(),
+        secret,
+        join_cost: invitation.join_cost,
+        subgroup_size: invitation.subgroup_size,
+        policy: invitation.policy,
+        bootstrap: invitation.bootstrap(),
+    };
+    settings::save(&data.path().join(CONFIG_FILE), &shared)
+}
+
+/// Whether the code has another founder than this node's circle, or only one of both is a circle.
+///
+/// Any member knows the secret, and could otherwise lure a friend into a circle of false nodes.
+fn is_other_circle(data: &DataDir, circle: Option<&CircleInvitation>) -> Result<bool, Problem> {
+    let own = data.read_membership()?.map(|membership| membership.read_chain()).transpose()?;
+    Ok(own.as_ref().map(|chain| &chain.founder) != circle.map(|circle| &circle.invite.inviter.founder))
+}
+
+/// All peers that a node knows in a network.
+fn known_peers(remembered: &Remembered, config: &Settings, network: &str) -> BTreeSet<PeerId> {
+    let addresses = remembered.known.get(network).into_iter().flatten().chain(&config.bootstrap);
+    let relays = remembered.relays.get(network).into_iter().flatten();
+    let relays = relays.filter_map(|(_, peer)| peer.parse().ok());
+    addresses.filter_map(|address| bootstrap_peer(address).ok()).chain(relays).collect()
+}
+
+/// Asks for confirmation in a terminal. Without one, the user must pass `option`.
+fn confirm(out: Output, why: &str, option: &str) -> Result<(), Problem> {
+    match ask(out, &format!("{why}.\nJoin?")) {
+        Some(Answered::Yes) => Ok(()),
+        Some(_) => Err(Problem::new(Code::Interrupted, "not joined")),
+        None => Err(Problem::usage(why).hint(format!("if you want that, add {option}"))),
+    }
+}
+
+/// The command that starts this node again. It repeats the options in `over` that say how others reach the node.
+fn write_next_command(data_dirs: &DataDirs, data_dir: &Path, network: &str, over: &Overrides) -> String {
+    let mut command = match data_dirs {
+        DataDirs::Named(_) => format!("neblo up --data-dir {}", quote(data_dir)),
+        DataDirs::Default(dir) if dir == data_dir => "neblo up".into(),
+        DataDirs::Default(_) => format!("neblo up --network {network}"),
+    };
+    for arg in write_reach_args(over) {
+        command.push_str(&format!(" {}", quote(Path::new(&arg))));
+    }
+    command
+}
+
+/// The arguments that start this node in the background. They do not contain the code, which others could see in the list of processes.
+pub(super) fn write_node_args(data_dir: &Path, network: &str, over: &Overrides) -> Vec<OsString> {
+    let mut args: Vec<OsString> = vec!["up".into(), "--data-dir".into(), data_dir.into()];
+    args.extend(["--network".into(), network.into()]);
+    args.extend(write_reach_args(over).into_iter().map(OsString::from));
+    args
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_next_command_reaches_the_node_in_the_same_way() {
+        let dir = Path::new("/a/neblo");
+        let data_dirs = DataDirs::Default(dir.to_owned());
+        let command = |over: &Overrides| write_next_command(&data_dirs, dir, "chess", over);
+        assert_eq!(command(&Overrides::default()), "neblo up");
+        let over = Overrides {
+            listen: vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()],
+            announce: vec!["/ip4/192.0.2.7/tcp/4001".parse().unwrap()],
+            lan: true,
+            ..Overrides::default()
+        };
+        let expected = "neblo up --listen /ip4/127.0.0.1/tcp/0 --lan";
+        assert_eq!(command(&over), expected);
+    }
+}

@@ -1,0 +1,376 @@
+//! The command line.
+
+mod ask;
+mod autostart;
+mod background;
+mod batch;
+mod browse;
+mod connect;
+mod data_dir;
+mod demo;
+mod expose;
+mod get;
+mod input;
+mod invite;
+mod join;
+mod last_start;
+mod list;
+mod manual;
+mod networks;
+mod new;
+mod open;
+mod other_circle;
+mod peers;
+mod publish;
+mod remove;
+mod search;
+mod status;
+mod stop;
+mod transfers;
+mod typed;
+mod unpublish;
+mod up;
+mod verify;
+mod wanted;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::{CommandFactory, Parser, Subcommand};
+use neblo_platform::desktop::USUAL_DATA_FOLDER;
+use tracing_subscriber::filter::{EnvFilter, LevelFilter};
+
+use self::{
+    data_dir::{DataDirs, read_network},
+    other_circle::Stake,
+};
+use crate::{
+    api::Client,
+    config::check_network,
+    names::make_absolute,
+    output::{self, LogWriter, Output},
+    pasted::is_stray,
+    problem::{Code, Problem, quote},
+};
+
+/// Share files and services without anyone learning who asked or who answered
+#[derive(Debug, Parser)]
+#[command(name = "neblo", version, arg_required_else_help = true, max_term_width = 80, after_help = EXAMPLES)]
+struct Cli {
+    #[arg(help = format!("The node's data directory [default: usually {USUAL_DATA_FOLDER}neblo]"))]
+    #[arg(long, global = true, env = "NEBLO_DATA_DIR", value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+
+    /// Name of the network; nodes of different networks never connect
+    #[arg(long, global = true, value_name = "NAME", value_parser = network_name)]
+    network: Option<String>,
+
+    /// Print one JSON object per line to stdout
+    #[arg(long, global = true)]
+    json: bool,
+
+    #[command(subcommand)]
+    command: Command,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  neblo demo                           try NEBLO, in under a minute
+  neblo up                             run a node
+  neblo open                           look around and share in a browser
+  neblo service install                start it with the computer
+  neblo invite                         print a code for a friend
+  neblo join neblo-join:aeah4...       join a friend's network
+  neblo publish holiday.mp4 --tag year=2026
+  neblo browse                         see what your friends share
+  neblo search 'holiday type:mp4'
+  neblo get neblo:5f1c.../neblo/1048576-zs7/holiday.mp4 -o videos/
+  neblo expose 8080                    print a link to your web server
+  neblo connect neblo-connect:aeah... 9090
+
+Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no node running, 4 not found,
+5 no answer in time, 6 wrong content, 7 partly done, 130 interrupted.
+Logs go to stderr. NEBLO_LOG=debug adds details, such as addresses of peers.";
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Demo(demo::Demo),
+    New(new::New),
+    Up(up::Up),
+    Open(open::Open),
+    Stop(stop::Stop),
+    Service(autostart::Service),
+    Join(join::Join),
+    Invite(invite::Invite),
+    Remove(remove::Remove),
+    Publish(publish::Publish),
+    List(list::List),
+    Unpublish(unpublish::Unpublish),
+    Browse(browse::Browse),
+    Search(search::Search),
+    Get(get::Get),
+    Expose(expose::Expose),
+    Connect(connect::Connect),
+    Status(status::Status),
+    Networks(networks::Networks),
+    Peers(peers::Peers),
+    Paths(peers::Paths),
+    Transfers(transfers::Transfers),
+    Verify(verify::Verify),
+    Completions(manual::Completions),
+    Man(manual::Man),
+}
+
+impl Command {
+    /// Whether it runs a node until the user stops it.
+    fn runs_node(&self) -> bool {
+        matches!(self, Self::Up(_) | Self::Join(_))
+    }
+
+    /// Returns the harm if it reaches another circle than its user means.
+    fn find_stake(&self) -> Stake {
+        match self {
+            Self::Publish(_) => Stake::Tells("Share with"),
+            Self::Expose(_) => Stake::Tells("Open the port to"),
+            Self::Invite(_) => Stake::Tells("Invite into"),
+            Self::Remove(_) => Stake::Tells("Go on in"),
+            Self::Browse(_) | Self::Search(_) | Self::List(_) | Self::Unpublish(_) | Self::Transfers(_) => {
+                Stake::Misleads
+            }
+            // Links and codes name their network, and the status does too.
+            _ => Stake::Nothing,
+        }
+    }
+}
+
+/// Trims a pasted network name. A later check reports invalid names with a hint.
+fn network_name(text: &str) -> Result<String, std::convert::Infallible> {
+    Ok(text.trim_matches(is_stray).to_owned())
+}
+
+/// Time after which a command says what it is waiting for.
+const QUIET: Duration = Duration::from_secs(2);
+
+/// Settings shared by all commands.
+#[derive(Debug)]
+struct Env {
+    data_dirs: DataDirs,
+    network: Option<String>,
+    out: Output,
+}
+
+impl Env {
+    /// A client of the node that the user selected.
+    fn client(&self) -> Result<Client, Problem> {
+        self.data_dirs
+            .choose_for_command(self.network.as_deref())
+            .map(|dir| Client::new(dir).with_selection(self.write_selection()))
+    }
+
+    /// Writes the options by which the user selected the node.
+    fn write_selection(&self) -> String {
+        let mut options = String::new();
+        if let DataDirs::Named(dir) = &self.data_dirs {
+            options.push_str(&format!(" --data-dir {}", quote(dir)));
+        }
+        if let Some(network) = &self.network {
+            options.push_str(&format!(" --network {}", quote(Path::new(network))));
+        }
+        options
+    }
+
+    /// Writes the command `neblo ARGS` for a hint, with those options.
+    fn write_command(&self, args: &str) -> String {
+        format!("neblo {args}{}", self.write_selection())
+    }
+
+    /// A client of that node, for sharing something. People in several networks read with whom they share.
+    async fn client_to_share(&self, allow_weak: bool) -> Result<Client, Problem> {
+        let client = self.client()?;
+        self.ask_about_small_circle(&client, allow_weak).await?;
+        if self.data_dirs.list_used().len() > 1 {
+            self.out.say(format_args!("sharing with network {}", read_network(client.data_dir())));
+        }
+        Ok(client)
+    }
+
+    /// Runs `work`. If it takes long, prints `what`.
+    async fn say_if_slow<T>(&self, what: &str, work: impl Future<Output = T>) -> T {
+        tokio::pin!(work);
+        tokio::select! {
+            done = &mut work => return done,
+            () = tokio::time::sleep(QUIET) => self.out.say(what),
+        }
+        work.await
+    }
+
+    /// A client of the node that the user selected, or else of the node on `network`.
+    fn client_for(&self, network: &str) -> Result<Client, Problem> {
+        self.client().or_else(|_| {
+            self.data_dirs
+                .choose_for_command(Some(network))
+                .map(|dir| Client::new(dir).with_selection(self.write_selection()))
+        })
+    }
+}
+
+/// Runs the program.
+pub fn main() -> ExitCode {
+    let args = typed::mark_names(std::env::args_os(), &command());
+    let json = args.iter().any(|arg| arg == "--json");
+    let cli = match Cli::try_parse_from(args) {
+        Ok(cli) => cli,
+        Err(error) => {
+            let problem = match typed::suggest(&error) {
+                Some(problem) => problem,
+                None if error.use_stderr() => error.exit(),
+                // clap reports help and version as errors.
+                None => match output::check_write(error.print(), output::STDOUT) {
+                    Ok(_) => return ExitCode::SUCCESS,
+                    Err(problem) => problem,
+                },
+            };
+            Output::new(json).problem(&problem);
+            return ExitCode::from(problem.code.exit());
+        }
+    };
+    background::leave_terminal();
+    let out = Output::new(cli.json);
+    let out = if cli.command.runs_node() {
+        output::report_panics();
+        out.for_node()
+    } else {
+        out
+    };
+    let code = match run(cli, out).and_then(|()| Ok(out.check()?)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            let problem = error.downcast::<Problem>().unwrap_or_else(|error| Problem::failed(format!("{error:#}")));
+            out.problem(&problem);
+            ExitCode::from(problem.code.exit())
+        }
+    };
+    output::finish();
+    code
+}
+
+fn run(cli: Cli, out: Output) -> anyhow::Result<()> {
+    start_log(out);
+    let data_dirs = DataDirs::new(cli.data_dir)?;
+    let network = cli.network.map(|typed| data_dirs.find_short_name(typed));
+    network.as_deref().map_or(Ok(()), check_network)?;
+    let env = Env { data_dirs, network, out };
+    env.check_other_circles(cli.command.find_stake())?;
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().enable_all().build().context("cannot start the runtime")?;
+    let done = runtime.block_on(async {
+        match cli.command {
+            Command::Demo(command) => command.run(&env).await,
+            // On Ctrl-C, the node leaves the network first.
+            Command::Up(command) => command.run(&env).await,
+            Command::Join(command) => command.run(&env).await,
+            Command::New(command) => interruptible(command.run(&env)).await,
+            Command::Open(command) => interruptible(command.run(&env)).await,
+            Command::Stop(command) => interruptible(command.run(&env)).await,
+            Command::Service(command) => interruptible(command.run(&env)).await,
+            Command::Networks(command) => interruptible(command.run(&env)).await,
+            Command::Invite(command) => interruptible(command.run(&env)).await,
+            Command::Remove(command) => interruptible(command.run(&env)).await,
+            Command::Publish(command) => interruptible(command.run(&env)).await,
+            Command::List(command) => interruptible(command.run(&env)).await,
+            Command::Unpublish(command) => interruptible(command.run(&env)).await,
+            Command::Browse(command) => command.run(&env).await,
+            Command::Search(command) => interruptible(command.run(&env)).await,
+            // On Ctrl-C, it also stops the download in the node.
+            Command::Get(command) => command.run(&env).await,
+            Command::Expose(command) => interruptible(command.run(&env)).await,
+            // Ctrl-C is the usual way to end it.
+            Command::Connect(command) => command.run(&env).await,
+            Command::Status(command) => interruptible(command.run(&env)).await,
+            Command::Peers(command) => interruptible(command.run(&env)).await,
+            Command::Paths(command) => interruptible(command.run(&env)).await,
+            Command::Transfers(command) => interruptible(command.run(&env)).await,
+            Command::Verify(command) => interruptible(command.run(&env)).await,
+            Command::Completions(command) => command.run(&env),
+            Command::Man(command) => command.run(&env),
+        }
+    });
+    // A blocking task may still be reading a file. Do not wait for it.
+    runtime.shutdown_background();
+    Ok(done?)
+}
+
+/// Runs a command until it completes or the user presses Ctrl-C.
+async fn interruptible(command: impl Future<Output = Result<(), Problem>>) -> Result<(), Problem> {
+    tokio::select! {
+        done = command => done,
+        _ = tokio::signal::ctrl_c() => Err(Problem::new(Code::Interrupted, "interrupted")),
+    }
+}
+
+fn start_log(out: Output) {
+    let usual = "neblo=info,error";
+    let wanted = std::env::var("NEBLO_LOG").unwrap_or_else(|_| usual.into());
+    // A level alone applies only to NEBLO. libp2p logs far more, and names peers even at `info`.
+    let filter = match wanted.trim().parse::<LevelFilter>() {
+        Ok(level) => format!("neblo={level},error"),
+        // AutoNAT warns whenever a peer disconnects while it checks reachability.
+        Err(_) => format!("libp2p_autonat=error,{wanted}"),
+    };
+    let filter = EnvFilter::try_new(filter).unwrap_or_else(|error| {
+        out.say(format_args!("warning: cannot use NEBLO_LOG={wanted}: {error}; try NEBLO_LOG=debug"));
+        EnvFilter::new(usual)
+    });
+    tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(|| LogWriter)
+        .with_ansi(output::has_colours())
+        // If the terminal is closed, writing the log fails. So would a message about it.
+        .log_internal_errors(false)
+        .init();
+}
+
+/// Makes `path` absolute, because the node runs in another directory.
+fn absolute(path: &Path) -> Result<String, Problem> {
+    let path = make_absolute(path).map_err(|error| Problem::usage(format!("{}: {error}", path.display())))?;
+    path.into_os_string().into_string().map_err(|path| {
+        Problem::usage(format!("the path {} is not UTF-8", path.display())).hint("rename that file or folder")
+    })
+}
+
+/// The definition of the command line, for manuals and completions.
+pub fn command() -> clap::Command {
+    Cli::command()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_in_hints_select_the_same_node() {
+        let mut env = Env { data_dirs: DataDirs::Named("/my nodes/n4".into()), network: None, out: Output::discard() };
+        assert_eq!(env.write_command("get LINK"), "neblo get LINK --data-dir '/my nodes/n4'");
+        env.data_dirs = DataDirs::Default("/home/me/neblo".into());
+        assert_eq!(env.write_command("stop"), "neblo stop");
+        env.network = Some("chess".into());
+        assert_eq!(env.write_command("stop"), "neblo stop --network chess");
+    }
+
+    #[test]
+    fn the_command_line_is_well_formed() {
+        command().debug_assert();
+    }
+
+    #[test]
+    fn examples_fit_80_columns() {
+        let command = command();
+        for command in command.get_subcommands().chain([&command]) {
+            let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let wide: Vec<_> = text.lines().filter(|line| line.chars().count() > 80).collect();
+            assert!(wide.is_empty(), "{}: {wide:#?}", command.get_name());
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! `neblo new`.
+
+use std::time::Duration;
+
+use clap::Args;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    Env, background,
+    data_dir::{claim, is_running},
+    invite::Invite,
+    join::write_node_args,
+    up::{ReachArgs, save_announced, save_meeting},
+};
+use crate::{
+    api::{Client, CommandStatus},
+    config::{
+        CONFIG_FILE, Overrides, Settings,
+        settings::{self, Shared},
+    },
+    network::{NetworkSecret, check_title, shorten_title},
+    node::{DataDir, membership::Membership},
+    problem::Problem,
+};
+
+/// Time for the router to answer before the command prints a code. Most do so at once, or never. UPnP follows 3.5 s of silence.
+const ROUTER_WITHIN: Duration = Duration::from_secs(4);
+/// The same for a public relay. The node must first find one in the DHT.
+const RELAY_WITHIN: Duration = Duration::from_secs(30);
+
+/// Found a network for your friends, run its first node, and print an invitation
+///
+/// The node runs in the background until `neblo stop`. Only people with an invitation can find the network and join it.
+/// Members can see who invited whom.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  neblo new our-photos
+  neblo new Familie Müller
+  neblo new our-photos --meet-through-ipfs     if nobody can open a port
+  neblo new our-photos --listen /ip4/0.0.0.0/tcp/4001")]
+pub(super) struct New {
+    /// Name of the network, as your friends will see it
+    #[arg(required = true)]
+    name: Vec<String>,
+    #[command(flatten)]
+    reach: ReachArgs,
+}
+
+impl New {
+    pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
+        let title = self.name.join(" ").trim().to_owned();
+        check_title(&title)?;
+        let name = &shorten_title(&title);
+        let data_dir = env.data_dirs.choose_for_node(Some(name))?;
+        if is_running(&data_dir) || was_used(&data_dir, name)? {
+            return Err(Problem::usage(format!("you are already in a network named {name}"))
+                .hint(format!("choose another name, or start your node there: neblo up --network {name}")));
+        }
+        let before = Settings::load(&data_dir, Overrides::default())?;
+        claim(&data_dir, name)?;
+        let shared = Shared {
+            network: name.clone(),
+            secret: Some(NetworkSecret::draw()),
+            join_cost: before.join_cost,
+            subgroup_size: u8::try_from(before.subgroup_size).unwrap_or(u8::MAX),
+            policy: before.paths.policy,
+            bootstrap: Vec::new(),
+        };
+        found(&data_dir, title)?;
+        settings::save(&data_dir.join(CONFIG_FILE), &shared)?;
+        save_announced(&data_dir, self.reach.announced())?;
+        if self.reach.meet_through_ipfs {
+            save_meeting(env, &data_dir)?;
+        }
+        let over = self.reach.overrides();
+        background::start(env, &data_dir, write_node_args(&data_dir, name, &over)).await?;
+        env.say_if_slow("looking for an address that friends can reach", wait_for_address(&Client::new(&data_dir)))
+            .await?;
+        let there = Env { data_dirs: env.data_dirs.clone(), network: Some(name.clone()), out: env.out };
+        Invite::default().run(&there).await
+    }
+}
+
+/// Waits a little while the node may get an address that works from elsewhere.
+async fn wait_for_address(client: &Client) -> Result<(), Problem> {
+    let begun = Instant::now();
+    loop {
+        let status: CommandStatus = client.get("/v1/status").await?;
+        let within = if status.ipfs.is_some() { RELAY_WITHIN } else { ROUTER_WITHIN };
+        if !status.is_pending || begun.elapsed() > within {
+            return Ok(());
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
+fn found(data_dir: &std::path::Path, title: String) -> Result<(), Problem> {
+    let data = DataDir::open(data_dir)?;
+    data.save_membership(Some(&Membership::found(&data.identity()?, title)))
+}
+
+/// Whether a node has run in this directory and network.
+fn was_used(data_dir: &std::path::Path, name: &str) -> Result<bool, Problem> {
+    if !data_dir.join(crate::node::IDENTITY_FILE).exists() {
+        return Ok(false);
+    }
+    let config = Settings::load(data_dir, Overrides::default())?;
+    let remembered = DataDir::open(data_dir)?.remembered();
+    Ok(config.secret.is_some() || config.network == name || remembered.known.contains_key(name))
+}

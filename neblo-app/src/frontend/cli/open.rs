@@ -1,0 +1,124 @@
+//! `neblo open`.
+
+mod welcome;
+
+use std::ffi::OsString;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use neblo_page::Page;
+use neblo_platform::desktop::find_home;
+
+use self::welcome::Welcome;
+use super::data_dir::{is_running, read_network};
+use super::{Env, background};
+use crate::{
+    api::{Client, PageAddress, PageRequest},
+    frontend::desktop,
+    node::IDENTITY_FILE,
+    output::Output,
+    problem::{Code, Problem},
+};
+
+/// The file that leads a browser to the page.
+const ENTRANCE_FILE: &str = ".open-neblo.html";
+
+/// Open the page of your node in a browser
+///
+/// There you look at what friends share, download it, share files and invite people. If your node is off, this starts it
+/// in the background. If you have none yet, the page asks for an invitation. Only this computer reaches the page, and each address lets one browser in.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  neblo open
+  neblo open --print                    for a browser of your choice
+
+For a node on a server, run `neblo open --print --port 8040` there, and this on
+your own computer:
+  ssh -L 8040:127.0.0.1:8040 SERVER")]
+pub(super) struct Open {
+    /// Print the address, and start no browser
+    #[arg(long)]
+    print: bool,
+    /// Port for the page [default: a free one]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..))]
+    port: Option<u16>,
+}
+
+impl Open {
+    pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
+        let client = match env.client() {
+            Ok(client) if is_running(client.data_dir()) => client,
+            Err(problem) if problem.code != Code::NotRunning => return Err(problem),
+            _ if env.data_dirs.list_used().is_empty() => return self.welcome(env).await,
+            _ => start_node(env).await?,
+        };
+        let page = client.post("/v1/page", &PageRequest { port: self.port }).await?;
+        self.show(env, client.data_dir(), &page)
+    }
+
+    async fn welcome(&self, env: &Env) -> Result<(), Problem> {
+        if self.print || env.out.json() {
+            return Err(explain_no_network());
+        }
+        let welcome = Welcome::new(&env.data_dirs);
+        let page = Page::new(welcome.build_router());
+        let failed = |error| Problem::failed(format!("cannot open the page: {error}"));
+        let (address, folder) = (page.open(self.port).await.map_err(failed)?, tempfile::tempdir().map_err(failed)?);
+        self.show(env, folder.path(), &PageAddress { address })?;
+        env.out.say("you are in no network yet; join or start one on the page");
+        welcome.wait_for_node().await
+    }
+
+    /// Leads a browser to the page, through a file in `folder`.
+    fn show(&self, env: &Env, folder: &Path, page: &PageAddress) -> Result<(), Problem> {
+        if self.print || env.out.json() {
+            env.out.data(page, |page| page.address.clone());
+            return Ok(());
+        }
+        let shown = desktop::show(&write_entrance(folder, &page.address)?);
+        // Without a terminal, the desktop writes messages to its log.
+        if !env.out.interactive() {
+            return shown
+                .map_err(|problem| problem.hint(format!("print the address: {}", env.write_command("open --print"))));
+        }
+        let lead = if shown.is_ok() { "if no page opens, use this address" } else { "open this address in a browser" };
+        env.out.say(format_args!("{lead}: {}", page.address));
+        Ok(())
+    }
+}
+
+fn explain_no_network() -> Problem {
+    Problem::new(Code::NotRunning, "you have not joined this network yet")
+        .hint("join your friends with `neblo join CODE --background`, or start a network with `neblo new NAME`")
+}
+
+async fn start_node(env: &Env) -> Result<Client, Problem> {
+    let data_dir = &env.data_dirs.choose_for_node(env.network.as_deref())?;
+    if !data_dir.join(IDENTITY_FILE).exists() {
+        return Err(explain_no_network());
+    }
+    let args = ["up", "--background", "--network", &read_network(data_dir), "--data-dir"].map(OsString::from);
+    // The only output of this command is the address.
+    let quiet = Env { data_dirs: env.data_dirs.clone(), network: None, out: Output::discard() };
+    background::start(&quiet, data_dir, args.into_iter().chain([data_dir.into()])).await?;
+    env.out.say(format_args!("your node runs in the background now; `{}` ends it", env.write_command("stop")));
+    Ok(Client::new(data_dir))
+}
+
+/// Writes a file that leads to `address`, for its owner alone. Other users could read the address in a browser's command line.
+fn write_entrance(folder: &Path, address: &str) -> Result<PathBuf, Problem> {
+    // A browser from a snap package reads neither the data directory nor `/tmp`.
+    let has_snaps = find_home().is_some_and(|home| home.join("snap").is_dir());
+    let folder = if has_snaps { desktop::find_download_folder()? } else { folder.to_owned() };
+    desktop::create_folder(&folder)?;
+    let path = folder.join(ENTRANCE_FILE);
+    let write = || {
+        let mut file = tempfile::NamedTempFile::new_in(&folder)?;
+        write!(file, r#"<!doctype html><title>NEBLO</title><meta http-equiv="refresh" content="0; url={address}">"#)?;
+        file.persist(&path).map_err(|failed| failed.error)
+    };
+    write().map_err(|error| Problem::failed(format!("cannot write {}: {error}", path.display())))?;
+    Ok(path)
+}

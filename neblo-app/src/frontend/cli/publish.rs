@@ -1,0 +1,377 @@
+//! `neblo publish`.
+
+mod traces;
+mod versions;
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use neblo_platform::paths::{is_pipe, is_process_path};
+use tokio::io::AsyncRead;
+
+use self::traces::ask_about_traces;
+use super::{
+    Env, absolute,
+    batch::Batch,
+    input::{explain_unreadable, extract_path},
+};
+use crate::{
+    api::{
+        Client, ExtendedPublishRequest, FileId, Lines, ListedPublication, Publication, PublicationState, PublishEvent,
+        PublishOptions, PublishRequest, cut_off,
+    },
+    codes::link::to_short,
+    frontend::progress_bar::create_bar,
+    metadata::{check_tag, unlisted::UNLISTED_TAG},
+    problem::{Code, Problem},
+};
+
+/// Publish files and folders, and print their links
+///
+/// The command returns once others can find them. Leave the files where they are: the node makes no copy, except of
+/// standard input. If a file changes or disappears, the node stops offering it. With --follow, it shares the new version.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  neblo publish holiday.mp4
+  neblo publish holiday.mp4 --name 'Holiday 2026.mp4' --tag year=2026
+  neblo publish photos/ notes.txt --json
+  neblo publish photos/ --follow       share new photos and changes too
+  neblo publish photos/ --clean        without places and names of authors
+  neblo publish letter.pdf --unlisted  only for those who get the link
+  neblo publish --changed              share everything as it is now
+  tar c notes | neblo publish - --name notes.tar
+
+The node leaves out keys, passwords, and folders where programs keep them. To
+publish them too, add --secrets. To publish hidden files in folders, add
+--hidden.
+
+It warns of places and names in photos, films and documents. With --follow,
+later files stay out if they tell a sort of thing that it has not warned of.
+
+--unlisted, --clean and --no-dates hold for each later version of a path, until
+you add --listed, --no-clean or --dates, or unpublish it.")]
+pub(super) struct Publish {
+    /// Files and folders, or - for standard input
+    #[arg(required_unless_present = "changed", value_name = "PATH")]
+    paths: Vec<PathBuf>,
+    /// Name to publish under (only with one path)
+    #[arg(long, value_name = "S")]
+    name: Option<String>,
+    /// Tag that others can search for
+    #[arg(long = "tag", value_name = "K=V", value_parser = parse_tag)]
+    tags: Vec<(String, String)>,
+    /// Share each new version too, within minutes, and print one link that always leads to the latest
+    #[arg(long)]
+    follow: bool,
+    /// Let only those find it who have the link; neither searches nor other computers see its name
+    #[arg(long, conflicts_with_all = ["follow", "tags"])]
+    unlisted: bool,
+    /// List it again, after --unlisted
+    #[arg(long, conflicts_with = "unlisted")]
+    listed: bool,
+    /// Share the new versions of everything that you share and that has changed
+    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "dates", "moved"])]
+    changed: bool,
+    /// Publish a copy without places, names, devices and dates of making; what cannot be cleaned is left out
+    #[arg(long)]
+    clean: bool,
+    /// Publish your own files again, after --clean
+    #[arg(long, conflicts_with = "clean")]
+    no_clean: bool,
+    /// Do not tell on which days the files were last changed; dates inside a file stay
+    #[arg(long)]
+    no_dates: bool,
+    /// Tell these days again, after --no-dates or --clean
+    #[arg(long, conflicts_with_all = ["no_dates", "clean"])]
+    dates: bool,
+    /// Accept that the files are on another drive than last time
+    #[arg(long)]
+    moved: bool,
+    /// Publish hidden files in folders too
+    #[arg(long)]
+    hidden: bool,
+    /// Publish keys and passwords too
+    #[arg(long)]
+    secrets: bool,
+    /// Continue even if the subgroup has fewer than 4 members, which hides little
+    #[arg(long)]
+    allow_weak: bool,
+}
+
+fn parse_tag(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or_else(|| "a tag looks like year=2026".to_string())?;
+    check_tag(key, value).map_err(|error| error.to_string())?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
+/// The data of a publication.
+enum Source {
+    /// The node reads this file or folder itself.
+    InPlace(String, FileId),
+    /// The command sends the data to the node.
+    Stream(Box<dyn AsyncRead + Send + Unpin>),
+}
+
+impl Publish {
+    pub(super) async fn run(mut self, env: &Env) -> Result<(), Problem> {
+        self.paths = self.paths.into_iter().map(extract_path).collect();
+        if self.name.is_some() && self.paths.len() > 1 {
+            return Err(Problem::usage("--name works with one path only").hint("publish them one by one"));
+        }
+        // Check all paths first, so that nothing is published if one has a typo. Let broken symbolic links pass,
+        // because `neblo publish *` includes them.
+        for path in self.paths.iter().filter(|path| !is_stdin(path)) {
+            std::fs::symlink_metadata(path).map_err(|error| explain_unreadable(path, &error))?;
+        }
+        let client = env.client_to_share(self.allow_weak).await?;
+        if self.unlisted {
+            check_unlisted(&client).await?;
+            self.tags.push((UNLISTED_TAG.0.to_owned(), UNLISTED_TAG.1.to_owned()));
+        }
+        let mut warned = BTreeSet::new();
+        if self.changed {
+            return self.publish_changed(env, &client, &mut warned).await;
+        }
+        let mut batch = Batch::new(env.out, self.paths.len());
+        for path in &self.paths {
+            let published = self.publish(env, &client, path, &mut warned).await;
+            batch.record(path.display(), published)?;
+        }
+        batch.finish("published", "see the messages above, then publish the others")
+    }
+
+    /// Publishes all that has changed, as it is now.
+    async fn publish_changed(&self, env: &Env, client: &Client, warned: &mut BTreeSet<String>) -> Result<(), Problem> {
+        // The node looks into folders only every few minutes. An older one refuses this route.
+        let checking = client.post::<()>("/v1/publications/check", &());
+        let _is_older = env.say_if_slow("looking for changes", checking).await;
+        let mut changed: Vec<ListedPublication> = client.get("/v1/publications").await?;
+        changed.retain(has_changed);
+        if changed.is_empty() {
+            env.out.say("nothing that you share has changed");
+        }
+        let mut batch = Batch::new(env.out, changed.len());
+        for listed in &changed {
+            let options = PublishOptions {
+                path: listed.source_path().to_owned(),
+                name: Some(listed.publication.name.clone()),
+                allow_weak: self.allow_weak,
+                again: true,
+                ..PublishOptions::default()
+            };
+            let published = async {
+                let events = start(env, client, options, warned).await?;
+                show(env, events, warned).await.map(|it| print(env, &it))
+            };
+            batch.record(listed.source_path(), published.await)?;
+        }
+        batch.finish("published", "see the messages above")
+    }
+
+    async fn publish(
+        &self,
+        env: &Env,
+        client: &Client,
+        path: &Path,
+        warned: &mut BTreeSet<String>,
+    ) -> Result<(), Problem> {
+        let Self { follow, hidden, secrets, allow_weak, clean, no_clean, no_dates, dates, listed, moved, .. } = *self;
+        let (name, tags) = (self.name.clone(), self.tags.clone());
+        let events = match open(path).await? {
+            Source::InPlace(path, file) => {
+                let options = PublishOptions {
+                    path,
+                    name,
+                    tags,
+                    allow_weak,
+                    hidden,
+                    secrets,
+                    file: Some(file),
+                    follow,
+                    clean,
+                    no_clean,
+                    no_dates,
+                    dates,
+                    listed,
+                    moved,
+                    ..PublishOptions::default()
+                };
+                start(env, client, options, warned).await?
+            }
+            Source::Stream(_) if self.clean => {
+                return Err(
+                    Problem::usage(format!("{} cannot be cleaned", path.display())).hint("name a file or folder")
+                );
+            }
+            Source::Stream(_) if self.follow => {
+                return Err(Problem::usage(format!("{} cannot change later", path.display()))
+                    .hint("leave out --follow, or name a file or folder"));
+            }
+            Source::Stream(input) => {
+                let own_name = path.file_name().filter(|_| !is_stdin(path) && !is_process_path(path));
+                let name = name.or(own_name.map(|name| name.to_string_lossy().into_owned()));
+                let request = PublishRequest { path: String::new(), name, tags, allow_weak };
+                client.publish_bytes(&ExtendedPublishRequest { request, hidden, secrets, file: None }, input).await?
+            }
+        };
+        let publication = show(env, events, warned).await?;
+        let listed: Vec<ListedPublication> =
+            if self.follow { client.get("/v1/publications").await? } else { Vec::new() };
+        match listed.into_iter().find(|it| it.publication.link == publication.link) {
+            Some(listed) => env.out.data(&ListedPublication { publication, ..listed }, ListedPublication::write_link),
+            None => print(env, &publication),
+        }
+        Ok(())
+    }
+}
+
+/// Asks about traces, and lets the node publish a file or folder.
+async fn start(
+    env: &Env,
+    client: &Client,
+    mut options: PublishOptions,
+    warned: &mut BTreeSet<String>,
+) -> Result<Lines<PublishEvent>, Problem> {
+    options.clean = options.clean || ask_about_traces(env, client, &options, warned).await?;
+    let route = if options.clean || options.no_dates { "/v1/publish/discreetly" } else { "/v1/publish" };
+    client.lines(route, &options).await
+}
+
+/// Refuses an unlisted publication that the node would list, or that friends would ask leaders for.
+async fn check_unlisted(client: &Client) -> Result<(), Problem> {
+    match client.get("/v1/catalogue/whole").await {
+        Ok(true) => Ok(()),
+        Ok(false) => {
+            Err(Problem::failed("cannot publish it unlisted: in this network, computers must ask others for a link")
+                .hint("some run an older version of NEBLO, or too much is shared; ask your friends to update"))
+        }
+        Err(problem) if problem.code == Code::NotFound => {
+            Err(Problem::failed("the running node is too old for --unlisted")
+                .hint("restart it: neblo stop, then neblo up"))
+        }
+        Err(problem) => Err(problem),
+    }
+}
+
+fn print(env: &Env, publication: &Publication) {
+    env.out.data(publication, |publication| to_short(&publication.link));
+}
+
+/// Whether a source has changed, but can be published as it is now.
+pub(super) fn has_changed(ListedPublication { publication, drive_silent, .. }: &ListedPublication) -> bool {
+    match publication.state {
+        PublicationState::Changed => true,
+        // Some files of this folder have changed.
+        PublicationState::Offered => publication.reason.is_some() && !drive_silent,
+        PublicationState::Announcing | PublicationState::Missing => false,
+    }
+}
+
+fn is_stdin(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+/// Opens the exact file that the user sees at `path`.
+async fn open(path: &Path) -> Result<Source, Problem> {
+    if is_stdin(path) {
+        if std::io::stdin().is_terminal() {
+            return Err(Problem::usage("nothing is piped to standard input")
+                .hint("pipe data into the command: tar c notes | neblo publish - --name notes.tar"));
+        }
+        return Ok(Source::Stream(Box::new(tokio::io::stdin())));
+    }
+    let found = tokio::fs::metadata(path).await.map_err(|error| explain_unreadable(path, &error))?;
+    if is_pipe(&found) {
+        let input = tokio::fs::File::open(path).await.map_err(|error| explain_unreadable(path, &error))?;
+        return Ok(Source::Stream(Box::new(input)));
+    }
+    let id = FileId::of(path).map_err(|error| explain_unreadable(path, &error))?;
+    if found.is_dir() && !is_process_path(path) {
+        return Ok(Source::InPlace(absolute(path)?, id));
+    }
+    if !found.is_file() {
+        return Err(Problem::usage(format!("{} is neither a file nor a folder", path.display()))
+            .hint("only files, folders and pipes can be published"));
+    }
+    // A file that the user cannot read fails here, not in the node.
+    let file = File::open(path).map_err(|error| explain_unreadable(path, &error))?;
+    if !is_process_path(path) {
+        return Ok(Source::InPlace(absolute(path)?, id));
+    }
+    let real = path.canonicalize().ok().filter(|real| FileId::of(real).is_ok_and(|it| it == id));
+    Ok(match real {
+        Some(real) if !is_process_path(&real) => Source::InPlace(absolute(&real)?, id),
+        _ => Source::Stream(Box::new(tokio::fs::File::from_std(file))),
+    })
+}
+
+/// Shows the progress. Each warning appears once, even if it concerns several paths.
+async fn show(
+    env: &Env,
+    mut events: Lines<PublishEvent>,
+    warned: &mut BTreeSet<String>,
+) -> Result<Publication, Problem> {
+    let bar = create_bar(env.out, "reading");
+    let shown = loop {
+        match events.next().await {
+            Ok(Some(PublishEvent::Hashing { done, total })) => {
+                bar.set_length(total);
+                bar.set_position(done);
+            }
+            Ok(Some(PublishEvent::Announcing)) => {
+                bar.set_message("announcing");
+                bar.enable_steady_tick(Duration::from_millis(100));
+            }
+            Ok(Some(PublishEvent::Warning { message })) => {
+                if !warned.contains(&message) {
+                    bar.suspend(|| env.out.say(format_args!("warning: {message}")));
+                    warned.insert(message);
+                }
+            }
+            Ok(Some(PublishEvent::Published(publication))) => break Ok(publication),
+            Ok(Some(PublishEvent::Error(problem))) | Err(problem) => break Err(problem),
+            Ok(None) => break Err(cut_off()),
+        }
+    };
+    bar.finish_and_clear();
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write;
+    use std::os::fd::AsRawFd;
+
+    #[tokio::test]
+    async fn a_file_of_this_process_alone_is_handed_over_or_named_by_its_own_path() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.txt");
+        std::fs::write(&path, "a").unwrap();
+        let opened = File::open(&path).unwrap();
+        let own = PathBuf::from(format!("/dev/fd/{}", opened.as_raw_fd()));
+        let real = path.canonicalize().unwrap().display().to_string();
+        assert!(matches!(open(&own).await.unwrap(), Source::InPlace(at, _) if at == real));
+        std::fs::remove_file(&path).unwrap();
+        assert!(matches!(open(&own).await.unwrap(), Source::Stream(_)));
+        let (reader, mut writer) = std::io::pipe().unwrap();
+        writer.write_all(b"x").unwrap();
+        let own = PathBuf::from(format!("/dev/fd/{}", reader.as_raw_fd()));
+        assert!(matches!(open(&own).await.unwrap(), Source::Stream(_)));
+        assert!(open(Path::new("/dev/zero")).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn the_node_reads_files_in_shared_memory_itself() {
+        let Ok(dir) = tempfile::tempdir_in("/dev/shm") else { return };
+        std::fs::write(dir.path().join("a.txt"), "a").unwrap();
+        for path in [dir.path().to_owned(), dir.path().join("a.txt")] {
+            assert!(matches!(open(&path).await.unwrap(), Source::InPlace(..)), "{}", path.display());
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Puts next steps into the words of the library.
+
+use crate::problem::{NextStep, NodeProblem, Problem};
+
+/// Words a problem for a program. Steps that [`Files`](super::Files) has no call for are left out.
+pub(super) fn word(problem: NodeProblem) -> Problem {
+    problem.word(|step| {
+        Some(match step {
+            NextStep::Advice { text } => text.clone(),
+            NextStep::WaitUntilReady | NextStep::CheckConnection => {
+                "try again, or wait longer with `Options::with_deadline`".into()
+            }
+            NextStep::Invite => "start another node with a code from `Files::invite`".into(),
+            NextStep::AllowWeak => "start more nodes, or accept fewer with `Options::with_weak_anonymity`".into(),
+            NextStep::AskForReachableCode | NextStep::AskForMatchingCode | NextStep::AskWhetherRunning { .. } => {
+                "check the peer's address, and that it runs on the same network".into()
+            }
+            NextStep::UseNetwork { network } => format!("start a node in the network {network}"),
+            NextStep::CopyWholeLink => "pass the whole link, as `Files::publish` or `Files::search` returned it".into(),
+            NextStep::GetNewVersion { link } => format!("call `Files::get` with {link}"),
+            NextStep::ChooseName | NextStep::ChooseNameOrOverwrite | NextStep::ChooseFolder => {
+                "pass another path to `Files::get`".into()
+            }
+            NextStep::ChooseWritableFolder => "pass another path to `Files::get`, or allow writing".into(),
+            NextStep::Retry { .. } | NextStep::RetryOrCancel { .. } => "the same call fetches the rest".into(),
+            NextStep::ConnectDrive { .. } => "connect the drive; the same call then fetches the rest".into(),
+            NextStep::UseNewPath { .. } => "call `Files::get` with the folder's new path".into(),
+            NextStep::CancelFirst { id } => format!("wait for it, or call `Service::cancel_transfer({id})`"),
+            NextStep::FreeDiskLimit => "wait for other downloads, or raise limits.disk in neblo.toml".into(),
+            NextStep::PublishCopy { first, .. } => return first.clone(),
+            _ => return None,
+        })
+    })
+}

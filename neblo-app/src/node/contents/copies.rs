@@ -1,0 +1,222 @@
+//! Copies of data published from standard input or from the page, and cleaned copies. There is no file to read it from later.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime};
+
+use futures::{Stream, StreamExt};
+use neblo_platform::{disks::has_windows_names, paths::allow_long};
+use parking_lot::Mutex;
+
+use crate::{
+    content::{sync, write_sparse},
+    names::windows::{adapt_name, is_storable},
+    node::run_blocking,
+    problem::{Code, NodeProblem},
+};
+
+/// Most drafts. The node refuses more. People who share more files put them into a folder.
+const MAX_DRAFTS: usize = 1000;
+/// After this time, nobody looks at a draft any more. A page that was closed in order has discarded its own.
+const DRAFT_LIFETIME: Duration = Duration::from_secs(86_400);
+
+/// The folder of copies in the data directory.
+#[derive(Debug)]
+pub(in crate::node) struct Copies {
+    dir: PathBuf,
+    has_windows_names: bool,
+    /// Copies that are not published yet, with the times when they began. Each lies in a folder of its own.
+    drafts: Mutex<BTreeMap<u32, (PathBuf, Instant)>>,
+}
+
+impl Copies {
+    pub(in crate::node) fn open(data_dir: &Path) -> Result<Self, NodeProblem> {
+        let dir = data_dir.join("copies");
+        fs::create_dir_all(&dir).map_err(|error| failed(&dir, &error))?;
+        Ok(Self { has_windows_names: has_windows_names(&dir), dir, drafts: Mutex::default() })
+    }
+
+    /// Whether `path` is a copy, not a file of the user.
+    pub(in crate::node) fn contains(&self, path: &Path) -> bool {
+        path.starts_with(&self.dir)
+    }
+
+    /// Whether a copy can have this name.
+    pub(in crate::node) fn can_store(&self, name: &str) -> bool {
+        !self.has_windows_names || is_storable(name)
+    }
+
+    /// Chooses the path for a new copy, in a folder of its own.
+    pub(in crate::node) fn choose_path(&self, name: &str) -> PathBuf {
+        let name = if self.can_store(name) { name.into() } else { adapt_name(name) };
+        self.dir.join(hex::encode(rand::random::<[u8; 8]>())).join(&*name)
+    }
+
+    pub(in crate::node) fn begin_draft(&self, name: &str) -> Result<u32, NodeProblem> {
+        let mut drafts = self.drafts.lock();
+        if drafts.len() >= MAX_DRAFTS {
+            return Err(NodeProblem::usage(format!("{MAX_DRAFTS} files wait already"))
+                .advise("share a folder with all of them"));
+        }
+        let number = rand::random();
+        drafts.insert(number, (self.choose_path(name), Instant::now()));
+        Ok(number)
+    }
+
+    /// The path of a draft's file or folder.
+    pub(in crate::node) fn find_draft(&self, number: u32) -> Result<PathBuf, NodeProblem> {
+        let found = self.drafts.lock().get(&number).map(|(path, _)| path.clone());
+        found
+            .ok_or_else(|| NodeProblem::new(Code::NotFound, "the node no longer has this copy").advise("drop it again"))
+    }
+
+    pub(in crate::node) fn end_draft(&self, number: u32) {
+        self.drafts.lock().remove(&number);
+    }
+
+    /// Returns whether there were any.
+    pub(in crate::node) fn end_old_drafts(&self) -> bool {
+        let mut drafts = self.drafts.lock();
+        let before = drafts.len();
+        drafts.retain(|_, (_, began)| began.elapsed() < DRAFT_LIFETIME);
+        drafts.len() < before
+    }
+
+    /// Saves `bytes` in a new file that only the user can read.
+    pub(in crate::node) async fn save<B, E>(
+        &self,
+        bytes: impl Stream<Item = Result<B, E>> + Unpin,
+    ) -> Result<PathBuf, NodeProblem>
+    where
+        B: AsRef<[u8]> + Send + 'static,
+        E: std::fmt::Display,
+    {
+        let file = self.write(self.dir.clone(), bytes).await?;
+        Ok(file.keep().map_err(|error| failed(&self.dir, &error.error))?.1)
+    }
+
+    /// Like `save`, for a file of a draft.
+    pub(in crate::node) async fn save_as<B, E>(
+        &self,
+        path: PathBuf,
+        modified: Option<SystemTime>,
+        bytes: impl Stream<Item = Result<B, E>> + Unpin,
+    ) -> Result<(), NodeProblem>
+    where
+        B: AsRef<[u8]> + Send + 'static,
+        E: std::fmt::Display,
+    {
+        let path = allow_long(&path).map_err(|error| failed(&path, &error))?;
+        let file = self.write(path.parent().unwrap_or(&self.dir).to_owned(), bytes).await?;
+        run_blocking(move || {
+            let dated = modified.map_or(Ok(()), |modified| file.as_file().set_modified(modified));
+            let kept = dated.and_then(|()| Ok(file.persist(&path)?));
+            kept.map(drop).map_err(|error| failed(&path, &error))
+        })
+        .await
+    }
+
+    async fn write<B, E>(
+        &self,
+        dir: PathBuf,
+        mut bytes: impl Stream<Item = Result<B, E>> + Unpin,
+    ) -> Result<tempfile::NamedTempFile, NodeProblem>
+    where
+        B: AsRef<[u8]> + Send + 'static,
+        E: std::fmt::Display,
+    {
+        let created = run_blocking(move || {
+            // The user may have deleted the folder of copies.
+            let _exists = fs::create_dir_all(&dir);
+            tempfile::NamedTempFile::new_in(&dir).map_err(|error| failed(&dir, &error))
+        });
+        let (mut file, mut at) = (created.await?, 0u64);
+        while let Some(part) = bytes.next().await {
+            let part = part.map_err(|error| NodeProblem::failed(format!("the input ended early: {error}")))?;
+            let dir = self.dir.clone();
+            let (start, part_len) = (at, part.as_ref().len() as u64);
+            file = run_blocking(move || match write_sparse(file.as_file(), start, part.as_ref()) {
+                Ok(()) => Ok(file),
+                Err(error) => Err(failed(&dir, &error)),
+            })
+            .await?;
+            at = at.saturating_add(part_len);
+        }
+        let dir = self.dir.clone();
+        run_blocking(move || {
+            sync(file.as_file()).map_err(|error| failed(&dir, &error))?;
+            Ok(file)
+        })
+        .await
+    }
+
+    /// Deletes all copies except drafts and those that `keep` accepts.
+    pub(in crate::node) fn retain(&self, keep: impl Fn(&Path) -> bool) -> io::Result<()> {
+        let entries = match fs::read_dir(&self.dir) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            entries => entries?,
+        };
+        for entry in entries {
+            let path = entry?.path();
+            if keep(&path) || self.drafts.lock().values().any(|(draft, _)| draft.starts_with(&path)) {
+                continue;
+            }
+            if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) }?;
+        }
+        Ok(())
+    }
+}
+
+fn failed(path: &Path, error: &io::Error) -> NodeProblem {
+    let problem = NodeProblem::failed(format!("cannot keep a copy in {}: {error}", path.display()));
+    match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => problem.advise("free some space and try again"),
+        _ => problem.advise("check that the data directory is yours and writable"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    #[tokio::test]
+    async fn a_copy_is_private_and_goes_when_nothing_needs_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let copies = Copies::open(dir.path()).unwrap();
+        let parts = futures::stream::iter(["some ", "notes"].map(Ok::<_, std::io::Error>));
+        let path = copies.save(parts).await.unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"some notes");
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o077, 0);
+        copies.retain(|kept| kept == path).unwrap();
+        assert!(path.exists());
+        copies.retain(|_| false).unwrap();
+        assert!(!path.exists());
+        fs::remove_dir(dir.path().join("copies")).unwrap();
+        copies.retain(|_| false).unwrap();
+        copies.save(futures::stream::iter([Ok::<_, std::io::Error>("more")])).await.unwrap();
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn the_copy_of_a_disk_image_has_holes() {
+        use std::os::unix::fs::MetadataExt;
+        let dir = tempfile::tempdir().unwrap();
+        let copies = Copies::open(dir.path()).unwrap();
+        let parts = [vec![7; 1000], vec![0; 1 << 20], vec![7; 1000], vec![0; 1 << 20]];
+        let path = copies.save(futures::stream::iter(parts.clone().map(Ok::<_, std::io::Error>))).await.unwrap();
+        assert!(fs::read(&path).unwrap() == parts.concat());
+        assert!(fs::metadata(&path).unwrap().blocks() < 100);
+    }
+
+    #[tokio::test]
+    async fn an_interrupted_input_leaves_no_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let copies = Copies::open(dir.path()).unwrap();
+        let parts = futures::stream::iter([Ok("half"), Err(std::io::Error::other("gone"))]);
+        assert!(copies.save(parts).await.unwrap_err().message.contains("gone"));
+        assert_eq!(fs::read_dir(dir.path().join("copies")).unwrap().count(), 0);
+    }
+}

@@ -1,0 +1,160 @@
+//! Keeps the catalogue ready for searches, and saves a large one over a restart.
+
+use std::io::Write;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use neblo_behaviour::swarm::{Catalogue, CatalogueEvent, CatalogueState};
+use parking_lot::RwLock;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use super::Context;
+use crate::{index::Listing, node::run_blocking, problem::NodeProblem, tasks};
+
+/// Name of the saved catalogue in the data directory.
+const FILE: &str = "catalogue";
+/// A smaller catalogue loads within a moment, so it stays off the disk.
+const WORTH_SAVING: usize = 64 * 1024;
+/// A changed catalogue is saved after this time, and when the node stops.
+const SAVE_AFTER: Duration = Duration::from_secs(900);
+/// Changes that are applied together. A search waits for them.
+const AT_ONCE: usize = 1_024;
+/// A search waits until the catalogue has not changed for this long, but not longer than [`CALM_WITHIN`]. A busy leader sends three
+/// changes a second, and the last one may have the file that somebody has just published.
+const CALM_AFTER: Duration = Duration::from_millis(400);
+const CALM_WITHIN: Duration = Duration::from_millis(1_200);
+
+/// How far the listing is.
+#[derive(Clone, Copy, Debug, Default)]
+struct Progress {
+    state: CatalogueState,
+    changed_at: Option<Instant>,
+}
+
+/// The catalogue in the form in which users search it.
+#[derive(Debug, Default)]
+pub(in crate::node) struct HomeCatalogue {
+    listing: Arc<RwLock<Listing>>,
+    progress: watch::Sender<Progress>,
+}
+
+impl HomeCatalogue {
+    pub(in crate::node) fn state(&self) -> CatalogueState {
+        self.progress.borrow().state
+    }
+
+    /// Reads the listing on a thread that may block.
+    pub(in crate::node) async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Listing) -> T + Send + 'static,
+    ) -> Result<T, NodeProblem> {
+        let listing = self.listing.clone();
+        run_blocking(move || Ok(read(&listing.read()))).await
+    }
+
+    /// Waits until the catalogue has loaded, but not beyond `deadline`.
+    pub(in crate::node) async fn wait_until_loaded(&self, deadline: Instant) -> CatalogueState {
+        let mut progress = self.progress.subscribe();
+        let _late = timeout_at(deadline, progress.wait_for(|it| it.state != CatalogueState::Loading)).await.is_err();
+        self.state()
+    }
+
+    /// Waits a moment if the catalogue is changing.
+    pub(in crate::node) async fn wait_until_calm(&self) {
+        let deadline = Instant::now() + CALM_WITHIN;
+        loop {
+            let calm = self.progress.borrow().changed_at.map(|at| (at + CALM_AFTER).min(deadline));
+            let Some(calm) = calm.filter(|calm| *calm > Instant::now()) else { return };
+            sleep_until(calm).await;
+        }
+    }
+
+    /// Waits a moment for a change. Returns whether one has come.
+    pub(in crate::node) async fn wait_for_change(&self) -> bool {
+        timeout_at(Instant::now() + CALM_AFTER, self.progress.subscribe().changed()).await.is_ok()
+    }
+
+    async fn apply(&self, events: Vec<CatalogueEvent>, arrival: u64) -> Result<(), NodeProblem> {
+        let listing = self.listing.clone();
+        let state = run_blocking(move || {
+            let (mut listing, mut state) = (listing.write(), None);
+            for event in events {
+                match event {
+                    CatalogueEvent::Added(hit) | CatalogueEvent::Changed(hit) => listing.insert(hit, arrival),
+                    CatalogueEvent::Removed { subgroup, registration } => listing.remove((subgroup, registration)),
+                    CatalogueEvent::State(new) => state = Some(new),
+                    _ => {}
+                }
+            }
+            Ok(state)
+        });
+        let state = state.await?.unwrap_or(self.state());
+        self.progress.send_replace(Progress { state, changed_at: Some(Instant::now()) });
+        Ok(())
+    }
+}
+
+impl Context {
+    /// Starts the library's catalogue with the saved one. A missing or damaged file only makes the node load more.
+    pub(in crate::node) async fn open_catalogue(&self) -> Catalogue {
+        let saved = tokio::fs::read(self.data.path().join(FILE)).await.unwrap_or_default();
+        self.handle().resume_catalogue(&saved)
+    }
+
+    /// Applies the changes of the catalogue until the node stops.
+    pub(in crate::node) async fn keep_catalogue(self: Arc<Self>, catalogue: Catalogue) {
+        let (mut changes, mut save_at) = (catalogue.ready_chunks(AT_ONCE), None);
+        for arrival in 0.. {
+            let next = match save_at {
+                Some(at) => timeout_at(at, changes.next()).await,
+                None => Ok(changes.next().await),
+            };
+            match next {
+                Ok(Some(events)) => {
+                    save_at.get_or_insert_with(|| Instant::now() + SAVE_AFTER);
+                    if let Err(problem) = self.catalogue.apply(events, arrival).await {
+                        tracing::warn!(target: "neblo", %problem, "cannot keep the catalogue");
+                    }
+                }
+                Ok(None) => return,
+                Err(_) => {
+                    save_at = None;
+                    self.save_catalogue().await;
+                }
+            }
+        }
+    }
+
+    pub(in crate::node) async fn save_catalogue(self: &Arc<Self>) {
+        let context = self.clone();
+        let saving = tasks::spawn_blocking(move || {
+            let catalogue = context.handle().catalogue();
+            // The user may have replaced the data directory.
+            let may_save = catalogue.state() != CatalogueState::Loading && context.store().is_in_place();
+            if may_save { write_saved(context.data.path(), &catalogue.save()) } else { Ok(()) }
+        });
+        if let Ok(Err(error)) = saving.await {
+            tracing::debug!(target: "neblo", %error, "cannot save the catalogue");
+        }
+    }
+
+    /// Returns whether the catalogue has the publications of all leaders.
+    pub(crate) async fn has_whole_catalogue(&self) -> bool {
+        const LOADS_WITHIN: Duration = Duration::from_secs(10);
+        self.catalogue.wait_until_loaded(Instant::now() + LOADS_WITHIN).await != CatalogueState::Partial
+    }
+}
+
+/// Replaces the saved catalogue, or removes it if the new one is small.
+fn write_saved(data_dir: &Path, bytes: &[u8]) -> std::io::Result<()> {
+    if bytes.len() < WORTH_SAVING {
+        return std::fs::remove_file(data_dir.join(FILE));
+    }
+    let mut file = tempfile::NamedTempFile::new_in(data_dir)?;
+    file.write_all(bytes)?;
+    file.persist(data_dir.join(FILE))?;
+    Ok(())
+}

@@ -1,0 +1,159 @@
+//! What downloads, publications, search and tunnels all need: the host, the data directory, the settings and the catalogue.
+//!
+//! | a node | in |
+//! |---|---|
+//! | keeps its copy of all that is shared | `catalogue` |
+//! | finds versions in it | `versions` |
+//! | knows the network's date | `clock` |
+//! | hides when its publications, downloads and ports return after a start | `comeback` |
+//! | asks whether a small circle may share | `small_circle` |
+
+mod catalogue;
+mod clock;
+mod comeback;
+pub(super) mod small_circle;
+pub(super) mod versions;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use neblo_behaviour::{protocol::interface, swarm::Handle};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use self::catalogue::HomeCatalogue;
+use super::{datadir::DataDir, failure, membership::Membership, net::Net, trouble};
+use crate::{
+    api,
+    codes::link::{Inside, LinkError, Target, Wanted},
+    config::Settings,
+    disks::Disks,
+    problem::{Code, NextStep, NodeProblem},
+    store::Store,
+};
+
+/// The shared state of one node.
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(super) net: Arc<Net>,
+    pub(super) data: Arc<DataDir>,
+    config: Settings,
+    /// Its place in a circle, as the database has it.
+    pub(super) membership: parking_lot::Mutex<Option<Membership>>,
+    pub(super) disks: Disks,
+    /// Whether the user agrees to share in a small circle.
+    allows_weak: watch::Sender<Option<bool>>,
+    pub(super) catalogue: HomeCatalogue,
+    pub(super) stopping: CancellationToken,
+}
+
+impl Context {
+    pub(super) fn new(net: Arc<Net>, data: Arc<DataDir>, config: Settings) -> Result<Self, NodeProblem> {
+        let disks =
+            Disks::start(data.path()).map_err(|error| NodeProblem::failed(format!("cannot start threads: {error}")))?;
+        Ok(Self {
+            membership: parking_lot::Mutex::new(data.read_membership()?),
+            disks,
+            allows_weak: watch::Sender::new(config.paths.allow_weak),
+            catalogue: HomeCatalogue::default(),
+            stopping: CancellationToken::new(),
+            net,
+            data,
+            config,
+        })
+    }
+
+    pub(super) fn store(&self) -> &Store {
+        self.data.store()
+    }
+
+    /// Runs `work`, which uses the user's files at `path`, on a thread that may block. Fails if their drive does not answer.
+    pub(crate) async fn run_at<T: Send + 'static>(
+        &self,
+        path: &Path,
+        work: impl FnOnce() -> Result<T, NodeProblem> + Send + 'static,
+    ) -> Result<T, NodeProblem> {
+        self.disks.find(path).run(work).await?
+    }
+
+    pub(super) fn handle(&self) -> &Handle {
+        self.net.host().handle()
+    }
+
+    pub(super) fn config(&self) -> &Settings {
+        &self.config
+    }
+
+    pub(super) fn is_in_circle(&self) -> bool {
+        self.membership.lock().is_some()
+    }
+
+    /// Parses a link or root, and checks that a link belongs to this network.
+    pub(super) fn parse_target(&self, text: &str) -> Result<Target, NodeProblem> {
+        let wrong = |error: LinkError| NodeProblem::usage(error.to_string()).next(NextStep::CopyWholeLink);
+        let target: Target = text.parse().map_err(wrong)?;
+        if let Target::Link(link) = &target {
+            self.check_network(&link.network)?;
+        }
+        Ok(target)
+    }
+
+    /// Fails if a link of `network` cannot be used here.
+    pub(super) fn check_network(&self, network: &str) -> Result<(), NodeProblem> {
+        let here = &self.config.network;
+        if network == here {
+            return Ok(());
+        }
+        Err(NodeProblem::usage(format!("the link belongs to network {network:?}, this node is in {here:?}"))
+            .next(NextStep::UseNetwork { network: network.to_owned() }))
+    }
+
+    /// Parses what a user asks for, and checks that a link belongs to this network.
+    pub(super) fn parse_wanted(&self, text: &str) -> Result<Wanted, NodeProblem> {
+        match Inside::read(text) {
+            Some(inside) => {
+                // A folder's link is whole, so only its network may be wrong.
+                self.parse_target(&inside.folder.to_string())?;
+                Ok(Wanted::Inside(inside))
+            }
+            None => self.parse_target(text).map(Wanted::Whole),
+        }
+    }
+
+    /// Explains what cuts this node off, if it knows that.
+    pub(super) fn find_trouble(&self) -> Option<NodeProblem> {
+        trouble::find_trouble(&self.net, &self.data, &self.config)
+    }
+
+    /// Explains that another node runs with this identity.
+    pub(super) fn find_twin(&self) -> Option<NodeProblem> {
+        trouble::find_twin(&self.net, &self.data)
+    }
+
+    /// Replaces a `problem` by its cause, if something cuts this node off. `what` is the command, as in "cannot search".
+    pub(super) fn find_cause(&self, what: &str, problem: NodeProblem) -> NodeProblem {
+        if problem.code != Code::Unreachable {
+            return problem;
+        }
+        let cause = self.data.is_removed().then(super::membership::explain_removal).or_else(|| self.find_trouble());
+        cause.map_or(problem, |cause| NodeProblem { message: format!("cannot {what}: {}", cause.message), ..cause })
+    }
+
+    /// The protocol's own status.
+    pub(super) async fn protocol_status(&self) -> Result<interface::Status, NodeProblem> {
+        let status = self.handle().status().await;
+        status.map_err(|failure| failure::explain("read the state of the node", &failure))
+    }
+
+    /// Counts the computers of a small network, and remembers who is here.
+    pub(super) fn count_computers(&self, status: &interface::Status) -> Option<api::Computers> {
+        let network = &self.config().network;
+        let present = status.neighbours.iter().filter_map(|peer| peer_name(peer)).collect();
+        self.data.remember(|remembered| remembered.note_present(network, &present));
+        self.data.remembered().count_computers(network, &present)
+    }
+}
+
+pub(super) fn peer_name(bytes: &[u8]) -> Option<String> {
+    libp2p::PeerId::from_bytes(bytes).ok().map(|peer| peer.to_string())
+}

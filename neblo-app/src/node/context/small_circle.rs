@@ -1,0 +1,98 @@
+//! Sharing among a few computers, where the others can tell what each one does. Users agree to that once.
+
+use std::time::Duration;
+
+use neblo_behaviour::protocol::{client::AnonymitySet, interface::Status};
+use tokio::time::{Instant, sleep};
+
+use super::Context;
+use crate::{
+    config::{CONFIG_FILE, settings},
+    node::{failure, ready::explain_few, run_blocking},
+    problem::NodeProblem,
+};
+
+/// Subgroup size below which users are warned (design D18).
+const WARN_BELOW: usize = 13;
+
+/// Fewest nodes that can share anything.
+const LEAST_NODES: usize = 2;
+
+/// Time that a computer may take to come back after it has changed its network. In the tests with home routers, moved laptops need up to
+/// 15 s.
+const MOVES_WITHIN: Duration = Duration::from_secs(15);
+/// Interval between checks whether it is back.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+
+/// Nodes on the ring that this one can see, itself included: nine at most.
+pub(in crate::node) fn count_nodes(status: &Status) -> usize {
+    status.successors.saturating_add(1)
+}
+
+impl Context {
+    /// Whether the user agrees that others can tell what this node does. `None` if nobody has asked yet.
+    pub(in crate::node) fn allows_weak(&self) -> Option<bool> {
+        *self.allows_weak.borrow()
+    }
+
+    /// Saves the user's answer for this network. After a yes, everything goes on in a small circle too.
+    pub(crate) async fn allow_weak(&self, allow: bool) -> Result<(), NodeProblem> {
+        if allow {
+            let told = self.handle().allow_weak_anonymity().await;
+            told.map_err(|failure| failure::explain("share in a small circle", &failure))?;
+        }
+        self.allows_weak.send_replace(Some(allow));
+        let path = self.data.path().join(CONFIG_FILE);
+        run_blocking(move || Ok(settings::save_allow_weak(&path, allow)?)).await
+    }
+
+    /// Returns how many nodes must be here before this one shares.
+    pub(in crate::node) fn needed_nodes(&self, allow_weak: bool) -> usize {
+        if allow_weak || self.allows_weak() == Some(true) { LEAST_NODES } else { AnonymitySet::LEAST }
+    }
+
+    /// Fails if the network has too few nodes for `what` (as in "cannot search"). Waiting would not help, unless one has just left.
+    pub(in crate::node) async fn check_nodes(&self, what: &str, allow_weak: bool) -> Result<(), NodeProblem> {
+        let began = Instant::now();
+        loop {
+            let status = self.protocol_status().await?;
+            let nodes = count_nodes(&status);
+            // A node that has not joined yet may find more nodes on the ring.
+            if status.address.is_none() || nodes >= self.needed_nodes(allow_weak) {
+                return Ok(());
+            }
+            let computers = self.count_computers(&status).unwrap_or_default();
+            let has_just_left = computers.away.first().is_some_and(|seconds| *seconds < MOVES_WITHIN.as_secs());
+            if !has_just_left || began.elapsed() >= MOVES_WITHIN {
+                let few = explain_few(&computers);
+                let message = format!("cannot {what}: {}", few.message);
+                return Err(self.find_cause(what, NodeProblem { message, ..few }));
+            }
+            sleep(CHECK_EVERY).await;
+        }
+    }
+
+    /// Whether the subgroup is too small to publish, search and fetch, because the user has not agreed to that.
+    pub(in crate::node) async fn is_weak(&self) -> bool {
+        self.allows_weak() != Some(true)
+            && self.protocol_status().await.is_ok_and(|status| status.anonymity_set < AnonymitySet::LEAST)
+    }
+
+    /// Returns a warning if the subgroup is small, once for each network. Later, users read it in `neblo status` alone: a group of four can do
+    /// nothing about it.
+    pub(in crate::node) async fn check_anonymity(&self) -> Result<Option<String>, NodeProblem> {
+        let status = self.protocol_status().await?;
+        let advised = WARN_BELOW - AnonymitySet::NON_CARRIERS;
+        // A leader counts the peers of the subgroup in which it will take a place.
+        if status.address.is_none() || status.carriers >= advised || self.allows_weak() == Some(true) {
+            return Ok(None);
+        }
+        let mut is_new = false;
+        self.data.remember(|remembered| is_new = remembered.warned.insert(self.config().network.clone()));
+        let why = match status.anonymity_set < WARN_BELOW {
+            true => format!("with fewer than {WARN_BELOW} here"),
+            false => "with few fast computers that yours can reach".to_owned(),
+        };
+        Ok(is_new.then(|| format!("weak anonymity: {why}, others may guess that it is you")))
+    }
+}

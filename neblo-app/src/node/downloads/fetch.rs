@@ -1,0 +1,418 @@
+//! Runs one download, from the first lookup to the rename at the end.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use neblo_platform::umask::apply_umask;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    destination::check_destination,
+    drives::OpenFolder,
+    progress::DownloadProgress,
+    publishers::Publishers,
+    recovery::{Cause, FailedDownload, History, Recovery},
+    request::DownloadRequest,
+};
+use crate::{
+    codes::link::Kind,
+    content::{PartError, PartFile, Sink},
+    disks::Disk,
+    node::{
+        downloads::Downloads,
+        failure::cancelled,
+        mount::{Place, remove_empty_folders},
+    },
+    problem::{Code, NextStep, NodeProblem},
+    tasks,
+    transfer::{FetchError, FetchOptions, Fetcher},
+    units::human,
+};
+
+/// Time without data before the first stream is replaced. Links detect dead relays sooner; this covers other faults. With
+/// the time to open another stream, a download continues within 5 s.
+const FIRST_IDLE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Longest time without data before a stream is replaced. The time doubles with each replaced stream.
+const LONGEST_IDLE_TIMEOUT: Duration = Duration::from_secs(16);
+/// Interval at which a resumed download checks whether a command waits for it.
+const POLL_EVERY: Duration = Duration::from_millis(200);
+/// Interval at which a resumed download checks for enough subgroup members.
+const WAIT_FOR_PEERS: Duration = Duration::from_secs(10);
+/// Time in which the system notices that a drive was pulled out.
+const NOTICE_WITHIN: Duration = Duration::from_secs(2);
+
+impl Downloads {
+    /// Fetches the content and returns its path. `allow_weak` may change meanwhile.
+    pub(super) async fn fetch(
+        &self,
+        download: DownloadRequest,
+        mut allow_weak: watch::Receiver<bool>,
+        progress: watch::Sender<DownloadProgress>,
+        cancel: CancellationToken,
+    ) -> Result<PathBuf, NodeProblem> {
+        let id = progress.borrow().transfer.id;
+        // A followed link checks each file by itself, and must record what it finds.
+        let may_be_complete = download.after_restart && download.follow.is_none();
+        if may_be_complete && self.is_complete(&download, id).await? {
+            return Ok(download.destination);
+        }
+        let (mut place, has_waited) = self.wait_for_folder(&download, &progress, &cancel).await?;
+        if may_be_complete {
+            if has_waited && self.is_complete(&download, id).await? {
+                return Ok(download.destination);
+            }
+            let resumed = download.clone();
+            self.node.run_at(&download.destination, move || check_destination(&resumed, true)).await?;
+        }
+        if download.after_restart {
+            tokio::select! {
+                () = cancel.cancelled() => {}
+                () = self.node.wait_after_start() => {}
+                () = self.wait_for_command(id) => {}
+            }
+        }
+        let mut history = History::new(download.waits, download.after_restart, has_waited);
+        loop {
+            let (path, disk) = (download.destination.clone(), self.node.disks.find(&download.destination));
+            let opened = self.node.run_at(&download.destination, move || open_folder(&path, disk)).await;
+            let folder = opened.map(Arc::new);
+            let fetched = match &folder {
+                Ok(folder) => self.try_fetch(&download, (&place, folder), &allow_weak, &progress, &cancel).await,
+                Err(problem) => Err(problem.clone().into()),
+            };
+            let failed = match fetched {
+                Ok(path) => return Ok(path),
+                Err(failed) => failed,
+            };
+            if cancel.is_cancelled() {
+                return Err(failed.problem);
+            }
+            if failed.cause != Cause::Network {
+                if failed.cause == Cause::Device {
+                    // The system needs a moment to notice that somebody pulled out the drive.
+                    sleep(NOTICE_WITHIN).await;
+                }
+                let (now, waited) = self.wait_for_folder(&download, &progress, &cancel).await?;
+                history.record_folder(waited, now != place);
+                if let Ok(folder) = folder
+                    && now.covers(&place)
+                {
+                    let (covered, held) = (download.clone(), folder.clone());
+                    let discard = move || {
+                        held.discard_covered(&covered);
+                        Ok(())
+                    };
+                    folder.run(discard).await?;
+                }
+                place = now;
+            }
+            match history.choose_recovery(&failed) {
+                Recovery::RetryNow => {}
+                Recovery::RetrySoon => sleep(NOTICE_WITHIN).await,
+                Recovery::WaitForPublisher => {
+                    let answer = failed.problem.next(NextStep::WaitOrCancel { id });
+                    progress.send_modify(|progress| progress.record_absence(answer));
+                    tokio::select! {
+                        () = cancel.cancelled() => return Err(cancelled()),
+                        waited = self.wait_for_publisher(&download, &allow_weak, id) => waited?,
+                    }
+                    progress.send_modify(DownloadProgress::end_wait);
+                }
+                Recovery::WaitForPeers => {
+                    progress.send_modify(|progress| progress.record_wait(failed.problem.message));
+                    tokio::select! {
+                        () = cancel.cancelled() => return Err(cancelled()),
+                        Ok(()) = allow_weak.changed() => {}
+                        () = sleep(WAIT_FOR_PEERS) => {}
+                    }
+                }
+                Recovery::Fail => return Err(failed.problem),
+            }
+        }
+    }
+
+    /// Waits until a command waits for this download.
+    pub(super) async fn wait_for_command(&self, id: u64) {
+        while self.active.running().get(&id).is_none_or(|running| running.count_waiting() == 0) {
+            sleep(POLL_EVERY).await;
+        }
+    }
+
+    async fn try_fetch(
+        &self,
+        download: &DownloadRequest,
+        (place, folder): (&Place, &Arc<OpenFolder>),
+        allow_weak: &watch::Receiver<bool>,
+        progress: &watch::Sender<DownloadProgress>,
+        cancel: &CancellationToken,
+    ) -> Result<PathBuf, FailedDownload> {
+        // If the user accepts fewer members meanwhile, the next try uses that.
+        let was_allowed = *allow_weak.borrow();
+        let request = download.clone();
+        let part = folder.run(move || request.find_part()).await?;
+        let fetcher = self.fetcher(download, allow_weak.clone(), progress, self.active.turns.running.clone());
+        let mut fetcher = fetcher.with_disk(self.node.disks.find(&download.destination));
+        let fetched = match download.link.kind {
+            Kind::File if download.follow.is_some() => {
+                self.save_place(progress, place).await?;
+                self.fetch_followed_file(&mut fetcher, download, (place, &part, folder), progress, cancel).await
+            }
+            Kind::File => self.fetch_file(&mut fetcher, download, (place, folder), progress, cancel).await,
+            Kind::Collection => {
+                self.save_place(progress, place).await?;
+                self.fetch_folder(&mut fetcher, download, (&part, folder), progress, cancel).await
+            }
+        };
+        if fetched.is_err() && download.has_staging() {
+            let part = part.clone();
+            let removed = folder.run(move || {
+                remove_empty_folders(&part);
+                Ok(())
+            });
+            // The reason of the failure says more.
+            let _ = removed.await;
+        }
+        let error = match fetched {
+            Err(FetchFailure::Fetch(error)) => error,
+            ended => {
+                // Padding and goodbye can wait. If the node crashed before it recorded the end, the download would start again.
+                tasks::spawn(fetcher.finish());
+                return ended.map_err(FailedDownload::from);
+            }
+        };
+        let sources = fetcher.into_sources();
+        let (problem, is_unknown) = (sources.problem, sources.is_unknown);
+        let nobody = matches!(error, FetchError::NoSources { .. } | FetchError::Stalled { .. })
+            && problem.as_ref().is_none_or(|problem| problem.code == Code::Unreachable);
+        let is_away = nobody || is_unknown;
+        let is_weak = nobody && !was_allowed && self.node.is_weak().await;
+        // The user may have deleted the partial data.
+        let kept = folder.run(move || Ok(part.exists().then_some(part))).await.unwrap_or_default();
+        let problem = explain(&error, problem, &progress.borrow(), kept.as_deref());
+        let cause = match &error {
+            FetchError::Part(error) if error.can_begin_again() => Cause::Data,
+            FetchError::Part(PartError::Io { .. }) => Cause::Device,
+            FetchError::Part(PartError::InUse { .. }) => Cause::InUse,
+            FetchError::Part(_) => Cause::Local,
+            _ => Cause::Network,
+        };
+        Err(FailedDownload { problem, is_weak, is_away, cause })
+    }
+
+    pub(super) async fn fetch_file(
+        &self,
+        fetcher: &mut Fetcher<Publishers>,
+        download: &DownloadRequest,
+        (place, folder): (&Place, &Arc<OpenFolder>),
+        progress: &watch::Sender<DownloadProgress>,
+        cancel: &CancellationToken,
+    ) -> Result<PathBuf, FetchFailure> {
+        let (root, len, overwrite) = (download.link.root, download.link.len, download.overwrite);
+        let (path, place, umask) = (download.destination.clone(), place.clone(), download.umask);
+        let opened = folder.run(move || {
+            let opened = PartFile::open(&path, root, len, overwrite);
+            if let (Ok(part), Some(umask), false) = (&opened, umask, overwrite && path.exists()) {
+                // Some file systems have no modes.
+                let _ = apply_umask(part.part_path(), umask);
+            }
+            Ok(opened.map(|part| (place.with_part(part.part_path()), part)))
+        });
+        let (place, part) = opened.await??;
+        let part = Arc::new(part);
+        self.save_place(progress, &place).await?;
+        progress.send_modify(|progress| progress.record_resumed(part.present()));
+        let fetched = fetcher
+            .fetch(part.clone(), cancel, &mut |report| {
+                progress.send_modify(|progress| progress.record_data(report.present, report.streams));
+            })
+            .await;
+        // After a restart, a download without partial data would mistake the old file for the finished one.
+        let keeps_empty = overwrite && (download.after_restart || self.node.stopping.is_cancelled());
+        let finished = folder.run(move || {
+            Ok(match fetched {
+                Ok(()) => part.finish(overwrite).map_err(FetchFailure::from),
+                Err(error) => {
+                    if !keeps_empty {
+                        part.remove_if_empty();
+                    }
+                    Err(error.into())
+                }
+            })
+        });
+        finished.await?
+    }
+
+    /// Creates a fetcher that uses the content's publishers. It waits for a permit of `turns` before it opens streams.
+    pub(super) fn fetcher(
+        &self,
+        download: &DownloadRequest,
+        allow_weak: watch::Receiver<bool>,
+        progress: &watch::Sender<DownloadProgress>,
+        turns: Arc<Semaphore>,
+    ) -> Fetcher<Publishers> {
+        let sources = Publishers::new(self.clone(), download, allow_weak, progress.clone(), turns);
+        let options = FetchOptions {
+            idle: FIRST_IDLE_TIMEOUT,
+            longest_idle: LONGEST_IDLE_TIMEOUT,
+            no_progress: download.timeout,
+            download: self.download.clone(),
+            ..FetchOptions::default()
+        };
+        let streams = progress.borrow().streams;
+        Fetcher::new(sources, options).with_streams(streams).with_padding(download.link.kind == Kind::File)
+    }
+}
+
+fn open_folder(destination: &Path, disk: Disk) -> Result<OpenFolder, NodeProblem> {
+    OpenFolder::above(destination, disk).map_err(|error| {
+        NodeProblem::failed(format!("cannot write to the folder of {}: {error}", destination.display()))
+            .next(NextStep::ChooseWritableFolder)
+    })
+}
+
+impl From<NodeProblem> for FailedDownload {
+    fn from(problem: NodeProblem) -> Self {
+        Self { problem, is_weak: false, is_away: false, cause: Cause::Local }
+    }
+}
+
+impl From<FetchFailure> for FailedDownload {
+    fn from(failed: FetchFailure) -> Self {
+        match failed {
+            FetchFailure::NodeProblem(problem) => problem.into(),
+            FetchFailure::Fetch(error) => NodeProblem::failed(error.to_string()).into(),
+        }
+    }
+}
+
+/// The cause of a failed download.
+pub(super) enum FetchFailure {
+    NodeProblem(NodeProblem),
+    Fetch(FetchError),
+}
+
+impl From<NodeProblem> for FetchFailure {
+    fn from(problem: NodeProblem) -> Self {
+        Self::NodeProblem(problem)
+    }
+}
+
+impl From<FetchError> for FetchFailure {
+    fn from(error: FetchError) -> Self {
+        Self::Fetch(error)
+    }
+}
+
+impl From<PartError> for FetchFailure {
+    fn from(error: PartError) -> Self {
+        Self::Fetch(FetchError::Part(error))
+    }
+}
+
+/// Explains a failed download to its user. `part` is the path of the partial data, if any.
+pub(super) fn explain(
+    error: &FetchError,
+    why: Option<NodeProblem>,
+    at: &DownloadProgress,
+    part: Option<&Path>,
+) -> NodeProblem {
+    let done = at.transfer.done;
+    let why = why.filter(|_| matches!(error, FetchError::NoSources { .. }));
+    let kept = part.filter(|_| done > 0).map(|part| format!("{} are kept in {}", human(done), part.display()));
+    let id = at.transfer.id;
+    if let Some(why) = &why
+        && (done == 0 || why.code == Code::Integrity)
+    {
+        return match kept {
+            Some(kept) => why.clone().next(NextStep::RetryOrCancel { id, kept }),
+            None => why.clone(),
+        };
+    }
+    let is_lost = why.as_ref().is_some_and(|why| why.code == Code::NotFound);
+    let code = match error {
+        _ if error.is_integrity() => Code::Integrity,
+        FetchError::Cancelled => Code::Interrupted,
+        FetchError::Part(
+            PartError::TargetExists { .. }
+            | PartError::TargetIsDirectory { .. }
+            | PartError::TargetIsSpecial { .. }
+            | PartError::NoName { .. }
+            | PartError::NoDirectory { .. }
+            | PartError::OtherContent { .. }
+            | PartError::WrongLength { .. },
+        ) => Code::Usage,
+        FetchError::Part(_) if done == 0 => Code::Failed,
+        FetchError::NoSources { .. } | FetchError::Stalled { .. } if done == 0 => Code::Unreachable,
+        _ => Code::Partial,
+    };
+    let message = match (why, error, &at.transfer.reason) {
+        (Some(why), ..) => why.message,
+        (None, FetchError::Stalled { after, .. }, Some(reason)) => {
+            format!("nothing arrived for {} s: {reason}", after.as_secs())
+        }
+        _ => error.to_string(),
+    };
+    let problem = NodeProblem::new(code, message);
+    if let FetchError::Part(error) = error
+        && let Some(step) = error.suggest_step()
+    {
+        return problem.next(step);
+    }
+    match (code, kept) {
+        // If the publisher has edited the file, nobody may ever offer this version again.
+        (Code::Partial, Some(kept)) if is_lost => problem.next(NextStep::RetryOrCancel { id, kept }),
+        (Code::Partial, Some(kept)) => problem.next(NextStep::Retry { kept: Some(kept) }),
+        (Code::Partial, None) if is_lost => {
+            problem.advise(format!("{} had been written: ask the publisher for a new link", human(done)))
+        }
+        (Code::Partial, None) => {
+            problem.next(NextStep::Retry { kept: Some(format!("{} had been written", human(done))) })
+        }
+        (Code::Unreachable, _) => problem.next(NextStep::Retry { kept: None }),
+        _ => problem,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::progress::progress_at, *};
+
+    #[test]
+    fn partial_data_survives_a_lost_publisher() {
+        let error = FetchError::NoSources { why: "it is gone".into(), last: None };
+        let why = || Some(NodeProblem::new(Code::NotFound, "it is gone"));
+        let part = Some(Path::new("/a/b.neblo-part"));
+        assert_eq!(explain(&error, why(), &progress_at(0, None), part).code, Code::NotFound);
+        let problem = explain(&error, why(), &progress_at(2048, None), part);
+        assert_eq!(problem.code, Code::Partial);
+        let said = crate::Problem::from(problem).to_string();
+        assert!(said.contains("it is gone") && said.contains("2.0 KiB are kept in /a/b.neblo-part"), "{said}");
+        assert!(said.contains("--cancel 3"), "{said}");
+        // A command has received the data, so none is kept.
+        let problem = explain(&error, why(), &progress_at(2048, None), None);
+        assert_eq!(problem.code, Code::Partial);
+        assert!(crate::Problem::from(problem).hint.unwrap().contains("ask the publisher for a new link"));
+        let wrong = NodeProblem::new(Code::Integrity, "wrong data");
+        let problem = explain(&error, Some(wrong), &progress_at(2048, None), part);
+        assert_eq!(problem.code, Code::Integrity);
+        assert!(crate::Problem::from(problem).hint.unwrap().contains("--cancel 3"));
+    }
+
+    #[test]
+    fn a_cancelled_download_offers_no_data_to_resume() {
+        let problem = explain(&FetchError::Cancelled, None, &progress_at(2048, None), None);
+        assert_eq!((problem.code, crate::Problem::from(problem.clone()).hint), (Code::Interrupted, None));
+        assert_eq!(problem.message, "the download was cancelled");
+    }
+
+    #[test]
+    fn a_stalled_download_names_what_it_waited_for() {
+        let error = FetchError::Stalled { after: Duration::from_secs(180), last: None };
+        let problem = explain(&error, None, &progress_at(0, Some("its publisher does not answer")), None);
+        assert_eq!(problem.code, Code::Unreachable);
+        assert_eq!(problem.message, "nothing arrived for 180 s: its publisher does not answer");
+    }
+}

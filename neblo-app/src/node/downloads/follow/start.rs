@@ -1,0 +1,121 @@
+//! Starts the download of a version. Before the first one, it makes sure that the destination is free, or holds an earlier version.
+
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    super::{
+        destination::{check_destination, choose_destination, find_size},
+        folder::written::Written,
+        progress::DownloadProgress,
+        request::DownloadRequest,
+        running::describe_start,
+    },
+    follower::Attempt,
+};
+use crate::{
+    codes::link::{Kind, Link, Target},
+    content::{Extras, Outboards, Root},
+    node::downloads::Downloads,
+    problem::{Code, NodeProblem},
+    store::{Download, DownloadState, Follow, NewDownload},
+};
+
+impl Downloads {
+    /// `seen_before` is the version of this link that the node had seen before it began to follow.
+    pub(super) async fn start_version(
+        &self,
+        saved: &Download,
+        follow: Follow,
+        mut download: DownloadRequest,
+        seen_before: Option<Root>,
+    ) -> Result<Attempt, NodeProblem> {
+        let (downloads, last, folder) = (self.clone(), saved.clone(), follow.folder.clone());
+        let choosing = self.node.run_at(&folder, move || {
+            // With a slash at its end, it counts as a folder even while its drive is missing.
+            let output = follow.folder.join("").display().to_string();
+            download.destination = choose_destination(&output, &download.link.name, download.hidden)?;
+            let is_first = last.target == follow.link;
+            let may_be_whole = is_first || follow.fetched == Some(download.link.root);
+            let size = may_be_whole.then(|| find_size(&download.link, &download.destination)).flatten();
+            if is_first {
+                downloads.claim_destination(&last, &download, size.is_some(), seen_before)?;
+            }
+            Ok((download.find_part()?, download, size))
+        });
+        let (part, download, whole_size) = choosing.await?;
+        let _one_at_a_time = self.active.destinations.lock(&download.destination).await;
+        let output = download.destination.display().to_string();
+        if let Some(other) = self.active.running().values().find(|it| it.writes_to(&output)) {
+            let id = other.progress.borrow().transfer.id;
+            return Err(NodeProblem::new(Code::Unreachable, format!("download {id} still writes to {output}")));
+        }
+        let DownloadRequest { link, overwrite, hidden, allow_weak, destination, .. } = download.clone();
+        let (row, root, is_file) = (saved.id, link.root, link.kind == Kind::File);
+        let size = whole_size.unwrap_or(if is_file { link.len } else { 0 });
+        if is_file && whole_size.is_none() {
+            self.check_disk_limit(size, &part).await?;
+        }
+        let version =
+            NewDownload { target: Target::Link(link), destination, part, size, overwrite, hidden, allow_weak };
+        self.node.store().run(move |store| store.set_follow_version(row, &version)).await?;
+        if whole_size.is_some() {
+            // Its publisher may be away.
+            let mut progress = DownloadProgress::new(describe_start(row, size, size, &download), 0);
+            (progress.resumed, progress.ended) = (size, Some(Ok(download.destination)));
+            return Ok(Attempt { root, progress: watch::channel(progress).1, cancel: CancellationToken::new() });
+        }
+        let running = self.spawn_download(row, 0, size, 0, download);
+        Ok(Attempt { root, progress: running.progress.clone(), cancel: running.cancel.clone() })
+    }
+
+    /// Takes over the files of an earlier download of this link. Refuses a destination with other files. Blocks on the disk.
+    fn claim_destination(
+        &self,
+        saved: &Download,
+        download: &DownloadRequest,
+        is_whole: bool,
+        seen_before: Option<Root>,
+    ) -> Result<(), NodeProblem> {
+        let destination = &download.destination;
+        let is_earlier = |it: &&Download| {
+            it.state == DownloadState::Done && it.destination == *destination && Some(it.root) == seen_before
+        };
+        let files = match self.node.store().downloads()?.iter().find(is_earlier).map(|it| it.target.parse()) {
+            _ if is_whole => list_present(&download.link, destination),
+            Some(Ok(Target::Link(earlier))) if !download.overwrite => list_published(&earlier, self.node.data.path()),
+            _ => None,
+        };
+        let Some(files) = files else { return check_destination(download, false) };
+        let name = destination.file_name().unwrap_or_default().to_string_lossy();
+        let locate =
+            |inside: Option<String>| inside.map_or_else(|| name.to_string(), |inside| format!("{name}/{inside}"));
+        let written = Written::adopt(files.into_iter().map(|(inside, root)| (locate(inside), root)));
+        Ok(self.node.store().set_written_files(saved.id, &written.encode()?)?)
+    }
+}
+
+/// The root of each file, by its path inside the folder. A single file has none.
+type Files = Vec<(Option<String>, Root)>;
+
+/// Lists the files of a destination that has the link's content. Hidden ones may belong to the user.
+fn list_present(link: &Link, destination: &Path) -> Option<Files> {
+    if link.kind == Kind::File {
+        return Some(vec![(None, link.root)]);
+    }
+    let found = Extras { hidden: false, secrets: true }.walk(destination).ok()?;
+    let hashed = found.hash_only(&mut |_| ControlFlow::Continue(())).ok()?;
+    Some(hashed.files.into_iter().map(|file| (Some(file.entry.path), file.entry.root)).collect())
+}
+
+/// Lists the files of a version that this node has downloaded.
+fn list_published(link: &Link, data_dir: &Path) -> Option<Files> {
+    if link.kind == Kind::File {
+        return Some(vec![(None, link.root)]);
+    }
+    let files = Outboards::read_manifest(data_dir, &link.root)?.into_files();
+    Some(files.into_iter().map(|file| (Some(file.path), file.root)).collect())
+}

@@ -1,0 +1,54 @@
+//! Finds the latest version behind a `neblo-follow:` link.
+
+use parking_lot::Mutex;
+
+use crate::{
+    codes::{
+        follow::{FollowKey, FollowLink},
+        link::Link,
+    },
+    metadata::signed::SignedVersion,
+    node::downloads::Downloads,
+    problem::{Code, NodeProblem},
+    store::{Store, StoreError},
+};
+
+impl Downloads {
+    /// Returns the plain link of the latest version. It is never older than one that this node has seen.
+    pub(crate) async fn find_latest(&self, link: FollowLink, allow_weak: bool) -> Result<Link, NodeProblem> {
+        let FollowLink { network, key } = link;
+        self.node.check_network(&network)?;
+        self.node.check_nodes("fetch", allow_weak).await?;
+        self.node.catalogue.wait_until_calm().await;
+        let latest = self.node.find_signed_version(&key, allow_weak).await?;
+        let missing =
+            |what| NodeProblem::new(Code::NotFound, what).advise("its publisher may come back: try again later");
+        let (version, metadata) = latest.ok_or_else(|| missing("nobody shares this now"))?;
+        if !self.node.store().run(move |store| remember(store, &key, &version)).await? {
+            return Err(missing("only a version that cannot follow your last one is shared now"));
+        }
+        Ok(metadata.link(&network))
+    }
+}
+
+/// Reads the latest version of `key` that this node has seen.
+pub(super) fn read_seen(store: &Store, key: &FollowKey) -> Result<Option<SignedVersion>, StoreError> {
+    Ok(store.setting(&name_setting(key))?.and_then(|saved| serde_json::from_str(&saved).ok()))
+}
+
+fn name_setting(key: &FollowKey) -> String {
+    format!("latest {}", hex::encode(key))
+}
+
+/// Saves a version as the latest one of its key. Returns `false` if it cannot follow the saved one.
+fn remember(store: &Store, key: &FollowKey, version: &SignedVersion) -> Result<bool, StoreError> {
+    // Two commands may follow the same link.
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _held = ONE_AT_A_TIME.lock();
+    match read_seen(store, key)? {
+        Some(seen) if !version.may_follow(&seen) => Ok(false),
+        Some(seen) if *version == seen => Ok(true),
+        // Writing such a struct never fails.
+        _ => store.set_setting(&name_setting(key), &serde_json::to_string(version).unwrap_or_default()).map(|()| true),
+    }
+}

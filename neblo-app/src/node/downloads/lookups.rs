@@ -1,0 +1,117 @@
+//! Finds who offers some content, and whether there is a newer version of it. Leaders are asked only if the catalogue is partial.
+
+use std::time::Duration;
+
+use futures::StreamExt;
+use memchr::memmem;
+use neblo_behaviour::protocol::interface::{Hit, in_turn};
+use neblo_behaviour::swarm::{Finder, LookupEvent};
+
+use crate::{
+    content::Root,
+    metadata::{Metadata, unlisted::is_unlisted_row, versions::find_newer},
+    node::{
+        context::versions::{WINDOW, explain_lookup},
+        downloads::Downloads,
+    },
+    problem::{Code, NextStep, NodeProblem},
+    query::Query,
+};
+
+/// Time to wait for leaders once a publisher was found. Lookups then repeat, and a dead leader must not delay each of them.
+pub(super) const WINDOW_AGAIN: Duration = Duration::from_secs(2);
+/// Hits that each leader sends.
+const LIMIT: u16 = 20;
+
+/// The answers to a lookup of some content.
+pub(super) struct Found {
+    /// An unlisted publication has no metadata.
+    pub(super) publishers: Vec<(Hit, Option<Metadata>)>,
+    /// Whether a publisher says that its source has changed.
+    pub(super) has_changed: bool,
+    /// Whether no leader has answered.
+    pub(super) is_unanswered: bool,
+}
+
+impl Found {
+    /// Reads the last lookup of a finder for `root`.
+    pub(super) fn read(finder: &Finder, root: &Root) -> Self {
+        let found = finder.found();
+        let hits = in_turn(&mut rand::rng(), found.hits.clone(), |hit| hit.subgroup);
+        Self {
+            publishers: hits
+                .into_iter()
+                .map(|hit| (read_metadata(&hit, root), hit))
+                .map(|(it, hit)| (hit, it))
+                .collect(),
+            has_changed: found.others.iter().any(|hit| read_metadata(hit, root).is_some()),
+            is_unanswered: found.answered == 0 && found.asked > 0,
+        }
+    }
+}
+
+/// Reads the metadata of a hit for `root`. A leader may send hits for other content.
+fn read_metadata(hit: &Hit, root: &Root) -> Option<Metadata> {
+    Metadata::decode(&hit.payload).ok().filter(|metadata| metadata.root == *root)
+}
+
+impl Downloads {
+    /// Fails if somebody shares a newer version of this content. `has_changed` says that a publisher no longer has this one.
+    pub(super) async fn check_for_change(
+        &self,
+        root: Root,
+        allow_weak: bool,
+        has_changed: bool,
+    ) -> Result<(), NodeProblem> {
+        let newer = self.find_newer(&root, allow_weak).await;
+        let why = "it has changed since this link was made";
+        match newer.filter(|newer| !newer.is_changed()) {
+            Some(newer) => {
+                let link = newer.link(&self.node.config().network).short().to_string();
+                let message = format!("{why}; the new version is {link}");
+                Err(NodeProblem::new(Code::NotFound, message).next(NextStep::GetNewVersion { link }))
+            }
+            None if has_changed => {
+                Err(NodeProblem::new(Code::NotFound, format!("{why}, and its new version is not shared yet"))
+                    .advise("ask its publisher to share it again"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(super) async fn find_newer(&self, root: &Root, allow_weak: bool) -> Option<Metadata> {
+        let mut lookup = self.node.search_tag(find_newer(root), LIMIT, WINDOW_AGAIN, allow_weak);
+        while let Some(LookupEvent::Hits { hits, .. }) = lookup.next().await {
+            let mut found = hits.iter().filter_map(|hit| Metadata::decode(&hit.payload).ok());
+            // A leader may send hits for other content.
+            if let Some(newer) = found.find(|it| it.replaces(root)) {
+                return Some(newer);
+            }
+        }
+        None
+    }
+
+    /// Creates a finder for the publishers of `root`.
+    pub(super) fn create_finder(&self, root: Root) -> Finder {
+        // Only queries with words can be too long.
+        let query = Query::Root(root).encode().unwrap_or_default();
+        let fits = move |hit: &Hit| {
+            is_unlisted_row(&hit.payload, &root, &hit.key)
+                || read_metadata(hit, &root).is_some_and(|it| !it.is_changed())
+        };
+        let has_root = memmem::Finder::new(&root).into_owned();
+        self.node.handle().find(query, LIMIT, fits).with_catalogue(move |row| {
+            let is_listed = has_root.find(&row.payload).is_some() && Metadata::decode(&row.payload).is_ok();
+            is_listed || is_unlisted_row(&row.payload, &root, &row.key)
+        })
+    }
+
+    /// Looks once for publications of `root`.
+    pub(super) async fn find(&self, root: Root, allow_weak: bool) -> Result<Found, NodeProblem> {
+        let mut finder = self.create_finder(root);
+        finder.set_weak_anonymity(allow_weak);
+        finder.look_up(WINDOW).await.map_err(explain_lookup)?;
+        finder.collect().await;
+        Ok(Found::read(&finder, &root))
+    }
+}

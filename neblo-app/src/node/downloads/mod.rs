@@ -1,0 +1,60 @@
+//! Downloads: from `neblo get` to the finished file or folder.
+//!
+//! | a node | in |
+//! |---|---|
+//! | chooses what to fetch, and where to | `get`, `latest`, `request`, `destination` |
+//! | starts, resumes and ends downloads | `running`, `disk_limit` |
+//! | follows a link, version after version | `follow` |
+//! | reuses the data of an earlier version | `earlier` |
+//! | runs one | `fetch`, `folder`; `standard_output` sends it to a command |
+//! | chooses the step after a failure | `recovery` |
+//! | finds its publishers, or waits for them | `publishers`, `lookups`, `away` |
+//! | moves it to a faster path | `moving_stream` |
+//! | waits for its drive | `drives` |
+//! | lists and stops downloads | `transfers`, `progress` |
+
+mod away;
+mod destination;
+mod disk_limit;
+mod drives;
+mod earlier;
+mod fetch;
+mod folder;
+mod follow;
+mod get;
+mod latest;
+mod lookups;
+mod moving_stream;
+mod progress;
+mod publishers;
+mod recovery;
+mod request;
+mod running;
+mod standard_output;
+mod transfers;
+
+use std::sync::Arc;
+
+use self::running::Active;
+use super::{contents::Contents, context::Context};
+use crate::transfer::RateLimiter;
+
+/// The downloads of one node. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct Downloads {
+    node: Arc<Context>,
+    contents: Arc<Contents>,
+    download: RateLimiter,
+    active: Arc<Active>,
+}
+
+impl Downloads {
+    pub(super) fn new(node: Arc<Context>, contents: Arc<Contents>, download: RateLimiter) -> Self {
+        Self { node, contents, download, active: Arc::default() }
+    }
+
+    /// Counts those that have not ended yet.
+    pub(super) fn count_active(&self) -> usize {
+        self.active.running().values().filter(|running| running.progress.borrow().ended.is_none()).count()
+    }
+}

@@ -1,0 +1,411 @@
+//! Opens streams to the publishers of some content with the library's [`Finder`], and tells the user why a download waits.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use neblo_behaviour::{
+    protocol::backoff::Backoff,
+    protocol::interface::{Failure, Refusal},
+    swarm::{AnonymousStream, Finder},
+};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::sleep;
+
+use super::{
+    lookups::{Found, WINDOW_AGAIN},
+    moving_stream::{MovingStream, has_moved},
+    progress::DownloadProgress,
+    request::DownloadRequest,
+};
+use crate::{
+    content::Root,
+    node::{
+        context::versions::{WINDOW, explain_lookup},
+        downloads::Downloads,
+        failure,
+    },
+    problem::{Code, NodeProblem},
+    transfer::{EarlyRequest, NoMoreSources, Sources, StreamEnd},
+};
+
+/// Pauses after failures. The first is short, because a broken path is often repaired at once.
+const PAUSE: Backoff = Backoff { first: Duration::from_millis(200), longest: Duration::from_secs(5) };
+/// Lookups without a publisher before a newer version counts as the reason. After a restart, its publisher may first
+/// announce that one.
+const MISSES_FOR_NEWER: u32 = 3;
+/// Most downloads to disk at once. Further ones wait. Relays carry 32 streams of this node, and its publications and
+/// services need the others.
+const MAX_AT_ONCE: usize = 24;
+
+/// Limits how many downloads work at once.
+#[derive(Debug)]
+pub(super) struct Turns {
+    /// For downloads that have a stream, or open their first one.
+    pub(super) running: Arc<Semaphore>,
+    /// For downloads whose publisher does not answer. They have no stream, and must not hold up the others.
+    retrying: Arc<Semaphore>,
+}
+
+impl Default for Turns {
+    fn default() -> Self {
+        Self { running: Arc::new(Semaphore::new(MAX_AT_ONCE)), retrying: Arc::new(Semaphore::new(MAX_AT_ONCE)) }
+    }
+}
+
+/// The publishers of one content.
+pub(super) struct Publishers {
+    downloads: Downloads,
+    root: Root,
+    /// Whether the user accepts a small subgroup. It may change during the download.
+    allow_weak: watch::Receiver<bool>,
+    progress: watch::Sender<DownloadProgress>,
+    after_restart: bool,
+    finder: Finder,
+    /// The fault of the excluded publishers. Wrong data takes precedence over all other faults.
+    fault: Option<NodeProblem>,
+    /// Gives it a turn.
+    turns: Arc<Semaphore>,
+    /// Allows it to use a stream.
+    turn: Option<OwnedSemaphorePermit>,
+    /// Allows it to look for a publisher after a failure, in place of its turn.
+    retry_turn: Option<OwnedSemaphorePermit>,
+    /// Whether its last stream has broken, or the last try has opened none.
+    has_failed: bool,
+    /// Failures since the last stream.
+    failures: u32,
+    /// Whether the content ever had a publisher.
+    was_found: bool,
+    /// Lookups without a publisher since the last one with any.
+    absent: u32,
+    /// The reason why no publishers are left.
+    pub(super) problem: Option<NodeProblem>,
+    /// Whether that is only because nobody offers the content now.
+    pub(super) is_unknown: bool,
+}
+
+impl Publishers {
+    pub(super) fn new(
+        downloads: Downloads,
+        download: &DownloadRequest,
+        allow_weak: watch::Receiver<bool>,
+        progress: watch::Sender<DownloadProgress>,
+        turns: Arc<Semaphore>,
+    ) -> Self {
+        let root = download.publication().root;
+        Self {
+            finder: downloads.create_finder(root).with_hits(download.known_hits.clone()),
+            downloads,
+            root,
+            allow_weak,
+            progress,
+            after_restart: download.after_restart,
+            // Known content is looked up until a publisher returns.
+            was_found: download.after_restart || !download.known_hits.is_empty(),
+            absent: 0,
+            fault: None,
+            turns,
+            turn: None,
+            retry_turn: None,
+            has_failed: false,
+            failures: 0,
+            problem: None,
+            is_unknown: false,
+        }
+    }
+
+    /// Looks up publications of the content. A stream to the first publisher opens meanwhile.
+    ///
+    /// An error means that another lookup would not help.
+    async fn look_up(&mut self, early: &[u8]) -> Result<(), NodeProblem> {
+        self.progress.send_modify(|progress| progress.record_step("looking for somebody who offers it"));
+        let window = if self.was_found { WINDOW_AGAIN } else { WINDOW };
+        let asked = self.finder.look_up(window).await.map_err(explain_lookup);
+        self.finder.connect_ahead(early);
+        self.finder.collect().await;
+        let found = Found::read(&self.finder, &self.root);
+        let count = found.publishers.len();
+        self.was_found |= count > 0;
+        self.absent = if count == 0 && asked.is_ok() { self.absent.saturating_add(1) } else { 0 };
+        if found.has_changed && self.absent > 0 || self.absent >= MISSES_FOR_NEWER {
+            let allow_weak = self.allows_weak();
+            self.downloads.check_for_change(self.root, allow_weak, found.has_changed).await?;
+        }
+        tracing::debug!(target: "neblo", found = count, ?asked, "looked for publishers");
+        self.progress.send_modify(|progress| progress.publishers = progress.publishers.max(count));
+        if !self.finder.has_next() {
+            let why = self.explain_none(asked.as_ref().map(|()| &found));
+            self.progress.send_modify(|progress| progress.record_wait(why));
+        }
+        self.check_lookup(asked).await
+    }
+
+    /// Fails if another lookup would not help.
+    async fn check_lookup(&mut self, asked: Result<(), NodeProblem>) -> Result<(), NodeProblem> {
+        match asked {
+            Ok(()) if self.finder.has_next() => Ok(()),
+            Ok(()) if !self.was_found && self.finder.is_unknown() => {
+                let allow_weak = self.allows_weak();
+                self.downloads.node.check_nodes("fetch", allow_weak).await?;
+                self.is_unknown = true;
+                Err(NodeProblem::new(Code::NotFound, "nobody shares this now")
+                    .advise("check the link; its publisher may come back: try again later"))
+            }
+            // A publisher that refuses a changed file may share the new version a moment later.
+            Ok(()) if self.absent < MISSES_FOR_NEWER => Ok(()),
+            Ok(()) => self.fault.clone().map_or(Ok(()), Err),
+            Err(problem) if problem.code == Code::NotRunning => Err(problem),
+            Err(problem) => {
+                // Other errors may pass.
+                if self.ends_if_weak() && self.downloads.node.is_weak().await { Err(problem) } else { Ok(()) }
+            }
+        }
+    }
+
+    fn allows_weak(&self) -> bool {
+        *self.allow_weak.borrow()
+    }
+
+    /// Whether to give up if the subgroup has too few members. A download that has received data waits for more, up to its
+    /// time limit. One without data ends, so that its user learns the reason at once. After a restart, `Downloads::fetch`
+    /// does the waiting, because it has no time limit.
+    fn ends_if_weak(&self) -> bool {
+        !self.allows_weak() && (self.after_restart || self.progress.borrow().streams == 0)
+    }
+
+    /// Explains why no publisher was found.
+    fn explain_none(&self, asked: Result<&Found, &NodeProblem>) -> String {
+        if let Some(trouble) = self.downloads.node.find_trouble() {
+            return trouble.message;
+        }
+        match asked {
+            Err(problem) => problem.message.clone(),
+            Ok(found) if found.is_unanswered => "the network does not answer".to_owned(),
+            Ok(_) if self.was_found => "its publisher is away, and nobody else offers it".to_owned(),
+            Ok(_) => "nobody offers it now".to_owned(),
+        }
+    }
+}
+
+impl Sources for Publishers {
+    type Stream = MovingStream<AnonymousStream>;
+
+    async fn wait_for_turn(&mut self) {
+        if self.has_turn() {
+            return;
+        }
+        if self.has_failed {
+            // This fails only if the semaphore is closed, which never happens.
+            self.retry_turn = self.downloads.active.turns.retrying.clone().acquire_owned().await.ok();
+            return;
+        }
+        self.turn = self.turns.clone().try_acquire_owned().ok();
+        if self.turn.is_none() {
+            let why = format!("{MAX_AT_ONCE} other downloads come first");
+            self.progress.send_modify(|progress| progress.record_wait(why));
+            self.turn = self.turns.clone().acquire_owned().await.ok();
+            self.progress.send_modify(|progress| progress.transfer.reason = None);
+        }
+    }
+
+    fn has_turn(&self) -> bool {
+        self.turn.is_some() || self.retry_turn.is_some()
+    }
+
+    async fn open(&mut self) -> Result<Self::Stream, NoMoreSources> {
+        self.open_stream(&[]).await.map(|(stream, _)| stream)
+    }
+
+    async fn open_early(&mut self, first: &EarlyRequest) -> Result<(Self::Stream, bool), NoMoreSources> {
+        // Publishers know only the root of the publication.
+        let early = if *first.root() == self.root { first.encode() } else { Vec::new() };
+        self.open_stream(&early).await
+    }
+
+    fn report_end(&mut self, end: &StreamEnd) {
+        if has_moved(end) {
+            return;
+        }
+        self.has_failed = true;
+        let at_fault = end.is_publishers_fault();
+        self.progress.send_modify(|progress| {
+            if at_fault { progress.record_wait(end.to_string()) } else { progress.record_break(end.to_string()) }
+        });
+        if at_fault
+            && self.finder.exclude_last()
+            && self.fault.as_ref().is_none_or(|fault| fault.code != Code::Integrity)
+        {
+            self.fault = Some(explain_fault(end));
+        }
+    }
+}
+
+impl Publishers {
+    /// Opens a stream with early data. Also returns whether the publisher has accepted that.
+    ///
+    /// It fails without a `problem` if it gave up its turn.
+    async fn open_stream(&mut self, early: &[u8]) -> Result<(MovingStream<AnonymousStream>, bool), NoMoreSources> {
+        loop {
+            if self.has_failed && self.turn.is_some() {
+                self.retry_turn = self.downloads.active.turns.retrying.clone().try_acquire_owned().ok();
+                self.turn.take_if(|_| self.retry_turn.is_some());
+            }
+            let faster_paths = self.downloads.node.net.watch_faster_paths();
+            self.finder.set_weak_anonymity(self.allows_weak());
+            if !self.finder.has_next() {
+                self.look_up(early).await.map_err(|problem| self.end(problem))?;
+            }
+            if self.finder.has_next() {
+                self.progress.send_modify(|progress| progress.record_step("a path to its publisher is being built"));
+            }
+            match self.finder.connect(early).await {
+                Some((_, Ok((stream, is_sent)))) => {
+                    (self.failures, self.has_failed, self.retry_turn) = (0, false, None);
+                    self.turn = self.turn.take().or_else(|| self.turns.clone().try_acquire_owned().ok());
+                    if self.turn.is_none() {
+                        return Err(NoMoreSources { why: "other downloads come first".to_owned() });
+                    }
+                    self.progress.send_modify(DownloadProgress::record_connected);
+                    return Ok((MovingStream::new(stream, faster_paths), is_sent));
+                }
+                Some((_, Err(failure))) => self.check_failure(&failure)?,
+                None => {}
+            }
+            let pause = PAUSE.after(self.failures);
+            (self.failures, self.has_failed) = (self.failures.saturating_add(1), true);
+            if pause == PAUSE.longest {
+                // Its publishers stay away, so another download may start.
+                (self.turn, self.retry_turn) = (None, None);
+                sleep(pause).await;
+                return Err(NoMoreSources { why: "its publishers are away".to_owned() });
+            }
+            sleep(pause).await;
+        }
+    }
+
+    /// Tells the user why no stream has opened. Fails if another try would not help.
+    fn check_failure(&mut self, failure: &Failure) -> Result<(), NoMoreSources> {
+        tracing::debug!(target: "neblo", %failure, "no stream to a publisher");
+        if *failure == Failure::Closed || matches!(failure, Failure::TooWeak { .. }) && self.ends_if_weak() {
+            return Err(self.end(failure::explain("fetch", failure)));
+        }
+        let why = match failure {
+            Failure::NoPath | Failure::NoRoute => "the node is still finding a way to the others".to_owned(),
+            Failure::TooWeak { .. } => failure::describe(failure),
+            Failure::StreamRefused(Refusal::Full) => {
+                "its publisher, or a relay on the way, has no room for another stream".to_owned()
+            }
+            // Publishers of release 0.2 refuse in the same way when they are busy.
+            Failure::StreamRefused(Refusal::Withdrawn) => {
+                "its publisher refuses: it has stopped sharing it, or is busy".to_owned()
+            }
+            Failure::Gone => "its publisher does not answer: it is away, or has stopped sharing it".to_owned(),
+            _ => format!("its publisher does not answer ({})", failure::describe(failure)),
+        };
+        let why = self.downloads.node.find_trouble().map_or(why, |trouble| trouble.message);
+        self.progress.send_modify(|progress| progress.record_wait(why));
+        Ok(())
+    }
+
+    /// Records why another try would not help.
+    fn end(&mut self, problem: NodeProblem) -> NoMoreSources {
+        let why = problem.message.clone();
+        self.problem = Some(problem);
+        NoMoreSources { why }
+    }
+}
+
+/// Describes a publisher's fault when no other publisher is left.
+fn explain_fault(end: &StreamEnd) -> NodeProblem {
+    let problem = match end {
+        StreamEnd::BadData(_) => NodeProblem::new(
+            Code::Integrity,
+            "a publisher sent data that does not match this content; none of that was kept, and there is no other publisher",
+        ),
+        end => NodeProblem::new(Code::NotFound, format!("{end}, and there is no other publisher")),
+    };
+    problem.advise("try again later: another publisher may come")
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::timeout;
+
+    use super::{super::progress::progress_at, *};
+    use crate::{
+        codes::link::{Kind, Link},
+        content::SliceError,
+        node::tests::node,
+        transfer::Status,
+    };
+
+    #[tokio::test]
+    async fn only_a_download_with_data_waits_for_subgroup_members() {
+        let dir = tempfile::tempdir().unwrap();
+        // It has no subgroup.
+        let node = node(dir.path()).await;
+        let download = DownloadRequest {
+            timeout: Duration::from_secs(60),
+            ..DownloadRequest::new(
+                Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File },
+                "-".into(),
+            )
+        };
+        let (allow_weak, allowed) = watch::channel(false);
+        let (progress, _) = watch::channel(progress_at(2048, None));
+        let turns = Arc::new(Semaphore::new(1));
+        let mut publishers =
+            Publishers::new(node.service.downloads.clone(), &download, allowed, progress.clone(), turns);
+        let too_few = || Err(failure::explain("search", &Failure::TooWeak { members: 3 }));
+        publishers.check_lookup(too_few()).await.unwrap_err();
+        progress.send_modify(|progress| progress.record_data(4096, 1));
+        publishers.check_lookup(too_few()).await.unwrap();
+        publishers.after_restart = true;
+        publishers.check_lookup(too_few()).await.unwrap_err();
+        allow_weak.send_replace(true);
+        publishers.check_lookup(too_few()).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn further_downloads_wait_for_their_turn() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = node(dir.path()).await;
+        let link = Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
+        let download = DownloadRequest { timeout: WINDOW, ..DownloadRequest::new(link, dir.path().join("a")) };
+        let (progress, mut seen) = watch::channel(progress_at(0, None));
+        let (downloads, turns) = (node.service.downloads.clone(), &node.service.downloads.active.turns.running);
+        let mut publishers = Publishers::new(downloads, &download, watch::channel(true).1, progress, turns.clone());
+        let others = turns.clone().acquire_many_owned(MAX_AT_ONCE as u32).await.unwrap();
+        let end_others = async {
+            let reason =
+                seen.wait_for(|progress| progress.transfer.reason.is_some()).await.unwrap().transfer.reason.clone();
+            assert!(reason.unwrap().contains("other downloads"));
+            drop(others);
+        };
+        timeout(Duration::from_secs(20), async { futures::join!(publishers.wait_for_turn(), end_others) })
+            .await
+            .unwrap();
+        assert_eq!(seen.borrow().transfer.reason, None);
+        publishers.report_end(&StreamEnd::Idle(WINDOW));
+        publishers.wait_for_turn().await;
+        assert_eq!(turns.available_permits(), MAX_AT_ONCE - 1);
+        // It gives its turn to others as soon as it looks for a publisher again.
+        let others = timeout(Duration::from_secs(20), turns.clone().acquire_many_owned(MAX_AT_ONCE as u32));
+        tokio::select! {
+            opened = publishers.open() => panic!("it has ended: {:?}", opened.err()),
+            others = others => drop(others.unwrap().unwrap()),
+        }
+        assert!(publishers.turn.is_none());
+        publishers.wait_for_turn().await;
+        drop(publishers);
+        assert_eq!(turns.available_permits(), MAX_AT_ONCE);
+    }
+
+    #[test]
+    fn a_lost_source_is_not_reported_as_wrong_data() {
+        let wrong = explain_fault(&StreamEnd::BadData(SliceError::Mismatch { at: 0 }));
+        assert_eq!(wrong.code, Code::Integrity);
+        let lost = explain_fault(&StreamEnd::Refused(Status::SourceLost));
+        assert_eq!(lost.code, Code::NotFound);
+        assert!(lost.message.contains("has changed or is gone"), "{lost}");
+    }
+}

@@ -1,0 +1,221 @@
+//! Lists, stops, resumes and forgets downloads.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+
+use super::{destination::discard, drives::is_elsewhere, request::DownloadRequest, running::to_id};
+use crate::{
+    api::{ListedTransfer, Transfer, TransferState},
+    codes::link::{Kind, Target},
+    node::downloads::Downloads,
+    problem::{Code, NextStep, NodeProblem},
+    store::{Download, DownloadState, Store},
+};
+
+/// Time for the node to notice that a command has disconnected.
+const DISCONNECT_WITHIN: Duration = Duration::from_secs(1);
+/// Interval at which it checks that.
+const POLL_EVERY: Duration = Duration::from_millis(10);
+
+impl Downloads {
+    /// All downloads, including finished ones, oldest first.
+    pub(crate) fn list_transfers(&self) -> Result<Vec<ListedTransfer>, NodeProblem> {
+        let all = self.node.store().downloads()?;
+        let list = |download: &Download| {
+            let (id, follow) = (to_id(download.id), self.node.store().follow(download.id)?);
+            let running = self.active.running().get(&id).map(|running| running.progress.borrow().transfer.clone());
+            let follower = self.active.followers.describe(id);
+            let transfer = running.unwrap_or_else(|| {
+                let mut saved = download.clone();
+                if let (Some(trouble), Some(follow)) = (&follower, &follow) {
+                    saved.state = if follow.fetched == Some(saved.root) { DownloadState::Done } else { saved.state };
+                    saved.error = trouble.clone();
+                }
+                describe_download(&saved)
+            });
+            Ok(ListedTransfer {
+                transfer,
+                collection: matches!(download.target.parse(), Ok(Target::Link(link)) if link.kind == Kind::Collection),
+                follow: follower.is_some(),
+                follow_link: follow.as_ref().map(|follow| follow.link.clone()),
+                note: follow.and_then(|follow| follow.note),
+            })
+        };
+        all.iter().map(list).collect()
+    }
+
+    /// Goes on with a download that was stopped or has failed.
+    pub(crate) async fn resume_transfer(&self, id: u64) -> Result<(), NodeProblem> {
+        let saved = self.find_transfer(id).await?;
+        if self.resume_following(&saved).await? || saved.state == DownloadState::Done {
+            return Ok(());
+        }
+        let download = self.read_request(&saved).await?.ok_or_else(|| explain_missing(id))?;
+        self.start_download(DownloadRequest { after_restart: false, ..download }).await.map(drop)
+    }
+
+    /// Stops a download and keeps its data, unless a command waits for it. The caller must have disconnected from it.
+    pub(crate) async fn stop_transfer(&self, id: u64) -> Result<Transfer, NodeProblem> {
+        self.active.followers.stop(id).await;
+        let since = Instant::now();
+        let mut progress = loop {
+            // Locked, so that no other command joins the download before it is cancelled.
+            let found = self.active.running().get(&id).map(|running| {
+                let is_awaited = running.count_waiting() > 0;
+                if !is_awaited {
+                    running.cancel.cancel();
+                }
+                (running.progress.clone(), is_awaited)
+            });
+            match found {
+                None => return self.find_transfer(id).await.map(|download| describe_download(&download)),
+                Some((progress, false)) => break progress,
+                Some((progress, true)) if since.elapsed() > DISCONNECT_WITHIN => {
+                    return Ok(progress.borrow().transfer.clone());
+                }
+                Some(_) => sleep(POLL_EVERY).await,
+            }
+        };
+        let ended = progress.wait_for(|progress| progress.ended.is_some()).await;
+        ended.map(|progress| progress.transfer.clone()).map_err(|_| explain_missing(id))
+    }
+
+    /// Stops a download and deletes its data. It ends following too, and leaves the last whole version.
+    pub(crate) async fn cancel_transfer(&self, id: u64) -> Result<Transfer, NodeProblem> {
+        let find_running = || {
+            let running = self.active.running();
+            running.get(&id).filter(|it| it.progress.borrow().ended.is_none()).cloned()
+        };
+        let Download { id: row, destination, .. } = self.find_transfer(id).await?;
+        self.node.store().run(move |store| store.change_follow(row, |follow| follow.is_kept = false)).await?;
+        let was_followed = self.active.followers.stop(id).await;
+        // A script may start it again at once. The new download waits until the old data is deleted.
+        let _no_start = loop {
+            if let Some(mut running) = find_running() {
+                running.cancel.cancel();
+                let _stopped = running.progress.wait_for(|progress| progress.ended.is_some()).await;
+            }
+            let starting = self.active.destinations.lock(&destination).await;
+            if find_running().is_none() {
+                break starting;
+            }
+        };
+        // Read only now, because the download may have completed before it was cancelled.
+        let download = self.find_transfer(id).await?;
+        if download.state == DownloadState::Done && was_followed {
+            return Ok(describe_download(&download));
+        }
+        if download.state == DownloadState::Done {
+            return Err(NodeProblem::usage(format!("download {id} is complete already"))
+                .advise("delete the file if you do not want it"));
+        }
+        let (stopped, before) = (download.clone(), self.find_place(id).await?);
+        // Until this succeeds, the data counts towards the disk limit.
+        let deleted = self.node.run_at(&destination, move || {
+            let is_away = before.is_some_and(|before| is_elsewhere(&stopped.destination, &stopped.root, &before));
+            discard(&stopped)?;
+            Ok(is_away.then(|| format!("its drive is not there, so {} stays on it", stopped.part.display())))
+        });
+        let left = deleted.await?;
+        let reason = left.clone();
+        let save = move |store: &Store| {
+            store.set_download_present(row, 0)?;
+            store.set_download_place(row, None)?;
+            store.set_download_state(row, DownloadState::Cancelled, reason.as_deref())
+        };
+        self.node.store().run(save).await?;
+        let cancelled = Download { state: DownloadState::Cancelled, present: 0, error: left, ..download };
+        Ok(describe_download(&cancelled))
+    }
+
+    pub(crate) async fn find_transfer(&self, id: u64) -> Result<Download, NodeProblem> {
+        let row = i64::try_from(id).map_err(|_| explain_missing(id))?;
+        self.node.store().run(move |store| store.download(row)).await?.ok_or_else(|| explain_missing(id))
+    }
+
+    /// Removes one download from the list, or all without an `id`. Running ones and all files stay. Returns the removed ones.
+    pub(crate) async fn forget_transfers(&self, id: Option<u64>) -> Result<Vec<Transfer>, NodeProblem> {
+        let row = id.map(|id| i64::try_from(id).map_err(|_| explain_missing(id))).transpose()?;
+        let forgotten = self.node.store().run(move |store| store.forget_downloads(row)).await?;
+        self.contents.remove_unused().await;
+        if let (Some(row), true) = (row, forgotten.is_empty()) {
+            let found = self.node.store().run(move |store| store.download(row)).await?;
+            return Err(match found {
+                None => explain_missing(to_id(row)),
+                Some(_) => NodeProblem::usage(format!("download {row} is still running"))
+                    .next(NextStep::CancelFirst { id: to_id(row) }),
+            });
+        }
+        Ok(forgotten.iter().map(describe_download).collect())
+    }
+}
+
+fn explain_missing(id: u64) -> NodeProblem {
+    NodeProblem::new(Code::NotFound, format!("there is no download {id}")).next(NextStep::ListTransfers)
+}
+
+fn describe_download(download: &Download) -> Transfer {
+    let name = match download.target.parse() {
+        Ok(Target::Link(link)) => link.name,
+        _ => String::new(),
+    };
+    let complete = download.state == DownloadState::Done;
+    Transfer {
+        id: to_id(download.id),
+        name,
+        root: hex::encode(download.root),
+        output: download.destination.display().to_string(),
+        state: match download.state {
+            DownloadState::Active => TransferState::Waiting,
+            DownloadState::Done => TransferState::Done,
+            DownloadState::Failed => TransferState::Failed,
+            DownloadState::Cancelled => TransferState::Cancelled,
+        },
+        done: if complete { download.size } else { download.present },
+        total: download.size,
+        reason: download.error.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        codes::link::{Kind, Link},
+        config::{Config, Limits},
+        node::tests::node_with,
+        store::NewDownload,
+        units::Cap,
+    };
+
+    #[tokio::test]
+    async fn data_that_cannot_be_deleted_counts_towards_the_disk_limit() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = Config { limits: Limits { disk: Cap::mib(1), ..Limits::default() }, ..Config::default() };
+        let node = node_with(dir.path(), config).await;
+        let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
+        let part = dir.path().join("photos.neblo-part");
+        let link = Link { network: "neblo".into(), root: [5; 32], len: 100, name: "a".into(), kind: Kind::Collection };
+        let folder = NewDownload {
+            target: Target::Link(link),
+            destination: dir.path().join("photos"),
+            part: part.clone(),
+            size: 900_000,
+            overwrite: false,
+            hidden: false,
+            allow_weak: false,
+        };
+        let id = store.add_download(&folder).unwrap();
+        store.set_download_present(id, 800_000).unwrap();
+        // It cannot be deleted as a folder.
+        std::fs::write(&part, "data").unwrap();
+        downloads.cancel_transfer(to_id(id)).await.unwrap_err();
+        let other = dir.path().join("other.neblo-part");
+        downloads.check_disk_limit(500_000, &other).await.unwrap_err();
+        std::fs::remove_file(&part).unwrap();
+        let cancelled = downloads.cancel_transfer(to_id(id)).await.unwrap();
+        assert_eq!((cancelled.state, cancelled.done, cancelled.total), (TransferState::Cancelled, 0, 900_000));
+        assert_eq!(node.service.transfers().unwrap(), [cancelled]);
+    }
+}

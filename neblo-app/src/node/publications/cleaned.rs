@@ -1,0 +1,188 @@
+//! Keeps a cleaned copy of the user's file or folder. Each version updates the same copy, and cleans only the files that have changed.
+//!
+//! A copy has a folder of its own in `copies/`. It holds the cleaned files in `files/`, and the stamps of their originals in `stamps`.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use neblo_platform::{
+    attributes::{is_executable, make_executable},
+    durable::sync_all_below,
+    rename::rename,
+};
+use serde::{Deserialize, Serialize};
+
+use super::scan::{Scan, ScannedFile};
+use crate::{
+    content::Stamp,
+    node::mount::remove_empty_folders,
+    problem::{Code, NextStep, NodeProblem},
+    traces::{self, list_examples},
+};
+
+/// The originals from which a copy was made.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Stamps {
+    /// The release that has cleaned them. Another one may remove more.
+    release: String,
+    /// By name: the stamp of each original, and the reason if it cannot be cleaned.
+    files: BTreeMap<String, (Stamp, Option<String>)>,
+}
+
+/// The cleaned copy of a file or folder. All methods block on the disk.
+#[derive(Debug)]
+pub(super) struct CleanedCopy {
+    folder: PathBuf,
+    /// The copy itself.
+    pub(super) path: PathBuf,
+}
+
+impl CleanedCopy {
+    /// `place` is a free path from `Copies::choose_path`.
+    pub(super) fn new(place: &Path) -> Self {
+        let folder = place.parent().unwrap_or(place).to_owned();
+        Self { path: folder.join("files").join(place.file_name().unwrap_or_default()), folder }
+    }
+
+    /// Finds the copy that an earlier version was read from.
+    pub(super) fn find(path: &Path) -> Option<Self> {
+        Some(Self { folder: path.ancestors().nth(2)?.to_owned(), path: path.to_owned() })
+    }
+
+    /// Makes the copy match `original`. Returns a sentence for each kind of files that it lacks.
+    pub(super) fn update(&self, original: &Scan, is_stopped: impl Fn() -> bool) -> Result<Vec<String>, NodeProblem> {
+        let mut stamps = self.remove_outdated(original).map_err(|error| explain(&original.path, &error))?;
+        let cleaned = original.files().try_for_each(|file| {
+            let Some(stamp) = file.stamp.filter(|_| !stamps.files.contains_key(file.name)) else { return Ok(()) };
+            if is_stopped() {
+                return Err(NodeProblem::new(Code::Interrupted, "nobody waits for the copy"));
+            }
+            let refusal = self.clean(file).map_err(|error| explain(file.path, &error))?;
+            stamps.files.insert(file.name.to_owned(), (stamp, refusal));
+            Ok(())
+        });
+        // Also after a failure, so that the next version knows all files of the copy.
+        let saved = self.finish(original, &stamps).map_err(|error| explain(&original.path, &error));
+        cleaned.and(saved)?;
+        let refused: Vec<_> = stamps.files.iter().filter_map(|(name, (_, why))| Some((name, why.as_ref()?))).collect();
+        if let Some((_, why)) = refused.first().filter(|_| refused.len() == stamps.files.len()) {
+            let why = if original.folder.is_some() { "none of its files can be cleaned" } else { why };
+            return Err(NodeProblem::failed(format!("cannot clean {}: {why}", original.path.display()))
+                .next(NextStep::PublishUncleaned));
+        }
+        // Each one is named, because the user must not believe that it is shared.
+        let mut by_reason = BTreeMap::<_, Vec<_>>::new();
+        refused.into_iter().for_each(|(name, why)| by_reason.entry(why).or_default().push(name));
+        let describe = |(why, names)| {
+            let names = list_examples(names)?;
+            Some(crate::api::write_warning(
+                &format!("left out of the copy, since NEBLO cannot clean them: {names} ({why})"),
+                &NextStep::PublishUncleaned,
+            ))
+        };
+        let left_out = original.folder.iter().flat_map(|folder| folder.left_out.sentences(&original.path));
+        Ok(left_out.chain(by_reason.into_iter().filter_map(describe)).collect())
+    }
+
+    fn locate(&self, name: &str) -> PathBuf {
+        if name.is_empty() { self.path.clone() } else { self.path.join(name) }
+    }
+
+    /// Deletes the files whose originals have changed or are gone. Returns the stamps of the others.
+    fn remove_outdated(&self, original: &Scan) -> io::Result<Stamps> {
+        let (release, list) = (env!("CARGO_PKG_VERSION").to_owned(), self.folder.join("stamps"));
+        let saved = fs::read(&list).ok().and_then(|bytes| serde_json::from_slice::<Stamps>(&bytes).ok());
+        let is_usable = |it: &Stamps| it.release == release && self.path.is_dir() == original.folder.is_some();
+        let Some(mut stamps) = saved.filter(is_usable) else {
+            ignore_missing(fs::remove_dir_all(&self.folder))?;
+            return Ok(Stamps { release, ..Stamps::default() });
+        };
+        // After a crash, nothing would list the files that follow. Without this list, the next version begins again.
+        fs::remove_file(list)?;
+        let mut removed = Ok(());
+        stamps.files.retain(|name, (stamp, refusal)| {
+            let path = self.locate(name);
+            let holds = original.find_stamp(name) == Some(*stamp) && (refusal.is_some() || path.is_file());
+            if let Some(Err(error)) = (!holds).then(|| ignore_missing(fs::remove_file(path))) {
+                removed = Err(error);
+            }
+            holds
+        });
+        remove_empty_folders(&self.path);
+        removed.map(|()| stamps)
+    }
+
+    /// Writes the copy of one file. Returns the reason if it cannot be cleaned.
+    fn clean(&self, file: ScannedFile<'_>) -> io::Result<Option<String>> {
+        let (temporary, path) = (self.folder.join("next"), self.locate(file.name));
+        fs::create_dir_all(&self.folder)?;
+        ignore_missing(fs::remove_file(&temporary))?;
+        // One such file must not stop its folder. The walk found no link here, but that may be long ago.
+        let found = if file.name.is_empty() { file.path.metadata() } else { file.path.symlink_metadata() };
+        let Some(found) = found.ok().filter(|found| found.is_file() && File::open(file.path).is_ok()) else {
+            return Ok(Some("it cannot be read".to_owned()));
+        };
+        if let Some(refusal) = traces::clean(file.path, &temporary)? {
+            return Ok(Some(refusal));
+        }
+        if is_executable(&found) {
+            make_executable(&File::open(&temporary)?)?;
+        }
+        fs::create_dir_all(path.parent().unwrap_or(&path))?;
+        rename(&temporary, &path).map(|()| None)
+    }
+
+    fn finish(&self, original: &Scan, stamps: &Stamps) -> io::Result<()> {
+        fs::create_dir_all(&self.folder)?;
+        if let Some(folder) = &original.folder {
+            fs::create_dir_all(&self.path)?;
+            folder.empty_folders.iter().try_for_each(|name| fs::create_dir_all(self.path.join(name)))?;
+        }
+        // The stamps must not vouch for files that a power cut has emptied.
+        sync_all_below(&self.folder)?;
+        fs::write(self.folder.join("stamps"), serde_json::to_vec(stamps)?)
+    }
+}
+
+fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+fn explain(path: &Path, error: &io::Error) -> NodeProblem {
+    NodeProblem::failed(format!("cannot make a cleaned copy of {}: {error}", path.display()))
+        .advise("check that you may read it, and that the disk of the data directory has room")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::content::{Extras, walk};
+
+    #[test]
+    fn each_version_updates_one_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let (album, copy) = (dir.path().join("album"), CleanedCopy::new(&dir.path().join("copies/1/album")));
+        let update = || copy.update(&Scan::take(&album, Extras::default()).unwrap(), || false);
+        let list = || walk(&copy.path).unwrap().files.into_iter().map(|(name, _)| name).collect::<Vec<_>>();
+        fs::create_dir_all(album.join("day")).unwrap();
+        for (name, bytes) in
+            [("day/gone.txt", &b"one"[..]), ("notes", b"two"), ("same.txt", b"3"), ("odd", b"\0\x01\xfe")]
+        {
+            fs::write(album.join(name), bytes).unwrap();
+        }
+        assert!(update().unwrap().concat().contains("cannot clean them: odd ("));
+        assert_eq!(list(), ["day/gone.txt", "notes", "same.txt"]);
+        let unchanged = Stamp::read(&copy.path.join("same.txt")).unwrap();
+
+        fs::remove_dir_all(album.join("day")).unwrap();
+        fs::remove_file(album.join("notes")).unwrap();
+        fs::create_dir(album.join("notes")).unwrap();
+        fs::write(album.join("notes/1.txt"), "a folder now").unwrap();
+        assert!(update().unwrap().concat().contains("odd"), "it is named each time");
+        assert_eq!(list(), ["notes/1.txt", "same.txt"]);
+        assert!(!copy.path.join("day").exists());
+        assert_eq!(Stamp::read(&copy.path.join("same.txt")).unwrap(), unchanged);
+    }
+}

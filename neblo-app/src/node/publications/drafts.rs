@@ -1,0 +1,123 @@
+//! Files and folders that the user has dropped on the page. A browser does not tell where a file is, so the node gets a copy. It stays a
+//! *draft* until the user has seen a preview and publishes it.
+
+use std::ops::ControlFlow;
+use std::path::{Component, Path};
+use std::time::{Duration, SystemTime};
+
+use futures::Stream;
+use tokio::sync::mpsc;
+
+use super::{scan::Scan, source::Source};
+use crate::{
+    api::{DraftFile, Preview, PublishEvent},
+    content::{Extras, KnownFiles},
+    names::check_name,
+    node::{publications::Publications, run_blocking},
+    problem::NodeProblem,
+};
+
+impl Publications {
+    /// Begins a draft, and returns its number.
+    pub(crate) async fn begin_draft(&self, name: &str) -> Result<u32, NodeProblem> {
+        check_name(name).map_err(|error| NodeProblem::usage(format!("invalid name: {error}")).advise("rename it"))?;
+        if self.contents.copies.end_old_drafts() {
+            self.contents.remove_unused().await;
+        }
+        self.contents.copies.begin_draft(name)
+    }
+
+    /// Adds a file to a draft.
+    pub(crate) async fn add_to_draft<B, E>(
+        &self,
+        draft: u32,
+        file: DraftFile,
+        bytes: impl Stream<Item = Result<B, E>> + Unpin,
+    ) -> Result<(), NodeProblem>
+    where
+        B: AsRef<[u8]> + Send + 'static,
+        E: std::fmt::Display,
+    {
+        let source = self.contents.copies.find_draft(draft)?;
+        let (folder, inside) = (source.parent().unwrap_or(&source), Path::new(&file.path));
+        if let Some(name) = file.path.split(['/', '\\']).find(|name| !self.contents.copies.can_store(name)) {
+            return Err(
+                NodeProblem::usage(format!("the node's disk does not allow the name {name:?}")).advise("rename it")
+            );
+        }
+        let path = folder.join(inside);
+        if !inside.components().all(|part| matches!(part, Component::Normal(_))) || !path.starts_with(&source) {
+            return Err(NodeProblem::usage(format!("{:?} is not inside this draft", file.path)));
+        }
+        let modified = file.modified.and_then(|at| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(at)));
+        self.contents.copies.save_as(path, modified, bytes).await
+    }
+
+    /// Reads a draft as publishing would, but announces nothing.
+    pub(crate) async fn preview_draft(&self, draft: u32) -> Result<Preview, NodeProblem> {
+        let (publications, path) = (self.clone(), self.contents.copies.find_draft(draft)?);
+        let _writes_hash_trees = self.contents.publishing.read().await;
+        run_blocking(move || {
+            let (scan, outboards) = (Scan::take(&path, Extras::default())?, &publications.contents.outboards);
+            let read = Source::read(&scan, outboards, KnownFiles::new(), &mut |_, _| ControlFlow::Continue(()))?;
+            let files = if path.is_dir() { read.entries.len() } else { 1 };
+            let report = read.check_traces(&path, &path.file_name().unwrap_or_default().to_string_lossy());
+            let warnings = [read.warnings, report.warnings].concat();
+            Ok(Preview { files, size: read.size, warnings, traces: report.sorts.any() })
+        })
+        .await
+    }
+
+    /// Publishes a draft. If that fails, it stays a draft.
+    pub(crate) async fn publish_draft(
+        &self,
+        draft: u32,
+        events: mpsc::Sender<PublishEvent>,
+    ) -> Result<(), NodeProblem> {
+        self.publish_copy(self.contents.copies.find_draft(draft)?, events).await?;
+        self.discard_draft(draft).await;
+        Ok(())
+    }
+
+    /// Ends a draft. Its files are deleted unless they are published.
+    pub(crate) async fn discard_draft(&self, draft: u32) {
+        self.contents.copies.end_draft(draft);
+        self.contents.remove_unused().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::tests::node;
+
+    async fn add(publications: &Publications, draft: u32, path: &str) -> Result<(), NodeProblem> {
+        let file = DraftFile { path: path.to_owned(), modified: Some(1_000_000) };
+        publications.add_to_draft(draft, file, futures::stream::iter([Ok::<_, std::io::Error>("bytes")])).await
+    }
+
+    #[tokio::test]
+    async fn a_draft_takes_only_its_own_files_and_goes_when_it_is_discarded() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = node(dir.path()).await;
+        let publications = &node.service.publications;
+        publications.begin_draft("../photos").await.unwrap_err();
+        let draft = publications.begin_draft("photos").await.unwrap();
+        let outside = dir.path().join("outside").display().to_string();
+        for path in ["", "other/a", "photos/../../a", &outside] {
+            add(publications, draft, path).await.unwrap_err();
+        }
+        for path in ["photos/coast/1.jpg", "photos/id_rsa", "photos/.hidden"] {
+            add(publications, draft, path).await.unwrap();
+        }
+        publications.contents.remove_unused().await;
+        let preview = publications.preview_draft(draft).await.unwrap();
+        assert_eq!((preview.files, preview.size, preview.warnings.len()), (1, 5, 2), "{preview:?}");
+        let source = publications.contents.copies.find_draft(draft).unwrap();
+        let modified = source.join("coast/1.jpg").metadata().unwrap().modified().unwrap();
+        assert_eq!(modified, SystemTime::UNIX_EPOCH + Duration::from_secs(1000));
+        publications.discard_draft(draft).await;
+        assert!(!source.parent().unwrap().exists());
+        add(publications, draft, "photos/2.jpg").await.unwrap_err();
+    }
+}

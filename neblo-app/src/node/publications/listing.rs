@@ -1,0 +1,158 @@
+//! Lists the publications, with changes of their sources that the next check will record.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use neblo_behaviour::swarm::OfferState;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use super::versions::Version;
+use crate::{
+    api::{self, ListedPublication},
+    codes::{
+        follow::FollowLink,
+        link::{Kind, to_short},
+    },
+    node::{
+        mount::{Drive, is_empty_folder},
+        publications::Publications,
+    },
+    problem::NodeProblem,
+    store::{Publication, PublicationState, Store},
+    tasks,
+};
+
+/// The list does not wait longer than this for the next answer of a drive. The command says nothing for two
+/// seconds.
+const ANSWER_WITHIN: Duration = Duration::from_millis(1500);
+/// Drives that are looked at together.
+const AT_ONCE: usize = 16;
+
+/// A look at the source of a publication.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Look {
+    /// It seems to be unchanged.
+    Same,
+    Changed,
+    Missing,
+    /// The drive did not answer in time, for this reason.
+    Unknown(String),
+}
+
+impl Look {
+    /// Looks at a source, without reading it. Blocks on the disk.
+    fn at(publication: &Publication, store: &Store) -> Self {
+        let (path, metadata) = (&publication.path, &publication.metadata);
+        let lacks_drive = || {
+            let version = Version::read(store, publication.clone());
+            version.original.is_none() && version.compare_drive() == Drive::Missing
+        };
+        match path.metadata() {
+            Err(_) => Self::Missing,
+            // Other files may lie in the bare mount point.
+            Ok(_) if publication.state == PublicationState::SourceLost && lacks_drive() => Self::Missing,
+            // The drive of this folder was removed.
+            Ok(found) if found.is_dir() && metadata.size > 0 && is_empty_folder(path) => Self::Missing,
+            Ok(found) if found.is_file() && found.len() != metadata.len => Self::Changed,
+            _ => Self::Same,
+        }
+    }
+}
+
+impl Publications {
+    /// Lists the publications.
+    pub(crate) async fn list_publications(&self) -> Result<Vec<ListedPublication>, NodeProblem> {
+        let read = |store: &Store| Ok(store.publications()?.into_iter().map(|it| Version::read(store, it)).collect());
+        let all: Vec<Version> = self.node.store().run(read).await?;
+        let described = self.describe_publications(all.iter().map(|it| it.publication.clone()).collect()).await;
+        let list = |(publication, version): (api::Publication, Version)| {
+            let Version { publication: saved, upkeep, original, .. } = version;
+            let has_user_files = original.is_some() || !self.contents.copies.contains(&saved.path);
+            ListedPublication {
+                unlisted: saved.metadata.is_unlisted(),
+                share_link: match upkeep.signer {
+                    Some(signer) => {
+                        FollowLink { network: self.node.config().network.clone(), key: signer.key() }.to_string()
+                    }
+                    None => to_short(&publication.link),
+                },
+                drive_silent: publication.reason == Some(self.explain_silence(&saved.path)),
+                undecided: !upkeep.follow && !upkeep.declined && has_user_files,
+                original: original.map(|path| path.display().to_string()),
+                note: self.offers.obstacles.lock().get(&saved.row).cloned().or(upkeep.note),
+                publication,
+                follow: upkeep.follow,
+            }
+        };
+        Ok(described.into_iter().zip(all).map(list).collect())
+    }
+
+    /// Describes publications. It looks at their sources, but does not wait for a drive that does not answer.
+    pub(super) async fn describe_publications(&self, all: Vec<Publication>) -> Vec<api::Publication> {
+        let mut drives = BTreeMap::<_, (_, Vec<_>)>::new();
+        for (place, publication) in all.iter().enumerate() {
+            let disk = self.node.disks.find(&publication.path);
+            drives.entry(disk.path().to_owned()).or_insert_with(|| (disk, Vec::new())).1.push(place);
+        }
+        // All looks fit, so no drive waits for another.
+        let (sender, mut looks) = mpsc::channel(all.len().max(1));
+        let all = Arc::new(all);
+        let (looked_at, store) = (all.clone(), self.node.store().clone());
+        // Goes on after this method has returned, and finds out which drives do not answer.
+        tasks::spawn(stream::iter(drives.into_values()).for_each_concurrent(AT_ONCE, move |(disk, places)| {
+            let (all, sender, store) = (looked_at.clone(), sender.clone(), store.clone());
+            async move {
+                let look = move || {
+                    let publications = places.into_iter().filter_map(|place| Some((place, all.get(place)?)));
+                    // Fails if the list is complete without it.
+                    publications
+                        .map(|(place, it)| sender.try_send((place, Look::at(it, &store))))
+                        .all(|sent| sent.is_ok())
+                };
+                let _silent = disk.run(look).await;
+            }
+        }));
+        let mut found = BTreeMap::new();
+        while let Ok(Some((place, look))) = timeout(ANSWER_WITHIN, looks.recv()).await {
+            found.insert(place, look);
+        }
+        let describe = |(place, publication): (usize, &Publication)| {
+            let look = found.remove(&place).unwrap_or_else(|| Look::Unknown(self.explain_silence(&publication.path)));
+            self.describe_publication(publication, &look)
+        };
+        all.iter().enumerate().map(describe).collect()
+    }
+
+    fn explain_silence(&self, path: &Path) -> String {
+        format!("the drive at {} does not answer", self.node.disks.find(path).path().display())
+    }
+
+    pub(super) fn describe_publication(&self, publication: &Publication, look: &Look) -> api::Publication {
+        let metadata = &publication.metadata;
+        let offered = self.offers.announcements.state(publication.row) == OfferState::Held;
+        let is_lost = publication.state == PublicationState::SourceLost;
+        let silence = if let Look::Unknown(reason) = look { Some(reason.clone()) } else { None };
+        api::Publication {
+            link: metadata.link(&self.node.config().network).to_string(),
+            root: hex::encode(metadata.root),
+            name: metadata.name.clone(),
+            size: metadata.size,
+            collection: metadata.kind == Kind::Collection,
+            path: publication.path.display().to_string(),
+            state: match look {
+                Look::Missing => api::PublicationState::Missing,
+                Look::Unknown(_) if is_lost => api::PublicationState::Missing,
+                Look::Changed => api::PublicationState::Changed,
+                _ if is_lost => api::PublicationState::Changed,
+                _ if offered => api::PublicationState::Offered,
+                _ => api::PublicationState::Announcing,
+            },
+            reason: silence.or_else(|| self.offers.explain(publication.row)),
+            expiry_day: publication.expiry_day,
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Publishes new versions of files and folders by itself, if their user wants that.
+
+use std::time::{Duration, Instant};
+
+use tokio::{sync::mpsc, time::sleep};
+
+use super::{
+    scan::{SETTLED_AFTER, Scan},
+    upkeep::Upkeep,
+    versions::Version,
+};
+use crate::{
+    api::write_warning,
+    api::{FollowRequest, PublishEvent, PublishOptions},
+    content::KnownFiles,
+    node::publications::Publications,
+    problem::NodeProblem,
+    store::Store,
+    tasks,
+    traces::{Sorts, list_examples},
+};
+
+impl Publications {
+    /// Saves whether the user wants each new version to be published. After a yes, it looks for one at once.
+    pub(crate) async fn choose_to_follow(
+        &self,
+        FollowRequest { paths, follow }: FollowRequest,
+    ) -> Result<(), NodeProblem> {
+        let save = move |store: &Store| {
+            let mut chosen = store.publications()?;
+            chosen.retain(|it| paths.contains(&it.path.display().to_string()));
+            for publication in &chosen {
+                let upkeep = Upkeep::read(store, publication.row);
+                Upkeep { follow: follow || upkeep.follow, declined: !follow, ..upkeep }.save(store, publication.row)?;
+            }
+            Ok(chosen)
+        };
+        let (chosen, publications) = (self.node.store().run(save).await?, self.clone());
+        if follow {
+            tasks::spawn(async move {
+                for publication in chosen {
+                    publications.maintain(publication).await;
+                }
+            });
+        }
+        Ok(())
+    }
+
+    /// Publishes the new version of a source that is followed. `has_changed` says whether published files differ.
+    /// Returns the time for reading it, or `None` if there is nothing new, or not yet.
+    pub(super) async fn publish_new_version(&self, version: &Version, has_changed: bool) -> Option<Duration> {
+        let published = self.try_new_version(version, has_changed).await;
+        let (row, mut obstacles) = (version.publication.row, self.offers.obstacles.lock());
+        match published {
+            Ok(took) => {
+                obstacles.remove(&row);
+                took.inspect(
+                    |_| tracing::info!(target: "neblo", "the new version of something that you share is published"),
+                )
+            }
+            // The next check tries again.
+            Err(NodeProblem { message, next, .. }) => {
+                obstacles.insert(row, next.map(|step| write_warning(&message, &step)).unwrap_or(message));
+                None
+            }
+        }
+    }
+
+    async fn try_new_version(&self, version: &Version, has_changed: bool) -> Result<Option<Duration>, NodeProblem> {
+        let options = PublishOptions {
+            path: version.source_path().display().to_string(),
+            name: Some(version.publication.metadata.name.clone()),
+            again: true,
+            is_automatic: true,
+            ..PublishOptions::default()
+        };
+        let (last, request) = (version.clone(), options.clone());
+        let looking = self.node.run_at(version.source_path(), move || {
+            last.check_drive(&request)?;
+            let mut scan = Scan::take(last.source_path(), last.upkeep.extras())?;
+            let is_same = Some(scan.digest()) == last.upkeep.digest;
+            let is_busy = !is_same && !scan.leave_out_busy().is_empty();
+            Ok((is_same || Some(scan.digest()) == last.upkeep.digest, is_busy))
+        });
+        let (is_same, is_busy) = looking.await?;
+        if is_same && !has_changed && !self.is_outranked(&version.upkeep).await {
+            return Ok(None);
+        }
+        if is_busy {
+            // Somebody may just have saved a file. Only one that is still busy afterwards stays out.
+            sleep(SETTLED_AFTER).await;
+        }
+        let (events, mut lines) = mpsc::channel(1);
+        let (began, mut took) = (Instant::now(), None);
+        let watching = async {
+            while let Some(event) = lines.recv().await {
+                if event == PublishEvent::Announcing {
+                    took = Some(began.elapsed());
+                }
+            }
+        };
+        futures::join!(self.publish(options, events), watching).0.map(|()| took)
+    }
+
+    /// Whether the catalogue has a higher number for this link. That happens after a backup was restored.
+    async fn is_outranked(&self, upkeep: &Upkeep) -> bool {
+        let Some(signer) = &upkeep.signer else { return false };
+        self.node.find_highest_number(&signer.key()).await > signer.number
+    }
+}
+
+/// Leaves out new and changed files with traces that the user has not been warned of. Returns a sentence that names them. Blocks on the
+/// disk.
+pub(super) fn withhold_traces(scan: &mut Scan, known: &KnownFiles, withheld: Sorts) -> Option<String> {
+    let names = scan.leave_out(|file| !known.contains_key(file.path) && withheld.are_in(file.path));
+    Some(format!(
+        "not shared, since they tell a place or a name: {}; publish the path again, cleaned or as it is",
+        list_examples(&names)?
+    ))
+}
+
+/// Says which files have not come to rest.
+pub(super) fn describe_busy(names: &[String]) -> Option<String> {
+    Some(format!("not shared while a program writes to them: {}", list_examples(names)?))
+}

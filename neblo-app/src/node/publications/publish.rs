@@ -1,0 +1,559 @@
+//! Publishes and unpublishes files and folders. They stay where they are, and the node reads them there.
+
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::Stream;
+use neblo_platform::{paths::is_process_path, rights::check_readable};
+use parking_lot::Mutex;
+use tokio::sync::{RwLockReadGuard, mpsc};
+
+use super::{
+    cleaned::CleanedCopy,
+    listing::Look,
+    new_versions::{describe_busy, withhold_traces},
+    scan::{Scan, look_at},
+    source::{Source, check_place, suggest_copy},
+    upkeep::Upkeep,
+    versions::{Version, Versions, explain_unpublished},
+};
+use crate::{
+    api::{self, FileId, PublishEvent, PublishOptions, UnpublishRequest, Unpublished},
+    codes::link::Target,
+    content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root, is_partial},
+    metadata::Metadata,
+    node::{failure, mount::Place, publications::Publications, run_blocking},
+    problem::{Code, NextStep, NodeProblem},
+    store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
+    traces::Sorts,
+};
+
+/// Default name for standard input.
+const UNNAMED: &str = "stdin";
+
+/// A request that has passed all checks.
+#[derive(Debug)]
+struct Job {
+    path: PathBuf,
+    /// The same without symbolic links. `None` for data that the node has received.
+    real_path: Option<PathBuf>,
+    options: PublishOptions,
+    /// Still without root and lengths.
+    metadata: Metadata,
+    earlier: Versions,
+}
+
+impl Job {
+    /// Publishes data that the node has received. It has no earlier versions.
+    fn for_copy(path: PathBuf, options: PublishOptions, metadata: Metadata) -> Self {
+        Self { path, real_path: None, options, metadata, earlier: Versions::default() }
+    }
+}
+
+/// A source that was read, before it is announced.
+#[derive(Debug)]
+struct Prepared {
+    version: Version,
+    source: Source,
+}
+
+impl Publications {
+    /// Publishes a file or folder. Every new version takes this way too.
+    pub(crate) async fn publish(
+        &self,
+        mut options: PublishOptions,
+        events: mpsc::Sender<PublishEvent>,
+    ) -> Result<(), NodeProblem> {
+        let path = PathBuf::from(&options.path);
+        let (publications, at) = (self.clone(), path.clone());
+        let real_path = self.node.run_at(&path, move || Ok(at.canonicalize().unwrap_or(at))).await?;
+        let _one_version_at_a_time = self.offers.paths.lock(&real_path).await;
+        // Checked before the file is read, which may take long.
+        let checking = self.node.run_at(&real_path, {
+            let (path, real_path) = (path.clone(), real_path.clone());
+            move || {
+                let earlier = Versions::read(publications.node.store(), &path, &real_path)?;
+                let kept = earlier.apply_choices(&mut options)?;
+                earlier.find_last(&options).map_or(Ok(()), |last| last.check_drive(&options))?;
+                let (metadata, file) = create_metadata(&options)?;
+                options.file = Some(file);
+                Ok((Job { path, real_path: Some(real_path), options, metadata, earlier }, kept))
+            }
+        });
+        let (job, kept) = checking.await?;
+        self.prepare_to_publish(job.options.allow_weak, &events).await?;
+        warn(&events, kept).await;
+        let publishing = self.contents.publishing.read().await;
+        self.publish_source(job, events, publishing).await
+    }
+
+    /// Publishes bytes that are in no file, such as a command's output. The node keeps a copy.
+    pub(crate) async fn publish_bytes<B, E>(
+        &self,
+        options: PublishOptions,
+        bytes: impl Stream<Item = Result<B, E>> + Unpin,
+        events: mpsc::Sender<PublishEvent>,
+    ) -> Result<(), NodeProblem>
+    where
+        B: AsRef<[u8]> + Send + 'static,
+        E: std::fmt::Display,
+    {
+        let options = PublishOptions { file: None, ..options };
+        let name = options.name.clone().unwrap_or_else(|| UNNAMED.to_owned());
+        let metadata = add_tags(Metadata::file(name, Root::default(), MAX_CONTENT_LEN), options.tags.clone())?;
+        self.prepare_to_publish(options.allow_weak, &events).await?;
+        let publishing = self.contents.publishing.read().await;
+        let path = self.contents.copies.save(bytes).await?;
+        self.publish_source(Job::for_copy(path, options, metadata), events, publishing).await?;
+        // The node may have had a copy of these bytes.
+        self.contents.remove_unused().await;
+        Ok(())
+    }
+
+    /// Publishes a file or folder among the node's copies.
+    pub(super) async fn publish_copy(
+        &self,
+        path: PathBuf,
+        events: mpsc::Sender<PublishEvent>,
+    ) -> Result<(), NodeProblem> {
+        let metadata = describe_unread(choose_name(&path)?, path.is_dir());
+        self.prepare_to_publish(false, &events).await?;
+        let publishing = self.contents.publishing.read().await;
+        self.publish_source(Job::for_copy(path, PublishOptions::default(), metadata), events, publishing).await
+    }
+
+    async fn prepare_to_publish(
+        &self,
+        allow_weak: bool,
+        events: &mpsc::Sender<PublishEvent>,
+    ) -> Result<(), NodeProblem> {
+        self.node.check_nodes("publish", allow_weak).await?;
+        warn(events, self.node.check_anonymity().await?).await;
+        Ok(())
+    }
+
+    /// Reads and announces a source. `publishing` protects the files that it needs from `Contents::remove_unused`.
+    async fn publish_source(
+        &self,
+        job: Job,
+        events: mpsc::Sender<PublishEvent>,
+        publishing: RwLockReadGuard<'_, ()>,
+    ) -> Result<(), NodeProblem> {
+        let (earlier, again) = (job.earlier.clone(), job.options.again);
+        let published = self.try_publish(job, &events).await;
+        drop(publishing);
+        let version = match published {
+            Ok(Some(version)) => version,
+            Ok(None) => return Ok(()),
+            Err(problem) => {
+                self.contents.remove_unused().await;
+                return Err(problem);
+            }
+        };
+        self.forget_earlier(&version.publication).await;
+        self.take_back(&earlier, &version, again, &events).await?;
+        // A leader has just had it, even if its path has broken since.
+        let state = api::PublicationState::Offered;
+        let described = api::Publication { state, ..self.describe_publication(&version.publication, &Look::Same) };
+        let _reader_gone = events.send(PublishEvent::Published(described)).await;
+        Ok(())
+    }
+
+    /// Takes back the versions that `now` replaces. If it hides its dates, the remaining ones do too.
+    async fn take_back(
+        &self,
+        earlier: &Versions,
+        now: &Version,
+        again: bool,
+        events: &mpsc::Sender<PublishEvent>,
+    ) -> Result<(), NodeProblem> {
+        for (before, warning) in earlier.list_replaced(now, again) {
+            self.forget(before.publication.row).await?;
+            warn(events, warning).await;
+        }
+        for before in earlier.iter().filter(|it| now.upkeep.no_dates && !it.upkeep.no_dates) {
+            let row = before.publication.row;
+            self.node
+                .store()
+                .run(move |store| Upkeep { no_dates: true, ..Upkeep::read(store, row) }.save(store, row))
+                .await?;
+        }
+        if now.original.is_some() || earlier.iter().any(|it| it.original.is_some()) {
+            // The same content may have had another copy.
+            self.contents.remove_unused().await;
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if the node looked for a new version by itself, and the content is the same.
+    async fn try_publish(&self, job: Job, events: &mpsc::Sender<PublishEvent>) -> Result<Option<Version>, NodeProblem> {
+        let (again, real_path) = (job.options.again, job.real_path.clone());
+        let last = job.earlier.named(&job.metadata.name).next_back().cloned();
+        let highest = match last.as_ref().and_then(|last| last.upkeep.signer.as_ref()) {
+            Some(signer) => self.node.find_highest_number(&signer.key()).await,
+            None => 0,
+        };
+        let (publications, sender, at) = (self.clone(), events.clone(), job.path.clone());
+        let reading = self.node.run_at(&at, move || publications.read_source(job, highest, &sender));
+        let Some(Prepared { mut version, source }) = reading.await? else { return Ok(None) };
+        warn(events, source.warnings).await;
+        let _reader_gone = events.send(PublishEvent::Announcing).await;
+        let nobody_waits = || NodeProblem::new(Code::Interrupted, "nobody waits for the link any more");
+        let cannot = |failure| self.node.find_cause("publish", failure::explain("publish", &failure));
+        // Each early return drops the offer, which withdraws it.
+        let rows = self.offer(&version.publication, &source.entries).map_err(cannot)?;
+        if !rows.lists.is_empty() && rows.listed_files < source.entries.len() {
+            warn(events, [format!("searches find only the first {} files of this folder by name", rows.listed_files)])
+                .await;
+        }
+        tokio::select! {
+            biased;
+            () = events.closed() => return Err(nobody_waits()),
+            held = rows.offer.wait_until_held(Duration::ZERO) => held.map_err(cannot)?,
+        }
+        let details = Details {
+            original: version.original.clone(),
+            real_path,
+            place: version.place.as_ref().and_then(|place| serde_json::to_string(place).ok()),
+            upkeep: Some(version.upkeep.encode()),
+            attributes: Some(source.attributes),
+            change_times: Some(source.change_times),
+        };
+        let (publications, now) = (self.clone(), version.publication.clone());
+        // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
+        let saving = run_blocking(move || {
+            let store = publications.node.store();
+            if let Some(last) = last.filter(|_| again)
+                && store.publication(last.publication.row)?.is_none()
+            {
+                return Err(NodeProblem::new(Code::NotFound, "it was unpublished while the node read it"));
+            }
+            // The one with the same name loses its key.
+            let same = store.publications_of(&now.metadata.root)?;
+            same.iter()
+                .filter(|it| it.metadata.name == now.metadata.name)
+                .for_each(|it| publications.save_withdrawal(it));
+            Ok(save_publication(store, now, &source.entries, &details)?)
+        });
+        let (row, earlier) = saving.await?;
+        version.publication.row = row;
+        let id = rows.offer.id();
+        self.offers.announcements.add(row, rows);
+        self.offers.announcements.withdraw_some(row, |other| *other != id);
+        self.offers.source_problems().remove(&row);
+        self.offers.obstacles.lock().remove(&row);
+        let (path, is_file) = (&version.publication.path, |path: &Path| !self.contents.copies.contains(path));
+        if let Some(earlier) = earlier.filter(|it| it.path != *path && is_file(&it.path) && is_file(path)) {
+            let (before, now) = (earlier.path.display(), path.display());
+            let message =
+                format!("you published the same content from {before} before; the node now reads it from {now}");
+            warn(events, [message]).await;
+        }
+        Ok(Some(version))
+    }
+
+    /// Unpublishes content under all names that match the target.
+    pub(crate) async fn unpublish(&self, request: UnpublishRequest) -> Result<Unpublished, NodeProblem> {
+        let target = self.node.parse_target(&request.target)?;
+        let root = *target.root();
+        let same = self.node.store().run(move |store| store.publications_of(&root)).await?;
+        let chosen = choose_matching(same, &target);
+        if chosen.is_empty() {
+            return Err(explain_unpublished());
+        }
+        let unpublished = self.describe_publications(chosen.clone()).await;
+        for Publication { row, .. } in chosen {
+            self.forget(row).await?;
+        }
+        Ok(Unpublished { unpublished })
+    }
+
+    /// Reads the source. `highest` is the highest number that the catalogue has for its versions. Blocks on the disk.
+    fn read_source(
+        &self,
+        job: Job,
+        highest: u64,
+        events: &mpsc::Sender<PublishEvent>,
+    ) -> Result<Option<Prepared>, NodeProblem> {
+        let Job { path, options, metadata, earlier, .. } = &job;
+        let last = earlier.named(&metadata.name).next_back();
+        let mut scan = Scan::take(path, Extras { hidden: options.hidden, secrets: options.secrets })?;
+        let mut notes = Vec::from_iter(options.is_automatic.then(|| describe_busy(&scan.leave_out_busy())).flatten());
+        let digest = Some(scan.digest());
+        if options.clean && !scan.is_empty() {
+            let copy = self.choose_cleaned_copy(&job);
+            notes.extend(copy.update(&scan, || events.is_closed())?);
+            check_file(options, FileId::of(path).ok())?;
+            scan = Scan::take(&copy.path, scan.extras)?;
+        }
+        let known = last.filter(|_| options.again).map(|last| self.list_known_files(&last.publication, &scan));
+        let known = known.transpose()?.unwrap_or_default();
+        if let Some(last) = last.filter(|_| options.is_automatic && !options.clean) {
+            notes.extend(withhold_traces(&mut scan, &known, last.upkeep.withheld));
+        }
+        if scan.is_empty() && !notes.is_empty() {
+            return Err(NodeProblem::failed(notes.join("; ")));
+        }
+        let mut source = Source::read(&scan, &self.contents.outboards, known, &mut |done, total| {
+            match events.try_send(PublishEvent::Hashing { done, total }) {
+                // The command is gone, so nobody would get the link.
+                Err(mpsc::error::TrySendError::Closed(_)) => ControlFlow::Break(()),
+                _ => ControlFlow::Continue(()),
+            }
+        })?;
+        let mut warned = Sorts::default();
+        if !options.clean {
+            check_file(options, Some(source.file))?;
+            if !options.is_automatic {
+                let report = source.check_traces(path, &metadata.name);
+                source.warnings.extend(report.warnings);
+                warned = report.sorts;
+            }
+        }
+        let note = (options.is_automatic && !notes.is_empty()).then(|| notes.join("; "));
+        source.warnings.extend(notes);
+        if let Some(Version { publication, upkeep, .. }) = last.filter(|_| options.is_automatic)
+            && earlier.named(&metadata.name).all(|it| it.publication.metadata.root == source.root)
+            && upkeep.signer.as_ref().is_some_and(|signer| signer.number >= highest)
+        {
+            Upkeep { digest, note, ..upkeep.clone() }.save(self.node.store(), publication.row)?;
+            return Ok(None);
+        }
+        let same_copy = if options.clean { None } else { self.find_copy(path, &source.root)? };
+        let (read_from, fingerprint) =
+            same_copy.map_or((scan.path, source.fingerprint), |it| (it.path, it.fingerprint));
+        let mut metadata = Metadata { root: source.root, len: source.len, size: source.size, ..metadata.clone() };
+        let mut upkeep = Upkeep { digest, note, ..earlier.begin_upkeep(options, &metadata, warned) };
+        upkeep.signer.iter_mut().for_each(|signer| signer.number = signer.number.max(highest));
+        upkeep.add_tags(&mut metadata, self.node.now())?;
+        let original = options.clean.then(|| path.clone());
+        let place = Place::of_source(original.as_ref().unwrap_or(&read_from)).ok();
+        let publication = Publication {
+            row: 0,
+            metadata,
+            path: read_from,
+            copy: None,
+            fingerprint,
+            secret_key: rand::random(),
+            expiry_day: self.choose_last_day(),
+            created: 0,
+            state: PublicationState::Published,
+            allow_weak: options.allow_weak,
+        };
+        Ok(Some(Prepared { version: Version { publication, upkeep, original, place }, source }))
+    }
+
+    /// Returns the cleaned copy of an earlier version, or else a new one.
+    fn choose_cleaned_copy(&self, Job { path, real_path, earlier, .. }: &Job) -> CleanedCopy {
+        let copies = &self.contents.copies;
+        let is_copy = |it: &&Version| it.original.is_some() && copies.contains(&it.publication.path);
+        earlier.iter().rev().filter(is_copy).find_map(|it| CleanedCopy::find(&it.publication.path)).unwrap_or_else(
+            || {
+                // Secrets and lock files are known by their real names.
+                let name = real_path
+                    .as_ref()
+                    .unwrap_or(path)
+                    .file_name()
+                    .map_or(UNNAMED.into(), |name| name.to_string_lossy());
+                CleanedCopy::new(&copies.choose_path(&name))
+            },
+        )
+    }
+
+    /// Lists the files of the last version that have not changed since. Only the others are read for the next.
+    fn list_known_files(&self, last: &Publication, scan: &Scan) -> Result<KnownFiles, StoreError> {
+        let mut times = self.node.store().change_times(last.row)?.into_iter();
+        let mut entries = self.node.store().entries(last.row)?;
+        if scan.folder.is_none() {
+            let (path, root, fingerprint) = (last.path.clone(), last.metadata.root, last.fingerprint);
+            entries = vec![Entry { name: String::new(), path, root, fingerprint }];
+        }
+        entries.retain(|it| {
+            let before = times.next();
+            scan.find_stamp(&it.name).is_some_and(|now| {
+                now.fingerprint() == it.fingerprint
+                    && before.is_none_or(|before| before == now.ctime_ns)
+                    && !self.offers.edited.is(&it.path, &it.root, now)
+            })
+        });
+        Ok(entries.into_iter().map(|it| (it.path, (it.root, it.fingerprint))).collect())
+    }
+
+    /// If `path` is a new copy of standard input, finds a publication with an older copy of the same bytes. Requesters
+    /// may be reading that one.
+    fn find_copy(&self, path: &Path, root: &Root) -> Result<Option<Publication>, NodeProblem> {
+        let copies = &self.contents.copies;
+        if !copies.contains(path) || path.is_dir() {
+            return Ok(None);
+        }
+        // A cleaned copy changes with its original.
+        let stays = |it: &Publication| matches!(self.node.store().publication_original(it.row), Ok(None));
+        let same = self.node.store().publications_of(root)?;
+        Ok(same.into_iter().find(|it| copies.contains(&it.path) && it.path.exists() && stays(it)))
+    }
+}
+
+async fn warn(events: &mpsc::Sender<PublishEvent>, messages: impl IntoIterator<Item = String>) {
+    for message in messages {
+        let _reader_gone = events.send(PublishEvent::Warning { message }).await;
+    }
+}
+
+/// Fails if the node has `read` another file than the one that it has checked.
+fn check_file(options: &PublishOptions, read: Option<FileId>) -> Result<(), NodeProblem> {
+    if options.file.is_none() || options.file == read {
+        return Ok(());
+    }
+    Err(NodeProblem::failed(format!("another file took the place of {} while the node read it", options.path))
+        .advise("check who can write to its folder, then publish it again"))
+}
+
+/// Selects among the publications of one content. If the name in the link is published, only that one is selected.
+fn choose_matching(mut same: Vec<Publication>, target: &Target) -> Vec<Publication> {
+    if let Target::Link(link) = target
+        && same.iter().any(|it| it.metadata.name == link.name)
+    {
+        same.retain(|it| it.metadata.name == link.name);
+    }
+    same
+}
+
+/// Saves a publication in place of an earlier one with the same content and name, which it returns. It remembers the earlier path.
+pub(super) fn save_publication(
+    store: &Store,
+    mut now: Publication,
+    entries: &[Entry],
+    details: &Details,
+) -> Result<(PublicationRow, Option<Publication>), StoreError> {
+    // Two commands may publish the same file at once.
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _held = ONE_AT_A_TIME.lock();
+    let same = store.publications_of(&now.metadata.root)?;
+    let earlier = same.into_iter().find(|it| it.metadata.name == now.metadata.name);
+    if let Some(earlier) = &earlier {
+        now.row = earlier.row;
+        now.copy = if earlier.path == now.path { earlier.copy.clone() } else { Some(earlier.path.clone()) };
+        // A cleaned copy and its original never stand in for each other.
+        if details.original.is_some() || store.publication_original(earlier.row)?.is_some() {
+            now.copy = None;
+        }
+    }
+    Ok((store.put_with_details(&now, entries, details)?, earlier))
+}
+
+/// Creates metadata before the source is read, and returns the file that it checked. It uses the largest possible
+/// lengths: if it fits an announcement, the real one does too.
+fn create_metadata(options: &PublishOptions) -> Result<(Metadata, FileId), NodeProblem> {
+    let (path, file) = (Path::new(&options.path), options.file);
+    if !path.is_absolute() {
+        return Err(NodeProblem::usage("the node needs an absolute path"));
+    }
+    let found = look_at(path).map_err(|problem| match file {
+        // The user's command has seen the file.
+        Some(_) => NodeProblem::new(problem.code, format!("the node cannot see {}", path.display()))
+            .next(suggest_copy(Some("the node runs as another user or in a container: let it read that path"), path)),
+        None => problem,
+    })?;
+    let seen =
+        FileId::of(path).map_err(|error| NodeProblem::failed(format!("cannot read {}: {error}", path.display())))?;
+    // `/dev/fd/5` and the like mean another file in each process.
+    if file.map_or_else(|| is_process_path(path), |file| file != seen) {
+        return Err(NodeProblem::usage(format!("the node sees another file at {}", path.display()))
+            .next(suggest_copy(None, path)));
+    }
+    if file.is_some() && check_readable(path).is_err() {
+        return Err(NodeProblem::failed(format!("the node may not read {}", path.display()))
+            .next(suggest_copy(Some("let it read that path"), path)));
+    }
+    if path.file_name().is_some_and(is_partial) {
+        return Err(NodeProblem::usage(format!("{} belongs to an unfinished download", path.display()))
+            .advise("publish the file when it is complete"));
+    }
+    if !options.secrets {
+        check_place(path)?;
+    }
+    let name = match options.name.clone() {
+        Some(name) => name,
+        None => choose_name(path)?,
+    };
+    Ok((add_tags(describe_unread(name, found.is_dir()), options.tags.clone())?, seen))
+}
+
+fn describe_unread(name: String, is_folder: bool) -> Metadata {
+    if is_folder {
+        Metadata::collection(name, Root::default(), MAX_CONTENT_LEN, MAX_CONTENT_LEN)
+    } else {
+        Metadata::file(name, Root::default(), MAX_CONTENT_LEN)
+    }
+}
+
+/// Adds tags, and refuses metadata that cannot be announced.
+fn add_tags(mut metadata: Metadata, tags: Vec<(String, String)>) -> Result<Metadata, NodeProblem> {
+    metadata.tags.extend(tags);
+    match metadata.encode() {
+        Ok(_) => Ok(metadata),
+        Err(error) => Err(NodeProblem::usage(error.to_string()).next(NextStep::NamePublication)),
+    }
+}
+
+fn choose_name(path: &Path) -> Result<String, NodeProblem> {
+    let whole = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let name = path.file_name().or_else(|| whole.file_name());
+    let name = name.and_then(|name| name.to_str()).map(ToOwned::to_owned);
+    name.ok_or_else(|| {
+        NodeProblem::usage(format!("{} has no name that others could read", path.display()))
+            .next(NextStep::NamePublication)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::tests::node;
+
+    #[test]
+    fn an_unfinished_download_is_not_published() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["film.mkv.neblo-part", "film.mkv.neblo-ranges"] {
+            let path = dir.path().join(name);
+            std::fs::write(&path, "begun").unwrap();
+            let options = PublishOptions { path: path.display().to_string(), ..PublishOptions::default() };
+            assert!(create_metadata(&options).unwrap_err().message.contains("unfinished"));
+        }
+    }
+
+    #[test]
+    fn a_file_that_only_the_user_sees_can_be_sent() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("my notes.txt").display().to_string();
+        let file = Some(FileId { device: 1, inode: 1 });
+        let problem = create_metadata(&PublishOptions { path, file, ..PublishOptions::default() }).unwrap_err();
+        assert_eq!(problem.code, Code::NotFound);
+        assert!(crate::Problem::from(problem).hint.unwrap().contains("neblo publish - --name 'my notes.txt' < '"));
+    }
+
+    #[tokio::test]
+    async fn a_link_that_took_the_place_of_the_checked_file_is_not_followed() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = node(dir.path()).await;
+        let [path, other] = ["a.txt", "other.txt"].map(|name| dir.path().join(name));
+        std::fs::write(&path, "a").unwrap();
+        std::fs::write(&other, "b").unwrap();
+        let mut options = PublishOptions { path: path.display().to_string(), ..PublishOptions::default() };
+        let (metadata, checked) = create_metadata(&options).unwrap();
+        options.file = Some(checked);
+        let (events, _lines) = mpsc::channel(9);
+        let read = || {
+            node.service.publications.read_source(
+                Job::for_copy(path.clone(), options.clone(), metadata.clone()),
+                0,
+                &events,
+            )
+        };
+        read().unwrap();
+        std::fs::remove_file(&path).unwrap();
+        std::os::unix::fs::symlink(&other, &path).unwrap();
+        assert!(read().unwrap_err().message.contains("took the place"));
+    }
+}

@@ -1,0 +1,193 @@
+//! The earlier versions of a path. Every new version passes their guard, takes over their choices, and may take them back.
+
+use std::path::{Path, PathBuf};
+
+use super::{offers::DRIVE_MISSING, upkeep::Upkeep};
+use crate::{
+    api::PublishOptions,
+    api::write_warning,
+    codes::link::Kind,
+    metadata::{
+        Metadata,
+        signed::Signer,
+        unlisted::UNLISTED_TAG,
+        versions::{MAX_EARLIER, is_version_tag},
+    },
+    node::mount::{Drive, Place},
+    problem::{Code, NextStep, NodeProblem},
+    store::{Publication, Store},
+    traces::Sorts,
+};
+
+/// A publication, with all that the node has saved about its source.
+#[derive(Clone, Debug)]
+pub(super) struct Version {
+    pub(super) publication: Publication,
+    pub(super) upkeep: Upkeep,
+    /// The user's file or folder, if the publication is a cleaned copy of it.
+    pub(super) original: Option<PathBuf>,
+    /// Earlier releases saved none.
+    pub(super) place: Option<Place>,
+}
+
+impl Version {
+    pub(super) fn read(store: &Store, publication: Publication) -> Self {
+        let row = publication.row;
+        Self {
+            upkeep: Upkeep::read(store, row),
+            original: store.publication_original(row).ok().flatten(),
+            place: store.publication_place(row).ok().flatten().and_then(|place| serde_json::from_str(&place).ok()),
+            publication,
+        }
+    }
+
+    /// The path that its user has published.
+    pub(super) fn source_path(&self) -> &Path {
+        self.original.as_deref().unwrap_or(&self.publication.path)
+    }
+
+    fn name(&self) -> &str {
+        &self.publication.metadata.name
+    }
+
+    fn is_unlisted(&self) -> bool {
+        self.publication.metadata.is_unlisted()
+    }
+
+    /// Looks whether the user's files are on the drive where they were. Blocks on the disk.
+    pub(super) fn compare_drive(&self) -> Drive {
+        let path = self.source_path();
+        let folder = if self.publication.metadata.kind == Kind::File { path.parent().unwrap_or(path) } else { path };
+        self.place.as_ref().map_or(Drive::Same, |before| Drive::compare(folder, before))
+    }
+
+    /// Refuses a new version that may come from other files than the user means. Blocks on the disk.
+    pub(super) fn check_drive(&self, options: &PublishOptions) -> Result<(), NodeProblem> {
+        let why = match self.compare_drive() {
+            _ if options.moved => return Ok(()),
+            Drive::Missing => DRIVE_MISSING,
+            // A user who names a path means the drive that is there, unless followers would take it for the old one.
+            Drive::Other if options.again || self.upkeep.follow => "another drive has its path",
+            Drive::Unknown if options.is_automatic => "another folder has its path",
+            Drive::Same | Drive::Other | Drive::Unknown => return Ok(()),
+        };
+        Err(NodeProblem::new(Code::NotFound, format!("cannot publish {}: {why}", self.source_path().display()))
+            .next(NextStep::ConfirmMove))
+    }
+}
+
+/// The publications of one path, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Versions(Vec<Version>);
+
+impl Versions {
+    /// `real_path` is `path` without symbolic links.
+    pub(super) fn read(store: &Store, path: &Path, real_path: &Path) -> Result<Self, NodeProblem> {
+        Ok(Self(store.versions_of(path, real_path)?.into_iter().map(|it| Version::read(store, it)).collect()))
+    }
+
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Version> {
+        self.0.iter()
+    }
+
+    pub(super) fn named<'a>(&'a self, name: &str) -> impl DoubleEndedIterator<Item = &'a Version> {
+        self.iter().filter(move |it| it.name() == name)
+    }
+
+    /// Finds the version that a request continues: the last one with its name, or else the last of all.
+    pub(super) fn find_last(&self, options: &PublishOptions) -> Option<&Version> {
+        options.name.as_deref().and_then(|name| self.named(name).next_back()).or(self.0.last())
+    }
+
+    /// Completes a request with the choices of the last version. Returns a sentence for each one that its user may have forgotten.
+    pub(super) fn apply_choices(&self, options: &mut PublishOptions) -> Result<Vec<String>, NodeProblem> {
+        let last = self.find_last(options);
+        if options.again {
+            let is_meant = |it: &&Version| options.name.as_deref().is_none_or(|name| it.name() == name);
+            let Version { publication, upkeep, .. } = last.filter(is_meant).ok_or_else(explain_unpublished)?;
+            options.tags =
+                publication.metadata.tags.clone().into_iter().filter(|(key, _)| !is_version_tag(key)).collect();
+            options.name = Some(publication.metadata.name.clone());
+            options.allow_weak |= publication.allow_weak;
+            (options.hidden, options.secrets, options.follow) = (upkeep.hidden, upkeep.secrets, upkeep.follow);
+        }
+        let mut kept = Vec::new();
+        if let Some(last) = last {
+            if last.is_unlisted() && !options.listed && options.tags.iter().all(|(key, _)| key != UNLISTED_TAG.0) {
+                if options.follow {
+                    return Err(NodeProblem::usage("it is unlisted, and only what is listed can be followed")
+                        .next(NextStep::ListToFollow));
+                }
+                options.tags.push((UNLISTED_TAG.0.to_owned(), UNLISTED_TAG.1.to_owned()));
+                kept.push(write_warning("unlisted, as before", &NextStep::List));
+            }
+            if last.original.is_some() && !options.no_clean && !options.clean {
+                options.clean = true;
+                kept.push(write_warning("cleaned, as before", &NextStep::StopCleaning));
+            }
+            if last.upkeep.no_dates && !options.dates && !options.no_dates && !options.clean {
+                options.no_dates = true;
+                kept.push(write_warning("without dates, as before", &NextStep::TellDates));
+            }
+        }
+        options.no_dates |= options.clean;
+        let name = last.filter(|_| !options.again).map(Version::name);
+        Ok(kept.into_iter().filter_map(|how| Some(format!("{} stays {how}", name?))).collect())
+    }
+
+    /// Begins the upkeep of a new version. It is followed if the last one was. `warned` are the traces that its user has been warned of.
+    pub(super) fn begin_upkeep(&self, options: &PublishOptions, metadata: &Metadata, warned: Sorts) -> Upkeep {
+        let mut earlier = Vec::new();
+        for before in self.iter().rev() {
+            // The root of an unlisted version would let everybody fetch it.
+            let listed = Some(&before.publication.metadata.root).filter(|_| !before.is_unlisted());
+            for root in listed.into_iter().chain(&before.upkeep.earlier) {
+                if *root != metadata.root && !earlier.contains(root) {
+                    earlier.push(*root);
+                }
+            }
+        }
+        earlier.truncate(MAX_EARLIER);
+        let same_name = || self.named(&metadata.name).map(|it| &it.upkeep);
+        // No link would lead to the next version of what is unlisted.
+        let is_listed = !metadata.is_unlisted();
+        let follow = is_listed && (options.follow || same_name().any(|it| it.follow));
+        let signer = same_name().filter_map(|it| it.signer.clone()).max_by_key(|it| it.number).filter(|_| is_listed);
+        let withheld = self.find_last(options).filter(|_| !options.clean).map_or(Sorts::ALL, |it| it.upkeep.withheld);
+        Upkeep {
+            follow,
+            declined: !is_listed || self.iter().any(|it| it.upkeep.declined),
+            no_dates: options.no_dates,
+            hidden: options.hidden,
+            secrets: options.secrets,
+            withheld: withheld.without(warned),
+            earlier,
+            signer: signer.or_else(|| follow.then(Signer::draw)),
+            digest: None,
+            note: None,
+        }
+    }
+
+    /// Lists the versions that a new one replaces. Each comes with a warning if it has told more than the new one.
+    pub(super) fn list_replaced(&self, now: &Version, again: bool) -> Vec<(&Version, Option<String>)> {
+        let judge = |before: &Version| {
+            let (name, has_name) = (before.name(), before.name() == now.name());
+            let warn = |how| {
+                Some(format!(
+                    "the earlier version of {name}, {how}, is no longer shared; anybody who has fetched it keeps it"
+                ))
+            };
+            match (before.original.is_some(), now.original.is_some()) {
+                (false, true) => Some(warn("which was not cleaned")),
+                _ if has_name && now.is_unlisted() && !before.is_unlisted() => Some(warn("which was listed")),
+                (is_copy, _) => (has_name && (is_copy || again || now.upkeep.follow)).then_some(None),
+            }
+        };
+        let others = self.iter().filter(|it| it.publication.row != now.publication.row);
+        others.filter_map(|before| Some((before, judge(before)?))).collect()
+    }
+}
+
+pub(super) fn explain_unpublished() -> NodeProblem {
+    NodeProblem::new(Code::NotFound, "this node does not publish that").next(NextStep::ListPublications)
+}

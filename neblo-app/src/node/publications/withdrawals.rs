@@ -1,0 +1,111 @@
+//! Withdraws rows that outlast their offers.
+//!
+//! A circle lists a row for a week after its publisher has left. Dropping an offer withdraws its row, but only if this run has announced
+//! it, and nobody confirms that. So the node saves the keys of all rows that it ends, and watches the catalogue until they are gone.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use neblo_behaviour::{
+    protocol::{
+        backoff::Backoff,
+        interface::{Announcement, Hit},
+    },
+    swarm::CatalogueState,
+};
+use tokio::time::{sleep, timeout};
+
+use super::rows::list_secret_keys;
+use crate::{
+    node::{publications::Publications, run_blocking},
+    problem::NodeProblem,
+    store::{Publication, Withdrawal},
+};
+
+/// Pauses between looks at the catalogue. The first lets an ordinary withdrawal arrive there.
+const PAUSE: Backoff = Backoff { first: Duration::from_secs(3), longest: Duration::from_secs(120) };
+/// A withdrawal is deleted once its row has been gone for this long. A circle may have split, or a new leader may have an older list.
+const GONE_FOR: Duration = Duration::from_secs(3_600);
+/// Most rows withdrawn in one round, so that they do not crowd out announcements.
+const AT_ONCE: usize = 128;
+
+impl Publications {
+    /// Saves the rows of a publication before it is removed, is lost or gets another key. Blocks on the disk.
+    pub(super) fn save_withdrawal(&self, publication: &Publication) {
+        // In an open network, rows go with their publisher's path.
+        if !self.node.is_in_circle() {
+            return;
+        }
+        let files = self.node.store().entries(publication.row).unwrap_or_default();
+        // A full disk must not keep the user from unpublishing.
+        if let Err(error) = self.node.store().add_withdrawals(publication, &list_secret_keys(publication, &files)) {
+            tracing::warn!(target: "neblo", %error, "cannot save a withdrawal");
+        }
+        self.offers.has_withdrawals.notify_one();
+    }
+
+    /// Withdraws saved rows until the node stops.
+    pub(super) async fn keep_withdrawing(&self) {
+        // Its leader must not see at once which rows belong to a node that has just joined.
+        self.node.wait_after_start().await;
+        let (mut gone_since, mut rounds) = (BTreeMap::new(), 0u32);
+        loop {
+            sleep(PAUSE.first).await;
+            match self.withdraw_listed(&mut gone_since).await {
+                Ok(AT_ONCE) => rounds = 0,
+                Ok(_) => rounds = rounds.saturating_add(1),
+                Err(problem) => tracing::debug!(target: "neblo", %problem, "cannot withdraw rows yet"),
+            }
+            if timeout(PAUSE.after(rounds), self.offers.has_withdrawals.notified()).await.is_ok() {
+                rounds = 0;
+            }
+        }
+    }
+
+    /// Withdraws rows that the catalogue still has, and returns their number.
+    async fn withdraw_listed(&self, gone_since: &mut BTreeMap<[u8; 32], Instant>) -> Result<usize, NodeProblem> {
+        let today = self.node.today();
+        let saved = self.node.store().run(move |store| store.withdrawals(today)).await?;
+        if saved.is_empty() {
+            gone_since.clear();
+            return Ok(0);
+        }
+        // A node that is alone, or still loads, knows nothing about the circle's list.
+        let is_ready = self.node.handle().clone().with_weak_anonymity(true).ready().await.is_ok();
+        if !is_ready || self.node.catalogue.state() == CatalogueState::Loading {
+            gone_since.clear();
+            return Err(NodeProblem::failed("the node is not ready"));
+        }
+        let catalogue = self.node.handle().catalogue();
+        let is_whole = catalogue.state() == CatalogueState::Whole;
+        let finding = run_blocking(move || {
+            let mut hits = BTreeMap::<_, Vec<_>>::new();
+            catalogue.list().into_iter().for_each(|hit| hits.entry(hit.key).or_default().push(hit));
+            let key = |secret| Announcement { secret, payload: Vec::new(), expiry_day: 0 }.key();
+            Ok(saved
+                .into_iter()
+                .map(|it| (it, hits.remove(&key(it.secret_key)).unwrap_or_default()))
+                .collect::<Vec<_>>())
+        });
+        let (gone, listed): (Vec<_>, Vec<_>) = finding.await?.into_iter().partition(|(_, hits)| hits.is_empty());
+        let since = |key| gone_since.get(&key).copied().unwrap_or_else(Instant::now);
+        *gone_since = gone.iter().filter(|_| is_whole).map(|(it, _)| (it.secret_key, since(it.secret_key))).collect();
+        let done: Vec<_> =
+            gone_since.iter().filter(|(_, since)| since.elapsed() > GONE_FOR).map(|(key, _)| *key).collect();
+        if !done.is_empty() {
+            self.node.store().run(move |store| store.remove_withdrawals(&done)).await?;
+        }
+        let rows = listed.into_iter().flat_map(|(withdrawal, hits)| hits.into_iter().map(move |hit| (withdrawal, hit)));
+        let withdrawn = join_all(rows.take(AT_ONCE).map(|(withdrawal, hit)| self.withdraw_row(withdrawal, hit))).await;
+        Ok(withdrawn.into_iter().filter(|is_sent| *is_sent).count())
+    }
+
+    /// Takes over a row by announcing it again, and drops that offer. Returns whether a leader has answered.
+    async fn withdraw_row(&self, Withdrawal { secret_key, allow_weak }: Withdrawal, hit: Hit) -> bool {
+        let announcement =
+            Announcement { secret: secret_key, payload: hit.payload.into_inner(), expiry_day: hit.expiry_day };
+        let offer = self.node.handle().clone().with_weak_anonymity(allow_weak).offer(announcement);
+        offer.wait_until_held(Duration::ZERO).await.is_ok()
+    }
+}

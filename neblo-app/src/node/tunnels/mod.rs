@@ -1,0 +1,35 @@
+//! Both ends of a tunnel: `neblo expose` and `neblo connect`.
+//!
+//! | a node | in |
+//! |---|---|
+//! | exposes local ports, and accepts tunnels to them | `exposures`, `server` |
+//! | listens at local ports, and opens tunnels for them | `connect`, `client` |
+//! | tells the other ends when it stops | `orderly_end` |
+
+mod client;
+mod connect;
+mod exposures;
+mod orderly_end;
+mod server;
+
+use std::sync::Arc;
+
+use self::{client::OpenTunnels, exposures::Exposures};
+use super::{context::Context, served_streams::ServedStreams};
+use crate::tunnel::Rates;
+
+/// The exposed ports and the tunnels of one node. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct Tunnels {
+    node: Arc<Context>,
+    rates: Rates,
+    served_streams: Arc<ServedStreams>,
+    exposures: Arc<Exposures>,
+    open: Arc<OpenTunnels>,
+}
+
+impl Tunnels {
+    pub(super) fn new(node: Arc<Context>, rates: Rates, served_streams: Arc<ServedStreams>) -> Self {
+        Self { node, rates, served_streams, exposures: Arc::default(), open: Arc::default() }
+    }
+}

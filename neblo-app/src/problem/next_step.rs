@@ -1,0 +1,165 @@
+//! A problem as the node states it. Its next step is typed, so that commands, page and library each put it in their own words.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Code, Problem};
+
+/// A failure inside the node. At the node's edge it becomes a [`Problem`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct NodeProblem {
+    pub(crate) code: Code,
+    /// The failure and its cause. It names no command and no option.
+    pub(crate) message: String,
+    pub(crate) next: Option<NextStep>,
+}
+
+/// What a user can do about a problem.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "step", rename_all = "snake_case")]
+pub(crate) enum NextStep {
+    /// Something to do outside NEBLO. All front ends show the same words.
+    Advice { text: String },
+    /// Something that only a command can do.
+    RunCommand { text: String },
+
+    /// Start the node.
+    StartNode,
+    /// Wait until the node is ready.
+    WaitUntilReady,
+    /// Look how the node is connected, and try again.
+    CheckConnection,
+    /// Invite a friend, or wait for one.
+    Invite,
+    /// Agree to share among few, or wait for more people.
+    AllowWeak,
+    /// Ask for a code from a computer that others can reach.
+    AskForReachableCode,
+    /// Ask for a code with the right name and settings.
+    AskForMatchingCode,
+    /// Ask whether the friend's node runs, and can be reached at `port`. Without a port, it is reached through IPFS.
+    AskWhetherRunning { port: Option<String> },
+    /// Use a node of this network.
+    UseNetwork { network: String },
+    /// Found a circle, in which codes can be taken back.
+    FoundCircle,
+    /// Look at the list of codes.
+    ListCodes,
+
+    /// Copy the link again.
+    CopyWholeLink,
+    /// Read how queries are written.
+    ReadQueryHelp,
+    /// Search again, for new numbers.
+    SearchAgain,
+    /// Look into the folder of this link.
+    ListFolder { link: String },
+    /// Download this link in its place.
+    GetNewVersion { link: String },
+
+    /// Give the download another name.
+    ChooseName,
+    /// Give the download another name, or let it replace what is there.
+    ChooseNameOrOverwrite,
+    /// Download into another folder.
+    ChooseFolder,
+    /// Download into another folder, or allow writing to this one.
+    ChooseWritableFolder,
+    /// Accept hidden files from this publisher.
+    AcceptHidden,
+    /// Start the download again later. `kept` says what has become of its data.
+    Retry { kept: Option<String> },
+    /// Start the download again later, or ask for a new link and cancel it.
+    RetryOrCancel { id: u64, kept: String },
+    /// Let the node wait for the publisher, or cancel the download.
+    WaitOrCancel { id: u64 },
+    /// Connect the download's drive, or cancel the download.
+    ConnectDrive { id: u64 },
+    /// Start the download again in its moved folder, or cancel it.
+    UseNewPath { id: u64 },
+    /// Cancel this download first.
+    CancelFirst { id: u64 },
+    /// Make room below the disk limit.
+    FreeDiskLimit,
+    /// Look at the list of downloads.
+    ListTransfers,
+
+    /// Publish it although it looks secret.
+    AllowSecrets,
+    /// Give the publication another name or other tags.
+    NamePublication,
+    /// Do what `first` says, or send the node a copy of the path.
+    PublishCopy { first: Option<String>, path: String, is_folder: bool },
+    /// Publish the file without cleaning it.
+    PublishUncleaned,
+    /// Connect the drive, or confirm that the files have moved.
+    ConfirmMove,
+    /// List the publication, or do not follow it.
+    ListToFollow,
+    /// List what was unlisted.
+    List,
+    /// Publish the user's own files in place of their cleaned copy.
+    StopCleaning,
+    /// Publish the dates of the files again.
+    TellDates,
+    /// Publish the new versions of all that has changed.
+    PublishChanged,
+    /// Look at what this node shares.
+    ListPublications,
+
+    /// Ask the other end whether its service runs.
+    AskAboutService,
+    /// End a connection to another service.
+    Disconnect,
+    /// Stop exposing another address.
+    Unexpose,
+}
+
+impl NodeProblem {
+    pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
+        Self { code, message: message.into(), next: None }
+    }
+
+    pub(crate) fn failed(message: impl Into<String>) -> Self {
+        Self::new(Code::Failed, message)
+    }
+
+    pub(crate) fn usage(message: impl Into<String>) -> Self {
+        Self::new(Code::Usage, message)
+    }
+
+    /// Adds the next step.
+    pub(crate) fn next(self, step: NextStep) -> Self {
+        Self { next: Some(step), ..self }
+    }
+
+    /// Adds a next step that is the same in all front ends.
+    pub(crate) fn advise(self, text: impl Into<String>) -> Self {
+        self.next(NextStep::Advice { text: text.into() })
+    }
+
+    /// Puts the next step into the words of a front end.
+    pub(crate) fn word(self, write_hint: impl FnOnce(&NextStep) -> Option<String>) -> Problem {
+        Problem { hint: self.next.as_ref().and_then(write_hint), code: self.code, message: self.message }
+    }
+}
+
+impl fmt::Display for NodeProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl From<Problem> for NodeProblem {
+    fn from(Problem { code, message, hint }: Problem) -> Self {
+        Self { code, message, next: hint.map(|text| NextStep::RunCommand { text }) }
+    }
+}
+
+impl From<tokio::task::JoinError> for NodeProblem {
+    fn from(error: tokio::task::JoinError) -> Self {
+        Problem::from(error).into()
+    }
+}

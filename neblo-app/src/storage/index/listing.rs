@@ -1,0 +1,198 @@
+//! The files and folders in the catalogue, ready for searches at home.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use neblo_behaviour::{OverlayAddr, swarm::Hit};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    entry::{Entry, write_words},
+    matcher::{Matcher, Strictness},
+};
+use crate::{
+    codes::link::Kind,
+    content::Root,
+    metadata::{Metadata, inside::FileList, versions::find_newer},
+    query::Query,
+};
+
+/// Most lists of files that one search reads. Each takes about a millisecond.
+const MAX_LISTS_READ: usize = 256;
+
+/// Names a row of the catalogue by its subgroup and number.
+pub(crate) type Place = (OverlayAddr, u64);
+type Payload = neblo_behaviour::protocol::Blob<{ neblo_behaviour::protocol::interface::MAX_PUBLICATION }>;
+
+/// The order of hits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "commands", derive(clap::ValueEnum))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Order {
+    /// The newest first
+    #[default]
+    Date,
+    /// Folders, then each kind of file
+    Kind,
+    /// The largest first
+    Size,
+}
+
+/// A file or folder that somebody shares.
+#[derive(Debug)]
+struct Listed {
+    entry: Entry,
+    payload: Payload,
+    /// The day from which on it is shared, and a number that grows with the time at which this node has heard of it.
+    age: (Option<u32>, u64),
+    is_folder: bool,
+}
+
+/// Some of the files in a folder. Only their words are ready, so that a list takes little more memory than its payload.
+#[derive(Debug)]
+struct Inside {
+    words: Box<str>,
+    payload: Payload,
+}
+
+/// A hit.
+#[derive(Debug)]
+pub(crate) struct Finding {
+    /// The publication.
+    pub(crate) metadata: Metadata,
+    pub(crate) since_day: Option<u32>,
+    /// Whether another publication says that it is a newer version.
+    pub(crate) is_outdated: bool,
+    /// Path and size, if the hit is a file inside this folder.
+    pub(crate) file: Option<(String, u64)>,
+}
+
+/// All hits of a search.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    pub(crate) hits: Vec<Finding>,
+    /// Whether there may be more.
+    pub(crate) is_cut: bool,
+}
+
+/// The files and folders in the catalogue. A search reads all of them: that takes a few milliseconds for 100,000, and finds any part
+/// of a word.
+#[derive(Debug, Default)]
+pub(crate) struct Listing {
+    listed: BTreeMap<Place, Listed>,
+    /// Lists of files by their folder, and the folder of each.
+    inside: BTreeMap<(Root, Place), Inside>,
+    folders: BTreeMap<Place, Root>,
+}
+
+impl Listing {
+    /// Adds a row, or replaces it. It ignores rows that are neither files, folders nor lists of files. `arrival` grows with time.
+    pub(crate) fn insert(&mut self, hit: Hit, arrival: u64) {
+        let (place, payload) = ((hit.subgroup, hit.registration), hit.payload);
+        self.remove(place);
+        if let Ok(metadata) = Metadata::decode(&payload) {
+            if metadata.is_listed() {
+                let (age, is_folder) = ((Metadata::decode_since(&payload), arrival), metadata.kind == Kind::Collection);
+                self.listed.insert(place, Listed { entry: Entry::new(&metadata), payload, age, is_folder });
+            }
+        } else if let Some(list) = FileList::decode(&payload) {
+            self.inside.insert((list.folder, place), Inside { words: write_words(list.list_names()), payload });
+            self.folders.insert(place, list.folder);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, place: Place) {
+        self.listed.remove(&place);
+        if let Some(folder) = self.folders.remove(&place) {
+            self.inside.remove(&(folder, place));
+        }
+    }
+
+    /// Finds up to `limit` files and folders, one for each content. Whole words come before parts of words.
+    ///
+    /// With `looks_inside`, files inside folders follow. `today` counts days since 1970: a later day is a lie.
+    pub(crate) fn search(&self, query: &Query, order: Order, limit: usize, looks_inside: bool, today: u32) -> Findings {
+        let search = |strictness| {
+            let matcher = Matcher::new(query, strictness);
+            let mut found = self.find_listed(&matcher, &Matcher::new(query, Strictness::Words), order, limit, today);
+            if looks_inside && !found.is_cut {
+                self.find_inside(&matcher, limit, today, &mut found);
+            }
+            found
+        };
+        Some(search(Strictness::Parts))
+            .filter(|found| !found.hits.is_empty())
+            .unwrap_or_else(|| search(Strictness::Typing))
+    }
+
+    fn find_listed(&self, matcher: &Matcher, exact: &Matcher, order: Order, limit: usize, today: u32) -> Findings {
+        let matching = self.listed.values().filter(|it| matcher.matches(&it.entry));
+        let mut matching: Vec<_> = matching.map(|it| (!exact.matches(&it.entry), it)).collect();
+        matching.sort_unstable_by_key(|(is_part, it)| {
+            let kind = (order == Order::Kind).then_some((!it.is_folder, &it.entry.media_type));
+            let size = (order == Order::Size).then_some(it.entry.size);
+            (*is_part, kind, Reverse((size, it.age.0.filter(|day| *day <= today), it.age.1)), &it.entry.words)
+        });
+        let mut roots = BTreeSet::new();
+        let mut distinct = matching.into_iter().map(|(_, it)| it).filter(|it| roots.insert(it.entry.root));
+        let mut hits: Vec<_> = distinct.by_ref().take(limit).filter_map(|it| describe(it, today)).collect();
+        let versioned: Vec<_> = self.listed.values().filter(|it| !it.entry.tags.is_empty()).collect();
+        for hit in &mut hits {
+            let is_newer = Matcher::new(&find_newer(&hit.metadata.root), Strictness::Words);
+            let mut newer =
+                versioned.iter().filter(|it| is_newer.matches(&it.entry)).filter_map(|it| describe(it, today));
+            hit.is_outdated =
+                newer.any(|it| it.metadata.name == hit.metadata.name && it.metadata.root != hit.metadata.root);
+        }
+        hits.sort_by_key(|hit| hit.is_outdated);
+        Findings { hits, is_cut: distinct.next().is_some() }
+    }
+
+    /// Adds matching files inside folders, those of the newest folder first.
+    fn find_inside(&self, matcher: &Matcher, limit: usize, today: u32, found: &mut Findings) {
+        let mut folders: Vec<_> = self.listed.values().filter(|it| it.is_folder).collect();
+        folders.sort_unstable_by_key(|it| Reverse(it.age));
+        let (mut roots, mut read) = (BTreeSet::new(), 0_usize);
+        for folder in folders.into_iter().filter(|it| roots.insert(it.entry.root)) {
+            let mut files = BTreeMap::new();
+            for list in self.list_inside(folder.entry.root).filter(|list| matcher.may_match(&list.words)) {
+                read += 1;
+                found.is_cut |= read > MAX_LISTS_READ;
+                let all = FileList::decode(&list.payload)
+                    .filter(|_| !found.is_cut)
+                    .into_iter()
+                    .flat_map(FileList::into_files);
+                files.extend(all.filter(|(path, size)| {
+                    matcher.matches(&Entry::new(&Metadata::file(path.clone(), Root::default(), *size)))
+                }));
+            }
+            let room = limit.saturating_sub(found.hits.len());
+            found.is_cut |= files.len() > room;
+            let hits = files
+                .into_iter()
+                .take(room)
+                .filter_map(|file| Some(Finding { file: Some(file), ..describe(folder, today)? }));
+            found.hits.extend(hits);
+            if found.is_cut {
+                return;
+            }
+        }
+    }
+
+    fn list_inside(&self, folder: Root) -> impl Iterator<Item = &Inside> {
+        let all = self.inside.range((folder, (OverlayAddr(0), 0))..);
+        all.take_while(move |((root, _), _)| *root == folder).map(|(_, list)| list)
+    }
+
+    /// Returns path and size of the files in a folder, as far as the catalogue has them.
+    pub(crate) fn list_files(&self, folder: Root) -> BTreeMap<String, u64> {
+        let lists = self.list_inside(folder).take(MAX_LISTS_READ).filter_map(|list| FileList::decode(&list.payload));
+        lists.flat_map(FileList::into_files).collect()
+    }
+}
+
+fn describe(listed: &Listed, today: u32) -> Option<Finding> {
+    let (metadata, since_day) = (Metadata::decode(&listed.payload).ok()?, listed.age.0.filter(|day| *day <= today));
+    Some(Finding { metadata, since_day, is_outdated: false, file: None })
+}

@@ -1,0 +1,7 @@
+//! What lies on this computer: the user's files, the database and the search index.
+
+pub mod content;
+pub(crate) mod disks;
+pub mod index;
+pub mod store;
+pub(crate) mod traces;

@@ -1,0 +1,45 @@
+//! Reads and cleans files with the crate `neblo-traces`. All functions block on the disk.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use neblo_traces::{CleanError, Finding, inspect, survey, write_cleaned};
+
+use super::{Names, Report, Sorts, list_examples};
+
+/// Time for looking through a folder. Tuned by hand: it is enough for thousands of photos, and people wait for it.
+const CHECK_WITHIN: Duration = Duration::from_secs(10);
+
+pub(super) fn find_sorts(path: &Path) -> Sorts {
+    inspect(path).map(|it| Sorts { places: it.place, names: !it.authors.is_empty() }).unwrap_or_default()
+}
+
+/// Writes a cleaned copy. Returns the reason if the file cannot be cleaned.
+pub(crate) fn clean(from: &Path, to: &Path) -> io::Result<Option<String>> {
+    match write_cleaned(from, to) {
+        Ok(()) => Ok(None),
+        Err(CleanError::Io(error)) => Err(error),
+        Err(refusal) => Ok(Some(refusal.to_string())),
+    }
+}
+
+/// Looks for places and names in files.
+pub(crate) fn check(names: &Names) -> Report {
+    let found = survey(names.keys().cloned(), Instant::now() + CHECK_WITHIN);
+    let list = |paths: Vec<&PathBuf>| list_examples(paths.into_iter().filter_map(|path| names.get(path)));
+    let select = |has: fn(&Finding) -> bool| found.findings.iter().filter(|it| has(it)).map(|it| &it.path).collect();
+    let people: BTreeSet<_> = found.findings.iter().flat_map(|it| &it.traces.authors).collect();
+    let places = list(select(|it| it.traces.place))
+        .map(|files| format!("others can see where a photo or film was taken in {files}"));
+    let authors = list(select(|it| !it.traces.authors.is_empty())).zip(list_examples(people));
+    let authors = authors.map(|(files, people)| format!("others can see names of authors ({people}) in {files}"));
+    let sorts = Sorts { places: places.is_some(), names: authors.is_some() };
+    let unreadable = list(found.unreadable.iter().collect()).map(|files| {
+        format!("cannot look for places and names in {files}: damaged, encrypted, too large or of a format that NEBLO does not read")
+    });
+    let skipped = (found.skipped > 0)
+        .then(|| format!("looking for places and names took too long; files not checked: {}", found.skipped));
+    Report { warnings: [places, authors, unreadable, skipped].into_iter().flatten().collect(), sorts }
+}

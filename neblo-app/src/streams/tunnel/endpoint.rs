@@ -1,0 +1,187 @@
+//! Local addresses at both ends of a tunnel.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::{fmt, fs, io, str::FromStr};
+
+use neblo_platform::socket;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::problem::Problem;
+
+/// A local address.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Endpoint {
+    /// A TCP port of this machine. Some programs take connections to it over IPv4 only, others over IPv6 only.
+    Localhost(u16),
+    /// A TCP port at one address.
+    Tcp(SocketAddr),
+    /// A Unix socket. On Windows it is a named pipe, which only NEBLO can use.
+    Unix(PathBuf),
+}
+
+/// The error for a text that is not a local address.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not an address: expected a port, as in 8080, an IP address with a port, or unix:/path")]
+pub struct EndpointError(String);
+
+impl From<EndpointError> for crate::problem::NodeProblem {
+    fn from(error: EndpointError) -> Self {
+        Problem::from(error).into()
+    }
+}
+
+impl From<EndpointError> for Problem {
+    fn from(error: EndpointError) -> Self {
+        Self::usage(error.to_string())
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Localhost(port) => write!(f, "localhost:{port}"),
+            Self::Tcp(address) => address.fmt(f),
+            Self::Unix(path) => write!(f, "unix:{}", path.display()),
+        }
+    }
+}
+
+impl FromStr for Endpoint {
+    type Err = EndpointError;
+
+    fn from_str(text: &str) -> Result<Self, EndpointError> {
+        if let Some(path) = text.strip_prefix("unix:").filter(|path| Path::new(path).is_absolute()) {
+            return Ok(Self::Unix(path.into()));
+        }
+        // A browser shows the address as `http://localhost:8080/`.
+        let address =
+            text.split_once("://").map_or(text, |(_, rest)| rest.split('/').next().unwrap_or_default()).trim();
+        let port = address.strip_prefix("localhost:").or_else(|| address.strip_prefix(':')).unwrap_or(address);
+        if let Ok(port) = port.parse() {
+            return Ok(Self::Localhost(port));
+        }
+        address.parse().map(Self::Tcp).map_err(|_| EndpointError(text.chars().take(80).collect()))
+    }
+}
+
+/// A connection to or from an endpoint.
+pub trait LocalStream: AsyncRead + AsyncWrite + Send + Unpin {
+    /// Makes the next close look like a broken connection to the other side, if the system can show that.
+    fn reset(&self);
+}
+
+impl LocalStream for TcpStream {
+    fn reset(&self) {
+        // This fails only if the connection is closed already.
+        let _gone = self.set_zero_linger();
+    }
+}
+
+impl LocalStream for socket::Stream {
+    /// A Unix socket cannot show a break.
+    fn reset(&self) {}
+}
+
+fn prepare(stream: TcpStream) -> io::Result<Box<dyn LocalStream>> {
+    stream.set_nodelay(true)?;
+    Ok(Box::new(stream))
+}
+
+impl Endpoint {
+    /// Returns its port, if it has one.
+    pub fn port(&self) -> Option<u16> {
+        match self {
+            Self::Localhost(port) => Some(*port),
+            Self::Tcp(address) => Some(address.port()),
+            Self::Unix(_) => None,
+        }
+    }
+
+    /// Returns whether the address is free, so that no program listens there. It opens no connection, because some programs take
+    /// only one.
+    pub fn is_unused(&self) -> bool {
+        let bind = |address: SocketAddr| std::net::TcpListener::bind(address);
+        match self {
+            Self::Localhost(port) => {
+                // A machine without IPv6 refuses the second address for another reason.
+                let is_taken = |error: io::Error| error.kind() == io::ErrorKind::AddrInUse;
+                bind((Ipv4Addr::LOCALHOST, *port).into()).is_ok()
+                    && !bind((Ipv6Addr::LOCALHOST, *port).into()).is_err_and(is_taken)
+            }
+            Self::Tcp(address) => bind(*address).is_ok(),
+            Self::Unix(path) => !path.exists(),
+        }
+    }
+
+    /// Connects to the address.
+    pub async fn connect(&self) -> io::Result<Box<dyn LocalStream>> {
+        match self {
+            Self::Localhost(port) => match TcpStream::connect((Ipv4Addr::LOCALHOST, *port)).await {
+                Ok(stream) => prepare(stream),
+                Err(refused) => prepare(TcpStream::connect((Ipv6Addr::LOCALHOST, *port)).await.map_err(|_| refused)?),
+            },
+            Self::Tcp(address) => prepare(TcpStream::connect(address).await?),
+            Self::Unix(path) => Ok(Box::new(socket::Stream::connect(path).await?)),
+        }
+    }
+
+    /// Listens at the address. Other machines cannot connect.
+    pub async fn listen(&self) -> io::Result<Listener> {
+        Ok(match self {
+            Self::Localhost(port) => Listener::Tcp(TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).await?),
+            Self::Tcp(address) if !address.ip().is_loopback() => {
+                return Err(io::Error::new(io::ErrorKind::InvalidInput, "others could use it: choose 127.0.0.1"));
+            }
+            Self::Tcp(address) => Listener::Tcp(TcpListener::bind(address).await?),
+            Self::Unix(path) => Listener::Unix(bind_socket(path).await?, path.clone()),
+        })
+    }
+}
+
+/// Opens a Unix socket. It replaces one that a crashed program left behind.
+async fn bind_socket(path: &Path) -> io::Result<socket::Listener> {
+    match socket::Listener::bind(path) {
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse && socket::is_abandoned(path).await => {
+            fs::remove_file(path)?;
+            socket::Listener::bind(path)
+        }
+        bound => bound,
+    }
+}
+
+/// Listens at an endpoint.
+#[derive(Debug)]
+pub enum Listener {
+    /// At a TCP port.
+    Tcp(TcpListener),
+    /// At a Unix socket. Dropping this removes its file.
+    Unix(socket::Listener, PathBuf),
+}
+
+impl Listener {
+    /// Returns its address. Port 0 has become the port that the system chose.
+    pub fn endpoint(&self) -> io::Result<Endpoint> {
+        match self {
+            Self::Tcp(listener) => listener.local_addr().map(Endpoint::Tcp),
+            Self::Unix(_, path) => Ok(Endpoint::Unix(path.clone())),
+        }
+    }
+
+    /// Waits for the next connection.
+    pub async fn accept(&self) -> io::Result<Box<dyn LocalStream>> {
+        match self {
+            Self::Tcp(listener) => prepare(listener.accept().await?.0),
+            Self::Unix(listener, _) => Ok(Box::new(listener.accept().await?.0)),
+        }
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        if let Self::Unix(_, path) = self {
+            let _gone_already = fs::remove_file(path);
+        }
+    }
+}
