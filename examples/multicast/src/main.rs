@@ -59,7 +59,8 @@ async fn deliver(places: &mut [Place], group: OverlayAddr, all: &mut BTreeSet<u6
 
 async fn run(Options { nodes, renew }: Options) -> Result<()> {
     let group = OverlayAddr::hash(&[b"multicast group", b"news"]);
-    let config = Config::default().with_network("multicast example").with_subgroups(false);
+    // All nodes share this computer, so they join without a proof of work.
+    let config = Config::default().with_network("multicast example").with_subgroups(false).with_join_cost(0);
     let (mut trees, mut all) = (Vec::new(), BTreeSet::new());
     let nodes = network(nodes, &config, async |at, node: &Node| {
         trees.push(Tree::install(&node.handle, group, at % 2 == 0, Duration::from_millis(renew)).await?);

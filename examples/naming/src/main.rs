@@ -29,7 +29,8 @@ struct Options {
 
 /// Starts a ring of nodes with the naming service.
 async fn start(nodes: usize, time_to_live: Duration) -> Result<Vec<Node>> {
-    let config = Config::default().with_network("naming example").with_subgroups(false);
+    // All nodes share this computer, so they join without a proof of work.
+    let config = Config::default().with_network("naming example").with_subgroups(false).with_join_cost(0);
     network(nodes, &config, async |_, node: &Node| install(&node.handle, time_to_live).await).await
 }
 

@@ -29,7 +29,8 @@ pub(crate) struct World {
 }
 
 fn config() -> Config {
-    Config::default().with_network("storage example").with_subgroups(false)
+    // All nodes share this computer, so they join without a proof of work.
+    Config::default().with_network("storage example").with_subgroups(false).with_join_cost(0)
 }
 
 impl World {

@@ -176,8 +176,8 @@ mod tests {
 
     #[test]
     fn measured_points_are_near_the_formulas() {
-        for (p, ttl) in [(0.0, 10), (0.5, NO_TTL), (0.7, 10), (1.0, 10), (1.0, 15), (1.0, 20)] {
-            let point = measure(p, ttl).unwrap();
+        let wanted = [(0.0, 10), (0.5, NO_TTL), (0.7, 10), (1.0, 10), (1.0, 15), (1.0, 20)];
+        for point in parallel(&wanted, 2, |(p, ttl)| measure(*p, *ttl)).unwrap() {
             println!("{point:?}");
             point.check().unwrap();
         }

@@ -4,6 +4,7 @@
 //! `simulation -- anonymity` measures the same with more samples. Where the code misses a target, the test checks the figure that it does
 //! reach and says so.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use neblo_protocol::path::odds_of_exposure;
@@ -157,8 +158,18 @@ fn behind_a_pinned_first_relay_new_paths_reveal_no_owner() {
 /// end an owner therefore pins a colluder.
 #[test]
 fn under_churn_a_colluder_is_first_relay_after_some_lifetimes() {
+    check_exposure(7..8);
+}
+
+#[test]
+#[ignore = "takes a minute"]
+fn under_churn_a_colluder_is_first_relay_after_some_lifetimes_with_all_seeds() {
+    check_exposure(7..11);
+}
+
+fn check_exposure(seeds: Range<u64>) {
     let mut found = Exposure::default();
-    found.extend((7..11).map(|seed| hours_until_exposed(seed, (N, 10, 40), Keeping::Hardened, LIFE, 30.0)));
+    found.extend(seeds.map(|seed| hours_until_exposed(seed, (N, 10, 40), Keeping::Hardened, LIFE, 30.0)));
     println!(
         "hardened: mean {:.1} h, median {:?} h, {:.2} exposed in 30 h",
         found.mean(),

@@ -1,6 +1,6 @@
 //! Measures how often the peer before the first colluder is the path's owner, and what a visible TTL adds (docs/protocol-paper.md).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use neblo_protocol::path::RELAYS;
@@ -135,6 +135,8 @@ fn watch_paths(
     };
     let found = |c: &u32| FirstPredecessor { members, colluders: *c, ..FirstPredecessor::default() };
     let mut all: Vec<FirstPredecessor> = colluders.iter().map(found).collect();
+    // A suspicion is a long sum, and depends only on the number of colluders and the TTL.
+    let mut suspicions = BTreeMap::new();
     for round in 0..rounds {
         if round > 0 {
             subgroup.forget_all();
@@ -153,7 +155,10 @@ fn watch_paths(
                 found.paths += u64::from(members - found.colluders);
                 for observation in log.seen_by(&colluding).first_colluders(&colluding, &follow) {
                     let right = truth.owner(&observation.step) == Some(observation.before);
-                    let suspected = suspicion(&walk, hidden, begins, counts.add_to(observation).ttl);
+                    let ttl = counts.add_to(observation).ttl;
+                    let suspected = *suspicions
+                        .entry((found.colluders, ttl))
+                        .or_insert_with(|| suspicion(&walk, hidden, begins, ttl));
                     let others = (1.0 - suspected) / (walk.honest - 1.0);
                     found.seen += 1;
                     found.right += u64::from(right);
