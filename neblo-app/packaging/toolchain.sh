@@ -1,4 +1,4 @@
-# Gives a Linux machine the tools that compile for Windows. The other scripts of this folder read this file.
+# Gives a Linux machine the tools that compile for Windows and macOS. The scripts in both folders read this file.
 
 target_dir=${CARGO_TARGET_DIR:-$PWD/target}
 
@@ -27,7 +27,9 @@ add_target() {
         rm -rf "$sysroot.new"
         case $target in
             *-msvc) fetch_from_conda "rust-std-$target=$version" "$sysroot.new" ;;
-            *) build_standard_library "$target" "$version" "$sysroot.new" ;;
+            # Linking would need Apple's libraries, so only checks use this one.
+            *-darwin) build_standard_library "$target" "$version" "$sysroot.new" check ;;
+            *) build_standard_library "$target" "$version" "$sysroot.new" build ;;
         esac
         mv "$sysroot.new" "$sysroot"
     fi
@@ -38,15 +40,32 @@ fetch_from_conda() {
     micromamba create --quiet --yes --no-deps --override-channels --channel conda-forge --prefix "$2" "$1" >&2
 }
 
-# conda-forge has the library for MinGW only as source code.
+# conda-forge has the library for MinGW only as source code, and that for macOS only for some versions of the compiler.
 build_standard_library() {
-    local target=$1 sysroot=$3
+    local target=$1 sysroot=$3 command=$4
     local libraries=$sysroot/lib/rustlib/$target/lib
     fetch_from_conda "rust-src=$2" "$sysroot"
-    RUSTC_BOOTSTRAP=1 RUSTFLAGS="-Zforce-unstable-if-unmarked --cap-lints allow" cargo build --release --locked \
+    RUSTC_BOOTSTRAP=1 RUSTFLAGS="-Zforce-unstable-if-unmarked --cap-lints allow" cargo "$command" --release --locked \
         --manifest-path "$sysroot/lib/rustlib/src/rust/library/sysroot/Cargo.toml" --features "backtrace panic-unwind" \
         --target "$target" --target-dir "$sysroot/build" >&2
     mkdir -p "$libraries"
-    cp "$sysroot/build/$target"/release/deps/*.{rlib,rmeta} "$libraries"
+    find "$sysroot/build/$target/release/deps" \( -name '*.rlib' -o -name '*.rmeta' \) -exec cp {} "$libraries" \;
     rm -rf "$sysroot/build"
+}
+
+# Checks the program for a target with the compiler and the linter. That links nothing, so it needs no C compiler for the target.
+lint_for() {
+    local target=$1 tool=$target_dir/no-c-compiler
+    add_target "$target"
+
+    # The check reads no compiled C code. So compiler and archiver need only create their files.
+    mkdir -p "$target_dir"
+    cat >"$tool" <<'END'
+#!/bin/sh
+for word; do case $word in *.a) : >"${word#-out:}" ;; esac; done
+END
+    chmod +x "$tool"
+    export "CC_${target//-/_}=$tool" "AR_${target//-/_}=$tool"
+
+    exec cargo clippy --locked --target "$target" --package neblo-app --package neblo-platform --lib --bins -- -D warnings
 }
