@@ -11,7 +11,9 @@ def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
     """Returns triples of an item, what it has lost, and the reason."""
     breaks, dependencies = {}, []
     for package, versions in snapshot.dependencies:
-        found = [crate for crate in build.dependencies if (crate.package, crate.compatible_versions) == (package, versions)]
+        found = [
+            crate for crate in build.dependencies if (crate.package, crate.compatible_versions) == (package, versions)
+        ]
         dependencies += found
         if not found:
             breaks[package, f"version {versions}"] = "Its types are part of the API, so it must stay in that version."
@@ -20,7 +22,7 @@ def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
     batches = {}
     for (package, feature_sets), items in snapshot.sections.items():
         if package not in build.libraries:
-            breaks[package, "the library"] = "The workspace no longer publishes it."
+            breaks[package, "the library"] = "The workspace no longer has it."
             continue
         for features in feature_sets:
             if missing := set(features) - set(build.features[package]) - {"default"}:
@@ -31,9 +33,16 @@ def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
             _, claims = batches.setdefault(tuple(crate.metadata_file for crate in libraries), (libraries, []))
             claims += [(item, claim, features) for item in items for claim in items[item]]
 
-    rules = {path: item.rules for item, paths in load_surface(build).paths.items() if item.kind == "macro" for _, path in paths}
+    rules = {
+        path: item.rules
+        for item, paths in load_surface(build).paths.items()
+        if item.kind == "macro"
+        for _, path in paths
+    }
     for libraries, claims in batches.values():
-        errors = build.find_errors([claim for _, claim, _ in claims if not claim.startswith(RULE)], libraries + dependencies)
+        errors = build.find_errors(
+            [claim for _, claim, _ in claims if not claim.startswith(RULE)], libraries + dependencies
+        )
         for item, claim, features in claims:
             if claim.startswith(RULE) and claim.removeprefix(RULE) not in rules.get(item, []):
                 on_false_claim(claim)

@@ -59,7 +59,9 @@ class Writer:
             yield self.write_value_claim(self.item, self.open_scope(), path)
         elif kind in ("struct", "enum", "union", "type_alias") and path != self.path:
             scope, arguments = self.open_type()
-            yield scope.write_function("same", f"x: ({path}{write_list(arguments)},)", f"({scope.substitutes['Self']},)", "x")
+            yield scope.write_function(
+                "same", f"x: ({path}{write_list(arguments)},)", f"({scope.substitutes['Self']},)", "x"
+            )
         elif kind == "trait" and path != self.path:
             scope, arguments = self.open_type()
             scope.add_predicate("This", path + write_list(arguments))
@@ -73,7 +75,9 @@ class Writer:
             yield f"use {path}::*;"
         if kind == "struct" and self.item.is_rigid and self.item.form[0] != "named" and path != self.path:
             scope, arguments = self.open_type()
-            yield scope.write_function("constructor", f"{path}{'(..)' * (self.item.form[0] == 'tuple')}: {path}{write_list(arguments)}", "", "")
+            yield scope.write_function(
+                "constructor", f"{path}{'(..)' * (self.item.form[0] == 'tuple')}: {path}{write_list(arguments)}", "", ""
+            )
 
     def write_claims(self):
         kind = self.item.kind
@@ -85,7 +89,9 @@ class Writer:
             yield from self.write_trait_claims()
         elif kind == "type_alias":
             scope, _ = self.open_type()
-            yield scope.write_function("alias", f"x: ({scope.substitutes['Self']},)", f"({scope.write_type(self.item.inner['type'])},)", "x")
+            yield scope.write_function(
+                "alias", f"x: ({scope.substitutes['Self']},)", f"({scope.write_type(self.item.inner['type'])},)", "x"
+            )
         elif kind == "macro":
             yield from (RULE + rule for rule in self.item.rules)
         if kind in ("struct", "enum", "union", "type_alias"):
@@ -100,18 +106,34 @@ class Writer:
         if target and target.is_defined and path["args"]:
             arguments = map(scope.write_term, path["args"]["angle_bracketed"]["args"])
             inner = Scope(target, self.names)
-            inner.substitutes = dict(zip((parameter["name"] for parameter in target.inner["generics"]["params"]), arguments))
+            inner.substitutes = dict(
+                zip((parameter["name"] for parameter in target.inner["generics"]["params"]), arguments)
+            )
             inner.require(target.inner["generics"])
-            scope.predicates += [text for text in inner.predicates if "?Sized" not in text and text.split(":")[0] in scope.parameters]
+            scope.predicates += [
+                text for text in inner.predicates if "?Sized" not in text and text.split(":")[0] in scope.parameters
+            ]
 
     def write_default_claims(self):
         parameters = self.item.inner["generics"]["params"]
-        defaults = {parameter["name"]: next(iter(parameter["kind"].values())).get("default") for parameter in parameters}
+        defaults = {
+            parameter["name"]: next(iter(parameter["kind"].values())).get("default") for parameter in parameters
+        }
         if any(defaults.values()):
             scope, required = self.open_scope(), [name for name, default in defaults.items() if not default]
-            scope.declare({"params": [parameter for parameter in parameters if parameter["name"] in required], "where_predicates": []})
-            full = [scope.write_type(default) if isinstance(default, dict) else default or name for name, default in defaults.items()]
-            yield scope.write_function("defaults", f"x: ({self.path}{write_list(required)},)", f"({self.path}{write_list(full)},)", "x")
+            scope.declare(
+                {
+                    "params": [parameter for parameter in parameters if parameter["name"] in required],
+                    "where_predicates": [],
+                }
+            )
+            full = [
+                scope.write_type(default) if isinstance(default, dict) else default or name
+                for name, default in defaults.items()
+            ]
+            yield scope.write_function(
+                "defaults", f"x: ({self.path}{write_list(required)},)", f"({self.path}{write_list(full)},)", "x"
+            )
 
     def write_field_claims(self, owner, path):
         """The public fields of a struct or variant keep their types. A rigid one has no others."""
@@ -129,11 +151,15 @@ class Writer:
         if not owner.is_rigid:
             pattern = f"{path} {{ {', '.join([*bindings, '..'])} }}"
         else:
-            pattern = path + {"unit": "", "tuple": f"({', '.join(bindings)})", "named": f" {{ {', '.join(bindings)} }}"}[form]
+            pattern = (
+                path + {"unit": "", "tuple": f"({', '.join(bindings)})", "named": f" {{ {', '.join(bindings)} }}"}[form]
+            )
         body = f"let {pattern} = x{' else { loop {} }' * (owner.kind == 'variant')}; let r = {write_tuple(types)}; r"
         if bindings or owner.is_rigid or owner.kind == "variant":
             name = escape(owner.name) if owner.kind == "variant" else "fields"
-            yield scope.write_function(name, f"x: {reference}{scope.substitutes['Self']}", write_tuple(types.values()), body)
+            yield scope.write_function(
+                name, f"x: {reference}{scope.substitutes['Self']}", write_tuple(types.values()), body
+            )
 
     def write_enum_claims(self):
         variants = [*map(self.item.get, self.item.inner["variants"])]
@@ -143,7 +169,9 @@ class Writer:
             return
         scope, _ = self.open_type()
         arms = "".join(f"E::{variant.name} {{ .. }} => (), " for variant in variants)
-        yield scope.write_function("variants", f"x: {scope.substitutes['Self']}", "", f"use {self.path} as E; match x {{ {arms}}}")
+        yield scope.write_function(
+            "variants", f"x: {scope.substitutes['Self']}", "", f"use {self.path} as E; match x {{ {arms}}}"
+        )
         if variants and all(variant.form[0] == "unit" for variant in variants):
             value, checks = -1, []
             for variant in variants:
@@ -164,7 +192,9 @@ class Writer:
             yield from self.write_member_claims(member, open_trait)
         if inner["bounds"]:
             scope, _ = open_trait()
-            yield scope.write_function("supertraits", "x: This", f"impl Sized + {scope.write_bounds(inner['bounds'])}", "x")
+            yield scope.write_function(
+                "supertraits", "x: This", f"impl Sized + {scope.write_bounds(inner['bounds'])}", "x"
+            )
         if inner["is_dyn_compatible"]:
             scope, arguments = self.open_type()
             types = [member.name for member in members if member.kind == "assoc_type"]
@@ -194,17 +224,28 @@ class Writer:
             else:
                 method, signature = self.open_scope(), member.inner["sig"]
                 method.declare(member.inner["generics"])
-                inputs = ", ".join(f"{'self' if name == 'self' else '_'}: {method.write_type(json)}" for name, json in signature["inputs"])
+                inputs = ", ".join(
+                    f"{'self' if name == 'self' else '_'}: {method.write_type(json)}"
+                    for name, json in signature["inputs"]
+                )
                 method.has_opaque_type = False
                 output = signature["output"] and method.write_type(signature["output"])
                 body = "async { loop {} }" if method.has_opaque_type else "loop {}"
-                texts.append(method.write_function(escape(member.name), inputs, output, body, "async " * member.inner["header"]["is_async"]))
+                texts.append(
+                    method.write_function(
+                        escape(member.name), inputs, output, body, "async " * member.inner["header"]["is_async"]
+                    )
+                )
         header = f"impl{scope.write_generics()} {self.path}{write_list(arguments)} for Own{write_list(types)}{scope.write_where()}"
         return f"fn implementation() {{ struct Own{write_list(types)}{write_tuple(types)}; {header} {{ {' '.join(texts)} }} }}"
 
     def list_impls(self):
         impls = map(self.item.get, self.item.inner.get("impls", self.item.inner.get("implementations", [])))
-        return [impl for impl in impls if impl.is_defined and not impl.inner["blanket_impl"] and not impl.inner["is_negative"]]
+        return [
+            impl
+            for impl in impls
+            if impl.is_defined and not impl.inner["blanket_impl"] and not impl.inner["is_negative"]
+        ]
 
     def open_impl(self, impl):
         scope = self.open_type()[0] if impl.inner["is_synthetic"] else self.open_scope()
@@ -237,7 +278,9 @@ class Writer:
                     except Unnameable:
                         pass
                 bound = scope.write_path(impl.inner["trait"], constraints)
-                claim = scope.write_function("traits", f"x: Box<{scope.substitutes['Self']}>", "Box<impl ?Sized + \0>", "x")
+                claim = scope.write_function(
+                    "traits", f"x: Box<{scope.substitutes['Self']}>", "Box<impl ?Sized + \0>", "x"
+                )
                 traits.setdefault(claim, []).append(bound)
         for claim, bounds in traits.items():
             yield claim.replace("\0", " + ".join(sorted(set(bounds))))
@@ -246,7 +289,12 @@ class Writer:
         """Whether the item is a trait, and its implementation appears among those of a public type of the same library."""
         path = self.item.kind == "trait" and impl.inner["for"].get("resolved_path")
         owner = path and self.item.get(path["id"])
-        return owner and owner.package == self.item.package and owner in self.item.surface.paths and impl.id in owner.inner.get("impls", [])
+        return (
+            owner
+            and owner.package == self.item.package
+            and owner in self.item.surface.paths
+            and impl.id in owner.inner.get("impls", [])
+        )
 
     def write_member_claims(self, member, open_owner):
         def open_member():
@@ -295,16 +343,22 @@ class Writer:
             yield scope.write_function(name, "", f"{pointer} -> {output}", path)
             return
         qualifier, wait = ("async ", ".await") if header["is_async"] else ("", "")
-        yield scope.write_function(name, parameters, f"({output},)", f"let r = (({path} as {pointer} -> _){arguments}{wait},); r", qualifier)
+        yield scope.write_function(
+            name, parameters, f"({output},)", f"let r = (({path} as {pointer} -> _){arguments}{wait},); r", qualifier
+        )
         # Futures and `impl Trait` show their auto traits, although no signature names them.
         predicates = scope.predicates
         for trait in AUTO_TRAITS:
             bounds = " + ".join(dict.fromkeys(["Send", "Sync", trait]))
-            scope.predicates = predicates + [f"{name}: {bounds}" for name in scope.parameters if not name.startswith("const ")]
+            scope.predicates = predicates + [
+                f"{name}: {bounds}" for name in scope.parameters if not name.startswith("const ")
+            ]
             label = f"{function.name}_is_{trait.split('::')[-1]}"
             yield Guess(scope.write_function(label, parameters, f"impl {trait}", path + arguments))
             if header["is_async"] and scope.has_opaque_type:
-                yield Guess(scope.write_function(label, parameters, f"impl {trait}", path + arguments + wait, qualifier))
+                yield Guess(
+                    scope.write_function(label, parameters, f"impl {trait}", path + arguments + wait, qualifier)
+                )
 
 
 def name_trait(impl):

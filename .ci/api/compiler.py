@@ -115,7 +115,9 @@ class Build:
         call = json.loads((self.scratch / f"{package}.call").read_text())
         command = [program, "--cap-lints=allow", *options, *(f'--cfg=feature="{feature}"' for feature in features)]
         for argument, value in zip(call["arguments"], [*call["arguments"][1:], ""]):
-            if argument in ("--crate-name", "--crate-type", "--extern", "--cfg", "-L") and not value.startswith("feature="):
+            if argument in ("--crate-name", "--crate-type", "--extern", "--cfg", "-L") and not value.startswith(
+                "feature="
+            ):
                 command += [argument, value]
             elif argument.startswith("--edition=") or argument.endswith(".rs"):
                 command.append(argument)
@@ -127,19 +129,31 @@ class Build:
         One kind of error hides another, so it tries again without the failed statements until the rest compiles.
         """
         errors, source = {}, self.scratch / "witness.rs"
-        command = ["rustc", "--edition=2024", "--crate-type=lib", "--emit=metadata", "--error-format=json", "--cap-lints=allow"]
+        command = [
+            "rustc",
+            "--edition=2024",
+            "--crate-type=lib",
+            "--emit=metadata",
+            "--error-format=json",
+            "--cap-lints=allow",
+        ]
         command += [f"--extern={crate.name}={crate.metadata_file}" for crate in crates]
         command += {f"-Ldependency={library.metadata_file.parent}" for library in self.libraries.values()}
         while remaining := [statement for statement in dict.fromkeys(statements) if statement not in errors]:
             source.write_text("".join(f"const _: () = {{ {statement} }};\n" for statement in remaining), "utf-8")
-            result = subprocess.run([*command, "--out-dir", self.scratch, source], capture_output=True, encoding="utf-8")
+            result = subprocess.run(
+                [*command, "--out-dir", self.scratch, source], capture_output=True, encoding="utf-8"
+            )
             if result.returncode == 0:
                 break
             known = len(errors)
             for message in (json.loads(line) for line in result.stderr.splitlines() if line.startswith("{")):
                 for span in message["spans"]:
                     if message["level"] == "error" and span["is_primary"] and span["file_name"] == str(source):
-                        errors.setdefault(remaining[span["line_start"] - 1], ": ".join(filter(None, [message["message"], span["label"]])))
+                        errors.setdefault(
+                            remaining[span["line_start"] - 1],
+                            ": ".join(filter(None, [message["message"], span["label"]])),
+                        )
             if len(errors) == known:
                 raise Failure(result.stderr)
         return errors

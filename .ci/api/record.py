@@ -18,7 +18,9 @@ def record_snapshot(build):
     dependencies = list(names.used.values())
 
     def find_errors(claims, libraries):
-        return build.find_errors([claim for _, _, claim in claims if not claim.startswith(RULE)], [*libraries, *dependencies])
+        return build.find_errors(
+            [claim for _, _, claim in claims if not claim.startswith(RULE)], [*libraries, *dependencies]
+        )
 
     # Rustc reports each placeholder as a mismatch, and names the true value.
     while open_claims := [entry for entry in claims if set(re.findall(NUMBER, entry[2])) & set(names.placeholders)]:
@@ -27,11 +29,18 @@ def record_snapshot(build):
         values = {key: value for pair in pairs for key, value in (pair, pair[::-1]) if key in names.placeholders}
         if not values:
             raise Failure("\n".join(["Found no value for a constant in:", *(claim for _, _, claim in open_claims)]))
-        claims = [(*place, type(claim)(re.sub(NUMBER, lambda found: values.get(found[0], found[0]), claim))) for *place, claim in claims]
+        claims = [
+            (*place, type(claim)(re.sub(NUMBER, lambda found: values.get(found[0], found[0]), claim)))
+            for *place, claim in claims
+        ]
 
     errors = find_errors(claims, build.libraries.values())
-    if false := [f"{claim}\n    {errors[claim]}" for _, _, claim in claims if claim in errors and not isinstance(claim, Guess)]:
-        raise Failure("\n".join(["The generator does not understand these items, because its claims are false:", *false]))
+    if false := [
+        f"{claim}\n    {errors[claim]}" for _, _, claim in claims if claim in errors and not isinstance(claim, Guess)
+    ]:
+        raise Failure(
+            "\n".join(["The generator does not understand these items, because its claims are false:", *false])
+        )
 
     snapshot = Snapshot(sorted((crate.package, crate.compatible_versions) for crate in dependencies))
     for package, features in build.features.items():

@@ -24,7 +24,7 @@ BREAKS = {
     "added_argument": "pub fn f(«¦_: u8») {}",
     "changed_result": "pub fn f() -> «u8¦u16» { 0 }",
     "changed_receiver": "pub struct S(u8); impl S { pub fn f(&«¦mut» self) {} }",
-    "shorter_lifetime": "pub fn f(_: &str) -> &«'static¦» str { \"\" }",
+    "shorter_lifetime": 'pub fn f(_: &str) -> &«\'static¦» str { "" }',
     "changed_async_result": "pub async fn f(_: &str) -> «u8¦u16» { 0 }",
     "changed_iterator": "pub fn f() -> impl Iterator<Item = «u8¦u16»> { 0..1 }",
     "stricter_bound": "pub fn f(_: impl Clone «¦+ Send») {}",
@@ -56,8 +56,8 @@ BREAKS = {
     "new_supertrait": "pub trait T «¦: Send» {}",
     "lost_supertrait": "pub trait T «: Send¦» {}",
     "lost_dyn": "pub trait T { «¦fn f<X>(&self) {}» }",
-    "behind_a_feature": "«¦#[cfg(feature = \"extra\")]» pub fn f() {}",
-    "no_longer_default": "#[cfg(feature = \"dropped\")] pub fn f() {}",
+    "behind_a_feature": '«¦#[cfg(feature = "extra")]» pub fn f() {}',
+    "no_longer_default": '#[cfg(feature = "dropped")] pub fn f() {}',
     "changed_macro": "#[macro_export] macro_rules! changed_macro { («$a:ident¦$a:literal») => {}; }",
 }
 RIGID = {
@@ -104,7 +104,9 @@ def run():
         try:
             Snapshot.read(file)
         except Failure:
-            print(f"Found all {len(BREAKS) + 1} breaks and {len(RIGID)} rigid types, and passed {len(HARMLESS)} harmless changes.")
+            print(
+                f"Found all {len(BREAKS) + 1} breaks and {len(RIGID)} rigid types, and passed {len(HARMLESS)} harmless changes."
+            )
         else:
             raise Failure("An edited snapshot was accepted.")
 
@@ -125,4 +127,6 @@ def name_case(path):
 def expect(what, found, expected):
     found, expected = set(found), set(expected)
     if found != expected:
-        raise Failure(f"Wrong {what}. Missed: {sorted(expected - found)}. Reported in error: {sorted(found - expected)}.")
+        raise Failure(
+            f"Wrong {what}. Missed: {sorted(expected - found)}. Reported in error: {sorted(found - expected)}."
+        )

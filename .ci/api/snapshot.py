@@ -1,10 +1,10 @@
 """The file with the promises of one release.
 
-    uses libp2p-identity 0.3             a crate from a registry whose types or traits are part of the API
-    [neblo-behaviour] default | swarm    what follows holds for this library with each of these sets of features
-    neblo_behaviour::Handle              a public item
-        fn clone() -> ...                a claim about it: Rust that must compile
-        rule ($name:ident)               a rule that a macro must keep
+uses libp2p-identity 0.3             a crate from a registry whose types or traits are part of the API
+[neblo-behaviour] default | swarm    what follows holds for this library with each of these sets of features
+neblo_behaviour::Handle              a public item
+    fn clone() -> ...                a claim about it: Rust that must compile
+    rule ($name:ident)               a rule that a macro must keep
 """
 
 import hashlib

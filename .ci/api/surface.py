@@ -74,7 +74,10 @@ class Item:
     @property
     def rules(self):
         """The patterns that a macro accepts."""
-        return [" ".join(rule.split()) for rule in re.findall(r"(.*?) => \{ \.\.\. \};", self.inner.partition("{")[2], re.DOTALL)]
+        return [
+            " ".join(rule.split())
+            for rule in re.findall(r"(.*?) => \{ \.\.\. \};", self.inner.partition("{")[2], re.DOTALL)
+        ]
 
 
 class Surface:
@@ -95,7 +98,14 @@ class Surface:
             self.visit(package, root, root.name, [])
         for item, paths in self.paths.items():
             home = "::".join(item.summary["path"]) if item.summary else ""
-            paths.sort(key=lambda entry: (entry[0] != item.package, not home.startswith(entry[1].rpartition("::")[0]), len(entry[1]), entry[1]))
+            paths.sort(
+                key=lambda entry: (
+                    entry[0] != item.package,
+                    not home.startswith(entry[1].rpartition("::")[0]),
+                    len(entry[1]),
+                    entry[1],
+                )
+            )
 
     def name(self, item):
         """Returns the shortest path of an item in its own library, if possible on the way to its definition."""
@@ -131,13 +141,18 @@ class Surface:
             elif child.kind not in ("impl", "foreign") and not (child.kind == "module" and child.inner["is_stripped"]):
                 own.append((child.name, child))
         # A name hides the same name from a glob, but types and values do not hide each other.
-        is_value = lambda item: item.kind in ("function", "constant", "static")
         taken = {(name, is_value(item)) for name, item in own}
         children = own + [(name, item) for name, item in globbed if (name, is_value(item)) not in taken]
         return [(name, item) for name, item in dict.fromkeys(children) if name != "_"]
 
 
-KEYWORDS = set("as async await box do dyn final fn for gen in loop match mod move ref static try type use where yield".split())
+KEYWORDS = set(
+    "as async await box do dyn final fn for gen in loop match mod move ref static try type use where yield".split()
+)
+
+
+def is_value(item):
+    return item.kind in ("function", "constant", "static")
 
 
 def escape(name):

@@ -102,7 +102,9 @@ class Scope:
         if kind == "raw_pointer":
             return f"*{'mut' if inner['is_mutable'] else 'const'} {self.write_pointee(inner['type'])}"
         if kind == "dyn_trait":
-            bounds = [write_binder(bound["generic_params"]) + self.write_path(bound["trait"]) for bound in inner["traits"]]
+            bounds = [
+                write_binder(bound["generic_params"]) + self.write_path(bound["trait"]) for bound in inner["traits"]
+            ]
             return "dyn " + " + ".join(bounds + ([self.write_lifetime(inner["lifetime"])] if inner["lifetime"] else []))
         if kind == "impl_trait" and self.in_argument:
             self.parameters.append(name := f"Impl{len(self.parameters)}")
@@ -127,7 +129,9 @@ class Scope:
         return f"({text})" if text.startswith(("dyn ", "impl ")) and " + " in text else text
 
     def write_path(self, path, constraints=()):
-        return self.names.name(self.item.get(path["id"]), path["path"]) + self.write_arguments(path["args"], constraints)
+        return self.names.name(self.item.get(path["id"]), path["path"]) + self.write_arguments(
+            path["args"], constraints
+        )
 
     def write_arguments(self, arguments, constraints=()):
         if arguments and "parenthesized" in arguments:
@@ -147,7 +151,9 @@ class Scope:
         if kind == "type":
             return self.write_type(inner)
         text = inner["expr"]
-        if text.replace("_", "").isdigit() or any(parameter.startswith(f"const {text}:") for parameter in self.parameters):
+        if text.replace("_", "").isdigit() or any(
+            parameter.startswith(f"const {text}:") for parameter in self.parameters
+        ):
             return text
         return self.substitutes.get(text) or self.names.add_placeholder()
 
@@ -168,7 +174,9 @@ class Scope:
             elif kind == "outlives":
                 texts.append(self.write_lifetime(inner))
             else:
-                texts.append(f"use<{', '.join(entry.get('param') or self.write_lifetime(entry['lifetime']) for entry in inner)}>")
+                texts.append(
+                    f"use<{', '.join(entry.get('param') or self.write_lifetime(entry['lifetime']) for entry in inner)}>"
+                )
         return " + ".join(texts)
 
 
