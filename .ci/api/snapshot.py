@@ -49,7 +49,7 @@ class Snapshot:
         header, _, body = file.read_text("utf-8").partition("\n")
         if header != HEADER + hash_text(body):
             raise Failure(f"{file} was edited. Restore it: programs for that release have not changed.")
-        snapshot = cls()
+        snapshot, claims = cls(), []
         for line in filter(None, body.split("\n")):
             if line.startswith("uses "):
                 snapshot.dependencies.append(tuple(line.split()[1:]))
