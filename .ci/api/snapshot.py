@@ -1,10 +1,10 @@
 """The file with the promises of one release.
 
-    uses libp2p-identity 0.3             a crate from a registry whose types or traits are part of the API
-    [neblo-behaviour] default | swarm    what follows holds for this library with each of these sets of features
-    neblo_behaviour::Handle              a public item
-        fn clone() -> ...                a claim about it: Rust that must compile
-        rule ($name:ident)               a rule that a macro must keep
+uses libp2p-identity 0.3             a crate from a registry whose types or traits are part of the API
+[neblo-behaviour] default | swarm    what follows holds for this library with each of these sets of features
+neblo_behaviour::Handle              a public item
+    fn clone() -> ...                a claim about it: Rust that must compile
+    rule ($name:ident)               a rule that a macro must keep
 """
 
 import hashlib
@@ -49,7 +49,7 @@ class Snapshot:
         header, _, body = file.read_text("utf-8").partition("\n")
         if header != HEADER + hash_text(body):
             raise Failure(f"{file} was edited. Restore it: programs for that release have not changed.")
-        snapshot = cls()
+        snapshot, claims = cls(), []
         for line in filter(None, body.split("\n")):
             if line.startswith("uses "):
                 snapshot.dependencies.append(tuple(line.split()[1:]))
