@@ -75,6 +75,8 @@ impl Builder {
     }
 
     /// Sets members to join through, each ending in `/p2p/<peer id>`. Without any, the node creates the network.
+    ///
+    /// Pass them at each start. The storage keeps only the other members.
     pub fn with_bootstrap(mut self, addresses: impl IntoIterator<Item = Multiaddr>) -> Self {
         self.bootstrap = addresses.into_iter().collect();
         self

@@ -307,13 +307,13 @@ mod tests {
     async fn data_counts_until_it_is_read_or_dropped() {
         let budget = MemoryBudget::new(1 << 20);
         let [mut client, mut server] = connect(&budget).await;
-        let mut data = vec![7; 200_000];
+        let (data, mut copy) = (vec![7; 200_000], vec![0; 200_000]);
         for _ in 0..20 {
-            client.write_all(&data).await.unwrap();
-            server.read_exact(&mut data).await.unwrap();
-            server.write_all(&data).await.unwrap();
-            client.read_exact(&mut data).await.unwrap();
+            futures::try_join!(server.write_all(&data), client.read_exact(&mut copy)).unwrap();
+            futures::try_join!(client.write_all(&data), server.read_exact(&mut copy)).unwrap();
         }
+        // Another read opens the window.
+        assert!(futures::poll!(server.read(&mut copy)).is_pending());
         assert!(budget.used() < CONNECTION + 2 * COPY_BUFFER, "{}", budget.used());
         client.write_all(&data[..100_000]).await.unwrap();
         wait_until(|| budget.used() > CONNECTION + COPY_BUFFER + 100_000).await;

@@ -65,6 +65,8 @@ async fn a_host_returns_to_its_friends_without_an_address() {
         let second = configure(&identity).with_storage(storage.clone()).with_bootstrap(first.addresses());
         let second = second.start().await.unwrap();
         second.join(|| ()).await.unwrap();
+        let third = configure(&Keypair::generate_ed25519()).with_bootstrap(first.addresses()).start().await.unwrap();
+        third.join(|| ()).await.unwrap();
         while storage.load().known.is_empty() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

@@ -181,6 +181,7 @@ mod tests {
         assert_eq!(reach.advise(), Some(Advice::OpenFirewall(list_both("2001:db8::7"))));
     }
 
+    #[test]
     fn only_a_router_that_changes_ports_is_reported() {
         let mut reach = AddressManager::default();
         for (id, (observed, changes_ports)) in [
