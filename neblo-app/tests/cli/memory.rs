@@ -6,7 +6,7 @@ use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use futures::{AsyncWriteExt, FutureExt, StreamExt, future::join_all, stream};
+use futures::{AsyncWriteExt, FutureExt, StreamExt, future::select_all, stream};
 use libp2p::core::muxing::{StreamMuxerBox, StreamMuxerExt};
 use libp2p::core::transport::{DialOpts, PortUse};
 use libp2p::core::{Endpoint, Transport, upgrade::Version};
@@ -25,8 +25,8 @@ const STRANGERS: usize = 180;
 /// Streams that a node lets a peer open, and those of them that it negotiates at once. The data of the others waits.
 const STREAMS: usize = 256;
 const NEGOTIATED: usize = 128;
-/// Connections that a tunnel carries.
-const IN_TUNNEL: usize = 256;
+/// Connections that two tunnels carry.
+const IN_TUNNELS: usize = 512;
 
 fn start(dir: &Path, name: &str, limits: &str, first: Option<&Node>) -> Node {
     let dir = dir.join(name);
@@ -80,15 +80,15 @@ async fn fill_connection(address: &str) -> Option<()> {
     }
 }
 
-/// Opens a tunnel's worth of connections, and sends until they break.
-async fn fill_tunnel(at: &str) {
+/// Opens connections through tunnels, and sends until one breaks.
+async fn fill_tunnels(at: &str) {
     let fill = async |_| {
         let mut connection = tokio::net::TcpStream::connect(at).await?;
         socket2::SockRef::from(&connection).set_send_buffer_size(16 << 10)?;
         while connection.write_all(&[0; 16 << 10]).await.is_ok() {}
         std::io::Result::Ok(())
     };
-    join_all((0..IN_TUNNEL).map(fill)).await;
+    select_all((0..IN_TUNNELS).map(|number| Box::pin(fill(number)))).await.0.unwrap();
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn strangers_and_tunnels_stay_within_the_limit_while_a_download_goes_on() {
     let all_at_once = stream::iter(strangers().take(STRANGERS)).buffer_unordered(STRANGERS).take(STRANGERS * 3 / 4);
     fill("many strangers", &mut Box::pin(all_at_once.count().map(drop)));
     fill("few strangers", &mut Box::pin(stream::iter(strangers()).buffer_unordered(6).take(8).count().map(drop)));
-    fill("tunnels", &mut Box::pin(fill_tunnel(&tunnel.at)));
+    fill("tunnels", &mut Box::pin(fill_tunnels(&tunnel.at)));
 
     let (since, deadline) = (Instant::now(), Instant::now() + WITHIN);
     loop {

@@ -186,10 +186,15 @@ impl Account {
         Charge { account: self.clone(), bytes: 0 }
     }
 
+    /// Returns whether it has held too much. Its streams are gone then, and all else that it holds should go too.
+    pub fn is_cut_off(&self) -> bool {
+        self.0.is_cut.load(Relaxed)
+    }
+
     /// Enforces the limit, and fails if this account is cut off.
     fn check(&self) -> io::Result<()> {
         self.0.pool.enforce();
-        if self.0.is_cut.load(Relaxed) { Err(explain_cut()) } else { Ok(()) }
+        if self.is_cut_off() { Err(explain_cut()) } else { Ok(()) }
     }
 
     /// The same, and wakes this task if that happens later.

@@ -61,7 +61,7 @@ impl QuicMuxer {
 impl Drop for QuicMuxer {
     /// Closes the connection if it was cut off. It would stay open while any part of the program has one of its streams.
     fn drop(&mut self) {
-        if self.account.0.is_cut.load(std::sync::atomic::Ordering::Relaxed) {
+        if self.account.is_cut_off() {
             let _closes_by_itself = self.connection.poll_close_unpin(&mut Context::from_waker(Waker::noop()));
         }
     }

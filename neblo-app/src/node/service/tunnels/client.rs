@@ -166,6 +166,7 @@ impl Service {
     /// searches again.
     async fn reach(&self, link: &ConnectLink, allow_weak: bool, before: Option<&Hit>) -> Result<Reached, Problem> {
         let query = Query::Root(link.tag()).encode().map_err(|error| Problem::failed(error.to_string()))?;
+        let allow_weak = allow_weak || self.allows_weak() == Some(true);
         let handle = self.handle().clone().with_weak_anonymity(allow_weak).with_deadline(OPEN_WITHIN);
         let search = async {
             if before.is_some() {

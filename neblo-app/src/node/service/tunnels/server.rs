@@ -195,7 +195,7 @@ impl TunnelServer {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let mut forwarding = JoinSet::new();
-        tunnel::accept_with_account(stream, account, |connection| {
+        tunnel::accept_with_account(stream, account.clone(), |connection| {
             while forwarding.try_join_next().is_some() {}
             let (server, counted) = (self.clone(), [&self.connections, connections].map(Counted::new));
             forwarding.spawn(async move {
@@ -206,6 +206,9 @@ impl TunnelServer {
             });
         })
         .await;
+        if account.is_cut_off() {
+            return;
+        }
         // Bytes that have arrived still reach the address, if it reads them in time.
         let delivering = async { while forwarding.join_next().await.is_some() {} };
         let _too_slow = timeout(DELIVER_WITHIN, delivering).await;
