@@ -12,7 +12,7 @@ use route_manager::RouteManager;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Failure, Lease, Port, Refusal, Report, RouterAnswer, Wish, nat_pmp, pcp, upnp};
+use super::{Failure, Lease, PATIENT_TRIES, Port, Refusal, Report, RouterAnswer, TRIES, Wish, nat_pmp, pcp, upnp};
 use crate::name_lookup::find_source;
 
 /// The address at which UPnP clients search for routers.
@@ -48,10 +48,10 @@ impl Way {
     }
 
     /// Asks for a port. `outside` is the number that the node would like.
-    async fn forward(&self, port: Port, outside: u16, secret: &[u8; 32]) -> Result<Lease, Failure> {
+    async fn forward(&self, port: Port, outside: u16, secret: &[u8; 32], tries: u8) -> Result<Lease, Failure> {
         match self {
-            Self::Pcp(router) => pcp::forward(*router, port, outside, secret).await,
-            Self::NatPmp(router) => nat_pmp::forward(*router, port, outside).await,
+            Self::Pcp(router) => pcp::forward(*router, port, outside, secret, tries).await,
+            Self::NatPmp(router) => nat_pmp::forward(*router, port, outside, tries).await,
             Self::Upnp(router) => upnp::forward(router, port, outside, secret).await,
         }
     }
@@ -173,7 +173,8 @@ impl Forwarder {
             // Codes contain the outside port, so it should stay.
             let before = self.held.iter().find(|(_, lease)| lease.port == *port);
             let outside = before.map_or(port.inside, |(_, lease)| lease.outside).port();
-            match way.forward(*port, outside, &self.secret).await {
+            let tries = if leases.is_empty() { TRIES } else { PATIENT_TRIES };
+            match way.forward(*port, outside, &self.secret, tries).await {
                 Ok(lease) => {
                     self.held.retain(|(_, old)| old.port != *port);
                     self.held.push((way.clone(), lease));

@@ -14,6 +14,7 @@ mod pcp;
 mod upnp;
 
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 use libp2p::{Multiaddr, identity::Keypair};
 use tokio::sync::{oneshot, watch};
@@ -25,6 +26,12 @@ use crate::reachability::{Lease, Port, Refusal, RouterAnswer};
 
 /// Lifetime that the node asks for. Ports of a node that has crashed close after it.
 const LEASE_SECONDS: u32 = 3_600;
+/// Time for the first answer in PCP and NAT-PMP, as in RFC 6886. It doubles with each try.
+const FIRST_TIMEOUT: Duration = Duration::from_millis(250);
+/// Tries in those protocols, which take 1.75 s. The router is in the same house, and the node asks again later.
+const TRIES: u8 = 3;
+/// The same once the router has answered for another port. A slow one is still busy with the repeats of that request.
+const PATIENT_TRIES: u8 = 6;
 
 /// The reason why a port is not forwarded.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use crab_nat::{InternetProtocol, PortMappingOptions, TimeoutConfig, natpmp};
 
-use super::{Failure, LEASE_SECONDS, Lease, Port, Refusal};
+use super::{FIRST_TIMEOUT, Failure, LEASE_SECONDS, Lease, Port, Refusal, TRIES};
 
-/// Three tries in 1.75 s, as the RFC begins. The router is in the same house, and the node asks again later.
-const TIMEOUTS: TimeoutConfig =
-    TimeoutConfig { initial_timeout: Duration::from_millis(250), max_retries: 2, max_retry_timeout: None };
+fn write_timeouts(tries: u8) -> Option<TimeoutConfig> {
+    Some(TimeoutConfig { initial_timeout: FIRST_TIMEOUT, max_retries: usize::from(tries - 1), max_retry_timeout: None })
+}
 
 fn write_port(port: Port) -> (InternetProtocol, NonZeroU16) {
     let protocol = if port.is_tcp { InternetProtocol::Tcp } else { InternetProtocol::Udp };
@@ -30,11 +30,14 @@ fn read_failure(failure: natpmp::Failure) -> Failure {
     })
 }
 
-pub(super) async fn forward(router: IpAddr, port: Port, outside: u16) -> Result<Lease, Failure> {
-    let host = natpmp::external_address(router.into(), Some(TIMEOUTS)).await.map_err(read_failure)?;
+pub(super) async fn forward(router: IpAddr, port: Port, outside: u16, tries: u8) -> Result<Lease, Failure> {
+    let host = natpmp::external_address(router.into(), write_timeouts(tries)).await.map_err(read_failure)?;
     let ((protocol, inside), external_port) = (write_port(port), NonZeroU16::new(outside));
-    let options =
-        PortMappingOptions { external_port, lifetime_seconds: Some(LEASE_SECONDS), timeout_config: Some(TIMEOUTS) };
+    let options = PortMappingOptions {
+        external_port,
+        lifetime_seconds: Some(LEASE_SECONDS),
+        timeout_config: write_timeouts(tries),
+    };
     let mapping = natpmp::port_mapping(router.into(), protocol, inside, options).await.map_err(read_failure)?;
     let outside = SocketAddr::new(host.into(), mapping.external_port().get());
     Ok(Lease { port, outside, lasts: Some(Duration::from_secs(mapping.lifetime().into())) })
@@ -42,5 +45,5 @@ pub(super) async fn forward(router: IpAddr, port: Port, outside: u16) -> Result<
 
 pub(super) async fn close(router: IpAddr, port: Port) {
     let (protocol, inside) = write_port(port);
-    let _ends_by_itself = natpmp::try_drop_mapping(router.into(), protocol, Some(inside), Some(TIMEOUTS)).await;
+    let _ends_by_itself = natpmp::try_drop_mapping(router.into(), protocol, Some(inside), write_timeouts(TRIES)).await;
 }

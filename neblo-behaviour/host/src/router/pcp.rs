@@ -9,12 +9,10 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
-use super::{Failure, LEASE_SECONDS, Lease, Port, Refusal};
+use super::{FIRST_TIMEOUT, Failure, LEASE_SECONDS, Lease, Port, Refusal, TRIES};
 
 /// The port at which routers listen.
 pub(super) const ROUTER_PORT: u16 = 5351;
-/// Three tries in 1.75 s, as RFC 6886 begins. The router is in the same house, and the node asks again later.
-const TIMEOUTS_MS: [u64; 3] = [250, 500, 1_000];
 const VERSION: u8 = 2;
 /// The opcode that maps a port, and the flag of an answer.
 const MAP: u8 = 1;
@@ -81,14 +79,14 @@ fn read_answer(packet: &[u8], request: &Message, port: Port) -> Option<Result<Le
     Some(Err(Failure::Refused(refusal)))
 }
 
-async fn ask(router: SocketAddr, port: Port, request: &Message) -> Result<Lease, Failure> {
+async fn ask(router: SocketAddr, port: Port, request: &Message, tries: u8) -> Result<Lease, Failure> {
     let socket = UdpSocket::bind((port.inside.ip(), 0)).await.map_err(|_| Failure::Silent)?;
     // A connected socket learns at once that nobody listens. But over IPv6, the answer may come from another address of the router.
     if router.is_ipv4() {
         socket.connect(router).await.map_err(|_| Failure::Silent)?;
     }
     let mut packet = [0; MAX_MESSAGE];
-    for within in TIMEOUTS_MS {
+    for before in 0..tries {
         let exchange = async {
             if router.is_ipv4() { socket.send(request).await } else { socket.send_to(request, router).await }.ok()?;
             loop {
@@ -98,7 +96,7 @@ async fn ask(router: SocketAddr, port: Port, request: &Message) -> Result<Lease,
                 }
             }
         };
-        if let Ok(answer) = timeout(Duration::from_millis(within), exchange).await {
+        if let Ok(answer) = timeout(FIRST_TIMEOUT * (1 << before), exchange).await {
             return answer.unwrap_or(Err(Failure::Silent));
         }
     }
@@ -106,12 +104,18 @@ async fn ask(router: SocketAddr, port: Port, request: &Message) -> Result<Lease,
 }
 
 /// Asks for a port. The router itself takes another number if `outside` is in use.
-pub(super) async fn forward(router: SocketAddr, port: Port, outside: u16, secret: &[u8; 32]) -> Result<Lease, Failure> {
-    ask(router, port, &write_request(router.ip(), port, outside, LEASE_SECONDS, secret)).await
+pub(super) async fn forward(
+    router: SocketAddr,
+    port: Port,
+    outside: u16,
+    secret: &[u8; 32],
+    tries: u8,
+) -> Result<Lease, Failure> {
+    ask(router, port, &write_request(router.ip(), port, outside, LEASE_SECONDS, secret), tries).await
 }
 
 pub(super) async fn close(router: SocketAddr, port: Port, secret: &[u8; 32]) {
-    let _ends_by_itself = ask(router, port, &write_request(router.ip(), port, 0, 0, secret)).await;
+    let _ends_by_itself = ask(router, port, &write_request(router.ip(), port, 0, 0, secret), TRIES).await;
 }
 
 #[cfg(test)]
