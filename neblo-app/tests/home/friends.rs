@@ -14,8 +14,8 @@ const PHOTO: usize = 5_000_000;
 const READY: Duration = Duration::from_secs(30);
 
 /// Starts the first friend, and others at home. Each of them reaches the first one over one transport.
-fn meet(homes: &[(Kind, &str)]) -> Net {
-    let mut net = Net::start(Lab::open_alone(), &[Kind::Open]);
+fn meet(lab: Lab, homes: &[(Kind, &str)]) -> Net {
+    let mut net = Net::start(lab, &[Kind::Open]);
     for (kind, transport) in homes {
         net.add(*kind, transport);
     }
@@ -51,7 +51,7 @@ fn fetch(net: &Net, number: usize, photo: &Published) -> Duration {
 
 /// All friends get direct connections, whichever transport each one has used before. So does one that has moved.
 pub(crate) fn friends() {
-    let mut net = meet(&HOMES);
+    let mut net = meet(Lab::open(), &HOMES);
     let met = wait_direct(&net, net.since, READY);
     assert!(met.is_some(), "relayed: {:?}", net.list_indirect());
     net.move_host(3);
@@ -68,7 +68,7 @@ pub(crate) fn friends() {
 
 /// Routers let no hole through, so all goes through the first friend.
 pub(crate) fn relayed_friends() {
-    let net = meet(&[(Kind::Symmetric, "udp"), (Kind::UdpBlocked, "tcp"), (Kind::Symmetric, "tcp")]);
+    let net = meet(Lab::open_alone(), &[(Kind::Symmetric, "udp"), (Kind::UdpBlocked, "tcp"), (Kind::Symmetric, "tcp")]);
     let photo = publish(&net, 1);
     let took = [2, 3].map(|number| fetch(&net, number, &photo));
     println!("a relayed photo took {took:.1?}");
@@ -94,13 +94,13 @@ pub(crate) fn friends_start_often() {
         let mut homes = HOMES;
         // Any of them may have used another transport than the others.
         homes.rotate_left(start % 3);
-        let net = meet(&homes);
+        let net = meet(Lab::open_alone(), &homes);
         measure(&net, &format!("start {start}"), net.since);
     }
 }
 
 pub(crate) fn a_friend_sleeps() {
-    let mut net = meet(&HOMES);
+    let mut net = meet(Lab::open(), &HOMES);
     for moves in [false, true, false, true] {
         net.nodes[3].signal(Signal::Stop);
         if moves {

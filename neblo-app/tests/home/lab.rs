@@ -69,7 +69,7 @@ impl Lab {
         Self { _shared: Some(shared), ..Self::make().expect("a lab") }
     }
 
-    /// The same, but no other lab runs meanwhile. Use it for nodes with deadlines: several such labs starve each other on two cores.
+    /// The same, but no other lab runs meanwhile. Use it for short times, and for nodes that need both cores.
     pub(crate) fn open_alone() -> Self {
         let alone = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
         Self { _alone: Some(alone), ..Self::make().expect("a lab") }

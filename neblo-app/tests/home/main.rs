@@ -48,21 +48,21 @@ fn main() -> std::process::ExitCode {
             [$((concat!(stringify!($file), "::", stringify!($test)), $file::$test as fn(), &$needs as &[Need]),)*]
         };
     }
-    // They start in this order. Those that run alone come first.
+    // They start in this order. Those that run alone come first, and then the longest.
     runner::run(&list! {
         probe::routers_do_what_their_kinds_say: [],
         probe::holes_are_punched_where_routers_allow_it: [],
         probe::hosts_of_one_home_talk_and_families_do_not_mix: [],
         probe::a_host_is_counted_and_cut_off: [],
         probe::a_host_moves_to_another_home: [],
-        friends::friends: [],
         friends::relayed_friends: [],
+        firewall::firewall: [],
+        forwarding::each_protocol: [MINIUPNPD],
+        friends::friends: [],
         quick::quick: [],
         quick::families: [],
         quick::neighbours: [],
         quick::without_addresses: [],
-        firewall::firewall: [],
-        forwarding::each_protocol: [MINIUPNPD],
         forwarding::refusal_and_ipv6: [MINIUPNPD],
         forwarding::shared_address: [MINIUPNPD],
         forwarding::forwarded_by_hand: [],

@@ -20,7 +20,7 @@ fn pair_all(nodes: usize) -> Vec<(usize, usize)> {
 
 /// Every node downloads the file of every other node. The last one has joined with an invitation from a node at home.
 pub(crate) fn quick() {
-    let lab = Lab::open_alone();
+    let lab = Lab::open();
     let end = Instant::now() + Duration::from_secs(110);
     let [friend, others @ ..] = Kind::HOMES;
     let kinds: Vec<_> = [Kind::Open; 2].into_iter().chain(others).collect();
@@ -35,7 +35,7 @@ pub(crate) fn quick() {
 
 /// Nodes with both IP versions connect nodes with only one.
 pub(crate) fn families() {
-    let mut lab = Lab::open_alone();
+    let mut lab = Lab::open();
     let end = Instant::now() + Duration::from_secs(60);
     let families = [Families::Both, Families::Both, Families::V4, Families::V6, Families::V4, Families::V6];
     let hosts = families.map(|families| lab.public(families));
@@ -51,7 +51,7 @@ pub(crate) fn families() {
 /// Nodes of release 0.1 and of this one are one network, and nodes at home reach both.
 pub(crate) fn released() {
     let released = std::env::var_os("NEBLO_RELEASED").expect("NEBLO_RELEASED names the program of release 0.1");
-    let mut lab = Lab::open_alone();
+    let mut lab = Lab::open();
     let end = Instant::now() + Duration::from_secs(110);
     let hosts = (0..4).map(|_| lab.host(Kind::Open)).collect();
     let mut net = Net::start_mixed(lab, hosts, Some((released.into(), 2)));
@@ -67,7 +67,7 @@ pub(crate) fn released() {
 
 /// Two nodes on one home network connect directly, not through the router.
 pub(crate) fn neighbours() {
-    let mut lab = Lab::open_alone();
+    let mut lab = Lab::open();
     let mut hosts: Vec<_> = [Kind::Open, Kind::Open, Kind::Open, Kind::Port].map(|kind| lab.host(kind)).into();
     hosts.push(hosts[3].beside());
     let net = Net::start_on(lab, hosts);
@@ -78,7 +78,7 @@ pub(crate) fn neighbours() {
 
 /// Two nodes on one home network find each other without any address.
 pub(crate) fn without_addresses() {
-    let mut lab = Lab::open_alone();
+    let mut lab = Lab::open();
     let dir = TempDir::with_prefix("neblo-lan-").unwrap();
     let first = lab.host(Kind::Port);
     let hosts = [first.beside(), first];

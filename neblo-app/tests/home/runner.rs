@@ -2,7 +2,6 @@
 
 use std::process::{Command, ExitCode};
 use std::sync::OnceLock;
-use std::time::Instant;
 
 use libtest_mimic::{Arguments, Trial};
 
@@ -47,9 +46,7 @@ pub(crate) fn run(tests: &[Test]) -> ExitCode {
         }
         let run = move || {
             lack.map_or(Ok(()), Err)?;
-            let began = Instant::now();
             test();
-            println!("{name} took {:.0?}", began.elapsed());
             Ok(())
         };
         Trial::test(name, run).with_ignored_flag(is_on_request || is_skipped)
