@@ -58,21 +58,21 @@ fn main() -> std::process::ExitCode {
             [$((concat!(stringify!($file), "::", stringify!($test)), $file::$test as fn(), &$needs as &[Need]),)*]
         };
     }
-    // They start in this order. Those that run alone come first.
+    // They start in this order. Those that run alone come first, and then the longest.
     runner::run(&list! {
         probe::routers_do_what_their_kinds_say: [Lab],
         probe::holes_are_punched_where_routers_allow_it: [Lab],
         probe::hosts_of_one_home_talk_and_families_do_not_mix: [Lab],
         probe::a_host_is_counted_and_cut_off: [Lab],
         probe::a_host_moves_to_another_home: [Lab],
-        friends::friends: [Lab],
         friends::relayed_friends: [Lab],
+        firewall::firewall: [Lab],
+        forwarding::each_protocol: [Lab, MINIUPNPD],
+        friends::friends: [Lab],
         quick::quick: [Lab],
         quick::families: [Lab],
         quick::neighbours: [Lab],
         quick::without_addresses: [Lab],
-        firewall::firewall: [Lab],
-        forwarding::each_protocol: [Lab, MINIUPNPD],
         forwarding::refusal_and_ipv6: [Lab, MINIUPNPD],
         forwarding::shared_address: [Lab, MINIUPNPD],
         forwarding::forwarded_by_hand: [Lab],

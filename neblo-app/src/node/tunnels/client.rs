@@ -161,6 +161,7 @@ impl Tunnels {
     /// searches again.
     async fn reach(&self, link: &ConnectLink, allow_weak: bool, before: Option<&Hit>) -> Result<Reached, NodeProblem> {
         let query = Query::Root(link.tag()).encode().map_err(|error| NodeProblem::failed(error.to_string()))?;
+        let allow_weak = allow_weak || self.node.allows_weak() == Some(true);
         let handle = self.node.handle().clone().with_weak_anonymity(allow_weak).with_deadline(OPEN_WITHIN);
         let search = async {
             if before.is_some() {
