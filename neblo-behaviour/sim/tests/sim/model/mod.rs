@@ -3,7 +3,6 @@
 //! Only dead peers time out, as Zave's proof assumes.
 
 mod invariants;
-mod shared;
 mod world;
 
 use std::time::Instant;

@@ -10,8 +10,6 @@ use neblo_protocol::{AddrRange, OverlayAddr};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use super::shared::Shared;
-
 /// Length of successor lists.
 pub(super) const R: usize = 2;
 
@@ -42,7 +40,7 @@ pub(super) enum Gate {
 /// The state of all peers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct World {
-    pub(super) hosts: Vec<Shared<Host>>,
+    pub(super) hosts: Vec<Host>,
     /// Frames in transit, in order for each pair.
     pub(super) net: BTreeMap<(u32, u32), Vec<RingMessage<u32>>>,
     pub(super) joins: u8,
@@ -103,7 +101,7 @@ impl World {
             via: None,
             locating: false,
         };
-        let hosts = addresses.iter().map(host).map(Shared::new).collect();
+        let hosts = addresses.iter().map(host).collect();
         let net = BTreeMap::new();
         let mut world = Self {
             hosts,
@@ -165,7 +163,7 @@ impl World {
     }
 
     pub(super) fn input(&mut self, peer: u32, input: RingInput<u32>) {
-        let host = &mut *self.hosts[peer as usize];
+        let host = &mut self.hosts[peer as usize];
         if !host.alive {
             return;
         }
