@@ -8,11 +8,11 @@ pub(crate) mod settings;
 use std::path::{Path, PathBuf};
 
 use libp2p::Multiaddr;
+use neblo_host::circle::Network;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     codes::address::{self, check_announce},
-    network::write_full_name,
     pasted::is_stray,
     problem::{Code, Problem},
     units::Cap,
@@ -201,9 +201,13 @@ impl Settings {
         Ok(config)
     }
 
-    /// The network's name as its nodes use it among themselves.
-    pub(crate) fn full_network(&self) -> String {
-        write_full_name(&self.network, self.secret)
+    /// Returns the settings that all nodes of the network share.
+    pub(crate) fn describe_network(&self) -> Network {
+        let mut network = Network::new(&self.network);
+        (network.secret, network.join_cost) = (self.secret, self.join_cost);
+        network.subgroup_size = u8::try_from(self.subgroup_size).unwrap_or(u8::MAX);
+        network.has_paper_policy = self.paths.policy == Policy::Paper;
+        network
     }
 
     /// Parses a config file. Errors mention `path`.

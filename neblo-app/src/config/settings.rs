@@ -156,7 +156,7 @@ mod tests {
     fn shared() -> Shared {
         Shared {
             network: "chess".into(),
-            secret: Some(NetworkSecret([7; 16])),
+            secret: Some(NetworkSecret::try_from("a4dqobyha4dqobyha4dqobyha4".to_owned()).unwrap()),
             join_cost: 12,
             subgroup_size: 75,
             policy: Policy::Hardened,

@@ -9,6 +9,8 @@ use std::{
 
 use neblo_platform::paths::find_real;
 
+pub(crate) use neblo_host::code::pasted::is_deceptive;
+
 use crate::{pasted::is_invisible, spelling::compose};
 
 /// Longest file name in bytes, as in common file systems.
@@ -75,11 +77,6 @@ pub fn check_relative_path(path: &str) -> Result<(), NameError> {
 /// Whether the character is a separator, a control character or a mark that reverses text (`cod.exe` shown as `exe.doc`).
 pub(crate) fn is_forbidden(c: char) -> bool {
     c == '/' || c == '\\' || is_deceptive(c)
-}
-
-/// Whether the character could deceive a user who reads the text.
-pub(crate) fn is_deceptive(c: char) -> bool {
-    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Whether programs treat a file or folder of this name as hidden. macOS ignores invisible characters before the dot.

@@ -1,17 +1,10 @@
 //! The settings that all nodes of a network share: its name, its secret and its path policy. Codes and `neblo.toml` both hold them.
 
-use std::fmt;
-
-use data_encoding::BASE32_NOPAD;
+use neblo_host::circle::{MAX_TITLE, is_network_name, is_title};
+pub use neblo_host::circle::{NetworkSecret, USUAL_SUBGROUP_SIZE};
 use serde::{Deserialize, Serialize};
 
-use crate::{names::is_deceptive, problem::Problem, spelling::fold};
-
-/// Default number of members at which a subgroup is full.
-pub const USUAL_SUBGROUP_SIZE: usize = 75;
-
-/// Bytes of a secret. Nobody can try 2^128 of them.
-const SECRET_LEN: usize = 16;
+use crate::{problem::Problem, spelling::fold};
 
 /// The mechanism for building paths.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,24 +19,27 @@ pub enum Policy {
     Paper,
 }
 
+impl Policy {
+    pub(crate) fn of(network: &neblo_host::circle::Network) -> Self {
+        if network.has_paper_policy { Self::Paper } else { Self::Hardened }
+    }
+}
+
 /// Refuses invalid network names.
 pub fn check_network(name: &str) -> Result<(), Problem> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if name.is_empty() || name.len() > 64 || !name.chars().all(plain) {
+    if !is_network_name(name) {
         return Err(Problem::usage(format!("{name:?} is not a valid network name"))
             .hint("use 1 to 64 letters, digits, `-`, `_` and `.`"));
     }
     Ok(())
 }
 
-/// Most bytes of a circle's name, and of a note about a code.
-const MAX_TITLE: usize = 120;
 /// Most letters that the short name of a circle takes from its title. Paths of sockets contain them, and have only 103 bytes.
 const MAX_SHORT_NAME: usize = 24;
 
 /// Refuses a title that is empty or too long, or that could change a terminal's display.
 pub(crate) fn check_title(title: &str) -> Result<(), Problem> {
-    if title.trim().is_empty() || title.len() > MAX_TITLE || title.chars().any(is_deceptive) {
+    if !is_title(title) {
         return Err(Problem::usage(format!("{title:?} is not a valid name"))
             .hint(format!("use one line of at most {MAX_TITLE} bytes")));
     }
@@ -68,72 +64,9 @@ pub(crate) fn shorten_title(title: &str) -> String {
     short
 }
 
-/// The secret of a closed network. Invitations contain it. The name alone leads nobody there, so it may be in every word list.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct NetworkSecret(pub(crate) [u8; SECRET_LEN]);
-
-impl NetworkSecret {
-    /// Draws the secret of a new network.
-    pub fn draw() -> Self {
-        Self(rand::random())
-    }
-}
-
-/// Writes the name of a network as its nodes use it among themselves. Strangers cannot guess that of a closed one.
-pub(crate) fn write_full_name(name: &str, secret: Option<NetworkSecret>) -> String {
-    // No open network has a slash in its name.
-    secret.map_or_else(|| name.to_owned(), |secret| format!("{name}/{secret}"))
-}
-
-/// Splits such a name into the one that people read, and the secret.
-pub(crate) fn split_full_name(full: &str) -> (&str, Option<NetworkSecret>) {
-    match full.split_once('/') {
-        Some((name, secret)) => (name, NetworkSecret::try_from(secret.to_owned()).ok()),
-        None => (full, None),
-    }
-}
-
-impl fmt::Display for NetworkSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&BASE32_NOPAD.encode(&self.0).to_ascii_lowercase())
-    }
-}
-
-impl fmt::Debug for NetworkSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("NetworkSecret")
-    }
-}
-
-impl From<NetworkSecret> for String {
-    fn from(secret: NetworkSecret) -> Self {
-        secret.to_string()
-    }
-}
-
-impl TryFrom<String> for NetworkSecret {
-    type Error = &'static str;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        let bytes = BASE32_NOPAD.decode(text.to_ascii_uppercase().as_bytes()).ok();
-        let bytes = bytes.and_then(|bytes| bytes.try_into().ok());
-        bytes.map(Self).ok_or("a secret has 26 letters and digits; `neblo join` gets it from an invitation")
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_secret_reads_back_and_stays_out_of_logs() {
-        let secret = NetworkSecret::draw();
-        let text = secret.to_string();
-        assert_eq!((text.len(), NetworkSecret::try_from(text.clone())), (26, Ok(secret)));
-        assert!(NetworkSecret::try_from(text[1..].to_owned()).is_err());
-        assert!(!format!("{secret:?}").contains(&text));
-    }
 
     #[test]
     fn any_title_has_a_short_name_of_its_own() {

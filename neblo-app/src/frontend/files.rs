@@ -15,8 +15,8 @@ use tokio::sync::mpsc;
 
 use crate::{
     api::{
-        CommandSearchEvent, GetEvent, GetOptions, PublishEvent, PublishOptions, SearchEvent, SearchHit, SearchOptions,
-        UnpublishRequest,
+        CommandSearchEvent, GetEvent, GetOptions, InviteRequest, PublishEvent, PublishOptions, SearchEvent, SearchHit,
+        SearchOptions, UnpublishRequest,
     },
     codes::link::Target,
     node::Node,
@@ -71,6 +71,45 @@ impl Files {
     /// The folder cannot be used, another node runs on it, or an argument is invalid.
     pub async fn join(data: impl AsRef<Path>, network: &str, peer: Option<&str>) -> Result<Self, Problem> {
         Options::new(data, network).with_peers(peer).join().await
+    }
+
+    /// Founds a circle with this title, and starts its first node. If `data` has that circle already, the node resumes.
+    ///
+    /// Only people with a code from [`invite`](Self::invite) can find and join it.
+    ///
+    /// # Errors
+    ///
+    /// The title is invalid, the folder belongs to another network, or as for [`join`](Self::join).
+    pub async fn found(data: impl AsRef<Path>, title: &str) -> Result<Self, Problem> {
+        Options::new(data, title).found().await
+    }
+
+    /// Starts a node that joins the network of a `neblo-join:` code. The same call resumes it later.
+    ///
+    /// # Errors
+    ///
+    /// The code is damaged or has the paper's path policy, the folder belongs to another network, or as for [`join`](Self::join).
+    pub async fn join_circle(data: impl AsRef<Path>, code: &str) -> Result<Self, Problem> {
+        Options::from_code(data, code)?.join().await
+    }
+
+    /// Returns a new code for one friend. Anybody who has it can join, so send it privately.
+    ///
+    /// # Errors
+    ///
+    /// The node has no address, or may not invite.
+    pub async fn invite(&self) -> Result<String, Problem> {
+        let invited = self.node.service().invite(InviteRequest::default()).await;
+        Ok(invited.map_err(hints::word)?.invitation.code)
+    }
+
+    /// Takes a code back. That removes everybody who came through it, and everybody whom they invited.
+    ///
+    /// # Errors
+    ///
+    /// The network is no circle, or this node has not made the code.
+    pub async fn remove(&self, code: &str) -> Result<(), Problem> {
+        self.node.service().remove_codes(code).await.map(drop).map_err(hints::word)
     }
 
     /// Publishes a file or folder, and returns its link once others can find it. The node reads the files where they are, so leave them

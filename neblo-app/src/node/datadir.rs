@@ -16,7 +16,7 @@ use super::memory::{Memory, Remembered};
 use crate::{
     content::sync,
     problem::Problem,
-    store::{DataDirLock, LockError, Store, StoreError},
+    store::{DataDirLock, LockError, Store},
     tasks,
 };
 
@@ -24,8 +24,6 @@ use crate::{
 pub(crate) const IDENTITY_FILE: &str = "identity";
 /// Database setting that stores the inode and change time of the identity's file.
 const PLACED: &str = "placed";
-/// Database setting that names the network of an invitation, until a member has let this node in.
-const INVITED: &str = "invited";
 /// Interval at which a node checks that its data directory is there.
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
@@ -110,16 +108,6 @@ impl DataDir {
         // A copy differs in both. `chown` changes only the time, and some drives give a file another number each time.
         let before = before.as_deref().and_then(|before| before.split_once(' '));
         before.is_some_and(|before| before.0 != inode && before.1 != changed)
-    }
-
-    /// Whether no member of the network has let this node in since its invitation.
-    pub(crate) fn is_only_invited(&self, network: &str) -> bool {
-        matches!(self.store.setting(INVITED), Ok(Some(invited)) if invited == network)
-    }
-
-    /// Records an invitation to a network. `None` means that a member has let this node in.
-    pub(crate) fn set_invited(&self, network: Option<&str>) -> Result<(), StoreError> {
-        self.store.set_setting(INVITED, network.unwrap_or_default())
     }
 
     /// A copy of the node's memory of the network.

@@ -1,4 +1,6 @@
-//! Turns protocol failures into problems with a next step.
+//! Turns failures of protocol and host into problems with a next step.
+
+use std::io::ErrorKind;
 
 use neblo_behaviour::protocol::interface::{Failure, Refusal};
 
@@ -44,6 +46,37 @@ pub(super) fn describe(failure: &Failure) -> String {
             "a computer on the way could not be reached".to_owned()
         }
         _ => failure.to_string(),
+    }
+}
+
+impl From<neblo_host::Error> for NodeProblem {
+    fn from(error: neblo_host::Error) -> Self {
+        use neblo_host::Error;
+        let problem = |code| Self::new(code, error.to_string());
+        let usage = problem(Code::Usage);
+        match &error {
+            Error::Protocol(failure) => explain("read the state of the node", failure),
+            Error::Listen { kind: Some(ErrorKind::AddrNotAvailable), .. } => {
+                problem(Code::Failed).next(NextStep::ListenOnOwnAddress)
+            }
+            Error::Listen { kind: Some(ErrorKind::PermissionDenied), .. } => problem(Code::Failed)
+                .advise("choose a port above 1023: the system keeps the others for its administrator"),
+            Error::Listen { .. } => problem(Code::Failed).next(NextStep::ListenElsewhere),
+            Error::DamagedPass => problem(Code::Failed)
+                .advise("restore the data directory from a backup, or join with a new code and another directory"),
+            Error::OtherNetwork | Error::MayMerge => usage.next(NextStep::UseAnotherDirectory),
+            Error::OwnCode => usage.advise("send it to a friend; this node needs no code to start"),
+            Error::WrongSignatures => usage.advise("ask for a new code"),
+            Error::InvalidName | Error::PaperPolicy => usage,
+            Error::NoCircle => usage.next(NextStep::FoundCircle),
+            Error::NoAddress => {
+                problem(Code::Unreachable).advise("check the network connection of this machine, then invite again")
+            }
+            Error::NotFounder | Error::ChainTooLong => usage.advise("ask the founder for a code"),
+            Error::TooManyCodes => usage.advise("send one of them again, or let a friend invite"),
+            Error::UnknownCode => problem(Code::NotFound).next(NextStep::ListCodes),
+            _ => problem(Code::Failed),
+        }
     }
 }
 

@@ -9,10 +9,14 @@ use tokio::time::Instant;
 
 use super::{
     datadir::DataDir,
-    net::{self, Net},
+    net::Net,
     trouble::{find_local_trouble, find_trouble},
 };
-use crate::{config::Settings, output::Output, problem::Problem, tasks};
+use crate::{
+    config::Settings,
+    output::Output,
+    problem::{NodeProblem, Problem},
+};
 
 /// First pause before the node explains again why it waits. It grows fourfold each time.
 const FIRST_REMINDER_AFTER: Duration = Duration::from_secs(20);
@@ -38,23 +42,12 @@ impl Joiner {
         let mut messages = Messages::new(Instant::now());
         let joined = match self.net.host().join(|| self.report_trouble(&mut messages)).await {
             Ok(joined) => joined,
-            Err(error) => return net::explain(error),
+            Err(error) => return NodeProblem::from(error).into(),
         };
-        self.record_entry().await;
         if joined == Joined::Alone {
             self.out.say("no known peer answers: this node starts alone, and joins the others once one answers");
         }
         std::future::pending().await
-    }
-
-    /// Records that this node has a ring. If the next invitation leads to another one, `neblo join` then asks the user.
-    async fn record_entry(&self) {
-        let (data, network) = (self.data.clone(), self.config.network.clone());
-        let recorded =
-            tasks::spawn_blocking(move || if data.is_only_invited(&network) { data.set_invited(None) } else { Ok(()) });
-        if let Ok(Err(error)) = recorded.await {
-            tracing::warn!(target: "neblo", %error, "cannot record that the node has joined");
-        }
     }
 
     /// Shows new errors immediately, and repeats from time to time why the node waits.

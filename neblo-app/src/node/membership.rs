@@ -1,108 +1,125 @@
-//! A node's place in a circle, and the codes that it has made. The database keeps both.
+//! The data directory as the storage of the host. The settings hold the network, and the database holds the circle.
+
+use std::path::Path;
+use std::sync::Arc;
 
 use libp2p::identity::Keypair;
-use neblo_behaviour::swarm::circle::{self, Chain, Circle, Invite};
-use serde::{Deserialize, Serialize};
+use neblo_host::circle::Membership;
+use neblo_host::{Builder, Error, Host, JoinCode, SavedState, Storage};
 
-use super::DataDir;
-use crate::problem::{Code, NodeProblem, Problem};
+use super::{DataDir, IDENTITY_FILE};
+use crate::{
+    config::{CONFIG_FILE, Overrides, Settings, settings},
+    network::{Policy, check_title, shorten_title},
+    problem::{Code, NodeProblem, Problem},
+};
 
-/// Database setting that stores the [`Membership`].
-const MEMBERSHIP: &str = "circle";
+/// Database setting that stores the place in a circle.
+const CIRCLE: &str = "circle";
+/// Database setting that names the network of an invitation, until a member has let this node in.
+const INVITED: &str = "invited";
 
-/// A node's place in a circle.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Membership {
-    /// The circle's name, as its founder typed it.
-    pub(crate) title: String,
-    /// The invitations from the founder to this node, in hex digits.
-    chain: String,
-    /// The codes that this node has made, the first one first.
-    pub(crate) codes: Vec<IssuedCode>,
+#[derive(Debug)]
+struct HostStorage {
+    data: Arc<DataDir>,
+    /// The place that the settings describe. The command line may have changed it for this run.
+    configured: Membership,
 }
 
-/// A code that this node has made. Its secret is not kept.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct IssuedCode {
-    /// Its public key, in hex digits.
-    pub(crate) key: String,
-    /// The user's note about whom it is for.
-    pub(crate) name: Option<String>,
-    pub(crate) people: u8,
-    /// Seconds since 1970.
-    pub(crate) made: u64,
-    pub(crate) is_removed: bool,
-    /// Whether the database had lost it, as after a restored backup. Then `made` is when the node learnt of it again.
-    #[serde(default)]
-    pub(crate) is_recovered: bool,
+fn explain_storage(error: impl std::fmt::Display) -> Error {
+    Error::Storage(error.to_string())
 }
 
-impl Membership {
-    /// Founds a circle.
-    pub(crate) fn found(identity: &Keypair, title: String) -> Self {
-        Self::new(&circle::found(identity), title)
+impl Storage for HostStorage {
+    fn load_identity(&self) -> Result<Keypair, Error> {
+        self.data.identity().map_err(explain_storage)
     }
 
-    fn new(chain: &Chain, title: String) -> Self {
-        Self { title, chain: hex::encode(chain.to_bytes()), codes: Vec::new() }
+    fn load_membership(&self) -> Result<Option<Membership>, Error> {
+        let read = |name| self.data.store().setting(name).map_err(explain_storage);
+        let circle = read(CIRCLE)?.filter(|text| !text.is_empty()).map(|text| serde_json::from_str(&text));
+        let mut membership = self.configured.clone();
+        membership.circle = circle.transpose().map_err(|_| Error::DamagedPass)?;
+        membership.is_only_invited = read(INVITED)?.is_some_and(|name| name == membership.network.name);
+        Ok(Some(membership))
     }
 
-    pub(crate) fn read_chain(&self) -> Result<Chain, Problem> {
-        let chain = hex::decode(&self.chain).ok().and_then(|bytes| Chain::from_bytes(&bytes).ok());
-        chain.ok_or_else(explain_damage)
+    fn save_membership(&self, membership: &Membership) -> Result<(), Error> {
+        let Membership { network, bootstrap, .. } = membership;
+        let write = |name, text: &str| self.data.store().set_setting(name, text).map_err(explain_storage);
+        let circle = membership.circle.as_ref().map(serde_json::to_string).transpose().map_err(explain_storage)?;
+        write(CIRCLE, &circle.unwrap_or_default())?;
+        write(INVITED, if membership.is_only_invited { &network.name } else { "" })?;
+        if (network, bootstrap) == (&self.configured.network, &self.configured.bootstrap) {
+            return Ok(());
+        }
+        let shared = settings::Shared {
+            network: network.name.clone(),
+            secret: network.secret,
+            join_cost: network.join_cost,
+            subgroup_size: network.subgroup_size,
+            policy: Policy::of(network),
+            bootstrap: bootstrap.clone(),
+        };
+        settings::save(&self.data.path().join(CONFIG_FILE), &shared).map_err(explain_storage)
+    }
+
+    fn load(&self) -> SavedState {
+        self.data.remembered().read_host(&self.configured.network.name)
+    }
+
+    fn save(&self, state: &SavedState) {
+        self.data.remember(|remembered| remembered.write_host(&self.configured.network.name, state));
     }
 }
 
-fn explain_damage() -> Problem {
-    Problem::failed("this node's invitation is damaged in its data directory")
-        .hint("restore the directory from a backup, or join with a new code and another --data-dir")
+/// Loads the host of a data directory.
+pub(super) fn open_host(data: Arc<DataDir>, config: &Settings) -> Result<Builder, Error> {
+    let configured = Membership::new(config.describe_network(), config.bootstrap.clone());
+    Host::builder(HostStorage { data, configured })
+}
+
+/// Returns whether a node has run in this directory and network.
+pub(crate) fn was_used(data_dir: &Path, name: &str) -> Result<bool, Problem> {
+    if !data_dir.join(IDENTITY_FILE).exists() {
+        return Ok(false);
+    }
+    let config = Settings::load(data_dir, Overrides::default())?;
+    let remembered = DataDir::open(data_dir)?.remembered();
+    Ok(config.secret.is_some() || config.network == name || remembered.known.contains_key(name))
+}
+
+/// Founds a circle in a data directory whose node is off.
+pub(crate) fn found_circle(data_dir: &Path, title: &str) -> Result<(), NodeProblem> {
+    check_title(title)?;
+    let config = Settings { network: shorten_title(title), ..Settings::load(data_dir, Overrides::default())? };
+    let data = DataDir::open(data_dir)?;
+    if config.secret.is_some() || !data.remembered().known.is_empty() {
+        return Err(Error::OtherNetwork.into());
+    }
+    drop(open_host(Arc::new(data), &config)?.found_as(config.describe_network(), title)?);
+    Ok(())
+}
+
+/// Loads the host of a data directory whose node is off, so that it can accept `code`.
+pub(crate) fn prepare_to_accept(data_dir: &Path, code: &JoinCode) -> Result<Builder, NodeProblem> {
+    let data = Arc::new(DataDir::open(data_dir)?);
+    let mut config = Settings::load(data_dir, Overrides::default())?;
+    // Its publications would appear in the new network.
+    let known = data.remembered().known;
+    if !known.is_empty() && !known.contains_key(&code.network.name) {
+        return Err(Error::OtherNetwork.into());
+    }
+    if settings::named_network(&data_dir.join(CONFIG_FILE))?.is_none() && config.network != code.network.name {
+        // Its node may have got the name from the command line.
+        config.network.clone_from(&code.network.name);
+        config.bootstrap.clear();
+    }
+    Ok(open_host(data, &config)?)
 }
 
 /// Explains that this node is no member any more.
 pub(super) fn explain_removal() -> NodeProblem {
     NodeProblem::new(Code::Unreachable, "your invitation has been taken back, or that of the friend who invited you")
         .advise("ask for a new code, and join with it")
-}
-
-impl DataDir {
-    /// Returns this node's place in its circle, or `None` in another network.
-    pub(crate) fn read_membership(&self) -> Result<Option<Membership>, Problem> {
-        let text = self.store().setting(MEMBERSHIP)?.filter(|text| !text.is_empty());
-        text.map(|text| serde_json::from_str(&text).map_err(|_| explain_damage())).transpose()
-    }
-
-    /// Saves this node's place in its circle. `None` leaves the circle.
-    pub(crate) fn save_membership(&self, membership: Option<&Membership>) -> Result<(), Problem> {
-        let text = membership.map(serde_json::to_string).transpose();
-        let text = text.map_err(|error| Problem::failed(format!("cannot save the invitation: {error}")))?;
-        Ok(self.store().set_setting(MEMBERSHIP, &text.unwrap_or_default())?)
-    }
-
-    /// Returns the circle as the protocol needs it.
-    pub(super) fn read_circle(&self) -> Result<Option<Circle>, Problem> {
-        let Some(membership) = self.read_membership()? else { return Ok(None) };
-        let memory = hex::decode(&*self.remembered().circle).unwrap_or_default();
-        Ok(Some(Circle::new(membership.read_chain()?, memory)))
-    }
-
-    /// Returns whether this node has heard that one of its codes was taken back. It checks all remembered signatures.
-    pub(super) fn is_removed(&self) -> bool {
-        let (Ok(Some(circle)), Ok(identity)) = (self.read_circle(), self.identity()) else { return false };
-        circle::is_removed(&identity, &circle)
-    }
-
-    /// Uses an invitation to a circle.
-    ///
-    /// A member may only need the code's addresses. So it keeps its place, unless it was removed.
-    pub(crate) fn accept_invite(&self, invite: &Invite, title: &str) -> Result<(), Problem> {
-        let identity = self.identity()?;
-        let chain = circle::accept(&identity, invite).ok_or_else(|| {
-            Problem::usage("the code is complete, but its signatures are wrong")
-                .hint("ask for a new code, made by `neblo invite`")
-        })?;
-        if self.read_circle()?.is_some_and(|old| old.chain.founder == chain.founder) && !self.is_removed() {
-            return Ok(());
-        }
-        self.save_membership(Some(&Membership::new(&chain, title.to_owned())))
-    }
 }

@@ -84,10 +84,10 @@ impl Node {
     /// Settings that `config` has no field for, such as `[ipfs]` and `limits.memory`, come from `neblo.toml` in its data directory.
     pub async fn start(data: DataDir, config: Config) -> Result<Self, Problem> {
         let settings = Settings::from_released(config, data.path());
-        Self::start_with(data, settings).await
+        Ok(Self::start_with(data, settings).await?)
     }
 
-    async fn start_with(data: DataDir, config: Settings) -> Result<Self, Problem> {
+    pub(crate) async fn start_with(data: DataDir, config: Settings) -> Result<Self, NodeProblem> {
         let data = Arc::new(data);
         let net = Arc::new(Net::start(&config, data.clone()).await?);
         let handle = net.host().handle().clone();

@@ -1,19 +1,18 @@
 //! The node's host, configured by its settings and with the data directory as its storage.
 
-use std::io::ErrorKind;
 use std::sync::Arc;
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::protocol::{interface::Purpose, subgroup::Resources};
-use neblo_host::{DialCause, Host, SavedState, Storage};
+use neblo_host::{DialCause, Host};
 use tokio_util::sync::CancellationToken;
 
-use super::{datadir::DataDir, reachability};
+use super::{datadir::DataDir, membership::open_host, reachability};
 use crate::{
     api::{Direction, Peer, Reachability},
     codes::address::Reach,
     config::Settings,
-    problem::Problem,
+    problem::NodeProblem,
 };
 
 /// A snapshot of the swarm, readable without waiting for its task.
@@ -28,14 +27,11 @@ pub struct Net {
 
 impl Net {
     /// Starts the host. It listens, but has not joined a ring yet.
-    pub(super) async fn start(config: &Settings, data: Arc<DataDir>) -> Result<Self, Problem> {
-        let mut protocol = configure_protocol(config);
-        protocol.circle = data.read_circle()?;
-        let mut builder = Host::builder(data.identity()?, protocol)
-            .with_storage(HostStorage { data, network: config.network.clone() })
+    pub(super) async fn start(config: &Settings, data: Arc<DataDir>) -> Result<Self, NodeProblem> {
+        let mut builder = open_host(data, config)?
+            .with_protocol(configure_protocol(config))
             .with_listen(config.listen.clone())
             .with_announce(config.announce.clone())
-            .with_bootstrap(config.bootstrap.clone())
             .with_mdns(config.lan)
             .with_relaying(config.limits.relay)
             .with_relay_rate(config.limits.relayed_rate.bytes())
@@ -46,11 +42,7 @@ impl Net {
         if config.ipfs.is_on() {
             builder = builder.with_ipfs(config.ipfs.bootstrap.clone());
         }
-        Ok(Self {
-            host: builder.start().await.map_err(explain)?,
-            meets: config.ipfs.is_on(),
-            has_secret: config.secret.is_some(),
-        })
+        Ok(Self { host: builder.start().await?, meets: config.ipfs.is_on(), has_secret: config.secret.is_some() })
     }
 
     pub(crate) fn host(&self) -> &Host {
@@ -91,11 +83,6 @@ impl Net {
         reachability::describe(&self.host.reachability(), self.has_secret && !self.meets)
     }
 
-    /// Whether this node meets its friends through IPFS.
-    pub(super) fn meets(&self) -> bool {
-        self.meets
-    }
-
     /// Paths lost since the start.
     pub fn paths_lost(&self) -> u64 {
         self.host.paths_lost()
@@ -119,50 +106,15 @@ impl Net {
     }
 }
 
-/// The host's part of a data directory.
-#[derive(Debug)]
-struct HostStorage {
-    data: Arc<DataDir>,
-    network: String,
-}
-
-impl Storage for HostStorage {
-    fn load(&self) -> SavedState {
-        self.data.remembered().read_host(&self.network)
-    }
-
-    fn save(&self, state: &SavedState) {
-        self.data.remember(|remembered| remembered.write_host(&self.network, state));
-    }
-}
-
 fn configure_protocol(config: &Settings) -> neblo_behaviour::Config {
     // The node claims these resources under the paper's policy.
     let cpu = std::thread::available_parallelism().ok().and_then(|cpu| u32::try_from(cpu.get()).ok());
     let bandwidth = config.limits.relayed_rate.bytes().map(|rate| u32::try_from(rate / 1024).unwrap_or(u32::MAX));
     let mut protocol = neblo_behaviour::Config::default()
-        .with_network(config.full_network())
-        .with_subgroup_size(config.subgroup_size)
-        .with_join_cost(config.join_cost)
         .with_path_policy(config.paths.policy())
         .with_resources(Resources { cpu, bandwidth });
     protocol.max_streams = config.limits.relayed_streams;
     protocol
-}
-
-/// Words a failure of the host.
-pub(super) fn explain(error: neblo_host::Error) -> Problem {
-    let problem = Problem::failed(error.to_string());
-    let neblo_host::Error::Listen { kind, .. } = error else { return problem };
-    problem.hint(match kind {
-        Some(ErrorKind::AddrNotAvailable) => {
-            "this machine has no such address: leave out --listen, and name a router's address with --announce"
-        }
-        Some(ErrorKind::PermissionDenied) => {
-            "choose a port above 1023: the system keeps the others for its administrator"
-        }
-        _ => "stop the program that has this port, or listen elsewhere: --listen /ip4/0.0.0.0/tcp/0 takes a free port",
-    })
 }
 
 /// Name of a path's purpose in JSON.

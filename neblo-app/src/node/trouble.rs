@@ -69,8 +69,8 @@ fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &DialCaus
 
 /// Explains that the nodes which this one joins through have other settings.
 fn find_other_settings(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
-    let own = match data.read_membership() {
-        Ok(Some(_)) => CIRCLE_HASH.to_owned(),
+    let own = match net.host().membership().circle {
+        Some(_) => CIRCLE_HASH.to_owned(),
         _ => hash_network(config, config.join_cost, config.paths.policy),
     };
     let theirs = net.host().find_other_network(&own)?;
@@ -97,7 +97,9 @@ fn find_other_settings(net: &Net, data: &DataDir, config: &Settings) -> Option<N
 
 /// The hash in the protocol names of a node with these settings.
 fn hash_network(config: &Settings, join_cost: u8, policy: Policy) -> String {
-    let protocol = neblo_behaviour::Config::default().with_network(config.full_network()).with_join_cost(join_cost);
+    let protocol = neblo_behaviour::Config::default()
+        .with_network(config.describe_network().write_full_name())
+        .with_join_cost(join_cost);
     protocol.with_path_policy(PathSettings { policy, ..config.paths.clone() }.policy()).network_hash()
 }
 

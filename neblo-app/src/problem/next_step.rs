@@ -27,6 +27,12 @@ pub(crate) enum NextStep {
 
     /// Start the node.
     StartNode,
+    /// Listen on an address of this machine, and announce that of the router.
+    ListenOnOwnAddress,
+    /// Free the port, or listen on another.
+    ListenElsewhere,
+    /// Give the other network a data directory of its own.
+    UseAnotherDirectory,
     /// Wait until the node is ready.
     WaitUntilReady,
     /// Look how the node is connected, and try again.

@@ -23,7 +23,7 @@ fn start_ipfs(first: &Host, relays: &[Host], dir: &Path) -> Vec<Kubo> {
 }
 
 /// Runs `neblo new` on a host, and stops its node. Returns what it has printed on both outputs.
-fn found(host: &Host, dir: &Path, options: &[&str]) -> (Value, String) {
+pub(crate) fn found(host: &Host, dir: &Path, options: &[&str]) -> (Value, String) {
     let mut command = neblo();
     command.args(["new", "friends", "--json", "--data-dir"]).arg(dir).args(options);
     let output = host.inside(move || command.output()).unwrap();

@@ -3,6 +3,8 @@
 //! The routers are a small internet of network namespaces. `runner` finds out which tests this machine can run.
 
 #[cfg(target_os = "linux")]
+mod chat;
+#[cfg(target_os = "linux")]
 mod drives;
 #[cfg(target_os = "linux")]
 mod exchange;
@@ -48,7 +50,7 @@ mod whole;
 
 #[cfg(target_os = "linux")]
 fn main() -> std::process::ExitCode {
-    use runner::Need::{self, Glibc, Lab, Program, Request};
+    use runner::Need::{self, Example, Glibc, Lab, Program, Request};
 
     const MINIUPNPD: Need = Program("miniupnpd");
     const KUBO: Need = Program("ipfs");
@@ -69,6 +71,7 @@ fn main() -> std::process::ExitCode {
         firewall::firewall: [Lab],
         forwarding::each_protocol: [Lab, MINIUPNPD],
         friends::friends: [Lab],
+        chat::a_chat_joins_from_behind_a_router_and_returns: [Lab, Example("circle_chat")],
         quick::quick: [Lab],
         quick::families: [Lab],
         quick::neighbours: [Lab],

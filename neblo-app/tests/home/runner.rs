@@ -1,5 +1,6 @@
 //! Runs the tests whose tools this machine has, and reports the others as ignored. With `CI=true`, a missing tool fails.
 
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::sync::OnceLock;
 
@@ -19,12 +20,18 @@ pub(crate) enum Need {
     Glibc,
     /// A program on the `PATH`.
     Program(&'static str),
+    /// An example of another crate. `cargo test --workspace` builds it.
+    Example(&'static str),
     /// Many minutes, or a user's help. Only `--ignored` runs it.
     Request,
 }
 
 /// A test with its name and needs.
 pub(crate) type Test = (&'static str, fn(), &'static [Need]);
+
+pub(crate) fn locate_example(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_BIN_EXE_neblo")).with_file_name("examples").join(name)
+}
 
 /// Says what this machine lacks for a test.
 fn find_lack(needs: &[Need]) -> Option<String> {
@@ -38,6 +45,7 @@ fn find_lack(needs: &[Need]) -> Option<String> {
             (!cfg!(all(target_env = "gnu", target_pointer_width = "64"))).then(|| "it takes glibc".to_owned())
         }
         Need::Program(name) => Command::new(name).arg("--version").output().err().map(|why| format!("{name}: {why}")),
+        Need::Example(name) => (!locate_example(name).exists()).then(|| format!("the example {name} is not built")),
         Need::Request => None,
     })
 }

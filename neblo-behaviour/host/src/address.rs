@@ -3,6 +3,42 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
+use neblo_behaviour::swarm::address::{is_loopback, is_undialable, prefix};
+use serde::{Deserialize, Serialize};
+
+/// The place from which an address is reachable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_enums, reason = "release 0.1 has it so")]
+#[serde(rename_all = "snake_case")]
+pub enum Reach {
+    /// Only from this machine.
+    Machine,
+    /// From the home network.
+    Lan,
+    /// From anywhere.
+    Internet,
+}
+
+impl Reach {
+    /// Judges an address by its form. `None` if it reaches nothing by itself.
+    pub fn of(address: &Multiaddr) -> Option<Self> {
+        match address.iter().next()? {
+            _ if is_undialable(address) => None,
+            _ if is_loopback(address) => Some(Self::Machine),
+            Protocol::Ip4(_) | Protocol::Ip6(_) => {
+                Some(if prefix(address).is_some() { Self::Internet } else { Self::Lan })
+            }
+            Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) | Protocol::Dnsaddr(name) => {
+                Some(match name.rsplit('.').next() {
+                    Some("localhost") => Self::Machine,
+                    Some("local" | "lan" | "home") => Self::Lan,
+                    _ => Self::Internet,
+                })
+            }
+            _ => None,
+        }
+    }
+}
 
 /// Returns the default addresses to listen on: all interfaces, IPv4 and IPv6, TCP and QUIC, each with a free port.
 pub fn default_listen() -> Vec<Multiaddr> {

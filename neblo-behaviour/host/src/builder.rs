@@ -10,8 +10,9 @@ use neblo_behaviour::swarm::address::is_loopback;
 
 use crate::address::default_listen;
 use crate::behaviour::{Parts, build_parts};
+use crate::circle::{Consent, Membership, Network, NetworkSecret, is_network_name, is_title};
 use crate::own_behaviour::{Both, OwnBehaviour};
-use crate::{Error, Host, MemoryBudget, SavedState, Storage};
+use crate::{Error, Host, JoinCode, MemoryBudget, SavedState, Storage};
 
 /// Configures and starts a [`Host`].
 #[derive(Debug)]
@@ -19,11 +20,12 @@ use crate::{Error, Host, MemoryBudget, SavedState, Storage};
 pub struct Builder {
     pub(crate) identity: Keypair,
     pub(crate) protocol: Config,
-    pub(crate) storage: Option<Arc<dyn Storage>>,
+    pub(crate) storage: Arc<dyn Storage>,
+    pub(crate) membership: Option<Membership>,
+    consent: Consent,
     pub(crate) saved: SavedState,
     pub(crate) listen: Vec<Multiaddr>,
     pub(crate) announce: Vec<Multiaddr>,
-    pub(crate) bootstrap: Vec<Multiaddr>,
     pub(crate) uses_mdns: bool,
     /// The hosts that lead into the DHT, if this node meets its friends there.
     pub(crate) ipfs: Option<Vec<Multiaddr>>,
@@ -34,31 +36,100 @@ pub struct Builder {
 }
 
 impl Builder {
-    pub(crate) fn new(identity: Keypair, protocol: Config) -> Self {
-        Self {
-            identity,
-            protocol,
-            storage: None,
-            saved: SavedState::default(),
+    pub(crate) fn new(storage: Arc<dyn Storage>) -> Result<Self, Error> {
+        Ok(Self {
+            identity: storage.load_identity()?,
+            protocol: Config::default(),
+            membership: storage.load_membership()?,
+            consent: Consent::default(),
+            saved: storage.load(),
+            storage,
             listen: default_listen(),
             announce: Vec::new(),
-            bootstrap: Vec::new(),
             uses_mdns: false,
             ipfs: None,
             relays: true,
             max_connections: 256,
             relay_rate: None,
             budget: MemoryBudget::new(512 << 20),
-        }
+        })
     }
 
-    /// Loads the state of the last run from `storage`, and saves changes there. By default, a host remembers nothing.
-    pub fn with_storage(mut self, storage: impl Storage) -> Self {
-        self.saved = storage.load();
-        if let Some(circle) = self.protocol.circle.as_mut().filter(|_| !self.saved.circle.is_empty()) {
-            circle.memory.clone_from(&self.saved.circle);
+    /// Returns the node's key, for behaviours of your own.
+    pub fn identity(&self) -> &Keypair {
+        &self.identity
+    }
+
+    /// Returns whether the node has founded a network, or has taken a code. A start then resumes it.
+    pub fn has_network(&self) -> bool {
+        self.membership.is_some()
+    }
+
+    /// Founds a circle, and saves it. Only people with a code can find and join it.
+    ///
+    /// # Errors
+    ///
+    /// As for [`found_as`](Self::found_as).
+    pub fn found(self, name: &str) -> Result<Self, Error> {
+        self.found_as(Network::new(name), name)
+    }
+
+    /// Founds a circle with these settings and a new secret. Its `title` may have any letters.
+    ///
+    /// # Errors
+    ///
+    /// Name or title are invalid, the node is in a network already, or the storage fails.
+    pub fn found_as(self, network: Network, title: &str) -> Result<Self, Error> {
+        if !is_network_name(&network.name) || !is_title(title) {
+            return Err(Error::InvalidName);
         }
-        self.storage = Some(Arc::new(storage));
+        if self.membership.as_ref().is_some_and(|before| before.circle.is_some()) || !self.saved.known.is_empty() {
+            return Err(Error::OtherNetwork);
+        }
+        let founded =
+            Membership::found(&self.identity, Network { secret: Some(NetworkSecret::draw()), ..network }, title);
+        self.save_membership(founded)
+    }
+
+    /// Takes a friend's code, and saves it. A member may take a code again, for its addresses.
+    ///
+    /// # Errors
+    ///
+    /// The code is forged, leads to another network than the node is in, needs consent, or the storage fails.
+    pub fn accept(self, code: &JoinCode) -> Result<Self, Error> {
+        let accepted = Membership::accept(self.membership.as_ref(), (&self.identity, &self.saved), code, self.consent)?;
+        self.save_membership(accepted)
+    }
+
+    fn save_membership(mut self, membership: Membership) -> Result<Self, Error> {
+        self.storage.save_membership(&membership)?;
+        self.membership = Some(membership);
+        Ok(self)
+    }
+
+    /// Sets whether [`accept`](Self::accept) takes a code that may merge two open networks of the same name. Default: no.
+    pub fn allow_merge(mut self, is_allowed: bool) -> Self {
+        self.consent.merge = is_allowed;
+        self
+    }
+
+    /// Sets whether [`accept`](Self::accept) takes a code with the paper's path policy, which hides less. Default: no.
+    pub fn allow_paper_policy(mut self, is_allowed: bool) -> Self {
+        self.consent.paper_policy = is_allowed;
+        self
+    }
+
+    /// Runs in a network that is no circle, in place of the saved one. Anybody who knows its name can join.
+    ///
+    /// Each `bootstrap` address ends in `/p2p/<peer id>`. Without any, the node creates the network.
+    pub fn with_open_network(mut self, network: Network, bootstrap: impl IntoIterator<Item = Multiaddr>) -> Self {
+        self.membership = Some(Membership::new(network, bootstrap.into_iter().collect()));
+        self
+    }
+
+    /// Sets the options of the protocol. The network overrides those that all its nodes share.
+    pub fn with_protocol(mut self, protocol: Config) -> Self {
+        self.protocol = protocol;
         self
     }
 
@@ -74,14 +145,6 @@ impl Builder {
         self
     }
 
-    /// Sets members to join through, each ending in `/p2p/<peer id>`. Without any, the node creates the network.
-    ///
-    /// Pass them at each start. The storage keeps only the other members.
-    pub fn with_bootstrap(mut self, addresses: impl IntoIterator<Item = Multiaddr>) -> Self {
-        self.bootstrap = addresses.into_iter().collect();
-        self
-    }
-
     /// Sets whether to find nodes on the home network. It shows this node's peer id to everybody there. Default: no.
     pub fn with_mdns(mut self, is_on: bool) -> Self {
         self.uses_mdns = is_on;
@@ -90,7 +153,7 @@ impl Builder {
 
     /// Meets friends through the DHT and the relays of IPFS, and enters it through these hosts. They see this node's IP address.
     ///
-    /// The network's name must contain a secret. Whoever can guess the name can list the members.
+    /// The network must have a secret, as each circle has. Otherwise, whoever guesses its name can list the members.
     pub fn with_ipfs(mut self, bootstrap: impl IntoIterator<Item = Multiaddr>) -> Self {
         self.ipfs = Some(bootstrap.into_iter().collect());
         self
@@ -127,15 +190,24 @@ impl Builder {
         self.listen.iter().all(is_loopback)
     }
 
+    /// Puts network and circle into the options of the protocol.
+    fn apply_membership(&mut self) -> Result<Membership, Error> {
+        let membership = self.membership.take().ok_or(Error::NoNetwork)?;
+        self.protocol = membership.network.apply_to(self.protocol.clone());
+        self.protocol.circle = membership.circle.as_ref().map(|circle| circle.restore(&self.saved)).transpose()?;
+        Ok(membership)
+    }
+
     /// Starts the host. It listens, but has not [joined](Host::join) its network yet.
     ///
     /// # Errors
     ///
-    /// The system refuses a transport or an address.
-    pub async fn start(self) -> Result<Host, Error> {
+    /// The node is in no network, or the system refuses a transport or an address.
+    pub async fn start(mut self) -> Result<Host, Error> {
+        let membership = self.apply_membership()?;
         let Parts { transport, behaviour, config } = build_parts(&self)?;
         let swarm = Swarm::new(transport, behaviour, self.identity.public().to_peer_id(), config);
-        Host::start(self, Box::new(swarm)).await
+        Host::start(self, membership, Box::new(swarm)).await
     }
 
     /// Starts the host with a behaviour of your own in its swarm. To add several, derive `NetworkBehaviour` for a struct of them.
@@ -143,10 +215,14 @@ impl Builder {
     /// # Errors
     ///
     /// As for [`start`](Self::start).
-    pub async fn start_with<B: NetworkBehaviour + Send>(self, behaviour: B) -> Result<(Host, OwnBehaviour<B>), Error> {
+    pub async fn start_with<B: NetworkBehaviour + Send>(
+        mut self,
+        behaviour: B,
+    ) -> Result<(Host, OwnBehaviour<B>), Error> {
+        let membership = self.apply_membership()?;
         let (handle, own) = OwnBehaviour::new(behaviour);
         let Parts { transport, behaviour: host, config } = build_parts(&self)?;
         let swarm = Swarm::new(transport, Both { host, own }, self.identity.public().to_peer_id(), config);
-        Ok((Host::start(self, Box::new(swarm)).await?, handle))
+        Ok((Host::start(self, membership, Box::new(swarm)).await?, handle))
     }
 }

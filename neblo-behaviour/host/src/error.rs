@@ -1,8 +1,9 @@
-//! Why a host does not start or run, and why it does not reach a peer.
+//! Why a host does not do what it is asked, and why it does not reach a peer.
 
 use std::io::ErrorKind;
 
 use libp2p::{Multiaddr, TransportError, swarm::DialError};
+use neblo_behaviour::swarm::circle::MAX_STEPS;
 
 /// A failure of a host.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,6 +26,54 @@ pub enum Error {
     /// The task that polls the swarm has ended.
     #[error("the node's network task has stopped")]
     Stopped,
+    /// The protocol has failed.
+    #[error("{0}")]
+    Protocol(neblo_behaviour::Failure),
+    /// The storage has failed, in its own words.
+    #[error("{0}")]
+    Storage(String),
+    /// The node has neither founded a network, nor taken a code.
+    #[error("this node is in no network yet")]
+    NoNetwork,
+    /// The storage belongs to another network.
+    #[error("this node is already in another network")]
+    OtherNetwork,
+    /// A name or title is empty, too long, or has forbidden characters.
+    #[error("this is not a valid name")]
+    InvalidName,
+    /// The code names only this node.
+    #[error("the code leads back to this node")]
+    OwnCode,
+    /// The code's pass is forged.
+    #[error("the code is complete, but its signatures are wrong")]
+    WrongSignatures,
+    /// The code needs [`Builder::allow_paper_policy`](crate::Builder::allow_paper_policy).
+    #[error("the network uses the paper's path policy, which reveals more about who searches and publishes")]
+    PaperPolicy,
+    /// The code needs [`Builder::allow_merge`](crate::Builder::allow_merge).
+    #[error("this node knows nobody in the code; if it is for another network of the same name, both become one")]
+    MayMerge,
+    /// The saved pass cannot be read.
+    #[error("this node's invitation is damaged")]
+    DamagedPass,
+    /// The call needs a circle.
+    #[error("in this network, all codes are alike, and none can be taken back")]
+    NoCircle,
+    /// There is no peer that a code could name.
+    #[error("this node has no address, and is connected to nobody")]
+    NoAddress,
+    /// Only the founder makes codes that count as people of their own.
+    #[error("those whom you invite count as one person with you")]
+    NotFounder,
+    /// The node has made 10,000 codes.
+    #[error("this node has made too many codes")]
+    TooManyCodes,
+    /// The chain of invitations cannot grow.
+    #[error("you cannot invite: {MAX_STEPS} invitations lie between the founder and you")]
+    ChainTooLong,
+    /// The node has not made this code.
+    #[error("you have made no such code")]
+    UnknownCode,
 }
 
 /// A failed attempt to dial a peer.

@@ -12,13 +12,14 @@ mod listen;
 mod state;
 mod task;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, PeerId, identity::Keypair, multiaddr::Protocol};
-use neblo_behaviour::{Config, Handle};
+use neblo_behaviour::Handle;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
@@ -31,11 +32,12 @@ use self::state::{Shared, SwarmState};
 use self::task::{Request, run_swarm};
 use crate::address::find_dialable_peer;
 use crate::budget::PeerAccounts;
+use crate::circle::Membership;
 use crate::reach::{AddressManager, Meeting};
 use crate::reachability::Reachability;
 use crate::router::Router;
 use crate::swarm::AnySwarm;
-use crate::{Builder, DialFailure, Error, MemoryBudget};
+use crate::{Builder, DialFailure, Error, MemoryBudget, SavedState, Storage};
 
 /// Time after the last report of a twin until the node counts as alone again. Peers report one again whenever they connect,
 /// and for two minutes after it has ended.
@@ -57,7 +59,8 @@ pub struct Host(Arc<Inner>);
 struct Inner {
     peer_id: PeerId,
     handle: Handle,
-    bootstrap: Vec<Multiaddr>,
+    identity: Keypair,
+    membership: Mutex<Membership>,
     uses_mdns: bool,
     budget: MemoryBudget,
     shared: Arc<Shared>,
@@ -75,19 +78,27 @@ impl Drop for Inner {
 }
 
 impl Host {
-    /// Begins to configure a host. The identity should be an Ed25519 key.
-    pub fn builder(identity: Keypair, protocol: Config) -> Builder {
-        Builder::new(identity, protocol)
+    /// Loads a node from its storage, and begins to configure it.
+    ///
+    /// # Errors
+    ///
+    /// The storage fails.
+    pub fn builder(storage: impl Storage) -> Result<Builder, Error> {
+        Builder::new(Arc::new(storage))
     }
 
     /// Listens on the configured addresses, and starts the task that owns the swarm.
-    pub(crate) async fn start(builder: Builder, mut swarm: Box<dyn AnySwarm>) -> Result<Self, Error> {
+    pub(crate) async fn start(
+        builder: Builder,
+        membership: Membership,
+        mut swarm: Box<dyn AnySwarm>,
+    ) -> Result<Self, Error> {
         // A node that listens only on loopback needs no port forwarding.
         let router = (!builder.is_local()).then(|| Router::start(&builder.identity));
-        let Builder { protocol, storage, saved, bootstrap, uses_mdns, budget, .. } = builder;
+        let Builder { identity, protocol, storage, saved, uses_mdns, budget, .. } = builder;
         let meeting =
             builder.ipfs.map(|ipfs| Meeting::new(&protocol.network, [ipfs, saved.ipfs_hosts.clone()].concat()));
-        let friends = bootstrap.iter().chain(&saved.known).filter_map(find_dialable_peer);
+        let friends = membership.bootstrap.iter().chain(&saved.known).filter_map(find_dialable_peer);
         let state = SwarmState {
             networks: friends.map(|peer| (peer, None)).collect(),
             reachability: Reachability {
@@ -98,7 +109,7 @@ impl Host {
             ..SwarmState::default()
         };
         let first_relays = saved.first_relays.clone();
-        let shared = Arc::new(Shared::new(state, saved, storage.as_ref().map(Arc::downgrade)));
+        let shared = Arc::new(Shared::new(state, saved, Arc::downgrade(&storage)));
         let mut reach = AddressManager::new(builder.relays, router, meeting);
         for (before, address) in builder.listen.iter().enumerate() {
             let listening = listen(&mut *swarm, &shared, &mut reach, address).await;
@@ -118,8 +129,18 @@ impl Host {
             running.await;
         });
         let (task, leaving) = (task.abort_handle(), CancellationToken::new());
-        let host =
-            Self(Arc::new(Inner { peer_id, handle, bootstrap, uses_mdns, budget, shared, requests, task, leaving }));
+        let host = Self(Arc::new(Inner {
+            peer_id,
+            handle,
+            identity,
+            membership: membership.into(),
+            uses_mdns,
+            budget,
+            shared,
+            requests,
+            task,
+            leaving,
+        }));
         // An error means that the node has stopped. Other calls report that.
         let _stopped = host.handle().prefer_relays(first_relays).await;
         Ok(host)
@@ -128,6 +149,37 @@ impl Host {
     /// Returns the node's identity.
     pub fn peer_id(&self) -> PeerId {
         self.0.peer_id
+    }
+
+    pub(crate) fn identity(&self) -> &Keypair {
+        &self.0.identity
+    }
+
+    /// Returns the node's place in its network.
+    pub fn membership(&self) -> Membership {
+        self.0.membership.lock().clone()
+    }
+
+    /// Changes the membership, if the storage saves it. It blocks.
+    pub(crate) fn change_membership<T>(
+        &self,
+        change: impl FnOnce(&mut Membership) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let mut saved = self.0.membership.lock();
+        let mut membership = saved.clone();
+        let result = change(&mut membership)?;
+        self.0.shared.save_membership(&membership)?;
+        *saved = membership;
+        Ok(result)
+    }
+
+    pub(crate) fn copy_saved(&self) -> SavedState {
+        self.0.shared.copy_saved()
+    }
+
+    /// Returns whether this node meets its friends through IPFS.
+    pub(crate) fn meets(&self) -> bool {
+        self.0.shared.lock().meets
     }
 
     /// Returns the protocol's handle. It publishes, searches and opens streams.

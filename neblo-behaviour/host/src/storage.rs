@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libp2p::{Multiaddr, PeerId};
+use libp2p::{Multiaddr, PeerId, identity::Keypair};
 use neblo_behaviour::OverlayAddr;
 use neblo_behaviour::swarm::address::is_circuit;
 
-use crate::address::find_peer;
+use crate::{Error, address::find_peer, circle::Membership};
 
 /// Most remembered peers, and addresses of each.
 const MAX_KNOWN: usize = 32;
@@ -14,9 +14,20 @@ const MAX_ADDRESSES: usize = 4;
 /// Most remembered hosts of IPFS. Many of them stay for months.
 const MAX_IPFS_HOSTS: usize = 32;
 
-/// Keeps the state of a host in one network across restarts.
+/// Keeps a node of one network across restarts. [`Folder`](crate::Folder) does so in files.
+///
+/// Report failures as [`Error::Storage`]. All methods but [`save`](Self::save) may block.
 pub trait Storage: std::fmt::Debug + Send + Sync + 'static {
-    /// Returns the last saved state, or the default at the first start. The host calls it once.
+    /// Returns the node's Ed25519 key. The first call creates it.
+    fn load_identity(&self) -> Result<Keypair, Error>;
+
+    /// Returns the node's place in its network, if it has one.
+    fn load_membership(&self) -> Result<Option<Membership>, Error>;
+
+    /// Saves that place, and returns once it would survive a crash.
+    fn save_membership(&self, membership: &Membership) -> Result<(), Error>;
+
+    /// Returns the last saved state, or the default at the first start.
     fn load(&self) -> SavedState;
 
     /// Saves a state that has changed. The swarm waits meanwhile, so write to a disk on another thread.

@@ -1,46 +1,12 @@
 //! Checks addresses that users enter, to listen on or to dial.
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::swarm::address::{is_loopback, is_undialable, prefix};
+pub use neblo_host::address::Reach;
 use neblo_host::address::{can_listen, find_dialable_peer};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 
-use super::scheme::Scheme;
+use super::Scheme;
 use crate::{pasted::clean, problem::Problem};
-
-/// The place from which an address is reachable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum Reach {
-    /// Only from this machine.
-    Machine,
-    /// From the home network.
-    Lan,
-    /// From anywhere.
-    Internet,
-}
-
-impl Reach {
-    /// Judges an address by its form. `None` if it reaches nothing by itself.
-    pub fn of(address: &Multiaddr) -> Option<Self> {
-        match address.iter().next()? {
-            _ if is_undialable(address) => None,
-            _ if is_loopback(address) => Some(Self::Machine),
-            Protocol::Ip4(_) | Protocol::Ip6(_) => {
-                Some(if prefix(address).is_some() { Self::Internet } else { Self::Lan })
-            }
-            Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) | Protocol::Dnsaddr(name) => {
-                Some(match name.rsplit('.').next() {
-                    Some("localhost") => Self::Machine,
-                    Some("local" | "lan" | "home") => Self::Lan,
-                    _ => Self::Internet,
-                })
-            }
-            _ => None,
-        }
-    }
-}
 
 /// The beginnings of an address.
 const HOSTS: [&str; 3] = ["/ip4/", "/ip6/", "/dns"];

@@ -4,10 +4,11 @@
 
 use std::{fmt, str::FromStr};
 
-use super::{
-    envelope::{self, CodeError, Fields},
-    scheme::Scheme,
+use neblo_host::code::{
+    CodeError, Scheme,
+    envelope::{self, Fields},
 };
+
 use crate::{network::check_network, problem::Problem};
 
 const SCHEME: &str = Scheme::Connect.prefix();
@@ -74,8 +75,8 @@ impl From<ConnectLinkError> for Problem {
     fn from(error: ConnectLinkError) -> Self {
         Problem::usage(error.to_string()).hint(match error {
             ConnectLinkError::Newer => "install the newest version",
-            ConnectLinkError::Content => Scheme::Content.hint(),
-            ConnectLinkError::Invitation => Scheme::Invitation.hint(),
+            ConnectLinkError::Content => super::name_command(Scheme::Content),
+            ConnectLinkError::Invitation => super::name_command(Scheme::Invitation),
             _ => "copy the whole link, as `neblo expose` printed it",
         })
     }
@@ -106,9 +107,9 @@ impl FromStr for ConnectLink {
     /// Parses a pasted link, in either case, with or without other words around it.
     fn from_str(text: &str) -> Result<Self, ConnectLinkError> {
         let (VERSION, fields) = envelope::read(Scheme::Connect, text)? else { return Err(ConnectLinkError::Newer) };
-        let mut fields = Fields(&fields);
+        let mut fields = Fields::new(&fields);
         let (key, password) = (fields.read_array()?, fields.read_array()?);
-        let network = std::str::from_utf8(fields.0).ok().filter(|name| check_network(name).is_ok());
+        let network = std::str::from_utf8(fields.rest()).ok().filter(|name| check_network(name).is_ok());
         Ok(Self { network: network.ok_or(ConnectLinkError::Damaged)?.to_owned(), key, password })
     }
 }

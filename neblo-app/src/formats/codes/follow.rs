@@ -4,10 +4,11 @@
 
 use std::{fmt, str::FromStr};
 
-use super::{
-    envelope::{self, CodeError, Fields},
-    scheme::Scheme,
+use neblo_host::code::{
+    CodeError, Scheme,
+    envelope::{self, Fields},
 };
+
 use crate::{network::check_network, problem::Problem};
 
 const VERSION: u8 = 1;
@@ -28,10 +29,10 @@ impl FollowLink {
     }
 
     fn decode(fields: &[u8]) -> Result<Self, CodeError> {
-        let mut fields = Fields(fields);
+        let mut fields = Fields::new(fields);
         let key = fields.read_array()?;
-        let network = std::str::from_utf8(fields.0).ok().filter(|name| check_network(name).is_ok());
-        Ok(Self { network: network.ok_or(CodeError::Senseless("no network has this name"))?.to_owned(), key })
+        let network = std::str::from_utf8(fields.rest()).ok().filter(|name| check_network(name).is_ok());
+        Ok(Self { network: network.ok_or(CodeError::Invalid("no network has this name"))?.to_owned(), key })
     }
 }
 

@@ -21,7 +21,7 @@ pub use pasted::read;
 pub use short::ShortLink;
 pub(crate) use wanted::{Inside, Wanted};
 
-use super::scheme::Scheme;
+use super::Scheme;
 use crate::{
     content::{MAX_CONTENT_LEN, Root},
     names::{NameError, check_name},

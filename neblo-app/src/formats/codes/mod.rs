@@ -8,15 +8,21 @@
 //! | `neblo-connect:` | an exposed port | `connect` |
 //! | `/ip4/...` | a node | `address` |
 //!
-//! `scheme` tells them apart, so that each command can name the right one. `envelope` writes and reads the binary codes: it finds them
-//! in pasted text, and checks their checksum. A new kind of code needs a row in `scheme`, and a file for its fields.
+//! [`Scheme`] tells them apart, so that each command can name the right one. The host's `envelope` writes and reads the binary codes.
 
 pub mod address;
 pub(crate) mod connect;
-mod envelope;
 pub(crate) mod follow;
 pub mod invitation;
 pub mod link;
-mod scheme;
 
-pub(crate) use scheme::Scheme;
+pub(crate) use neblo_host::code::Scheme;
+
+/// Names the command that uses a link or code.
+pub(crate) fn name_command(scheme: Scheme) -> &'static str {
+    match scheme {
+        Scheme::Invitation => "`neblo join CODE` joins a friend's network",
+        Scheme::Connect => "`neblo connect LINK PORT` makes the service available on a local port",
+        _ => "`neblo get LINK` downloads the file or folder",
+    }
+}

@@ -55,6 +55,9 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
     match step {
         NextStep::Advice { text } | NextStep::RunCommand { text } => text.clone(),
         NextStep::StartNode => "start the node again: neblo up".into(),
+        NextStep::ListenOnOwnAddress => "this machine has no such address: leave out --listen, and name a router's address with --announce".into(),
+        NextStep::ListenElsewhere => "stop the program that has this port, or listen elsewhere: --listen /ip4/0.0.0.0/tcp/0 takes a free port".into(),
+        NextStep::UseAnotherDirectory => "to be in both, choose a new folder with --data-dir".into(),
         NextStep::WaitUntilReady => "wait until the node is ready (`neblo status --wait-ready`), then try again".into(),
         NextStep::CheckConnection => "try again; `neblo status` shows how the node is connected".into(),
         NextStep::Invite => "invite a friend with `neblo invite`, or wait until one starts the computer".into(),

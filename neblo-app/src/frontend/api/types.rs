@@ -19,6 +19,7 @@ pub struct Invitation {
     /// Members at which its subgroups are full.
     pub subgroup_size: u8,
     /// Where the listed peers can be reached from.
+    #[cfg_attr(test, schemars(with = "String", extend("enum" = ["machine", "lan", "internet"])))]
     pub reach: Reach,
     /// Peers to join through.
     pub peers: Vec<InvitedPeer>,

@@ -1,12 +1,11 @@
 //! `neblo join`.
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
-use libp2p::PeerId;
+use neblo_host::{Error, JoinCode};
 use neblo_platform::shell::END_OF_INPUT;
 use tokio::time::{Instant, sleep};
 
@@ -22,14 +21,11 @@ use super::{
 };
 use crate::{
     api::{self, Client},
-    codes::invitation::{CircleInvitation, Invitation, JoinCode},
-    config::{
-        CONFIG_FILE, Overrides, Policy, Settings, bootstrap_peer,
-        settings::{self, Shared},
-    },
-    node::{self, DataDir, Remembered, describe_circle, explain_wait},
+    codes::invitation::parse_code,
+    config::{Overrides, Settings},
+    node::{self, describe_circle, explain_wait, membership::prepare_to_accept},
     output::Output,
-    problem::{Code, Problem, quote},
+    problem::{Code, NextStep, NodeProblem, Problem, quote},
 };
 
 /// Time after which the command says why the node is not in yet. Dials to addresses that nobody answers fail after 10 s.
@@ -68,16 +64,13 @@ impl Join {
         } else {
             self.code.concat()
         };
-        let JoinCode { invitation, circle, meets } =
-            code.parse().map_err(|error: crate::codes::invitation::InvitationError| {
-                Problem::usage(error.to_string()).hint(error.hint())
-            })?;
-        let network = &invitation.split_network().0.to_owned();
+        let code = parse_code(&code)?;
+        let network = &code.network.name;
         if let Some(named) = env.network.as_ref().filter(|named| *named != network) {
             return Err(Problem::usage(format!("the code is for network {network}, not for {named}"))
                 .hint("leave out --network: the code contains the name"));
         }
-        if invitation.policy == Policy::Paper && !self.accept_paper_policy {
+        if code.network.has_paper_policy && !self.accept_paper_policy {
             let leaks = format!(
                 "network {network} uses the paper's path policy, which reveals more about who searches and publishes"
             );
@@ -91,11 +84,11 @@ impl Join {
         let before = Settings::load(&data_dir, Overrides::default())?;
         let mut ipfs = before.ipfs.clone();
         // A code does not overrule a user who has turned it off.
-        ipfs.meet = Some(self.reach.meet_through_ipfs || ipfs.meet.unwrap_or(meets));
-        let after = Settings { network: network.clone(), secret: invitation.split_network().1, ipfs, ..before.clone() };
+        ipfs.meet = Some(self.reach.meet_through_ipfs || ipfs.meet.unwrap_or(code.meets));
+        let after = Settings { network: network.clone(), secret: code.network.secret, ipfs, ..before };
         after.check_meeting()?;
         claim(&data_dir, network)?;
-        save(&data_dir, &invitation, circle.as_ref(), &before, self.same_network, env.out)?;
+        accept(&data_dir, &code, self.same_network, env.out)?;
         if after.ipfs.is_on() {
             save_meeting(env, &data_dir)?;
         }
@@ -150,72 +143,25 @@ async fn report_entry(out: Output, client: &Client) -> Result<(), Problem> {
     }
 }
 
-/// Saves the invitation's settings in the data directory. `before` holds the current ones.
-fn save(
-    data_dir: &Path,
-    invitation: &Invitation,
-    circle: Option<&CircleInvitation>,
-    before: &Settings,
-    same_network: bool,
-    out: Output,
-) -> Result<(), Problem> {
-    let data = DataDir::open(data_dir)?;
-    let own = data.identity()?.public().to_peer_id();
-    let mut invitation = invitation.clone();
-    invitation.peers.retain(|peer| peer.id != own);
-    let (name, secret) = invitation.split_network();
-    let network = &name.to_owned();
-    if invitation.peers.is_empty() {
-        return Err(Problem::usage("the code leads back to this node")
-            .hint("send it to a friend, and start this node with `neblo up`"));
+/// Saves the code in the data directory. Its user has agreed to its path policy.
+fn accept(data_dir: &Path, code: &JoinCode, same_network: bool, out: Output) -> Result<(), Problem> {
+    let network = &code.network.name;
+    match prepare_to_accept(data_dir, code)?.allow_paper_policy(true).allow_merge(same_network).accept(code) {
+        Ok(_) => Ok(()),
+        Err(Error::MayMerge) => {
+            let merges = format!(
+                "you are already in a network named {network}, but know nobody in this code; if it is for another one, \
+                 both become one, and all members can find what you publish"
+            );
+            confirm(out, &merges, "--same-network, or keep the networks apart with --data-dir and a new folder")?;
+            accept(data_dir, code, true, out)
+        }
+        Err(Error::OtherNetwork) => {
+            let problem = NodeProblem::usage(format!("you are already in another network named {network}"));
+            Err(problem.next(NextStep::UseAnotherDirectory).into())
+        }
+        Err(error) => Err(NodeProblem::from(error).into()),
     }
-    let known = known_peers(&data.remembered(), before, network);
-    // If no member has let this node in yet, there is nothing to merge. Its last invitation may have been too old.
-    let is_new = known.is_empty() || data.is_only_invited(network);
-    if !is_new && before.network == *network && (before.secret != secret || is_other_circle(&data, circle)?) {
-        return Err(Problem::usage(format!("you are already in another network named {network}"))
-            .hint("to be in both, choose a new folder with --data-dir"));
-    }
-    // Nobody can merge two circles.
-    if !is_new && circle.is_none() && !invitation.peers.iter().any(|peer| known.contains(&peer.id)) && !same_network {
-        let merges = format!(
-            "you are already in a network named {network}, but know nobody in this code; if it is for another one, \
-             both become one, and all members can find what you publish"
-        );
-        confirm(out, &merges, "--same-network, or keep the networks apart with --data-dir and a new folder")?;
-    }
-    match circle {
-        Some(CircleInvitation { title, invite }) => data.accept_invite(invite, title)?,
-        None => data.save_membership(None)?,
-    }
-    if is_new {
-        data.set_invited(Some(network))?;
-    }
-    let shared = Shared {
-        network: network.clone(),
-        secret,
-        join_cost: invitation.join_cost,
-        subgroup_size: invitation.subgroup_size,
-        policy: invitation.policy,
-        bootstrap: invitation.bootstrap(),
-    };
-    settings::save(&data.path().join(CONFIG_FILE), &shared)
-}
-
-/// Whether the code has another founder than this node's circle, or only one of both is a circle.
-///
-/// Any member knows the secret, and could otherwise lure a friend into a circle of false nodes.
-fn is_other_circle(data: &DataDir, circle: Option<&CircleInvitation>) -> Result<bool, Problem> {
-    let own = data.read_membership()?.map(|membership| membership.read_chain()).transpose()?;
-    Ok(own.as_ref().map(|chain| &chain.founder) != circle.map(|circle| &circle.invite.inviter.founder))
-}
-
-/// All peers that a node knows in a network.
-fn known_peers(remembered: &Remembered, config: &Settings, network: &str) -> BTreeSet<PeerId> {
-    let addresses = remembered.known.get(network).into_iter().flatten().chain(&config.bootstrap);
-    let relays = remembered.relays.get(network).into_iter().flatten();
-    let relays = relays.filter_map(|(_, peer)| peer.parse().ok());
-    addresses.filter_map(|address| bootstrap_peer(address).ok()).chain(relays).collect()
 }
 
 /// Asks for confirmation in a terminal. Without one, the user must pass `option`.

@@ -14,12 +14,9 @@ use super::{
 };
 use crate::{
     api::{Client, CommandStatus},
-    config::{
-        CONFIG_FILE, Overrides, Settings,
-        settings::{self, Shared},
-    },
-    network::{NetworkSecret, check_title, shorten_title},
-    node::{DataDir, membership::Membership},
+    config::{Overrides, Settings},
+    network::{check_title, shorten_title},
+    node::membership::{found_circle, was_used},
     problem::Problem,
 };
 
@@ -57,18 +54,10 @@ impl New {
             return Err(Problem::usage(format!("you are already in a network named {name}"))
                 .hint(format!("choose another name, or start your node there: neblo up --network {name}")));
         }
-        let before = Settings::load(&data_dir, Overrides::default())?;
+        // Reports errors in the settings before anything is written.
+        Settings::load(&data_dir, Overrides::default())?;
         claim(&data_dir, name)?;
-        let shared = Shared {
-            network: name.clone(),
-            secret: Some(NetworkSecret::draw()),
-            join_cost: before.join_cost,
-            subgroup_size: u8::try_from(before.subgroup_size).unwrap_or(u8::MAX),
-            policy: before.paths.policy,
-            bootstrap: Vec::new(),
-        };
-        found(&data_dir, title)?;
-        settings::save(&data_dir.join(CONFIG_FILE), &shared)?;
+        found_circle(&data_dir, &title)?;
         save_announced(&data_dir, self.reach.announced())?;
         if self.reach.meet_through_ipfs {
             save_meeting(env, &data_dir)?;
@@ -93,19 +82,4 @@ async fn wait_for_address(client: &Client) -> Result<(), Problem> {
         }
         sleep(Duration::from_millis(100)).await;
     }
-}
-
-fn found(data_dir: &std::path::Path, title: String) -> Result<(), Problem> {
-    let data = DataDir::open(data_dir)?;
-    data.save_membership(Some(&Membership::found(&data.identity()?, title)))
-}
-
-/// Whether a node has run in this directory and network.
-fn was_used(data_dir: &std::path::Path, name: &str) -> Result<bool, Problem> {
-    if !data_dir.join(crate::node::IDENTITY_FILE).exists() {
-        return Ok(false);
-    }
-    let config = Settings::load(data_dir, Overrides::default())?;
-    let remembered = DataDir::open(data_dir)?.remembered();
-    Ok(config.secret.is_some() || config.network == name || remembered.known.contains_key(name))
 }

@@ -8,7 +8,10 @@ use clap::{
     error::{ContextKind, ContextValue, ErrorKind},
 };
 
-use crate::{codes::Scheme, problem::Problem};
+use crate::{
+    codes::{Scheme, name_command},
+    problem::Problem,
+};
 
 /// Marks arguments that look like options but are not. `neblo publish *` may expand to `-draft.txt`, and `neblo search
 /// holiday -draft` works as it does in quotes.
@@ -102,7 +105,7 @@ pub(super) fn suggest(error: &clap::Error) -> Option<Problem> {
     let Some(ContextValue::String(typed)) = error.get(kind) else { return None };
     let word = typed.to_lowercase();
     if let Some(scheme) = Scheme::find(typed) {
-        return Some(Problem::usage("this link or code belongs to another command").hint(scheme.hint()));
+        return Some(Problem::usage("this link or code belongs to another command").hint(name_command(scheme)));
     }
     if error.kind() == ErrorKind::UnknownArgument {
         return None;

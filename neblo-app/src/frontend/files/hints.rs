@@ -10,6 +10,11 @@ pub(super) fn word(problem: NodeProblem) -> Problem {
             NextStep::WaitUntilReady | NextStep::CheckConnection => {
                 "try again, or wait longer with `Options::with_deadline`".into()
             }
+            NextStep::ListenOnOwnAddress | NextStep::ListenElsewhere => {
+                "choose another address with `Options::with_listen`".into()
+            }
+            NextStep::UseAnotherDirectory => "give each network a folder of its own".into(),
+            NextStep::FoundCircle => "found a circle with `Files::found`".into(),
             NextStep::Invite => "start another node with a code from `Files::invite`".into(),
             NextStep::AllowWeak => "start more nodes, or accept fewer with `Options::with_weak_anonymity`".into(),
             NextStep::AskForReachableCode | NextStep::AskForMatchingCode | NextStep::AskWhetherRunning { .. } => {

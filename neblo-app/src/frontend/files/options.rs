@@ -4,12 +4,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use libp2p::Multiaddr;
+use neblo_host::JoinCode;
 
-use super::Files;
+use super::{Files, hints};
 use crate::{
-    codes::address,
-    config::{Config, Overrides},
-    node::{DataDir, Node},
+    codes::{address, invitation::InvitationError},
+    config::{Overrides, Settings},
+    network::shorten_title,
+    node::{
+        DataDir, Node,
+        membership::{found_circle, prepare_to_accept},
+    },
     output::Output,
     problem::Problem,
 };
@@ -35,6 +40,8 @@ const DEADLINE: Duration = Duration::from_secs(60);
 pub struct Options {
     data: PathBuf,
     network: String,
+    /// The code of the network, if the node joins by one.
+    code: Option<JoinCode>,
     peers: Vec<String>,
     listen: Vec<String>,
     allow_weak: bool,
@@ -47,11 +54,22 @@ impl Options {
         Self {
             data: data.as_ref().to_owned(),
             network: network.to_owned(),
+            code: None,
             peers: Vec::new(),
             listen: Vec::new(),
             allow_weak: false,
             deadline: DEADLINE,
         }
+    }
+
+    /// Creates the default settings for the network of a `neblo-join:` code.
+    ///
+    /// # Errors
+    ///
+    /// The code is damaged.
+    pub fn from_code(data: impl AsRef<Path>, code: &str) -> Result<Self, Problem> {
+        let code: JoinCode = code.parse().map_err(|error| Problem::usage(InvitationError::from(error).to_string()))?;
+        Ok(Self { code: Some(code.clone()), ..Self::new(data, &code.network.name) })
     }
 
     /// Adds peers to join through. One that answers is enough. Each address ends in `/p2p/<peer id>`.
@@ -82,7 +100,21 @@ impl Options {
         self
     }
 
-    /// Starts the node, as [`Files::join`] does.
+    /// Starts the node, as [`Files::found`] does. The name of the network is the circle's title.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Files::found`].
+    pub async fn found(self) -> Result<Files, Problem> {
+        let network = shorten_title(&self.network);
+        let before = Settings::load(&self.data, Overrides::default())?;
+        if before.network != network || before.secret.is_none() {
+            found_circle(&self.data, &self.network).map_err(hints::word)?;
+        }
+        Self { network, code: None, ..self }.join().await
+    }
+
+    /// Starts the node, as [`Files::join`] and [`Files::join_circle`] do.
     ///
     /// # Errors
     ///
@@ -91,14 +123,18 @@ impl Options {
         // The program may change its working directory later.
         let data = std::path::absolute(&self.data)
             .map_err(|error| Problem::usage(format!("{}: {error}", self.data.display())))?;
+        if let Some(code) = &self.code {
+            let accepted = prepare_to_accept(&data, code).and_then(|builder| Ok(builder.accept(code)?));
+            drop(accepted.map_err(hints::word)?);
+        }
         let over = Overrides {
             network: Some(self.network),
             bootstrap: parse_all(&self.peers)?,
             listen: parse_all(&self.listen)?,
             ..Overrides::default()
         };
-        let config = Config::load(&data, over)?;
-        let mut node = Node::start(DataDir::open(&data)?, config).await?;
+        let config = Settings::load(&data, over)?;
+        let mut node = Node::start_with(DataDir::open(&data)?, config).await.map_err(hints::word)?;
         // Calls say what is missing until the node has joined.
         let _joining = node.join(Output::discard());
         let handle = node.handle().clone().with_weak_anonymity(self.allow_weak).with_deadline(self.deadline);

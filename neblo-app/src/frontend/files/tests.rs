@@ -64,6 +64,38 @@ async fn the_same_nodes_serve_and_open_names() {
     assert_eq!(greeting, "hello");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn programs_found_join_and_resume_a_circle() {
+    let dir = tempfile::tempdir().unwrap();
+    let [ann, ben, file] = ["ann", "ben", "notes.txt"].map(|name| dir.path().join(name));
+    let local = |options: Options| options.with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(true);
+    fs::create_dir(&ann).unwrap();
+    fs::write(ann.join("neblo.toml"), "join_cost = 0\n[paths]\nallow_weak = true\n").unwrap();
+    let found = async |title| local(Options::new(&ann, title)).found().await;
+    let code = async {
+        let first = found("Familie Müller").await.unwrap();
+        let code = first.invite().await.unwrap();
+        first.leave().await;
+        code
+    };
+    let code = code.await;
+    assert!(code.parse::<crate::invitation::Invitation>().is_err(), "it would lose its pass");
+    // The tasks of the first node end a moment later.
+    while crate::node::DataDir::open(&ann).is_err() {
+        tokio::task::yield_now().await;
+    }
+    assert!(found("another").await.unwrap_err().hint.unwrap().contains("folder of its own"));
+    let founder = found("Familie Müller").await.unwrap();
+    let friend = local(Options::from_code(&ben, &code).unwrap()).join().await.unwrap();
+    friend.node().service().node.allow_weak(true).await.unwrap();
+    fs::write(&file, "calm").unwrap();
+    let link = founder.publish(&file).await.unwrap();
+    let fetched = friend.get(&link, dir.path().join("fetched"), |_, _| {}).await.unwrap();
+    assert_eq!(fs::read(fetched).unwrap(), b"calm");
+    assert_eq!(friend.remove(&code).await.unwrap_err().code, Code::NotFound);
+    founder.remove(&code).await.unwrap();
+}
+
 /// Compiles only if programs may spawn the calls.
 fn check_send<T>(future: impl Future<Output = T> + Send) -> impl Future<Output = T> + Send {
     future

@@ -22,7 +22,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use self::catalogue::HomeCatalogue;
-use super::{datadir::DataDir, failure, membership::Membership, net::Net, trouble};
+use super::{datadir::DataDir, failure, net::Net, trouble};
 use crate::{
     api,
     codes::link::{Inside, LinkError, Target, Wanted},
@@ -38,8 +38,6 @@ pub(crate) struct Context {
     pub(super) net: Arc<Net>,
     pub(super) data: Arc<DataDir>,
     config: Settings,
-    /// Its place in a circle, as the database has it.
-    pub(super) membership: parking_lot::Mutex<Option<Membership>>,
     pub(super) disks: Disks,
     /// Whether the user agrees to share in a small circle.
     allows_weak: watch::Sender<Option<bool>>,
@@ -52,7 +50,6 @@ impl Context {
         let disks =
             Disks::start(data.path()).map_err(|error| NodeProblem::failed(format!("cannot start threads: {error}")))?;
         Ok(Self {
-            membership: parking_lot::Mutex::new(data.read_membership()?),
             disks,
             allows_weak: watch::Sender::new(config.paths.allow_weak),
             catalogue: HomeCatalogue::default(),
@@ -85,7 +82,7 @@ impl Context {
     }
 
     pub(super) fn is_in_circle(&self) -> bool {
-        self.membership.lock().is_some()
+        self.net.host().membership().circle.is_some()
     }
 
     /// Parses a link or root, and checks that a link belongs to this network.
@@ -135,7 +132,8 @@ impl Context {
         if problem.code != Code::Unreachable {
             return problem;
         }
-        let cause = self.data.is_removed().then(super::membership::explain_removal).or_else(|| self.find_trouble());
+        let cause =
+            self.net.host().is_removed().then(super::membership::explain_removal).or_else(|| self.find_trouble());
         cause.map_or(problem, |cause| NodeProblem { message: format!("cannot {what}: {}", cause.message), ..cause })
     }
 

@@ -4,11 +4,10 @@
 //! |---|---|
 //! | does what programs ask for | `operations` |
 //! | reports its state | `status` |
-//! | invites friends, and takes invitations back | `invite`, `codes` |
+//! | invites friends, and takes invitations back | `circle` |
 //! | ends when a command asks for it | `shutdown` |
 
-mod codes;
-mod invite;
+mod circle;
 mod operations;
 mod shutdown;
 mod status;

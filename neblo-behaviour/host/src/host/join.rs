@@ -45,7 +45,7 @@ impl Host {
     ///
     /// The host has stopped.
     pub async fn join(&self, mut on_wait: impl FnMut()) -> Result<Joined, Error> {
-        let (bootstrap, shared) = (&self.0.bootstrap, &self.0.shared);
+        let (bootstrap, shared) = (&self.membership().bootstrap, &self.0.shared);
         let naming = name_new_peers(self.handle().clone(), shared.clone(), bootstrap.clone());
         tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(naming));
         let mut pause = FIRST_PAUSE;
@@ -75,6 +75,7 @@ impl Host {
                 // The last attempt may have succeeded just when its time was up.
                 Ok(_) | Err(Failure::AlreadySubscribed) => {
                     shared.save(|saved| saved.has_founded |= bootstrap.is_empty());
+                    self.record_entry().await;
                     if knows_nobody {
                         return Ok(Joined::Founded);
                     }
@@ -87,6 +88,18 @@ impl Host {
             on_wait();
             let has_news = self.wait_for_another_address(pause).await;
             pause = if has_news { FIRST_PAUSE } else { (pause * 3 / 2).min(LONGEST_PAUSE) };
+        }
+    }
+
+    /// Records that this node has a ring. From now on, it refuses codes of other networks.
+    async fn record_entry(&self) {
+        if !self.membership().is_only_invited {
+            return;
+        }
+        let host = self.clone();
+        let record = move || host.change_membership(|membership| Ok(std::mem::take(&mut membership.is_only_invited)));
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(record).await {
+            tracing::warn!(target: "neblo", %error, "cannot record that the node has joined");
         }
     }
 
@@ -129,7 +142,7 @@ impl Host {
         let mut known = self.0.shared.copy_saved().known;
         known.reverse();
         known.sort_by_key(is_circuit);
-        let mut all = [self.0.bootstrap.clone(), self.0.shared.lock().list_found(), known].concat();
+        let mut all = [self.membership().bootstrap, self.0.shared.lock().list_found(), known].concat();
         all.retain(|address| find_peer(address) != Some(self.peer_id()));
         all
     }

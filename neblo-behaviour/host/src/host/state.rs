@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
 use crate::reachability::Reachability;
-use crate::{DialFailure, SavedState, Storage};
+use crate::{DialFailure, Error, SavedState, Storage, circle::Membership};
 
 /// A connected peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,11 +92,11 @@ pub(super) struct Shared {
     state: Mutex<SwarmState>,
     saved: Mutex<SavedState>,
     /// The swarm's task owns it. So a host that has stopped holds no lock on a folder.
-    storage: Option<Weak<dyn Storage>>,
+    storage: Weak<dyn Storage>,
 }
 
 impl Shared {
-    pub(super) fn new(state: SwarmState, saved: SavedState, storage: Option<Weak<dyn Storage>>) -> Self {
+    pub(super) fn new(state: SwarmState, saved: SavedState, storage: Weak<dyn Storage>) -> Self {
         Self { state: state.into(), saved: saved.into(), storage }
     }
 
@@ -108,12 +108,16 @@ impl Shared {
         self.saved.lock().clone()
     }
 
+    pub(super) fn save_membership(&self, membership: &Membership) -> Result<(), Error> {
+        self.storage.upgrade().ok_or(Error::Stopped)?.save_membership(membership)
+    }
+
     /// Changes the saved state, and passes it to the storage if it differs.
     pub(super) fn save(&self, change: impl FnOnce(&mut SavedState)) {
         let mut saved = self.saved.lock();
         let before = saved.clone();
         change(&mut saved);
-        if let Some(storage) = self.storage.as_ref().and_then(Weak::upgrade).filter(|_| *saved != before) {
+        if let Some(storage) = self.storage.upgrade().filter(|_| *saved != before) {
             storage.save(&saved);
         }
     }

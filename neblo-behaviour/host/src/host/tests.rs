@@ -2,29 +2,48 @@
 
 use futures::StreamExt;
 use libp2p::gossipsub;
-use parking_lot::Mutex;
+use neblo_behaviour::Config;
+use tempfile::{TempDir, tempdir};
 
 use super::*;
-use crate::{SavedState, Storage};
+use crate::circle::{InviteOptions, Network};
+use crate::{Folder, JoinCode};
 
 const SOON: Duration = Duration::from_secs(60);
 
-#[derive(Clone, Debug, Default)]
-struct InMemory(Arc<Mutex<SavedState>>);
+fn configure(dir: &TempDir) -> Builder {
+    let builder = Host::builder(Folder::open(dir).unwrap()).unwrap().with_protocol(Config::default().with_join_cost(0));
+    builder.with_listen(["/ip4/127.0.0.1/tcp/0".parse().unwrap()])
+}
 
-impl Storage for InMemory {
-    fn load(&self) -> SavedState {
-        self.0.lock().clone()
-    }
+pub(crate) fn open_builder() -> (Builder, TempDir) {
+    let dir = tempdir().unwrap();
+    (configure(&dir), dir)
+}
 
-    fn save(&self, state: &SavedState) {
-        self.0.lock().clone_from(state);
+fn name_network() -> Network {
+    Network { join_cost: 0, ..Network::new("chess") }
+}
+
+async fn start(builder: Builder) -> (Host, Joined) {
+    let host = builder.start().await.unwrap();
+    let joined = host.join(|| ()).await.unwrap();
+    (host, joined)
+}
+
+async fn stop(host: Host, dir: &TempDir) {
+    host.leave().await;
+    wait_until(|| Folder::open(dir).is_ok()).await;
+}
+
+async fn wait_until(holds: impl Fn() -> bool) {
+    while !holds() {
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-fn configure(identity: &Keypair) -> Builder {
-    let builder = Host::builder(identity.clone(), Config::default().with_join_cost(0));
-    builder.with_listen(["/ip4/127.0.0.1/tcp/0".parse().unwrap()])
+fn invite(host: &Host) -> JoinCode {
+    host.invite(InviteOptions::default()).unwrap().code.to_string().parse().unwrap()
 }
 
 fn make_chat(identity: &Keypair) -> gossipsub::Behaviour {
@@ -35,11 +54,11 @@ fn make_chat(identity: &Keypair) -> gossipsub::Behaviour {
 #[tokio::test]
 async fn own_behaviours_talk_in_the_swarms_of_hosts() {
     let test = async {
-        let [one, other] = [(); 2].map(|()| Keypair::generate_ed25519());
-        let (first, mut writer) = configure(&one).start_with(make_chat(&one)).await.unwrap();
+        let [(first, _one), (second, _other)] = [(); 2].map(|()| open_builder());
+        let [one, other] = [&first, &second].map(|builder| make_chat(builder.identity()));
+        let (first, mut writer) = first.with_open_network(name_network(), []).start_with(one).await.unwrap();
         first.join(|| ()).await.unwrap();
-        let second = configure(&other).with_bootstrap(first.addresses());
-        let (second, mut reader) = second.start_with(make_chat(&other)).await.unwrap();
+        let (second, mut reader) = second.accept(&invite(&first)).unwrap().start_with(other).await.unwrap();
         assert_eq!(second.join(|| ()).await, Ok(Joined::Others));
         let topic = gossipsub::IdentTopic::new("moves");
         reader.with(|chat| chat.subscribe(&topic)).unwrap();
@@ -59,21 +78,46 @@ async fn own_behaviours_talk_in_the_swarms_of_hosts() {
 #[tokio::test]
 async fn a_host_returns_to_its_friends_without_an_address() {
     let test = async {
-        let first = configure(&Keypair::generate_ed25519()).start().await.unwrap();
-        assert_eq!(first.join(|| ()).await, Ok(Joined::Founded));
-        let (identity, storage) = (Keypair::generate_ed25519(), InMemory::default());
-        let second = configure(&identity).with_storage(storage.clone()).with_bootstrap(first.addresses());
-        let second = second.start().await.unwrap();
-        second.join(|| ()).await.unwrap();
-        let third = configure(&Keypair::generate_ed25519()).with_bootstrap(first.addresses()).start().await.unwrap();
-        third.join(|| ()).await.unwrap();
-        while storage.load().known.is_empty() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        second.leave().await;
-        second.wait_until_stopped().await;
-        let again = configure(&identity).with_storage(storage).start().await.unwrap();
-        assert_eq!(again.join(|| ()).await, Ok(Joined::Others));
+        let [one, two, three] = [(); 3].map(|()| tempdir().unwrap());
+        let (first, joined) = start(configure(&one).with_open_network(name_network(), [])).await;
+        assert_eq!(joined, Joined::Founded);
+        let (second, _) = start(configure(&two).with_open_network(name_network(), first.addresses())).await;
+        let _third = start(configure(&three).with_open_network(name_network(), first.addresses())).await;
+        wait_until(|| !second.copy_saved().known.is_empty()).await;
+        stop(second, &two).await;
+        assert_eq!(start(configure(&two).with_open_network(name_network(), [])).await.1, Joined::Others);
     };
     timeout(SOON, test).await.expect("in time");
+}
+
+#[tokio::test]
+async fn a_friend_joins_a_circle_resumes_and_is_removed() {
+    let test = async {
+        let [one, two, three] = [(); 3].map(|()| tempdir().unwrap());
+        assert_eq!(configure(&one).start().await.unwrap_err(), Error::NoNetwork);
+        assert_eq!(configure(&one).found("two words").unwrap_err(), Error::InvalidName);
+        let (founder, _) = start(configure(&one).found_as(name_network(), "Chess club").unwrap()).await;
+        let code = invite(&founder);
+        let (friend, joined) = start(configure(&two).accept(&code).unwrap()).await;
+        assert_eq!((joined, &*friend.describe_circle().await.unwrap().title), (Joined::Others, "Chess club"));
+        stop(friend, &two).await;
+
+        let (stranger, _) = start(configure(&three).found_as(name_network(), "Chess club").unwrap()).await;
+        assert_eq!(configure(&two).accept(&invite(&stranger)).unwrap_err(), Error::OtherNetwork);
+        assert_eq!(configure(&two).found("another").unwrap_err(), Error::OtherNetwork);
+        assert_eq!(stranger.find_code(&code).await, Err(Error::UnknownCode));
+
+        let (friend, joined) = start(configure(&two)).await;
+        assert!(joined == Joined::Others && !friend.is_removed());
+        founder.remove(founder.find_code(&code).await.unwrap()).await.unwrap();
+        assert!(founder.list_codes().await.unwrap()[0].is_removed);
+        wait_until(|| friend.is_removed()).await;
+    };
+    timeout(SOON, test).await.expect("in time");
+}
+
+#[test]
+fn the_readme_begins_with_the_example() {
+    let example = include_str!("../../examples/circle_chat.rs");
+    assert!(include_str!("../../README.md").contains(example) && example.lines().count() <= 60);
 }

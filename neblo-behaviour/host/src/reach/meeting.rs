@@ -240,8 +240,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_writer_is_dialled_once_a_host_names_its_addresses() {
-        let config = neblo_behaviour::Config::default().with_join_cost(0);
-        let builder = crate::Host::builder(libp2p::identity::Keypair::generate_ed25519(), config).with_ipfs([]);
+        let (builder, _dir) = crate::host::tests::open_builder();
+        let builder = builder.with_ipfs([]);
         let crate::behaviour::Parts { transport, behaviour, config } = crate::behaviour::build_parts(&builder).unwrap();
         let mut swarm = libp2p::Swarm::new(transport, behaviour, builder.identity.public().to_peer_id(), config);
         let (mut meeting, writer) = (Meeting::new("a/secret", Vec::new()), PeerId::random());

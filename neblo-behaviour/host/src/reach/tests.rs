@@ -6,8 +6,7 @@ use crate::behaviour::{Parts, build_parts};
 
 #[tokio::test]
 async fn a_relay_is_known_by_its_own_information_and_not_by_ours() {
-    let builder =
-        crate::Host::builder(Keypair::generate_ed25519(), neblo_behaviour::Config::default().with_join_cost(0));
+    let (builder, _dir) = crate::host::tests::open_builder();
     let Parts { transport, behaviour, config } = build_parts(&builder).unwrap();
     let mut swarm = libp2p::Swarm::new(transport, behaviour, builder.identity.public().to_peer_id(), config);
     let (peer_id, connection_id) = (PeerId::random(), ConnectionId::new_unchecked(1));

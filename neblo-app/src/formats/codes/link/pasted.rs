@@ -6,7 +6,7 @@
 use percent_encoding::percent_decode_str;
 
 use super::{Kind, Link, LinkError, MAX_LINK, SCHEME, Target, parse_root, short};
-use crate::{codes::scheme::Scheme, content::Root, pasted::is_stray};
+use crate::{codes::Scheme, content::Root, pasted::is_stray};
 
 /// Number of hex digits in a root.
 const DIGITS: usize = 64;

@@ -9,8 +9,7 @@
 
 use data_encoding::BASE32_NOPAD;
 
-use super::scheme::Scheme;
-use crate::pasted::clean;
+use super::{CodeError, Scheme, pasted::clean};
 
 /// Longest text that may hold a code. A code of 4 KiB fits, with line breaks and quote marks.
 const MAX_TEXT: usize = 16 * 1024;
@@ -22,23 +21,8 @@ const MAX_PLACES: usize = 8;
 const HEADER: usize = 3;
 const CHECKSUM: usize = 4;
 
-/// The reason why a text is no valid code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CodeError {
-    /// It holds another kind of code, or none.
-    Foreign(Option<Scheme>),
-    /// No code has this character. The first position is 1.
-    Character(char, usize),
-    /// It ends after so many characters.
-    CutOff(usize),
-    Checksum,
-    Newer,
-    /// It is complete, but its fields are invalid.
-    Senseless(&'static str),
-}
-
 /// Writes a code with these fields.
-pub(super) fn write(scheme: Scheme, version: u8, fields: &[u8]) -> String {
+pub fn write(scheme: Scheme, version: u8, fields: &[u8]) -> String {
     let mut bytes = vec![version];
     if has_length(scheme) {
         bytes.extend(u16::try_from(fields.len() + HEADER + CHECKSUM).unwrap_or(u16::MAX).to_be_bytes());
@@ -49,7 +33,7 @@ pub(super) fn write(scheme: Scheme, version: u8, fields: &[u8]) -> String {
 }
 
 /// Reads a pasted code, in either case, with or without other words around it. Returns its version and its fields.
-pub(super) fn read(scheme: Scheme, text: &str) -> Result<(u8, Vec<u8>), CodeError> {
+pub fn read(scheme: Scheme, text: &str) -> Result<(u8, Vec<u8>), CodeError> {
     if text.len() > MAX_TEXT {
         return Err(CodeError::Foreign(None));
     }
@@ -130,12 +114,24 @@ pub(super) fn push_field(to: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 /// Reads the fields of a code in order. It holds the rest.
-pub(super) struct Fields<'a>(pub(super) &'a [u8]);
+#[derive(Debug)]
+pub struct Fields<'a>(pub(super) &'a [u8]);
 
 impl<'a> Fields<'a> {
-    const ABSENT: CodeError = CodeError::Senseless("a part is absent");
+    const ABSENT: CodeError = CodeError::Invalid("a part is absent");
 
-    pub(super) fn read_array<const N: usize>(&mut self) -> Result<[u8; N], CodeError> {
+    /// Begins to read.
+    pub fn new(bytes: &'a [u8]) -> Self {
+        Self(bytes)
+    }
+
+    /// Returns the bytes that are left.
+    pub fn rest(self) -> &'a [u8] {
+        self.0
+    }
+
+    /// Reads a field of a fixed length.
+    pub fn read_array<const N: usize>(&mut self) -> Result<[u8; N], CodeError> {
         let (array, rest) = self.0.split_first_chunk().ok_or(Self::ABSENT)?;
         self.0 = rest;
         Ok(*array)

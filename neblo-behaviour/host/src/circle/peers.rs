@@ -1,83 +1,14 @@
-//! Invitations: chooses the peers that newcomers join through.
+//! Chooses the peers that newcomers join through.
 
 use std::collections::BTreeSet;
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::swarm::address::{ip, is_circuit, is_tcp};
 
-use super::Service;
-use crate::{
-    api::{self, Reached},
-    codes::{
-        address::Reach,
-        invitation::{Invitation, InvitedPeer, JoinCode, MAX_ADDRESSES, MAX_PEERS},
-    },
-    config::Settings,
-    node::{Net, run_blocking},
-    problem::{Code, NodeProblem},
-};
-
-impl Service {
-    /// Creates a code with which others join the network, and says where it works.
-    pub(crate) async fn invite(&self, request: api::InviteRequest) -> Result<api::CommandInvitation, NodeProblem> {
-        let service = self.clone();
-        run_blocking(move || service.write_invitation(request)).await
-    }
-
-    pub(super) fn write_invitation(&self, request: api::InviteRequest) -> Result<api::CommandInvitation, NodeProblem> {
-        let config = self.node.config();
-        let remembered = self.node.data.remembered();
-        let first_relays = remembered.relays.get(&config.network).into_iter().flatten();
-        let first_relays = first_relays.filter_map(|(_, peer)| peer.parse().ok()).collect();
-        let known = remembered.known.get(&config.network).map_or(&[][..], Vec::as_slice);
-        let outside = remembered.outside.get(&config.network).cloned().unwrap_or_default();
-        let (reach, peers) = invited_peers(config, &self.node.net, known, outside, &first_relays);
-        let Some(reach) = reach else {
-            return Err(NodeProblem::new(Code::Unreachable, "this node has no address, and is connected to nobody")
-                .advise("check the network connection of this machine, then invite again"));
-        };
-        let invitation = Invitation {
-            network: config.full_network(),
-            join_cost: config.join_cost,
-            policy: config.paths.policy,
-            subgroup_size: u8::try_from(config.subgroup_size).unwrap_or(u8::MAX),
-            peers,
-        };
-        let invitation = invitation.shortened();
-        let meets = self.node.net.meets();
-        let how = self.node.net.reachability();
-        let here: BTreeSet<_> = self.node.net.peers().into_iter().map(|peer| peer.peer_id).collect();
-        let is_here = |peer: &InvitedPeer| peer.id == self.node.net.peer_id() || here.contains(&peer.id.to_string());
-        let is_for_later = !invitation.peers.iter().any(is_here);
-        let is_public = matches!(how.state, Reached::Public | Reached::Forwarded);
-        let next_step = if is_for_later {
-            Some("the computers in this code are off now; it works once one of them is back".to_owned())
-        } else if reach < Reach::Internet && meets {
-            Some("wait until this node has a public relay".to_owned())
-        } else {
-            how.to_do.filter(|_| reach < Reach::Internet || is_public && !how.is_tested)
-        };
-        let circle = self.issue_code(request)?;
-        let people = circle.as_ref().map(|circle| circle.invite.people);
-        let invitation = api::Invitation {
-            code: JoinCode { invitation: invitation.clone(), circle, meets }.to_string(),
-            network: config.network.clone(),
-            join_cost: invitation.join_cost,
-            path_policy: invitation.policy,
-            subgroup_size: invitation.subgroup_size,
-            reach,
-            peers: invitation.peers.iter().map(describe).collect(),
-        };
-        Ok(api::CommandInvitation { invitation, next_step, people })
-    }
-}
-
-fn describe(peer: &InvitedPeer) -> api::InvitedPeer {
-    api::InvitedPeer {
-        peer_id: peer.id.to_string(),
-        addresses: peer.addresses.iter().map(ToString::to_string).collect(),
-    }
-}
+use crate::address::Reach;
+use crate::code::{InvitedPeer, MAX_ADDRESSES, MAX_PEERS};
+use crate::reachability::Reached;
+use crate::{Host, SavedState};
 
 /// A peer that the invitation may name.
 #[derive(Clone, Debug)]
@@ -88,25 +19,24 @@ struct Candidate {
 }
 
 /// Chooses the peers of an invitation, and returns from where they are reachable. This node comes first if others can
-/// dial it, or could when it last ran: at `outside`. Bootstrap peers, relays and `known` members follow, the connected ones before
+/// dial it, or could when it last ran. Bootstrap peers, relays and known members follow, the connected ones before
 /// those that are away. Peers that only some newcomers could reach are left out.
-fn invited_peers(
-    config: &Settings,
-    net: &Net,
-    known: &[Multiaddr],
-    outside: Vec<Multiaddr>,
-    first_relays: &BTreeSet<PeerId>,
+pub(super) fn choose_invited_peers(
+    host: &Host,
+    bootstrap: &[Multiaddr],
+    saved: SavedState,
 ) -> (Option<Reach>, Vec<InvitedPeer>) {
-    let state = net.reachability().state;
-    let mut own = judge_own(net.addresses(), &net.host().public_addresses());
+    let first_relays = &saved.first_relays.iter().map(|(_, peer)| *peer).collect();
+    let state = host.reachability().state;
+    let mut own = judge_own(host.addresses(), &host.public_addresses());
     if state == Reached::Local {
         // Nobody is here who could tell whether these addresses still work.
-        own.extend(judge(outside));
+        own.extend(judge(saved.public_addresses));
     }
     // They come first, because this node has them only if few friends could dial it.
-    own.splice(..0, net.host().public_circuits().into_iter().map(|circuit| (Reach::Internet, circuit)));
-    let mut candidates = vec![Candidate { id: net.peer_id(), addresses: own }];
-    for address in list_current(&config.bootstrap, net.host().relays()).iter().chain(known.iter().rev()) {
+    own.splice(..0, host.public_circuits().into_iter().map(|circuit| (Reach::Internet, circuit)));
+    let mut candidates = vec![Candidate { id: host.peer_id(), addresses: own }];
+    for address in list_current(bootstrap, host.relays()).iter().chain(saved.known.iter().rev()) {
         let Some(Protocol::P2p(id)) = address.iter().last() else { continue };
         let judged = judge([address.clone()]);
         match candidates.iter_mut().find(|candidate| candidate.id == id) {
@@ -114,15 +44,14 @@ fn invited_peers(
             None => candidates.push(Candidate { id, addresses: judged.collect() }),
         }
     }
-    let connected: BTreeSet<String> = net.peers().into_iter().map(|peer| peer.peer_id).collect();
-    let is_away =
-        |candidate: &Candidate| candidate.id != net.peer_id() && !connected.contains(&candidate.id.to_string());
+    let connected: BTreeSet<_> = host.peers().into_iter().map(|peer| peer.id).collect();
+    let is_away = |candidate: &Candidate| candidate.id != host.peer_id() && !connected.contains(&candidate.id);
     candidates.sort_by_key(is_away);
     let (reach, mut peers) = choose_discreetly(candidates, first_relays);
     if state == Reached::Forwarded
-        && let Some(own) = peers.iter_mut().find(|peer| peer.id == net.peer_id())
+        && let Some(own) = peers.iter_mut().find(|peer| peer.id == host.peer_id())
     {
-        add_home_address(own, net.addresses());
+        add_home_address(own, host.addresses());
     }
     (reach, peers)
 }

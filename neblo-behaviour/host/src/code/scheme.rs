@@ -1,13 +1,18 @@
 //! The kinds of links and codes.
 
-use crate::pasted::clean;
+use super::pasted::clean;
 
 /// A kind of link or code. Its prefix shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Scheme {
+#[non_exhaustive]
+pub enum Scheme {
+    /// A code that leads to a network.
     Invitation,
+    /// A link to a service.
     Connect,
+    /// A link to the latest version of a file or folder.
     Follow,
+    /// A link to a file or folder.
     Content,
 }
 
@@ -15,7 +20,8 @@ impl Scheme {
     /// Secret kinds come first, so that a text with several counts as secret.
     const ALL: [Self; 4] = [Self::Invitation, Self::Connect, Self::Follow, Self::Content];
 
-    pub(crate) const fn prefix(self) -> &'static str {
+    /// Returns how such a text begins.
+    pub const fn prefix(self) -> &'static str {
         match self {
             Self::Invitation => "neblo-join:",
             Self::Connect => "neblo-connect:",
@@ -24,17 +30,8 @@ impl Scheme {
         }
     }
 
-    /// Names the command that uses it.
-    pub(crate) fn hint(self) -> &'static str {
-        match self {
-            Self::Invitation => "`neblo join CODE` joins a friend's network",
-            Self::Connect => "`neblo connect LINK PORT` makes the service available on a local port",
-            Self::Follow | Self::Content => "`neblo get LINK` downloads the file or folder",
-        }
-    }
-
     /// Finds the kind of link or code in a pasted text, also of a damaged one.
-    pub(crate) fn find(text: &str) -> Option<Self> {
+    pub fn find(text: &str) -> Option<Self> {
         let text = clean(text).to_ascii_lowercase();
         Self::ALL.into_iter().find(|scheme| text.contains(scheme.prefix()))
     }

@@ -1,0 +1,36 @@
+//! The codes that people pass on.
+
+#[doc(hidden)]
+pub mod envelope;
+mod join_code;
+#[doc(hidden)]
+pub mod pasted;
+mod scheme;
+
+pub(crate) use join_code::Pass;
+pub use join_code::{InvitedPeer, JoinCode, MAX_ADDRESSES, MAX_PEERS};
+pub use scheme::Scheme;
+
+/// The reason why a text is no valid code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum CodeError {
+    /// It holds another kind of code, or none.
+    #[error("this is not such a code")]
+    Foreign(Option<Scheme>),
+    /// No code has this character. The first position is 1.
+    #[error("the code is damaged: {0:?} at position {1} cannot be right")]
+    Character(char, usize),
+    /// It ends after so many characters.
+    #[error("the end of the code is missing")]
+    CutOff(usize),
+    /// Some characters are wrong.
+    #[error("the code is damaged")]
+    Checksum,
+    /// A later release has written it.
+    #[error("the code comes from a newer version")]
+    Newer,
+    /// It is complete, but its fields are invalid.
+    #[error("the code is complete, but invalid: {0}")]
+    Invalid(&'static str),
+}

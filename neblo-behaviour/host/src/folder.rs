@@ -1,0 +1,185 @@
+//! A storage in a folder.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::thread::JoinHandle;
+
+use data_encoding::HEXLOWER;
+use libp2p::{Multiaddr, identity::Keypair};
+use neblo_behaviour::OverlayAddr;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use crate::{Error, SavedState, Storage, circle::Membership};
+
+const IDENTITY: &str = "identity";
+const MEMBERSHIP: &str = "membership.json";
+const STATE: &str = "state.json";
+
+/// A [`Storage`] in a folder of its own. On Unix, only its owner can read the files. One host at a time can use it.
+#[derive(Debug)]
+pub struct Folder {
+    path: PathBuf,
+    /// The state that the writer saves next.
+    latest: Arc<Mutex<StateFile>>,
+    writer: Option<(SyncSender<()>, JoinHandle<()>)>,
+    _lock: File,
+}
+
+impl Folder {
+    /// Opens the folder, and creates it if needed.
+    ///
+    /// # Errors
+    ///
+    /// It cannot be written, or another host uses it.
+    pub fn open(path: impl AsRef<Path>) -> Result<Self, Error> {
+        let path = path.as_ref();
+        Self::try_open(path).map_err(|error| explain(path, error))
+    }
+
+    fn try_open(path: &Path) -> io::Result<Self> {
+        // The program may change its working directory later.
+        let path = std::path::absolute(path)?;
+        fs::create_dir_all(&path)?;
+        let lock = File::options().create(true).append(true).read(true).open(path.join("lock"))?;
+        lock.try_lock().map_err(|error| io::Error::other(format!("another node may use it: {error}")))?;
+        // One pending signal is enough: the next write saves all changes.
+        let ((changed, changes), latest) = (sync_channel(1), Arc::<Mutex<StateFile>>::default());
+        let (file, state) = (path.join(STATE), latest.clone());
+        let write = move || {
+            while changes.recv().is_ok() {
+                let now = state.lock().clone();
+                if let Err(error) = write_json(&file, &now) {
+                    tracing::warn!(target: "neblo", %error, "cannot remember the network");
+                }
+            }
+        };
+        let thread = std::thread::Builder::new().name("neblo-folder".to_owned()).spawn(write)?;
+        Ok(Self { path, latest, writer: Some((changed, thread)), _lock: lock })
+    }
+
+    fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Error> {
+        match fs::read(self.path.join(name)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(|error| explain(&self.path.join(name), error)),
+        }
+    }
+}
+
+impl Drop for Folder {
+    /// Waits until the last change is saved.
+    fn drop(&mut self) {
+        if let Some((changed, thread)) = self.writer.take() {
+            drop(changed);
+            let _panicked = thread.join();
+        }
+    }
+}
+
+impl Storage for Folder {
+    fn load_identity(&self) -> Result<Keypair, Error> {
+        let path = self.path.join(IDENTITY);
+        if let Some(bytes) = self.read(IDENTITY)? {
+            return Keypair::from_protobuf_encoding(&bytes).map_err(|error| explain(&path, error));
+        }
+        let key = Keypair::generate_ed25519();
+        write_whole(&path, &key.to_protobuf_encoding().map_err(|error| explain(&path, error))?)?;
+        Ok(key)
+    }
+
+    fn load_membership(&self) -> Result<Option<Membership>, Error> {
+        let parsed = self.read(MEMBERSHIP)?.map(|bytes| serde_json::from_slice(&bytes)).transpose();
+        parsed.map_err(|error| explain(&self.path.join(MEMBERSHIP), error))
+    }
+
+    fn save_membership(&self, membership: &Membership) -> Result<(), Error> {
+        write_json(&self.path.join(MEMBERSHIP), membership)
+    }
+
+    fn load(&self) -> SavedState {
+        let file = self.read(STATE).ok().flatten().and_then(|bytes| serde_json::from_slice::<StateFile>(&bytes).ok());
+        file.unwrap_or_default().into()
+    }
+
+    fn save(&self, state: &SavedState) {
+        *self.latest.lock() = state.clone().into();
+        let _is_pending = self.writer.as_ref().map(|(changed, _)| changed.try_send(()));
+    }
+}
+
+fn explain(path: &Path, error: impl std::fmt::Display) -> Error {
+    Error::Storage(format!("cannot use {}: {error}", path.display()))
+}
+
+fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Error> {
+    write_whole(path, &serde_json::to_vec(value).map_err(|error| explain(path, error))?)
+}
+
+/// Replaces a file, so that a crash leaves the old one or the new one.
+fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    let write = || -> io::Result<()> {
+        let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+        file.write_all(bytes)?;
+        file.as_file().sync_all()?;
+        file.persist(path)?;
+        Ok(())
+    };
+    write().map_err(|error| explain(path, error))
+}
+
+/// A [`SavedState`] as JSON.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct StateFile {
+    ports: Vec<(Multiaddr, u16)>,
+    known: Vec<Multiaddr>,
+    first_relays: Vec<(u128, String)>,
+    has_founded: bool,
+    public_addresses: Vec<Multiaddr>,
+    /// In hex digits.
+    circle: String,
+    ipfs_hosts: Vec<Multiaddr>,
+}
+
+impl From<SavedState> for StateFile {
+    fn from(state: SavedState) -> Self {
+        let SavedState { ports, known, first_relays, has_founded, public_addresses, circle, ipfs_hosts } = state;
+        let first_relays = first_relays.into_iter().map(|(group, peer)| (group.0, peer.to_string())).collect();
+        let (ports, circle) = (ports.into_iter().collect(), HEXLOWER.encode(&circle));
+        Self { ports, known, first_relays, has_founded, public_addresses, circle, ipfs_hosts }
+    }
+}
+
+impl From<StateFile> for SavedState {
+    fn from(file: StateFile) -> Self {
+        let StateFile { ports, known, first_relays, has_founded, public_addresses, circle, ipfs_hosts } = file;
+        let read_relay = |(group, peer): (u128, String)| Some((OverlayAddr(group), peer.parse().ok()?));
+        let first_relays = first_relays.into_iter().filter_map(read_relay).collect();
+        let (ports, circle) = (ports.into_iter().collect(), HEXLOWER.decode(circle.as_bytes()).unwrap_or_default());
+        Self { ports, known, first_relays, has_founded, public_addresses, circle, ipfs_hosts }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_keeps_its_node_and_has_one_user() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = Folder::open(dir.path()).unwrap();
+        assert!(Folder::open(dir.path()).is_err());
+        let identity = folder.load_identity().unwrap().public();
+        let first_relays = vec![(OverlayAddr(u128::MAX), identity.to_peer_id())];
+        let state = SavedState { first_relays, circle: vec![1, 2], ..SavedState::default() };
+        folder.save(&state);
+        drop(folder);
+        let folder = Folder::open(dir.path()).unwrap();
+        assert_eq!((folder.load(), folder.load_identity().unwrap().public()), (state, identity));
+        fs::write(dir.path().join(MEMBERSHIP), "{").unwrap();
+        assert!(folder.load_membership().is_err());
+    }
+}
