@@ -34,7 +34,7 @@ use self::revocable::Revoke;
 /// Bytes that a connection needs without any stream: mostly three buffers of Noise, or the state of QUIC.
 const CONNECTION: usize = 128 * 1024;
 /// The same for a stream.
-const STREAM: usize = 4 * 1024;
+const STREAM: usize = 8 * 1024;
 /// Most bytes into which the reader of a stream copies. A relay's buffer grows to this size.
 const COPY_BUFFER: usize = 64 * 1024;
 
