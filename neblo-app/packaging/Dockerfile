@@ -2,7 +2,6 @@
 FROM rust:1-slim-bookworm AS build
 WORKDIR /source
 COPY . .
-ENV CARGO_PROFILE_RELEASE_DEBUG=false CARGO_PROFILE_RELEASE_STRIP=true
 RUN cargo install --path neblo-app --locked --root /usr/local
 
 FROM debian:bookworm-slim

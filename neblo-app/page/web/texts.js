@@ -244,11 +244,13 @@ export const texts = {
       ['Your internet provider', 'and all computers here can see that you use NEBLO.'],
     ],
     away: (number, time) => (number === 1 ? `One computer has been away for ${time}.` : `${number} computers are away, the last one for ${time}.`),
-    hiding: 'Are you hidden?',
+    hiding: 'Who can tell what you share?',
     hidden: {
-      none: { title: () => 'No, there are too few of you', text: 'With fewer than four people, the others can tell what you do. People outside cannot read it.' },
-      some: { title: among => `A little: you hide among ${among}`, text: 'Others may guess that it was you. Each friend hides you better, above all with a fast line and an open port. Thirteen are a good number.' },
-      well: { title: among => `Yes, you hide among ${among}`, text: 'Somebody who watches both ends, or runs many of the computers, can still find you. Nobody has audited NEBLO.' },
+      too_few: { title: () => 'Everybody here: there are too few of you', text: 'With fewer than four people, the others can tell what you do. People outside cannot read it.' },
+      one_relay: { title: () => 'One person, whom everybody can name', text: 'That computer carries all that you send. More friends online would hide you.' },
+      relayed_link: { title: () => 'Two people', text: 'They are your first relay, and the friend who helps you through your router. An open port would leave only the first.' },
+      drawn_early: { title: among => `One of ${among} people`, text: 'That is your first relay. NEBLO draws it again when six are possible.' },
+      first_relay: { title: among => `One of ${among} people`, text: 'That is your first relay. Somebody who watches both ends, or runs many of the computers, can find you too. Nobody has audited NEBLO.' },
     },
     reach: 'Can friends reach you?',
     reached: {

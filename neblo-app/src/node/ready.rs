@@ -94,9 +94,10 @@ fn choose_delay(was_ready: bool, status: &CommandStatus) -> Option<u64> {
 
 /// Describes to users among how many others they are.
 pub(crate) fn describe_circle(status: &CommandStatus) -> String {
-    match &status.computers {
-        Some(computers) => computers.to_string(),
-        None => format!("you hide among {} others", status.anonymity_set),
+    match (&status.computers, &status.circle) {
+        (Some(computers), _) => computers.to_string(),
+        (None, Some(circle)) if circle.people_here > 1 => format!("{} people are here", circle.people_here),
+        (None, _) => "more than 8 computers are here".to_owned(),
     }
 }
 

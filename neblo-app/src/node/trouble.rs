@@ -143,7 +143,7 @@ mod tests {
         let peer = libp2p::PeerId::random();
         let explain = |at: &str, why| {
             let address = format!("{at}/p2p/{peer}").parse().unwrap();
-            explain_closed_door(&address, Reach::of(&address), &why).to_string()
+            crate::Problem::from(explain_closed_door(&address, Reach::of(&address), &why)).to_string()
         };
         let closed = explain("/ip4/8.8.4.4/tcp/4001", DialCause::NoAnswer);
         assert!(

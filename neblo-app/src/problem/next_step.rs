@@ -69,6 +69,8 @@ pub(crate) enum NextStep {
     ChooseName,
     /// Give the download another name, or let it replace what is there.
     ChooseNameOrOverwrite,
+    /// Give the download another name, or accept its hidden one.
+    ChooseNameOrAcceptHidden,
     /// Download into another folder.
     ChooseFolder,
     /// Download into another folder, or allow writing to this one.

@@ -165,6 +165,11 @@ fn a_new_version_during_a_download_reuses_its_data() {
     downloads.iter_mut().for_each(|(download, _)| download.wait_bytes(4 << 20, SOON));
     fs::rename(album.join("film"), album.join("holiday")).unwrap();
     share(&net.nodes[0], &album);
+    // Without --follow, a command takes one version. The same command then takes the new one.
+    let (once, into) = &mut downloads[0];
+    assert_eq!(once.wait_end(SOON), Some(4), "{:?}", once.error);
+    assert!(once.error.as_ref().unwrap()["hint"].as_str().unwrap().contains("the new version"));
+    *once = Download::start(&net.nodes[1], &link, into);
     for (mut download, into) in downloads {
         assert_eq!(download.wait_end(SOON), Some(0), "{:?}", download.error);
         assert!(download.resumed >= Some(4 << 20), "{:?}", download.resumed);

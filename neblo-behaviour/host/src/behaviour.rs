@@ -4,7 +4,7 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | asks others to test its ports | `dial_tests` |
+//! | asks others to test its ports | `autonat` |
 //! | dials others through relays | `relay_client`, `circuit_queue` |
 //! | relays for others, and tells them whether they are dialable | `relay_server`, `relay_limits`, `dial_back` |
 //! | replaces circuits by direct connections | `hole_punching` |
@@ -16,9 +16,9 @@
 #[macro_use]
 mod delegate;
 
+mod autonat;
 mod circuit_queue;
 mod dial_back;
-mod dial_tests;
 mod hole_punching;
 mod host_names;
 mod public_only;
@@ -40,8 +40,8 @@ use libp2p::{
 };
 use neblo_behaviour::swarm::SwarmConfig;
 
+use self::autonat::DialTests;
 use self::dial_back::DialBack;
-use self::dial_tests::DialTests;
 use self::hole_punching::HolePunching;
 use self::public_only::PublicOnly;
 use self::relay_client::RelayClient;

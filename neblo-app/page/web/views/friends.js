@@ -8,8 +8,8 @@ import { advice, button, heading } from '../widgets.js';
 import { circle } from './circle.js';
 import { codesSection, invite, inviteSection } from './invite.js';
 
-/** From this number of other people on, a network hides its users well. */
-const ADVISED = 12;
+/** From this number of possible first relays on, a network hides its users well. */
+const ADVISED = 6;
 /** Seconds by which a clock may be wrong before the page says so. */
 const CLOCK_TOLERANCE = 300;
 
@@ -19,11 +19,9 @@ const card = (title, mood, verdict, ...more) =>
   h('section.card', {}, h('h2', {}, title), h('p.verdict', { class: mood }, h('span.lamp', {}), h('strong', {}, verdict)), more);
 
 function hidingCard() {
-  const { people } = countOthers();
-  // The leader is no first relay.
-  const isWeak = Math.min(people, state.status.anonymity_set + 1) < ADVISED;
-  const [level, mood] = people < HIDES_AMONG ? ['none', 'warn'] : isWeak ? ['some', 'warn'] : ['well', 'good'];
-  return card(words.hiding, mood, words.hidden[level].title(people), h('p.note', {}, words.hidden[level].text));
+  const { privacy = 'too_few', anonymity_set: among } = state.status;
+  const { title, text } = words.hidden[privacy] ?? words.hidden.first_relay;
+  return card(words.hiding, privacy === 'first_relay' && among >= ADVISED ? 'good' : 'warn', title(among), h('p.note', {}, text));
 }
 
 function reachCard() {

@@ -88,6 +88,7 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         NextStep::GetNewVersion { link } => format!("fetch the new version: neblo get {link}"),
         NextStep::ChooseName => "choose another name with -o".into(),
         NextStep::ChooseNameOrOverwrite => "choose another name with -o, or replace it with --overwrite".into(),
+        NextStep::ChooseNameOrAcceptHidden => "choose a name yourself with -o NAME, or accept this one with --hidden".into(),
         NextStep::ChooseFolder => "choose another folder with -o".into(),
         NextStep::ChooseWritableFolder => "choose another place with -o, or allow writing".into(),
         NextStep::AcceptHidden => "if you trust the publisher, add --hidden".into(),

@@ -48,6 +48,9 @@ pub(crate) struct CommandStatus {
     pub(crate) trouble: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) next_step: Option<String>,
+    /// Who can tell what the user shares.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) privacy: Option<Privacy>,
     /// The same step, typed.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::hints::read_known_step")]
     pub(crate) next: Option<crate::problem::NextStep>,
@@ -77,6 +80,24 @@ impl CommandStatus {
         let computers = self.computers.as_ref().map(|computers| computers.here);
         self.circle.as_ref().map(|circle| circle.people_here).or(computers)
     }
+}
+
+/// Who can tell what a user shares. `anonymity_set` has the number of people among whom the first relay was drawn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Privacy {
+    /// Fewer than four people are here, so all can tell.
+    TooFew,
+    /// Only one person can be the first relay.
+    OneRelay,
+    /// The first relay can, and so can the member who carries the link to it.
+    RelayedLink,
+    /// The first relay can. It was drawn among few, and will be drawn again.
+    DrawnEarly,
+    /// The first relay can.
+    #[serde(other)]
+    FirstRelay,
 }
 
 /// Reachability of a node.

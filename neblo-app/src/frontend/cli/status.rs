@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Env;
 use crate::{
-    api::{self, Reached, Role},
+    api::{self, Privacy, Reached, Role},
     codes::address::Reach,
     node::{describe_circle, explain_wait},
     problem::{Code, Problem},
@@ -98,18 +98,22 @@ fn count_shared(publications: usize) -> String {
     }
 }
 
-/// Says how well the node's user is hidden, if others could guess.
+/// Says who can tell what the node's user shares, and what would help.
 fn describe_privacy(status: &api::CommandStatus) -> Option<String> {
-    let is_removed = status.circle.as_ref().is_some_and(|circle| circle.is_removed);
-    let here = status.count_people().filter(|_| !is_removed)?;
-    match here {
-        ..2 if status.computers.as_ref().is_some_and(|computers| computers.here < 2) => None,
-        ..4 => Some("with so few here, the others can tell what you share and fetch".to_owned()),
-        _ if status.circle.is_some() => {
-            Some(format!("others must guess which of {here} people you are; more friends hide you better"))
+    let first_relay =
+        format!("one of {} people is your first relay, and can tell what you share", status.anonymity_set);
+    Some(match status.privacy? {
+        Privacy::TooFew => "with so few here, the others can tell what you share and fetch".to_owned(),
+        Privacy::OneRelay => {
+            "one person carries all that you send, and can tell what you share; more friends online would hide you"
+                .to_owned()
         }
-        _ => Some(format!("others must guess which of {here} you are; more friends hide you better")),
-    }
+        Privacy::RelayedLink => {
+            format!("{first_relay}; so can the friend who helps you through your router, until you open a port")
+        }
+        Privacy::DrawnEarly => format!("{first_relay}; your node draws again when 6 are possible"),
+        Privacy::FirstRelay => first_relay,
+    })
 }
 
 fn describe_details(status: &api::CommandStatus) -> String {
@@ -152,7 +156,7 @@ fn describe_details(status: &api::CommandStatus) -> String {
     text.push_str(&format!(
         "anonymity   among {} {others}{}\n",
         status.anonymity_set,
-        if status.anonymity_set < 11 { " (weak)" } else { "" },
+        if status.anonymity_set < 6 { " (weak)" } else { "" },
     ));
     text.push_str(&format!(
         "offering    {} ({} held by leaders)\n{}\nlinks       {} direct, {} relayed\nrelaying    {} streams, {} so far",

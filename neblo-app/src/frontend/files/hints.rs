@@ -23,9 +23,10 @@ pub(super) fn word(problem: NodeProblem) -> Problem {
             NextStep::UseNetwork { network } => format!("start a node in the network {network}"),
             NextStep::CopyWholeLink => "pass the whole link, as `Files::publish` or `Files::search` returned it".into(),
             NextStep::GetNewVersion { link } => format!("call `Files::get` with {link}"),
-            NextStep::ChooseName | NextStep::ChooseNameOrOverwrite | NextStep::ChooseFolder => {
-                "pass another path to `Files::get`".into()
-            }
+            NextStep::ChooseName
+            | NextStep::ChooseNameOrAcceptHidden
+            | NextStep::ChooseNameOrOverwrite
+            | NextStep::ChooseFolder => "pass another path to `Files::get`".into(),
             NextStep::ChooseWritableFolder => "pass another path to `Files::get`, or allow writing".into(),
             NextStep::Retry { .. } | NextStep::RetryOrCancel { .. } => "the same call fetches the rest".into(),
             NextStep::ConnectDrive { .. } => "connect the drive; the same call then fetches the rest".into(),

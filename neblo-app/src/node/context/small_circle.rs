@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use neblo_behaviour::protocol::{client::AnonymitySet, interface::Status};
+use neblo_behaviour::swarm::Details;
 use tokio::time::{Instant, sleep};
 
 use super::Context;
 use crate::{
+    api::Privacy,
     config::{CONFIG_FILE, settings},
     node::{failure, ready::explain_few, run_blocking},
     problem::NodeProblem,
@@ -14,6 +16,9 @@ use crate::{
 
 /// Subgroup size below which users are warned (design D18).
 const WARN_BELOW: usize = 13;
+
+/// People among whom a first relay should be drawn. The protocol draws again when it gets so many (design D24).
+const ENOUGH_FIRST_RELAYS: usize = 6;
 
 /// Fewest nodes that can share anything.
 const LEAST_NODES: usize = 2;
@@ -27,6 +32,18 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// Nodes on the ring that this one can see, itself included: nine at most.
 pub(in crate::node) fn count_nodes(status: &Status) -> usize {
     status.successors.saturating_add(1)
+}
+
+/// Judges who can tell what this node's user shares, if so many `people` are here. `None` before it has any relay to choose.
+pub(in crate::node) fn judge_privacy(people: Option<usize>, drawn_among: usize, details: &Details) -> Option<Privacy> {
+    Some(match drawn_among {
+        _ if people.is_some_and(|people| people < AnonymitySet::LEAST) => Privacy::TooFew,
+        0 => return None,
+        1 => Privacy::OneRelay,
+        _ if details.is_first_link_relayed => Privacy::RelayedLink,
+        few if few < details.possible_first_relays.min(ENOUGH_FIRST_RELAYS) => Privacy::DrawnEarly,
+        _ => Privacy::FirstRelay,
+    })
 }
 
 impl Context {
@@ -82,17 +99,33 @@ impl Context {
     /// nothing about it.
     pub(in crate::node) async fn check_anonymity(&self) -> Result<Option<String>, NodeProblem> {
         let status = self.protocol_status().await?;
-        let advised = WARN_BELOW - AnonymitySet::NON_CARRIERS;
+        let is_enough = status.anonymity_set >= WARN_BELOW && status.carriers >= ENOUGH_FIRST_RELAYS;
         // A leader counts the peers of the subgroup in which it will take a place.
-        if status.address.is_none() || status.carriers >= advised || self.allows_weak() == Some(true) {
+        if status.address.is_none() || is_enough || self.allows_weak() == Some(true) {
             return Ok(None);
         }
         let mut is_new = false;
         self.data.remember(|remembered| is_new = remembered.warned.insert(self.config().network.clone()));
         let why = match status.anonymity_set < WARN_BELOW {
             true => format!("with fewer than {WARN_BELOW} here"),
-            false => "with few fast computers that yours can reach".to_owned(),
+            false => "with few possible first relays".to_owned(),
         };
         Ok(is_new.then(|| format!("weak anonymity: {why}, others may guess that it is you")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn privacy_follows_the_draw_and_not_the_number_of_people() {
+        let mut details = Details::default();
+        details.possible_first_relays = 7;
+        let judged = [0, 1, 3, 6].map(|drawn_among| judge_privacy(Some(14), drawn_among, &details));
+        assert_eq!(judged, [None, Some(Privacy::OneRelay), Some(Privacy::DrawnEarly), Some(Privacy::FirstRelay)]);
+        assert_eq!(judge_privacy(Some(3), 2, &details), Some(Privacy::TooFew));
+        details.is_first_link_relayed = true;
+        assert_eq!(judge_privacy(None, 7, &details), Some(Privacy::RelayedLink));
     }
 }

@@ -44,7 +44,7 @@ pub(super) fn choose_destination(output: &str, name: &str, hidden: bool) -> Resu
         return Err(NodeProblem::usage(format!(
             "the publisher named it {name}, which would be a hidden file in {output}"
         ))
-        .next(NextStep::AcceptHidden));
+        .next(NextStep::ChooseNameOrAcceptHidden));
     }
     Ok(through_links(&join_name(path, name)))
 }
@@ -198,7 +198,7 @@ mod tests {
             assert_eq!(choose_destination(into, "a.txt", false).unwrap(), dir.path().join("a.txt"));
             let problem = choose_destination(into, ".profile", false).unwrap_err();
             assert_eq!(problem.code, Code::Usage);
-            assert!(problem.to_string().contains("-o"), "{problem}");
+            assert_eq!(problem.next, Some(NextStep::ChooseNameOrAcceptHidden));
             assert_eq!(choose_destination(into, ".profile", true).unwrap(), Path::new(&hidden));
         }
         assert_eq!(choose_destination(&hidden, ".profile", false).unwrap(), Path::new(&hidden));

@@ -108,7 +108,7 @@ mod tests {
         store.set_download_present(id, 1 << 20).unwrap();
         store.set_download_state(id, DownloadState::Failed, None).unwrap();
         let others = async |root| downloads.describe_other_versions(root, &new.destination).await.unwrap();
-        assert!(others([5; 32]).await[0].contains(&format!("--cancel {id}")));
+        assert!(others([5; 32]).await[0].contains(&format!("download {id} left")));
         assert!(others(content.root()).await.is_empty());
         std::fs::remove_file(&new.part).unwrap();
         assert!(others([5; 32]).await.is_empty());

@@ -6,7 +6,10 @@ use super::Service;
 use crate::{
     api::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Subgroup},
     config::Policy,
-    node::context::{peer_name, small_circle::count_nodes},
+    node::context::{
+        peer_name,
+        small_circle::{count_nodes, judge_privacy},
+    },
     node::membership::explain_removal,
     node::{net, reachability},
     problem::NodeProblem,
@@ -40,7 +43,9 @@ impl Service {
         let next = trouble.as_ref().and_then(|trouble| trouble.next.clone());
         let (lists, lists_held) = self.publications.count_lists();
         let (facts, budget) = (net.host().reachability(), net.host().memory_budget());
-        Ok(CommandStatus {
+        let details = self.node.handle().details().await.unwrap_or_default();
+        let mut report = CommandStatus {
+            privacy: None,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             peer_id: net.peer_id().to_string(),
             listen_addrs: net.addresses().iter().map(ToString::to_string).collect(),
@@ -79,7 +84,11 @@ impl Service {
             services: self.tunnels.services(),
             clock_ahead: self.node.handle().clock_ahead(),
             counters: status.counters.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
-        })
+        };
+        let is_alone = report.ring.as_ref().is_none_or(|ring| ring.successors == 0);
+        report.privacy =
+            judge_privacy(report.count_people(), status.carriers, &details).filter(|_| !is_removed && !is_alone);
+        Ok(report)
     }
 
     /// The node's paths and relayed traffic.

@@ -167,7 +167,7 @@ mod tests {
     };
 
     /// Connects to a service that sends `answer` and then breaks the connection. Returns what the user sees.
-    async fn break_after(answer: &[u8]) -> NodeProblem {
+    async fn break_after(answer: &[u8]) -> crate::Problem {
         let dir = tempfile::tempdir().unwrap();
         let node = node(dir.path()).await;
         let tunnels = &node.service.tunnels;
@@ -197,7 +197,7 @@ mod tests {
             drop(server);
             loop {
                 if let ConnectEvent::Failed(problem) = events.recv().await.unwrap() {
-                    return problem.into();
+                    return problem;
                 }
             }
         };
@@ -210,8 +210,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_service_that_breaks_before_it_answers_may_not_be_running() {
-        assert_eq!(break_after(b"").await, explain_break(StreamState::Open, false));
-        assert_eq!(break_after(b"half a").await, explain_break(StreamState::Open, true));
+        assert_eq!(break_after(b"").await, explain_break(StreamState::Open, false).into());
+        assert_eq!(break_after(b"half a").await, explain_break(StreamState::Open, true).into());
     }
 
     #[tokio::test]

@@ -319,8 +319,8 @@ fn targets_that_cannot_be_written_say_why() {
     assert!(matches!(huge, Err(PartError::DiskFull { .. })));
     let over = open(&dir.join("over"), MAX_CONTENT_LEN + 1);
     assert!(matches!(over, Err(PartError::TooLarge { .. })));
-    let long = open(&dir.join("x".repeat(256)), 10).unwrap_err().to_string();
-    assert!(long.contains("another name with -o"), "{long}");
+    let long = open(&dir.join("x".repeat(256)), 10).unwrap_err();
+    assert_eq!(long.suggest_step(), Some(crate::problem::NextStep::ChooseName), "{long}");
     assert_eq!(setup.names(), ["plain"]);
 }
 
