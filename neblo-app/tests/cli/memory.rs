@@ -125,7 +125,14 @@ fn strangers_and_tunnels_stay_within_the_limit_while_a_download_goes_on() {
     let all_at_once = stream::iter(strangers().take(STRANGERS)).buffer_unordered(STRANGERS).take(STRANGERS * 3 / 4);
     fill("many strangers", &mut Box::pin(all_at_once.count().map(drop)));
     fill("few strangers", &mut Box::pin(stream::iter(strangers()).buffer_unordered(6).take(8).count().map(drop)));
-    fill("tunnels", &mut Box::pin(fill_tunnels(&tunnel.at)));
+    let cuts = count_cuts();
+    let until_cut = async {
+        // On a busy machine, a tunnel may also fail to open in time.
+        while count_cuts() == cuts {
+            fill_tunnels(&tunnel.at).await;
+        }
+    };
+    fill("tunnels", &mut Box::pin(until_cut));
 
     let (since, deadline) = (Instant::now(), Instant::now() + WITHIN);
     loop {

@@ -44,7 +44,7 @@ mod tests;
 mod tickets;
 mod user;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ pub use message::*;
 use own_paths::{BrokenBy, OwnPaths, Role};
 pub(crate) use pool::Routes;
 use reach::Reach;
-use relay_table::RelayTable;
+use relay_table::{PathKey, RelayTable};
 use speeds::Speeds;
 use streams::Streams;
 pub use user::{PathUserCtx, PathUserSink};
@@ -235,6 +235,8 @@ pub struct Paths<P> {
     /// Relays to avoid for a while.
     backed_off: BackedOff<P>,
     delayed_breaks: DelayedBreaks<P>,
+    /// Paths closed because their previous hop seemed dead, the latest last.
+    orphaned: VecDeque<PathKey<P>>,
     streams: Streams<P>,
     /// Limits path setups from each neighbour.
     open_rates: Rates<Party<P>>,
@@ -288,6 +290,7 @@ impl<P: Peer> Paths<P> {
             backed_off: BackedOff::default(),
             streams: Streams::default(),
             delayed_breaks: DelayedBreaks::default(),
+            orphaned: VecDeque::new(),
             last_number: 0,
         }
     }

@@ -19,6 +19,9 @@ use super::{
 };
 use crate::context::{Contact, Peer, chance, draw};
 
+/// Most paths to remember after their previous hop seemed dead. The oldest goes first, because such a peer returns within seconds.
+const MAX_ORPHANED: usize = 256;
+
 /// Next hops that a relay tries before path setup fails.
 const MAX_REDIRECTS: u8 = 3;
 
@@ -177,10 +180,26 @@ impl<P: Peer> Paths<P> {
                 continue;
             }
             self.streams.forget_path(entry.key());
+            if self.orphaned.len() == MAX_ORPHANED {
+                self.orphaned.pop_front();
+            }
+            self.orphaned.push_back(entry.key());
             if entry.next.peer != dead {
                 self.report_later(ctx, &entry.next, entry.next_id);
             }
         }
+    }
+
+    /// Tells a peer that seemed dead which of its paths have ended here.
+    ///
+    /// It may only have hung. If it gets a new connection before it sees the old ones close, it notices nothing by itself.
+    pub(crate) fn report_orphaned(&mut self, ctx: &mut PathCtx<'_, P>, peer: P) {
+        self.orphaned.retain(|key| {
+            if key.previous == peer {
+                send_broken_to_owner(ctx, peer, key.id);
+            }
+            key.previous != peer
+        });
     }
 
     /// Breaks paths whose leader has changed.

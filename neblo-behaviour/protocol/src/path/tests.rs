@@ -281,6 +281,21 @@ fn a_leader_cannot_find_out_early_who_has_left() {
     assert!(matches!(&out.sent[..], [(0, PathMessage::Broken(broken))] if broken.up && broken.id == id));
 }
 
+#[test]
+fn an_owner_that_only_hung_hears_once_that_its_path_has_ended() {
+    let (owner, other, mut relay) = (3, 4, paths(5));
+    at(&mut relay, 1, |relay, ctx| {
+        relay.set_views(ctx, vec![view(1, 0, &[6, 7])], None, None);
+        let open = Open { id: 9, subgroup: OverlayAddr(1), resume: [0; 16], left: Some(1) };
+        relay.on_message(ctx, &[0; 32], owner, PathMessage::Open(open));
+    });
+    at(&mut relay, 2, |relay, ctx| relay.on_peer_dead(ctx, owner));
+    let mut connect = |peer| at(&mut relay, 3, |relay, ctx| relay.report_orphaned(ctx, peer)).sent;
+    assert!(connect(other).is_empty());
+    assert!(matches!(&connect(owner)[..], [(3, PathMessage::Broken(broken))] if !broken.up && broken.id == 9));
+    assert!(connect(owner).is_empty());
+}
+
 /// Slow lines state their speeds last, one after another, and the owner hears of each before some relays do.
 #[test]
 fn paths_are_replaced_once_all_members_know_the_slow_ones() {
