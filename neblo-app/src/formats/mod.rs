@@ -1,4 +1,4 @@
-//! What people type and nodes exchange: links, codes, queries, names and metadata.
+//! The formats that people type and nodes exchange: links, codes, queries, names and metadata.
 
 pub(crate) mod cbor;
 pub(crate) mod codes;

@@ -15,7 +15,7 @@ pub(crate) struct NodeProblem {
     pub(crate) next: Option<NextStep>,
 }
 
-/// What a user can do about a problem.
+/// A user's next step after a problem.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "step", rename_all = "snake_case")]

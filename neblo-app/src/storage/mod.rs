@@ -1,4 +1,4 @@
-//! What lies on this computer: the user's files, the database and the search index.
+//! The data on this computer: the user's files, the database and the search index.
 
 pub mod content;
 pub(crate) mod disks;

@@ -11,7 +11,7 @@ use crate::lab::Lab;
 /// Labs that run at once. Most of the time, their nodes wait for timers.
 const THREADS: usize = 4;
 
-/// What a test needs.
+/// A requirement of a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
     /// The right to make network namespaces and to mount drives.

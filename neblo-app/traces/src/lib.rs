@@ -1,7 +1,7 @@
 //! Finds and removes what files tell about their owner: places, names, devices and dates.
 //!
 //! [`inspect`] looks at one file, and [`survey`] at many. [`write_cleaned`] writes a copy that has only what is needed to show the file.
-//! Nothing is encoded anew, so nothing loses quality.
+//! Nothing is encoded again, so nothing loses quality.
 //!
 //! | kind of file | a cleaned copy keeps |
 //! |---|---|

@@ -48,7 +48,7 @@ pub(crate) struct CommandStatus {
     pub(crate) trouble: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) next_step: Option<String>,
-    /// Who can tell what the user shares.
+    /// The people who can tell what the user shares.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) privacy: Option<Privacy>,
     /// The same step, typed.
@@ -82,7 +82,7 @@ impl CommandStatus {
     }
 }
 
-/// Who can tell what a user shares. `anonymity_set` has the number of people among whom the first relay was drawn.
+/// The people who can tell what a user shares. `anonymity_set` has the number of people among whom the first relay was drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

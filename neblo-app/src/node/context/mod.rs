@@ -1,4 +1,4 @@
-//! What downloads, publications, search and tunnels all need: the host, the data directory, the settings and the catalogue.
+//! The state that downloads, publications, search and tunnels share: the host, the data directory, the settings and the catalogue.
 //!
 //! | a node | in |
 //! |---|---|

@@ -95,7 +95,10 @@ mod tests {
         std::fs::write(&part, "data").unwrap();
         let other = dir.path().join("b.neblo-part");
         let problem = downloads.check_disk_limit(500_000, &other).await.unwrap_err();
-        assert!(problem.message.contains("limits.disk") && problem.next == Some(NextStep::FreeDiskLimit), "{problem}");
+        assert!(
+            problem.message.contains("limits.disk") && problem.next == Some(crate::problem::NextStep::FreeDiskLimit),
+            "{problem}"
+        );
         let problem = downloads.check_disk_limit(2_000_000, &other).await.unwrap_err();
         assert!(
             problem.to_string().contains("raise limits.disk") && !problem.to_string().contains("--cancel"),

@@ -42,7 +42,7 @@ pub(super) enum Recovery {
     Fail,
 }
 
-/// What has happened to a download so far.
+/// The earlier failures of a download.
 #[derive(Debug, Default)]
 pub(super) struct History {
     /// Whether its user wants it to wait for a publisher who is away.

@@ -1,4 +1,4 @@
-//! What programs call. Each operation passes to its subject, and words the next step of a problem for the commands.
+//! The operations that programs call. Each passes to its subject, and words the next step of a problem for the commands.
 
 use futures::Stream;
 use tokio::sync::mpsc;

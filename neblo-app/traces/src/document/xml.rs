@@ -14,7 +14,7 @@ use crate::traces::{Field, NOBODY};
 /// Old drawings of Office leave a tag open for each line of their text.
 const MAX_DEPTH: usize = 100_000;
 
-/// What to do with an element or an attribute. Login names in the attributes that stay are always masked.
+/// The treatment of an element or an attribute. Login names in the attributes that stay are always masked.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Action {
     Keep,

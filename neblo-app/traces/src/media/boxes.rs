@@ -1,4 +1,4 @@
-//! The boxes of which MP4, MOV, HEIF and JPEG XL are built.
+//! The boxes that MP4, MOV, HEIF and JPEG XL consist of.
 
 use std::io;
 use std::ops::Range;
