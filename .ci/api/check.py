@@ -24,6 +24,9 @@ def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
         if package not in build.libraries:
             breaks[package, "the library"] = "The workspace no longer has it."
             continue
+        # The release had no features, so its programs had no reason to turn the default ones off.
+        if feature_sets == ((),):
+            feature_sets = (("default",),)
         for features in feature_sets:
             if missing := set(features) - set(build.features[package]) - {"default"}:
                 breaks[package, f"the feature {min(missing)}"] = "Its manifest no longer has it."

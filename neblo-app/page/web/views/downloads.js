@@ -49,7 +49,7 @@ export function download(target, name) {
       try {
         return await start(target, name, output);
       } catch (problem) {
-        const taken = problem.message.match(/^(.*) exists already$/s) ?? problem.message.match(/ writes other content to (.*)$/s);
+        const taken = problem.message.match(/^(.*) exists already, and /s) ?? problem.message.match(/ writes other content to (.*)$/s);
         if (!taken || number === MAX_NAMES) throw problem;
         name ??= taken[1].slice(folder.length + 1);
         const { stem, ending } = splitName(name);
