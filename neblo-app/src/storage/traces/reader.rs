@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use neblo_traces::{CleanError, Finding, inspect, survey, write_cleaned};
 
 use super::{Names, Report, Sorts, list_examples};
+use crate::metadata::media_type_of;
 
 /// Time for looking through a folder. Tuned by hand: it is enough for thousands of photos, and people wait for it.
 const CHECK_WITHIN: Duration = Duration::from_secs(10);
@@ -31,8 +32,10 @@ pub(crate) fn check(names: &Names) -> Report {
     let list = |paths: Vec<&PathBuf>| list_examples(paths.into_iter().filter_map(|path| names.get(path)));
     let select = |has: fn(&Finding) -> bool| found.findings.iter().filter(|it| has(it)).map(|it| &it.path).collect();
     let people: BTreeSet<_> = found.findings.iter().flat_map(|it| &it.traces.authors).collect();
-    let places = list(select(|it| it.traces.place))
-        .map(|files| format!("others can see where a photo or film was taken in {files}"));
+    let has_film = select(|it| it.traces.place && media_type_of(&it.path.to_string_lossy()).starts_with("video/"));
+    let kind = if list(has_film).is_some() { "photo or film" } else { "photo" };
+    let places =
+        list(select(|it| it.traces.place)).map(|files| format!("others can see where a {kind} was taken in {files}"));
     let authors = list(select(|it| !it.traces.authors.is_empty())).zip(list_examples(people));
     let authors = authors.map(|(files, people)| format!("others can see names of authors ({people}) in {files}"));
     let sorts = Sorts { places: places.is_some(), names: authors.is_some() };

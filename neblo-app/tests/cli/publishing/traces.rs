@@ -51,7 +51,7 @@ fn scripts_are_warned_and_may_leave_out_places_names_and_dates() {
     const DAY: Duration = Duration::from_secs(86_400);
 
     let (said, _, day) = share(&[], "as it is");
-    assert!(said.contains("where a photo or film was taken in trip/day/place.dng, trip/day/place.jpg\n"), "{said}");
+    assert!(said.contains("where a photo was taken in trip/day/place.dng, trip/day/place.jpg\n"), "{said}");
     assert!(said.contains("(Test Reader, Test Writer) in trip/day/letter.odt"), "{said}");
     assert_eq!(fs::read(day.join("place.jpg")).unwrap(), fs::read(locate("place.jpg")).unwrap());
     assert!(is_old(&day));
@@ -81,7 +81,7 @@ fn people_are_asked_about_traces_and_once_about_new_versions() {
     let node = &net.nodes[1];
     for (name, answer, is_original) in [("place.jpg", "\n", false), ("place.png", "y\n", true)] {
         let asked = run_in_terminal(node, &format!("publish '{}'", locate(name).display()), answer).expect(0);
-        assert_eq!(asked.stdout.matches("where a photo or film was taken").count(), 1, "{}", asked.stdout);
+        assert_eq!(asked.stdout.matches("where a photo was taken").count(), 1, "{}", asked.stdout);
         let listed = node.run(&["list", "--json"]).json();
         let shared = listed.iter().find(|it| it["name"] == name).unwrap()["path"].as_str().unwrap();
         assert_eq!(neblo_traces::inspect(Path::new(shared)).unwrap().place, is_original, "{name}");
