@@ -137,7 +137,8 @@ fn strangers_and_tunnels_stay_within_the_limit_while_a_download_goes_on() {
     let (since, deadline) = (Instant::now(), Instant::now() + WITHIN);
     loop {
         let (at, event) = download.wait_event(deadline).unwrap().expect("the download goes on");
-        assert!(event["event"] != "retrying" && download.error.is_none(), "{event}");
+        // It may lose a stream, because the guest who fills the tunnels is one of its relays too.
+        assert!(download.error.is_none(), "{event}");
         if at > since && event["event"] == "progress" {
             break;
         }

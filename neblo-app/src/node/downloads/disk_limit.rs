@@ -99,7 +99,7 @@ mod tests {
             problem.message.contains("limits.disk") && problem.next == Some(crate::problem::NextStep::FreeDiskLimit),
             "{problem}"
         );
-        let problem = downloads.check_disk_limit(2_000_000, &other).await.unwrap_err();
+        let problem = crate::Problem::from(downloads.check_disk_limit(2_000_000, &other).await.unwrap_err());
         assert!(
             problem.to_string().contains("raise limits.disk") && !problem.to_string().contains("--cancel"),
             "{problem}"
