@@ -47,22 +47,29 @@ impl From<PublishRequest> for ExtendedPublishRequest {
     }
 }
 
-/// All options of publishing. The public requests are frozen, so new options go here.
+/// All options of publishing.
 ///
 /// A choice for privacy holds for later versions too. So each has a second option that ends it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct PublishOptions {
+    /// Absolute path of the file or folder.
     pub(crate) path: String,
+    /// Name to publish under; the file's own by default.
     pub(crate) name: Option<String>,
+    /// Tags.
     #[serde(default)]
     pub(crate) tags: Vec<(String, String)>,
+    /// Continue with fewer than four subgroup members.
     #[serde(default)]
     pub(crate) allow_weak: bool,
+    /// Publish a folder's hidden files too.
     #[serde(default)]
     pub(crate) hidden: bool,
+    /// Publish private keys, passwords and folders that hold them too.
     #[serde(default)]
     pub(crate) secrets: bool,
+    /// The file that the user sees at the path. The node refuses if it sees another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) file: Option<FileId>,
     /// Publish each new version too, and take the last one back.
@@ -74,11 +81,13 @@ pub(crate) struct PublishOptions {
     /// Publish a copy without places, names and dates.
     #[serde(default)]
     pub(crate) clean: bool,
+    /// Publish the user's own files again, after `clean`.
     #[serde(default)]
     pub(crate) no_clean: bool,
     /// Do not tell on which days the files were last changed.
     #[serde(default)]
     pub(crate) no_dates: bool,
+    /// Tell the dates again, after `no_dates`.
     #[serde(default)]
     pub(crate) dates: bool,
     /// List it, although the last version was unlisted. A tag makes it unlisted.

@@ -19,13 +19,17 @@ pub struct SearchRequest {
     pub allow_weak: bool,
 }
 
-/// All options of a search. The public request is frozen, so new options go here.
+/// All options of a search.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct SearchOptions {
+    /// The query as typed.
     pub(crate) query: String,
+    /// Maximum number of hits.
     pub(crate) limit: usize,
+    /// Time to wait for the catalogue or for leaders, in milliseconds.
     pub(crate) timeout_ms: u64,
+    /// Continue with fewer than four subgroup members.
     #[serde(default)]
     pub(crate) allow_weak: bool,
     /// Whether the command numbers the hits. The node then remembers them for `neblo get NUMBER`.
@@ -34,6 +38,7 @@ pub(crate) struct SearchOptions {
     /// The terminal that shows these numbers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) terminal: Option<u64>,
+    /// The order of the hits.
     #[serde(default)]
     pub(crate) order: Order,
     /// Whether files inside folders are hits too.
