@@ -82,5 +82,5 @@ fn recorded_lifetimes_are_replayed() {
 fn the_same_seed_gives_the_same_run() {
     // Some peers have left by then, because the shortest lifetime is 26 minutes.
     let trace = |seed| format!("{:016x}", run(seed, small(PathPolicy::hardened()), 40).trace());
-    assert_eq!([trace(7), trace(8)], ["571d4ce364b1c0a7", "f92eb147892e4394"]);
+    assert_eq!([trace(7), trace(8)], ["475e33d155b70188", "aa51af8636009f93"]);
 }
