@@ -25,5 +25,5 @@ pub use frontend::{api, files, files::Files, output};
 pub use neblo_behaviour;
 pub use problem::Problem;
 pub use storage::{content, index, store};
-use storage::{disks, traces};
+use storage::{disks, kept_files, traces};
 pub use streams::{transfer, tunnel};

@@ -1,5 +1,6 @@
 //! Encodes and decodes CBOR, with the checks that data from network and disk needs.
 
+use cbor4ii::core::Value;
 use serde::{Deserialize, Serialize};
 
 /// The reason why encoding or decoding failed.
@@ -43,26 +44,37 @@ pub(crate) fn check_len(len: usize, max: usize) -> Result<(), CborError> {
     Ok(())
 }
 
-/// Serde form of 32 bytes as one CBOR byte string.
-pub(crate) mod bytes32 {
+/// Adds a key to an encoded map. Earlier releases skip keys that they do not know.
+pub(crate) fn add_key<T: Serialize>(map: &[u8], key: &str, value: &T, max: usize) -> Result<Vec<u8>, CborError> {
+    let Value::Map(mut fields) = decode(map, max)? else { return Err(CborError::malformed("it is no map")) };
+    fields.push((Value::Text(key.to_owned()), decode(&encode(value, max)?, max)?));
+    encode(&Value::Map(fields), max)
+}
+
+/// Serde form of an array as one CBOR byte string.
+pub(crate) mod byte_array {
     use serde::{Deserializer, Serializer, de};
     use std::fmt;
 
-    pub(crate) fn serialize<S: Serializer>(bytes: &[u8; 32], out: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer, const N: usize>(bytes: &[u8; N], out: S) -> Result<S::Ok, S::Error> {
         out.serialize_bytes(bytes)
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<[u8; 32], D::Error> {
-        struct Visitor;
-        impl de::Visitor<'_> for Visitor {
-            type Value = [u8; 32];
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>, const N: usize>(input: D) -> Result<[u8; N], D::Error> {
+        struct Visitor<const N: usize>;
+
+        impl<const N: usize> de::Visitor<'_> for Visitor<N> {
+            type Value = [u8; N];
+
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("32 bytes")
+                write!(f, "{N} bytes")
             }
-            fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<[u8; 32], E> {
-                <[u8; 32]>::try_from(bytes).map_err(|_| E::invalid_length(bytes.len(), &"32 bytes"))
+
+            fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<[u8; N], E> {
+                bytes.try_into().map_err(|_| E::invalid_length(bytes.len(), &self))
             }
         }
+
         input.deserialize_bytes(Visitor)
     }
 }

@@ -1,13 +1,14 @@
 //! The metadata that publishers announce and leaders index.
 
 pub(crate) mod inside;
+pub(crate) mod keeper;
+pub(crate) mod lease;
 pub(crate) mod signed;
 pub(crate) mod unlisted;
 pub(crate) mod versions;
 
 use std::collections::BTreeMap;
 
-use cbor4ii::core::Value;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -59,7 +60,7 @@ pub struct Metadata {
     #[serde(rename = "k", with = "kind")]
     pub kind: Kind,
     /// Root of the content's BLAKE3 tree.
-    #[serde(rename = "r", with = "crate::cbor::bytes32")]
+    #[serde(rename = "r", with = "crate::cbor::byte_array")]
     pub root: Root,
 }
 
@@ -138,12 +139,8 @@ impl Metadata {
     /// Encodes the metadata with the day from which on it is shared.
     pub(crate) fn encode_since(&self, day: u32) -> Result<Vec<u8>, MetadataError> {
         let plain = self.encode()?;
-        let mut fields: Value = cbor::decode(&plain, MAX_ENCODED)?;
-        if let Value::Map(fields) = &mut fields {
-            fields.push((Value::Text(SINCE.to_owned()), Value::Integer(day.into())));
-        }
         // Long tags may leave no room for it.
-        Ok(cbor::encode(&fields, MAX_ENCODED).unwrap_or(plain))
+        Ok(cbor::add_key(&plain, SINCE, &day, MAX_ENCODED).unwrap_or(plain))
     }
 
     /// Reads that day from untrusted metadata.
@@ -165,6 +162,11 @@ impl Metadata {
     /// Whether searches show it: it is neither an exposed port nor the notice of a change.
     pub(crate) fn is_listed(&self) -> bool {
         self.media_type != SERVICE && !self.is_changed()
+    }
+
+    /// Counts the bytes of all its files, and of a folder's list.
+    pub(crate) fn count_bytes(&self) -> u64 {
+        if self.kind == Kind::File { self.len } else { self.len.saturating_add(self.size) }
     }
 
     /// The link to this content in `network`.

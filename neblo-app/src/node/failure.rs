@@ -15,7 +15,9 @@ pub(super) fn explain(what: &str, failure: &Failure) -> NodeProblem {
     let unreachable = problem(Code::Unreachable);
     match failure {
         Failure::TooFew { .. } => unreachable.next(NextStep::Invite),
-        Failure::TooWeak { .. } | Failure::LeadsAlone => unreachable.next(NextStep::AllowWeak),
+        Failure::TooWeak { .. } | Failure::LeadsAlone | Failure::ServerIsFirstRelay => {
+            unreachable.next(NextStep::AllowWeak)
+        }
         Failure::NoRoute | Failure::NotSubscribed | Failure::NoBootstrap | Failure::NoPath => {
             unreachable.next(NextStep::WaitUntilReady)
         }
@@ -37,6 +39,9 @@ pub(super) fn describe(failure: &Failure) -> String {
     match failure {
         Failure::TooWeak { members } => {
             format!("only {members} of you are here; with fewer than 4, the others can tell what you do")
+        }
+        Failure::ServerIsFirstRelay => {
+            "its keeper is also your first relay, and would learn that you fetch it".to_owned()
         }
         Failure::TooFew { .. } => "nobody else is here".to_owned(),
         Failure::LeadsAlone => "too few others are here to hide what you do".to_owned(),

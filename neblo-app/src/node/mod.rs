@@ -5,6 +5,7 @@
 //! | does what programs ask for | `service` |
 //! | publishes files, and serves them | `publications` |
 //! | downloads | `downloads` |
+//! | keeps copies for others | `keeper` |
 //! | searches, and answers searches as a leader | `search` |
 //! | exposes local ports, and connects to those of others | `tunnels` |
 //! | shares host, settings and catalogue among these | `context` |
@@ -16,7 +17,7 @@
 //! | explains failures of the protocol | `failure` |
 //! | recognises the drive of a download or publication | `mount` |
 //! | lets one task at a time work on a path | `path_locks` |
-//! | ends idle streams when many are open | `served_streams` |
+//! | sends content, and ends idle streams when many are open | `uploads`, `served_streams` |
 
 mod contents;
 mod context;
@@ -24,6 +25,7 @@ mod datadir;
 mod downloads;
 mod failure;
 mod join;
+mod keeper;
 pub(crate) mod membership;
 mod memory;
 mod mount;
@@ -42,6 +44,7 @@ mod service;
 mod tests;
 mod trouble;
 mod tunnels;
+mod uploads;
 
 use std::sync::Arc;
 

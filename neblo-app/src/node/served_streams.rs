@@ -11,10 +11,12 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use futures::io::{AsyncRead, AsyncWrite};
-use neblo_behaviour::protocol::interface::PublicationId;
+use neblo_behaviour::swarm::{IncomingStream, PublicationId};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
+
+use crate::tasks;
 
 /// Most streams, unless more are busy. Relays carry 32 streams of this node, and its own requests need the others.
 const STREAMS: usize = 24;
@@ -97,6 +99,22 @@ impl ServedStreams {
         let busy = || streams.iter().filter(|stream| stream.cut_tunnel().is_none() && stream.is_busy(now));
         let same = busy().filter(|stream| stream.publication == publication).count();
         same < STREAMS_PER_PUBLICATION && busy().count() < STREAMS
+    }
+
+    /// Serves a download in a task of its own, or refuses it if too many are open.
+    pub(super) fn spawn<F>(&self, stream: IncomingStream, serve: impl FnOnce(IncomingStream, Activity) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let (publication, now) = (stream.publication, Instant::now());
+        if !self.has_room(publication, now) {
+            tracing::debug!(target: "neblo", "refused a stream, because too many are open");
+            // A slow neighbour must not delay the next stream.
+            return drop(tasks::spawn(stream.refuse()));
+        }
+        let activity = Activity::new(now);
+        let task = tasks::spawn(serve(stream, activity.clone())).abort_handle();
+        self.add(ServedStream { publication, activity, tunnel: None, task }, now);
     }
 
     /// Adds a stream. If there are too many, idle ones end.

@@ -112,6 +112,10 @@ pub(crate) enum NextStep {
     StopCleaning,
     /// Publish the dates of the files again.
     TellDates,
+    /// Let keepers hold a copy again.
+    AllowCopies,
+    /// Look at what this node keeps for others.
+    ListKept,
     /// Publish the new versions of all that has changed.
     PublishChanged,
     /// Look at what this node shares.

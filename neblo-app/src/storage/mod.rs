@@ -3,5 +3,6 @@
 pub mod content;
 pub(crate) mod disks;
 pub mod index;
+pub(crate) mod kept_files;
 pub mod store;
 pub(crate) mod traces;

@@ -12,6 +12,7 @@ mod friends;
 mod getting;
 mod harness;
 mod invitations;
+mod keepers;
 mod kills;
 mod losses;
 #[cfg(target_os = "linux")]

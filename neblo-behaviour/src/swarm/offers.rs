@@ -30,13 +30,31 @@ pub enum OfferState {
     Failed(Failure),
 }
 
+/// How well a call must hide this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Anonymity {
+    Required,
+    /// Fewer than four subgroup members are enough.
+    Weak,
+    None,
+}
+
+impl Anonymity {
+    pub(super) fn to_announce(self, token: Token, announcement: Announcement) -> Command<PeerId> {
+        match self {
+            Self::None => Command::AnnounceOpenly { token, announcement },
+            _ => Command::Announce { token, announcement, allow_weak: self == Self::Weak },
+        }
+    }
+}
+
 /// A publication that a program wants to be announced.
 #[derive(Debug)]
 pub(super) struct Wish {
     pub(super) state: OfferState,
     /// `None` once a leader has stored it.
     announcement: Option<Announcement>,
-    allow_weak: bool,
+    anonymity: Anonymity,
     /// Number of its offers.
     offers: usize,
     /// The number of its commands.
@@ -67,8 +85,7 @@ impl Wish {
     }
 
     fn to_command(&self) -> Option<Command<PeerId>> {
-        let announcement = self.announcement.clone()?;
-        Some(Command::Announce { token: self.token, announcement, allow_weak: self.allow_weak })
+        Some(self.anonymity.to_announce(self.token, self.announcement.clone()?))
     }
 }
 
@@ -86,15 +103,15 @@ pub(super) struct Offers {
 }
 
 impl Offers {
-    /// Adds an offer. Several offers of one publication share a wish. It accepts weak anonymity if one of them has.
-    pub(super) fn add(&mut self, id: PublicationId, announcement: Announcement, allow_weak: bool, token: Token) {
+    /// Adds an offer. Several offers of one publication share a wish. It accepts weak anonymity if one of them has. The first decides whether it hides at all.
+    pub(super) fn add(&mut self, id: PublicationId, announcement: Announcement, anonymity: Anonymity, token: Token) {
         if self.is_closed {
             return;
         }
         let wish = self.wishes.entry(id).or_insert_with(|| Wish {
             state: OfferState::Announcing,
             announcement: Some(announcement),
-            allow_weak,
+            anonymity,
             offers: 0,
             token,
             since: Instant::now(),
@@ -105,8 +122,11 @@ impl Offers {
         self.tokens.insert(wish.token, id);
         wish.offers += 1;
         let has_paused = wish.retry_at.take().is_some_and(|at| self.retries.remove(&(at, id)));
-        if wish.offers == 1 || has_paused || allow_weak && !wish.allow_weak {
-            wish.allow_weak |= allow_weak;
+        let is_relaxed = (wish.anonymity, anonymity) == (Anonymity::Required, Anonymity::Weak);
+        if is_relaxed {
+            wish.anonymity = anonymity;
+        }
+        if wish.offers == 1 || has_paused || is_relaxed {
             self.commands.extend(wish.to_command());
         }
         if wish.announcement.is_some() {
@@ -188,9 +208,10 @@ impl Offers {
         }
     }
 
-    /// Records the end of the publishing path. The leader drops all publications, and the node announces them over the next path.
-    pub(super) fn on_path_lost(&mut self) {
-        let held = self.wishes.values_mut().filter(|wish| wish.state == OfferState::Held);
+    /// Records the end of the publishing path, or of the open one. The leader drops all publications, and the node announces them over the next path.
+    pub(super) fn on_path_lost(&mut self, is_open: bool) {
+        let on_path = self.wishes.values_mut().filter(|wish| (wish.anonymity == Anonymity::None) == is_open);
+        let held = on_path.filter(|wish| wish.state == OfferState::Held);
         held.for_each(|wish| wish.state = OfferState::Announcing);
     }
 

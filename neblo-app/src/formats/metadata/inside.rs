@@ -20,7 +20,7 @@ const FILE_BYTES: usize = 9;
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct FileList {
     /// The root of the folder.
-    #[serde(rename = "f", with = "crate::cbor::bytes32")]
+    #[serde(rename = "f", with = "crate::cbor::byte_array")]
     pub(crate) folder: Root,
     /// The size of each file, by subfolder and name. The folder itself has the empty name.
     #[serde(rename = "i")]

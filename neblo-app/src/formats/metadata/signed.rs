@@ -3,11 +3,12 @@
 //! A signed version has two tags, because leaders of all releases find tags. One names the key. The other has the version's number and
 //! the signature.
 
-use libp2p::identity::ed25519::{Keypair, PublicKey, SecretKey};
+use libp2p::identity::ed25519::PublicKey;
 use serde::{Deserialize, Serialize};
 
 use super::{
     Metadata, MetadataError,
+    lease::to_keypair,
     versions::{KEY, SIGNED, tag_of},
 };
 use crate::{
@@ -43,11 +44,7 @@ impl Signer {
     }
 
     pub(crate) fn key(&self) -> FollowKey {
-        self.keypair().public().to_bytes()
-    }
-
-    fn keypair(&self) -> Keypair {
-        SecretKey::try_from_bytes(self.secret).expect("any 32 bytes are a key").into()
+        to_keypair(self.secret).public().to_bytes()
     }
 
     /// Returns the lowest number for a version at `now`, in seconds since 1970. Each day begins at a secret offset, so a number does not
@@ -65,7 +62,7 @@ impl Signer {
     /// Signs the next version. Numbers grow with the clock too, so a node that was restored from a backup outranks what it has forgotten.
     pub(crate) fn sign(&mut self, metadata: &mut Metadata, now: u64) -> Result<(), MetadataError> {
         self.number = self.number.saturating_add(1).max(self.find_lowest_number(now));
-        let signature = hex::encode(self.keypair().sign(&write_statement(metadata, self.number)));
+        let signature = hex::encode(to_keypair(self.secret).sign(&write_statement(metadata, self.number)));
         let key = self.key();
         metadata.tags.extend([tag_of(KEY, &key), (tag_of(SIGNED, &key).0, format!("{} {signature}", self.number))]);
         metadata.encode().map(drop)

@@ -43,7 +43,7 @@ enum Node {
     #[serde(rename = "g")]
     Tag(String, String),
     #[serde(rename = "r")]
-    Root(#[serde(with = "crate::cbor::bytes32")] [u8; 32]),
+    Root(#[serde(with = "crate::cbor::byte_array")] [u8; 32]),
 }
 
 #[derive(Serialize, Deserialize)]

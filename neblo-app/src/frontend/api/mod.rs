@@ -16,6 +16,7 @@ mod drafts;
 mod fuzz;
 mod getting;
 mod hints;
+mod keeping;
 #[cfg(feature = "page")]
 pub(crate) mod metrics;
 #[cfg(test)]
@@ -39,6 +40,7 @@ pub use computers::Computers;
 pub(crate) use drafts::{DraftFile, NewDraft, Preview};
 pub use getting::*;
 pub(crate) use hints::{write_hint, write_warning};
+pub(crate) use keeping::*;
 #[cfg(feature = "page")]
 pub(crate) use page::add_opening;
 pub(crate) use page::{PageAddress, PageRequest};

@@ -12,7 +12,7 @@ use schemars::{JsonSchema, SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Value, json};
 
 use super::{
-    ExtendedPublishRequest,
+    PublishOptions,
     responses::{ErrorEvent, ErrorResponse, Events},
     routes::{REQUEST_HEADER, describe_routes},
 };
@@ -72,7 +72,7 @@ impl Describe for Body {
 
 impl Describe for HeaderMap {
     fn describe_input(operation: &mut Value, schemas: &mut SchemaGenerator) {
-        let content = describe_json::<ExtendedPublishRequest>(schemas);
+        let content = describe_json::<PublishOptions>(schemas);
         add_parameter(
             operation,
             json!({ "name": REQUEST_HEADER, "in": "header", "required": true, "content": content }),

@@ -10,7 +10,7 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DraftFile, NewDraft, NodeUse, Preview, PublishEvent, TransferId,
+    DraftFile, NewDraft, NodeNeed, Preview, PublishEvent, TransferId,
     responses::{Answer, Events, stream_events},
 };
 use crate::{
@@ -59,8 +59,8 @@ pub(super) async fn open_page(State(page): State<SharedPage>, Json(request): Jso
     Ok(Json(PageAddress { address }))
 }
 
-pub(super) async fn describe_use(State(service): State<Service>) -> Json<NodeUse> {
-    Json(service.describe_use())
+pub(super) async fn describe_use(State(service): State<Service>) -> Json<NodeNeed> {
+    Json(service.describe_need().await)
 }
 
 pub(super) async fn create_download_folder(State(service): State<Service>) -> Answer<PathBuf> {

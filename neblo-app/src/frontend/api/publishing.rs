@@ -90,6 +90,12 @@ pub(crate) struct PublishOptions {
     /// Tell the dates again, after `no_dates`.
     #[serde(default)]
     pub(crate) dates: bool,
+    /// Do not let keepers hold a copy.
+    #[serde(default)]
+    pub(crate) no_copies: bool,
+    /// Let them again, after `no_copies`.
+    #[serde(default)]
+    pub(crate) copies: bool,
     /// List it, although the last version was unlisted. A tag makes it unlisted.
     #[serde(default)]
     pub(crate) listed: bool,
@@ -196,6 +202,9 @@ pub(crate) struct ListedPublication {
     /// Says what the node has left out of this version, or why it publishes no new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) note: Option<String>,
+    /// Other computers that keep a checked copy. Missing if keepers must not hold one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) copies: Option<usize>,
 }
 
 impl ListedPublication {

@@ -10,10 +10,10 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed,
-    ExtendedPublishRequest, FolderListing, FolderRequest, GetEvent, GetOptions, InviteRequest, LatestRequest,
-    ListedCode, ListedPublication, ListedTransfer, NodeUse, Paths, Peer, PublishEvent, PublishOptions, RemoveRequest,
-    SearchOptions, Transfer, TransferId, UnexposeRequest, UnpublishRequest, Unpublished, page,
+    CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed, FolderListing,
+    FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, LatestRequest, ListedCode,
+    ListedPublication, ListedTransfer, NodeNeed, Paths, Peer, PublishEvent, PublishOptions, RefuseRequest,
+    RemoveRequest, SearchOptions, Transfer, TransferId, UnexposeRequest, UnpublishRequest, Unpublished, page,
     responses::{Answer, ErrorResponse, Events, stream_events},
 };
 use crate::{
@@ -24,7 +24,7 @@ use crate::{
 
 /// The error for an unknown path.
 pub(super) const NO_SUCH_CALL: &str = "the API has no such call";
-/// Header that carries an [`ExtendedPublishRequest`] as JSON when the body is the content.
+/// Header that carries [`PublishOptions`] as JSON when the body is the content.
 pub(super) const REQUEST_HEADER: &str = "neblo-request";
 /// Longest request body, except for published content.
 const MAX_REQUEST: usize = 256 * 1024;
@@ -67,6 +67,9 @@ routes! {
     post "/v1/publications/follow" choose_to_follow: "Chooses whether the node publishes each new version",
     post "/v1/unpublish" unpublish: "Ends a publication",
 
+    get "/v1/keeper" keeper: "Reports what the node keeps for others",
+    post "/v1/keeper" keep: "Makes the node a keeper, or deletes its copies",
+    post "/v1/keeper/refuse" refuse_to_keep: "Refuses to keep a publication, or accepts it again, and returns its name",
     post "/v1/drafts" page::begin_draft: "Begins a copy that is not published yet, and returns its number",
     put "/v1/drafts/{draft}" page::add_to_draft: "Adds the body to a draft, as one file",
     post "/v1/drafts/{draft}/preview" page::preview_draft: "Says what a draft would share",
@@ -118,8 +121,8 @@ async fn status(State(service): State<Service>) -> Answer<super::CommandStatus> 
     Ok(Json(service.report_status().await?))
 }
 
-async fn stop_node(State(service): State<Service>) -> Json<NodeUse> {
-    Json(service.request_stop())
+async fn stop_node(State(service): State<Service>) -> Json<NodeNeed> {
+    Json(service.request_stop().await)
 }
 
 async fn allow_weak(State(service): State<Service>, Json(allow): Json<bool>) -> Answer<()> {
@@ -173,19 +176,33 @@ async fn publish_bytes(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Events<PublishEvent>, ErrorResponse> {
-    let request =
-        headers.get(REQUEST_HEADER).map(|value| serde_json::from_slice::<ExtendedPublishRequest>(value.as_bytes()));
+    let request = headers.get(REQUEST_HEADER).map(|value| serde_json::from_slice::<PublishOptions>(value.as_bytes()));
     let Some(Ok(request)) = request else {
         return Err(ErrorResponse::from(Problem::usage(format!(
             "the header {REQUEST_HEADER} needs a request as JSON"
         ))));
     };
     let bytes = body.into_data_stream();
-    Ok(stream_events(|events| async move { service.publications.publish_bytes(request.into(), bytes, events).await }))
+    Ok(stream_events(|events| async move { service.publications.publish_bytes(request, bytes, events).await }))
 }
 
 async fn unpublish(State(service): State<Service>, Json(request): Json<UnpublishRequest>) -> Answer<Unpublished> {
     Ok(Json(service.publications.unpublish(request).await?))
+}
+
+async fn keeper(State(service): State<Service>) -> Answer<KeeperStatus> {
+    Ok(Json(service.keeper.report().await?))
+}
+
+async fn keep(service: State<Service>, Json(request): Json<KeepRequest>) -> Answer<KeeperStatus> {
+    // Moving the copies goes on if the caller disconnects.
+    let configured = service.keeper.clone();
+    tasks::spawn(async move { configured.configure(request).await }).await.map_err(Problem::from)??;
+    keeper(service).await
+}
+
+async fn refuse_to_keep(State(service): State<Service>, Json(request): Json<RefuseRequest>) -> Answer<Vec<String>> {
+    Ok(Json(service.keeper.refuse(request).await?))
 }
 
 async fn exposed(State(service): State<Service>) -> Json<Vec<Exposed>> {

@@ -65,6 +65,9 @@ pub(crate) struct CommandSearchEvent {
     /// For a hit: whether another one says that it is a newer version.
     #[serde(default)]
     pub(crate) is_outdated: bool,
+    /// For a hit: whether a keeper that is here has it.
+    #[serde(default)]
+    pub(crate) is_kept: bool,
     /// For a file inside a folder: the folder's name, and the subfolders after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) inside: Option<String>,
@@ -84,6 +87,7 @@ impl From<SearchEvent> for CommandSearchEvent {
             event,
             since_day: None,
             is_outdated: false,
+            is_kept: false,
             inside: None,
             first_files: Vec::new(),
             files: 0,

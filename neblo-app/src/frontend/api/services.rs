@@ -16,6 +16,17 @@ pub struct NodeUse {
     pub downloads: usize,
 }
 
+/// A [`NodeUse`] with what only this node can serve. All are fields of one JSON object.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct NodeNeed {
+    #[serde(flatten)]
+    pub(crate) users: NodeUse,
+    /// The names of its publications of which no keeper has a copy.
+    #[serde(default)]
+    pub(crate) only_here: Vec<String>,
+}
+
 impl NodeUse {
     /// Tells the user what the end of the node means for others, a sentence a line.
     pub fn describe_end(&self) -> String {

@@ -21,6 +21,14 @@ pub(crate) struct CommandStatus {
     pub(crate) subgroup: Option<Subgroup>,
     pub(crate) publications: usize,
     pub(crate) publications_held: usize,
+    /// Whether this node keeps copies for others.
+    #[serde(default)]
+    pub(crate) is_keeper: bool,
+    /// Other computers that do, and those of them that are here now.
+    #[serde(default)]
+    pub(crate) keepers: usize,
+    #[serde(default)]
+    pub(crate) keepers_here: usize,
     pub(crate) paths: PathState,
     pub(crate) anonymity_set: usize,
     #[serde(default, skip_serializing_if = "Option::is_none")]

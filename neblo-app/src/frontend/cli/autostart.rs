@@ -14,10 +14,13 @@ use neblo_platform::{SYSTEM, System, desktop::find_home, terminal::find_user_id}
 use super::data_dir::{claim, find_default_network, is_running, read_network};
 use super::{Env, background, last_start::read_reach_args, stop::stop_node};
 use crate::{
-    api::Client,
+    api::{Client, CommandStatus, Reached},
     config::{Config, Overrides},
     problem::{Code, Problem, quote},
 };
+
+/// Time for a node to learn whether others can reach it.
+const REACHED_WITHIN: Duration = Duration::from_secs(3);
 
 /// Start your node with the computer
 #[derive(Debug, Args)]
@@ -126,6 +129,7 @@ impl Service {
                 // Reports errors in the settings now, not in a log.
                 Config::load(&data_dir, Overrides { network: Some(unit.network.clone()), ..Overrides::default() })?;
                 claim_if_free(&data_dir, &unit.network)?;
+                let is_first = !file.exists();
                 save(&file, &(MANAGER.text)(&unit))?;
                 let was_running = is_running(&data_dir);
                 if was_running {
@@ -146,6 +150,9 @@ impl Service {
                 if !reach.is_empty() {
                     env.out.say(format_args!("it keeps the options of its last start: {}", reach.join(" ")));
                 }
+                if is_first {
+                    suggest_keeping(env, &data_dir).await;
+                }
             }
             Action::Remove => {
                 if !file.exists() {
@@ -163,6 +170,24 @@ impl Service {
             }
         }
         Ok(())
+    }
+}
+
+/// Suggests `neblo keep` if others can reach this node. A node that has just started needs some seconds to know that.
+async fn suggest_keeping(env: &Env, data_dir: &Path) {
+    let deadline = Instant::now() + REACHED_WITHIN;
+    while let Ok(status) = Client::new(data_dir).get::<CommandStatus>("/v1/status").await
+        && status.circle.is_some()
+        && !status.is_keeper
+        && Instant::now() < deadline
+    {
+        if matches!(status.reachability.state, Reached::Public | Reached::Forwarded) {
+            let command = env.write_command("keep 200GB");
+            return env.out.say(format_args!(
+                "if this computer is always on, let it keep your friends' files while they are away: {command}"
+            ));
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
     }
 }
 

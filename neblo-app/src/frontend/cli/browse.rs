@@ -14,6 +14,7 @@ Examples:
   neblo browse --kind video
   neblo browse 3                       all files in a folder of that list
 Your node keeps this list at home, so nobody learns that you look.
+(kept) means that a keeper has it, so its publisher need not be online.
 In a terminal, each line has a number: `neblo get 3` downloads it.")]
 pub(super) struct Browse {
     /// A folder to look into: its number in the last list, or its link

@@ -12,7 +12,7 @@ use super::{
     wanted::{read_wanted, split_number},
 };
 use crate::{
-    api::{Exposed, FolderListing, FolderRequest, ListedPublication, PublicationState},
+    api::{CommandStatus, Exposed, FolderListing, FolderRequest, ListedPublication, PublicationState},
     codes::link::{Inside, Kind, Link, Target},
     problem::{Code, Problem, quote},
     units::human,
@@ -31,7 +31,8 @@ States:
   offered, exposed     others can find it
   announcing           a leader has not confirmed it yet
   changed              share the new version: neblo publish --changed
-  missing              the source is gone")]
+  missing              the source is gone
+If your circle has keepers, each line says how many have a copy.")]
 pub(super) struct List {
     /// A folder that somebody shares: its link, or its number from `neblo search`
     #[arg(value_name = "LINK|NUMBER")]
@@ -110,34 +111,50 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
         env.out.say(format_args!("nothing is published; next: {}", env.write_command("publish PATH")));
     }
     exposed.iter().for_each(|exposed| env.out.data(exposed, expose::describe));
+    let has_keepers = client.get::<CommandStatus>("/v1/status").await?.keepers > 0;
     let changed = publications.iter().filter(|it| has_changed(it) && !it.follow).count();
     for publication in &publications {
-        env.out.data(publication, |ListedPublication { publication: it, follow, unlisted, original, note, .. }| {
-            let state = match it.state {
-                PublicationState::Offered => "offered",
-                PublicationState::Announcing => "announcing",
-                PublicationState::Changed => "changed",
-                PublicationState::Missing => "missing",
-            };
-            let reason = match it.state {
-                PublicationState::Changed if *follow && note.is_none() => {
-                    Some("your node shares the new version within minutes")
-                }
-                _ => it.reason.as_deref(),
-            };
-            let reasons: String = reason.into_iter().chain(note.as_deref()).map(|line| format!("\n  {line}")).collect();
-            let marks = [(*follow, "new versions too"), (*unlisted, "unlisted"), (original.is_some(), "cleaned")];
-            let marks: Vec<_> = marks.into_iter().filter(|(holds, _)| *holds).map(|(_, mark)| mark).collect();
-            format!(
-                "{state:<10} {:>10}  {}{}\n  {}\n  {}{}",
-                human(it.size),
-                it.name,
-                if marks.is_empty() { String::new() } else { format!("  ({})", marks.join(", ")) },
-                publication.source_path(),
-                publication.write_link(),
-                reasons
-            )
-        });
+        env.out.data(
+            publication,
+            |ListedPublication { publication: it, follow, unlisted, original, note, copies, .. }| {
+                let state = match it.state {
+                    PublicationState::Offered => "offered",
+                    PublicationState::Announcing => "announcing",
+                    PublicationState::Changed => "changed",
+                    PublicationState::Missing => "missing",
+                };
+                let reason = match it.state {
+                    PublicationState::Changed if *follow && note.is_none() => {
+                        Some("your node shares the new version within minutes")
+                    }
+                    _ => it.reason.as_deref(),
+                };
+                let reasons: String =
+                    reason.into_iter().chain(note.as_deref()).map(|line| format!("\n  {line}")).collect();
+                let copies = match copies {
+                    None => "no copies allowed".to_owned(),
+                    Some(0) => "no copy yet".to_owned(),
+                    Some(1) => "1 copy".to_owned(),
+                    Some(count) => format!("{count} copies"),
+                };
+                let marks = [
+                    (*follow, "new versions too"),
+                    (*unlisted, "unlisted"),
+                    (original.is_some(), "cleaned"),
+                    (has_keepers, &copies),
+                ];
+                let marks: Vec<_> = marks.into_iter().filter(|(holds, _)| *holds).map(|(_, mark)| mark).collect();
+                format!(
+                    "{state:<10} {:>10}  {}{}\n  {}\n  {}{}",
+                    human(it.size),
+                    it.name,
+                    if marks.is_empty() { String::new() } else { format!("  ({})", marks.join(", ")) },
+                    publication.source_path(),
+                    publication.write_link(),
+                    reasons
+                )
+            },
+        );
     }
     if changed > 0 {
         let command = env.write_command("publish --changed");

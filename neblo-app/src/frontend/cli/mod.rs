@@ -13,6 +13,7 @@ mod get;
 mod input;
 mod invite;
 mod join;
+mod keep;
 mod last_start;
 mod list;
 mod manual;
@@ -84,6 +85,7 @@ Examples:
   neblo invite                         print a code for a friend
   neblo join neblo-join:aeah4...       join a friend's network
   neblo publish holiday.mp4 --tag year=2026
+  neblo keep 200GB                     keep copies for friends who are away
   neblo browse                         see what your friends share
   neblo search 'holiday type:mp4'
   neblo get neblo:5f1c.../neblo/1048576-zs7/holiday.mp4 -o videos/
@@ -108,6 +110,7 @@ enum Command {
     Publish(publish::Publish),
     List(list::List),
     Unpublish(unpublish::Unpublish),
+    Keep(keep::Keep),
     Browse(browse::Browse),
     Search(search::Search),
     Get(get::Get),
@@ -136,9 +139,12 @@ impl Command {
             Self::Expose(_) => Stake::Tells("Open the port to"),
             Self::Invite(_) => Stake::Tells("Invite into"),
             Self::Remove(_) => Stake::Tells("Go on in"),
-            Self::Browse(_) | Self::Search(_) | Self::List(_) | Self::Unpublish(_) | Self::Transfers(_) => {
-                Stake::Misleads
-            }
+            Self::Browse(_)
+            | Self::Search(_)
+            | Self::List(_)
+            | Self::Unpublish(_)
+            | Self::Transfers(_)
+            | Self::Keep(_) => Stake::Misleads,
             // Links and codes name their network, and the status does too.
             _ => Stake::Nothing,
         }
@@ -281,6 +287,7 @@ fn run(cli: Cli, out: Output) -> anyhow::Result<()> {
             Command::Publish(command) => interruptible(command.run(&env)).await,
             Command::List(command) => interruptible(command.run(&env)).await,
             Command::Unpublish(command) => interruptible(command.run(&env)).await,
+            Command::Keep(command) => interruptible(command.run(&env)).await,
             Command::Browse(command) => command.run(&env).await,
             Command::Search(command) => interruptible(command.run(&env)).await,
             // On Ctrl-C, it also stops the download in the node.

@@ -1,5 +1,6 @@
 //! `neblo publish`.
 
+mod kept;
 mod traces;
 mod versions;
 
@@ -21,8 +22,7 @@ use super::{
 };
 use crate::{
     api::{
-        Client, ExtendedPublishRequest, FileId, Lines, ListedPublication, Publication, PublicationState, PublishEvent,
-        PublishOptions, PublishRequest, cut_off,
+        Client, FileId, Lines, ListedPublication, Publication, PublicationState, PublishEvent, PublishOptions, cut_off,
     },
     codes::link::to_short,
     frontend::progress_bar::create_bar,
@@ -43,6 +43,7 @@ Examples:
   neblo publish photos/ --follow       share new photos and changes too
   neblo publish photos/ --clean        without places and names of authors
   neblo publish letter.pdf --unlisted  only for those who get the link
+  neblo publish film.mkv --wait-kept   until a keeper has a copy
   neblo publish --changed              share everything as it is now
   tar c notes | neblo publish - --name notes.tar
 
@@ -53,8 +54,8 @@ publish them too, add --secrets. To publish hidden files in folders, add
 It warns of places and names in photos, films and documents. With --follow,
 later files stay out if they tell a sort of thing that it has not warned of.
 
---unlisted, --clean and --no-dates hold for each later version of a path, until
-you add --listed, --no-clean or --dates, or unpublish it.")]
+--unlisted, --clean, --no-dates and --no-copies hold for each later version of a
+path, until you add --listed, --no-clean, --dates or --copies, or unpublish it.")]
 pub(super) struct Publish {
     /// Files and folders, or - for standard input
     #[arg(required_unless_present = "changed", value_name = "PATH")]
@@ -75,7 +76,7 @@ pub(super) struct Publish {
     #[arg(long, conflicts_with = "unlisted")]
     listed: bool,
     /// Share the new versions of everything that you share and that has changed
-    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "dates", "moved"])]
+    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "dates", "moved", "no_copies", "copies"])]
     changed: bool,
     /// Publish a copy without places, names, devices and dates of making; what cannot be cleaned is left out
     #[arg(long)]
@@ -89,6 +90,15 @@ pub(super) struct Publish {
     /// Tell these days again, after --no-dates or --clean
     #[arg(long, conflicts_with_all = ["no_dates", "clean"])]
     dates: bool,
+    /// Do not let keepers hold a copy; friends can then fetch it only while you are online
+    #[arg(long)]
+    no_copies: bool,
+    /// Let them again, after --no-copies
+    #[arg(long, conflicts_with_all = ["no_copies", "unlisted"])]
+    copies: bool,
+    /// Return only when a keeper has a copy, so that you can close the computer
+    #[arg(long, conflicts_with_all = ["no_copies", "unlisted"])]
+    wait_kept: bool,
     /// Accept that the files are on another drive than last time
     #[arg(long)]
     moved: bool,
@@ -133,20 +143,31 @@ impl Publish {
             check_unlisted(&client).await?;
             self.tags.push((UNLISTED_TAG.0.to_owned(), UNLISTED_TAG.1.to_owned()));
         }
-        let mut warned = BTreeSet::new();
-        if self.changed {
-            return self.publish_changed(env, &client, &mut warned).await;
+        let mut links = Vec::new();
+        let published = match self.changed {
+            true => self.publish_changed(env, &client, &mut links).await,
+            false => self.publish_all(env, &client, &mut links).await,
+        };
+        if self.wait_kept && !links.is_empty() {
+            kept::wait_until_kept(env, &client, &links).await?;
         }
+        published
+    }
+
+    /// Publishes all paths, and adds their links to `links`.
+    async fn publish_all(&self, env: &Env, client: &Client, links: &mut Vec<String>) -> Result<(), Problem> {
+        let mut warned = BTreeSet::new();
         let mut batch = Batch::new(env.out, self.paths.len());
         for path in &self.paths {
-            let published = self.publish(env, &client, path, &mut warned).await;
+            let published = self.publish(env, client, path, &mut warned).await.map(|link| links.push(link));
             batch.record(path.display(), published)?;
         }
         batch.finish("published", "see the messages above, then publish the others")
     }
 
     /// Publishes all that has changed, as it is now.
-    async fn publish_changed(&self, env: &Env, client: &Client, warned: &mut BTreeSet<String>) -> Result<(), Problem> {
+    async fn publish_changed(&self, env: &Env, client: &Client, links: &mut Vec<String>) -> Result<(), Problem> {
+        let warned = &mut BTreeSet::new();
         // The node looks into folders only every few minutes. An older one refuses this route.
         let checking = client.post::<()>("/v1/publications/check", &());
         let _is_older = env.say_if_slow("looking for changes", checking).await;
@@ -166,7 +187,7 @@ impl Publish {
             };
             let published = async {
                 let events = start(env, client, options, warned).await?;
-                show(env, events, warned).await.map(|it| print(env, &it))
+                show(env, events, warned).await.inspect(|it| print(env, it)).map(|it| links.push(it.link))
             };
             batch.record(listed.source_path(), published.await)?;
         }
@@ -179,8 +200,9 @@ impl Publish {
         client: &Client,
         path: &Path,
         warned: &mut BTreeSet<String>,
-    ) -> Result<(), Problem> {
+    ) -> Result<String, Problem> {
         let Self { follow, hidden, secrets, allow_weak, clean, no_clean, no_dates, dates, listed, moved, .. } = *self;
+        let Self { no_copies, copies, .. } = *self;
         let (name, tags) = (self.name.clone(), self.tags.clone());
         let events = match open(path).await? {
             Source::InPlace(path, file) => {
@@ -197,6 +219,8 @@ impl Publish {
                     no_clean,
                     no_dates,
                     dates,
+                    no_copies,
+                    copies,
                     listed,
                     moved,
                     ..PublishOptions::default()
@@ -215,18 +239,20 @@ impl Publish {
             Source::Stream(input) => {
                 let own_name = path.file_name().filter(|_| !is_stdin(path) && !is_process_path(path));
                 let name = name.or(own_name.map(|name| name.to_string_lossy().into_owned()));
-                let request = PublishRequest { path: String::new(), name, tags, allow_weak };
-                client.publish_bytes(&ExtendedPublishRequest { request, hidden, secrets, file: None }, input).await?
+                let options =
+                    PublishOptions { name, tags, allow_weak, hidden, secrets, no_copies, ..PublishOptions::default() };
+                client.publish_input(&options, input).await?
             }
         };
         let publication = show(env, events, warned).await?;
         let listed: Vec<ListedPublication> =
             if self.follow { client.get("/v1/publications").await? } else { Vec::new() };
-        match listed.into_iter().find(|it| it.publication.link == publication.link) {
+        let link = publication.link.clone();
+        match listed.into_iter().find(|it| it.publication.link == link) {
             Some(listed) => env.out.data(&ListedPublication { publication, ..listed }, ListedPublication::write_link),
             None => print(env, &publication),
         }
-        Ok(())
+        Ok(link)
     }
 }
 

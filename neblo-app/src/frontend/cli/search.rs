@@ -111,14 +111,22 @@ impl Search {
         env.ask_about_new_versions(&client).await?;
         let mut events = client.lines::<CommandSearchEvent>("/v1/search", &request).await?;
         let (mut number, today) = (0_usize, find_today());
-        while let Some(CommandSearchEvent { event, since_day, is_outdated, inside, first_files, files, is_at_home }) =
-            events.next().await?
+        while let Some(CommandSearchEvent {
+            event,
+            since_day,
+            is_outdated,
+            is_kept,
+            inside,
+            first_files,
+            files,
+            is_at_home,
+        }) = events.next().await?
         {
             match event {
                 SearchEvent::Warning { message } => env.out.say(format_args!("warning: {message}")),
                 SearchEvent::Hit(hit) => {
                     number = number.saturating_add(1);
-                    let shown = ShownHit { hit: &hit, since_day, inside, first_files };
+                    let shown = ShownHit { hit: &hit, since_day, kept: is_kept, inside, first_files };
                     env.out.data(&shown, |shown| {
                         if !numbered {
                             return describe(shown) + &describe_contents(shown, files, "  ", "");
@@ -182,6 +190,8 @@ struct ShownHit<'a> {
     hit: &'a SearchHit,
     #[serde(skip_serializing_if = "Option::is_none")]
     since_day: Option<u32>,
+    /// Whether a keeper has it, so that its publisher need not be online.
+    kept: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     inside: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -189,6 +199,10 @@ struct ShownHit<'a> {
 }
 
 impl ShownHit<'_> {
+    fn write_mark(&self) -> &'static str {
+        if self.kept { "  (kept)" } else { "" }
+    }
+
     /// Writes its name, after the folder that it is in.
     fn write_name(&self) -> String {
         let above = self.inside.as_ref().map(|inside| format!("{inside}/")).unwrap_or_default();
@@ -214,7 +228,7 @@ fn find_today() -> u32 {
 fn describe_in_line(number: usize, shown: &ShownHit<'_>, today: u32) -> String {
     let age = shown.since_day.map(|day| describe_age(today.saturating_sub(day))).unwrap_or_default();
     let (size, kind) = (human(shown.hit.size), name_kind(shown.hit));
-    format!("{number:>3}  {size:>10}  {age:<12}  {kind:<6}  {}", shown.write_name())
+    format!("{number:>3}  {size:>10}  {age:<12}  {kind:<6}  {}{}", shown.write_name(), shown.write_mark())
 }
 
 fn describe_age(days: u32) -> String {
@@ -241,8 +255,8 @@ fn describe(shown: &ShownHit<'_>) -> String {
     let hit = shown.hit;
     // The root of a file inside a folder is the folder's.
     let root = if shown.inside.is_none() { format!("\n  root {}", hit.root) } else { String::new() };
-    let mut text =
-        format!("{}  {}  {}{root}\n  {}", shown.write_name(), human(hit.size), hit.media_type, to_short(&hit.link));
+    let (name, size, mark) = (shown.write_name(), human(hit.size), shown.write_mark());
+    let mut text = format!("{name}  {size}  {}{mark}{root}\n  {}", hit.media_type, to_short(&hit.link));
     for (key, value) in &hit.tags {
         text.push_str(&format!("\n  {key}={value}"));
     }
@@ -301,7 +315,7 @@ mod tests {
             (hit("photos", "inode/directory", true), Some(100), "  1     2.6 MiB  today         folder  photos/"),
             (hit("a.PDF", "application/pdf", false), None, "  1     2.6 MiB                pdf     a.PDF"),
         ] {
-            let shown = ShownHit { hit: &hit, since_day, inside: None, first_files: Vec::new() };
+            let shown = ShownHit { hit: &hit, kept: false, since_day, inside: None, first_files: Vec::new() };
             assert_eq!(describe_in_line(1, &shown, 100), line);
         }
         assert_eq!([1, 20, 400].map(describe_age), ["yesterday", "2 weeks ago", "13 months ago"]);

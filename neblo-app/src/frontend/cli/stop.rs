@@ -9,9 +9,10 @@ use tokio::time::{sleep, timeout};
 
 use super::Env;
 use crate::{
-    api::{Client, NodeUse},
+    api::{Client, NodeNeed},
     problem::{Code, Problem},
     store::is_locked,
+    traces::list_examples,
 };
 
 /// Time for a node to end. It leaves its network within five seconds, and then saves its downloads.
@@ -19,7 +20,7 @@ const ENDS_WITHIN: Duration = Duration::from_secs(20);
 
 /// Stop your node
 ///
-/// The node tells the others that it leaves, and says if somebody is fetching from you. `neblo up` starts it again, with
+/// The node tells the others that it leaves, and says if somebody is fetching from you, and what no keeper has. `neblo up` starts it again, with
 /// everything that you share.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -31,17 +32,19 @@ pub(super) struct Stop {}
 impl Stop {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let client = env.client()?;
-        let users = stop_node(&client).await?;
-        env.out.data(&users, |users| {
-            let end = users.describe_end();
-            if end.is_empty() { "stopped".to_owned() } else { format!("stopped\n{end}") }
+        let need = stop_node(&client).await?;
+        env.out.data(&need, |NodeNeed { users, only_here }| {
+            let only_here = list_examples(only_here)
+                .map(|names| format!("only this computer has {names}: friends must wait until it is back"));
+            let lines = ["stopped".to_owned(), users.describe_end()].into_iter().chain(only_here);
+            lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
         });
         Ok(())
     }
 }
 
 /// Stops a node, and waits until another one can use its data directory.
-pub(super) async fn stop_node(client: &Client) -> Result<NodeUse, Problem> {
+pub(super) async fn stop_node(client: &Client) -> Result<NodeNeed, Problem> {
     let users = client.post("/v1/stop", &()).await?;
     if timeout(ENDS_WITHIN, wait_until_free(client.data_dir())).await.is_err() {
         return Err(Problem::new(Code::Unreachable, "the node is still saving its data")

@@ -12,7 +12,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Context;
-use crate::{index::Listing, node::run_blocking, problem::NodeProblem, tasks};
+use crate::{
+    index::{KeepingRow, Leases, Listing},
+    metadata::lease::Revocation,
+    node::run_blocking,
+    problem::NodeProblem,
+    tasks,
+};
 
 /// Name of the saved catalogue in the data directory.
 const FILE: &str = "catalogue";
@@ -29,7 +35,7 @@ const CALM_WITHIN: Duration = Duration::from_millis(1_200);
 
 /// How far the listing is.
 #[derive(Clone, Copy, Debug, Default)]
-struct Progress {
+pub(in crate::node) struct Progress {
     state: CatalogueState,
     changed_at: Option<Instant>,
 }
@@ -38,6 +44,8 @@ struct Progress {
 #[derive(Debug, Default)]
 pub(in crate::node) struct HomeCatalogue {
     listing: Arc<RwLock<Listing>>,
+    /// Nobody holds this lock for long, so tasks may take it. Take it after that of the listing.
+    pub(in crate::node) leases: Arc<RwLock<Leases>>,
     progress: watch::Sender<Progress>,
 }
 
@@ -77,24 +85,60 @@ impl HomeCatalogue {
         timeout_at(Instant::now() + CALM_AFTER, self.progress.subscribe().changed()).await.is_ok()
     }
 
-    async fn apply(&self, events: Vec<CatalogueEvent>, arrival: u64) -> Result<(), NodeProblem> {
-        let listing = self.listing.clone();
-        let state = run_blocking(move || {
-            let (mut listing, mut state) = (listing.write(), None);
+    /// Returns a receiver that hears of each change.
+    pub(in crate::node) fn watch(&self) -> watch::Receiver<Progress> {
+        self.progress.subscribe()
+    }
+
+    /// Applies changes. Returns the revocations that are new.
+    async fn apply(
+        &self,
+        events: Vec<CatalogueEvent>,
+        arrival: u64,
+        today: u32,
+    ) -> Result<Vec<Revocation>, NodeProblem> {
+        let (listing, leases) = (self.listing.clone(), self.leases.clone());
+        let applying = run_blocking(move || {
+            let (mut state, mut revocations) = (None, Vec::new());
             for event in events {
                 match event {
-                    CatalogueEvent::Added(hit) | CatalogueEvent::Changed(hit) => listing.insert(hit, arrival),
-                    CatalogueEvent::Removed { subgroup, registration } => listing.remove((subgroup, registration)),
+                    CatalogueEvent::Added(hit) | CatalogueEvent::Changed(hit) => {
+                        let (place, row) = ((hit.subgroup, hit.registration), KeepingRow::read(&hit));
+                        let (mut listing, mut leases) = (listing.write(), leases.write());
+                        leases.remove(place);
+                        let revocation = row.and_then(|row| leases.insert(place, row, today));
+                        revocation.iter().for_each(|revocation| hide_copies(&mut listing, &leases, revocation));
+                        revocations.extend(revocation);
+                        if leases.is_revoked_copy(place) { listing.remove(place) } else { listing.insert(hit, arrival) }
+                    }
+                    CatalogueEvent::Removed { subgroup, registration } => {
+                        listing.write().remove((subgroup, registration));
+                        leases.write().remove((subgroup, registration));
+                    }
                     CatalogueEvent::State(new) => state = Some(new),
                     _ => {}
                 }
             }
-            Ok(state)
+            Ok((state, revocations))
         });
-        let state = state.await?.unwrap_or(self.state());
+        let (state, revocations) = applying.await?;
+        let state = state.unwrap_or(self.state());
         self.progress.send_replace(Progress { state, changed_at: Some(Instant::now()) });
-        Ok(())
+        Ok(revocations)
     }
+
+    /// Adds a revocation of this node's own. Blocks until searches have ended.
+    pub(super) fn add_revocation(&self, revocation: Revocation) {
+        let (mut listing, mut leases) = (self.listing.write(), self.leases.write());
+        leases.add_revocation(revocation);
+        hide_copies(&mut listing, &leases, &revocation);
+        self.progress.send_modify(|_| {});
+    }
+}
+
+/// Takes the copies of a revoked lease out of searches. Their keeper may be away for days.
+fn hide_copies(listing: &mut Listing, leases: &Leases, revocation: &Revocation) {
+    leases.holders(revocation.id).for_each(|(_, hit)| listing.remove((hit.subgroup, hit.registration)));
 }
 
 impl Context {
@@ -115,8 +159,9 @@ impl Context {
             match next {
                 Ok(Some(events)) => {
                     save_at.get_or_insert_with(|| Instant::now() + SAVE_AFTER);
-                    if let Err(problem) = self.catalogue.apply(events, arrival).await {
-                        tracing::warn!(target: "neblo", %problem, "cannot keep the catalogue");
+                    match self.catalogue.apply(events, arrival, self.today()).await {
+                        Ok(revocations) => self.save_revocations(revocations).await,
+                        Err(problem) => tracing::warn!(target: "neblo", %problem, "cannot keep the catalogue"),
                     }
                 }
                 Ok(None) => return,

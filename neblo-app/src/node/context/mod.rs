@@ -4,6 +4,7 @@
 //! |---|---|
 //! | keeps its copy of all that is shared | `catalogue` |
 //! | finds versions in it | `versions` |
+//! | knows which keepers are here, and tells them what is taken back | `keepers`, `revocations` |
 //! | knows the network's date | `clock` |
 //! | hides when its publications, downloads and ports return after a start | `comeback` |
 //! | asks whether a small circle may share | `small_circle` |
@@ -11,23 +12,29 @@
 mod catalogue;
 mod clock;
 mod comeback;
+mod keepers;
+mod revocations;
 pub(super) mod small_circle;
 pub(super) mod versions;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use neblo_behaviour::{protocol::interface, swarm::Handle};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use self::catalogue::HomeCatalogue;
+pub(super) use self::keepers::Keepers;
+use self::{catalogue::HomeCatalogue, revocations::OfferedRevocations};
 use super::{datadir::DataDir, failure, net::Net, trouble};
 use crate::{
     api,
     codes::link::{Inside, LinkError, Target, Wanted},
     config::Settings,
     disks::Disks,
+    metadata::lease::{LeaseId, Revocation},
     problem::{Code, NextStep, NodeProblem},
     store::Store,
 };
@@ -42,6 +49,10 @@ pub(crate) struct Context {
     /// Whether the user agrees to share in a small circle.
     allows_weak: watch::Sender<Option<bool>>,
     pub(super) catalogue: HomeCatalogue,
+    pub(super) keepers: watch::Sender<Keepers>,
+    /// This node's revocations that it has not announced yet.
+    own_revocations: Mutex<BTreeMap<LeaseId, Revocation>>,
+    offered_revocations: Mutex<OfferedRevocations>,
     pub(super) stopping: CancellationToken,
 }
 
@@ -53,6 +64,9 @@ impl Context {
             disks,
             allows_weak: watch::Sender::new(config.paths.allow_weak),
             catalogue: HomeCatalogue::default(),
+            keepers: watch::Sender::default(),
+            own_revocations: Mutex::default(),
+            offered_revocations: Mutex::default(),
             stopping: CancellationToken::new(),
             net,
             data,

@@ -44,7 +44,7 @@ impl Found {
                 .map(|hit| (read_metadata(&hit, root), hit))
                 .map(|(it, hit)| (hit, it))
                 .collect(),
-            has_changed: found.others.iter().any(|hit| read_metadata(hit, root).is_some()),
+            has_changed: found.others.iter().any(|hit| read_metadata(hit, root).is_some_and(|it| it.is_changed())),
             is_unanswered: found.answered == 0 && found.asked > 0,
         }
     }
@@ -91,16 +91,18 @@ impl Downloads {
         None
     }
 
-    /// Creates a finder for the publishers of `root`.
+    /// Creates a finder for the publishers of `root`. It prefers keepers.
     pub(super) fn create_finder(&self, root: Root) -> Finder {
         // Only queries with words can be too long.
         let query = Query::Root(root).encode().unwrap_or_default();
+        let (node, keepers) = (self.node.clone(), self.node.clone());
         let fits = move |hit: &Hit| {
             is_unlisted_row(&hit.payload, &root, &hit.key)
-                || read_metadata(hit, &root).is_some_and(|it| !it.is_changed())
+                || read_metadata(hit, &root).is_some_and(|it| !it.is_changed()) && !node.is_revoked_copy(hit)
         };
         let has_root = memmem::Finder::new(&root).into_owned();
-        self.node.handle().find(query, LIMIT, fits).with_catalogue(move |row| {
+        let finder = self.node.handle().find(query, LIMIT, fits);
+        finder.with_servers(move |hit| keepers.find_present_keeper(hit)).with_catalogue(move |row| {
             let is_listed = has_root.find(&row.payload).is_some() && Metadata::decode(&row.payload).is_ok();
             is_listed || is_unlisted_row(&row.payload, &root, &row.key)
         })

@@ -1,7 +1,7 @@
 //! Opens streams to the publishers of some content with the library's [`Finder`], and tells the user why a download waits.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use neblo_behaviour::{
     protocol::backoff::Backoff,
@@ -18,13 +18,14 @@ use super::{
     request::DownloadRequest,
 };
 use crate::{
+    api::write_warning,
     content::Root,
     node::{
         context::versions::{WINDOW, explain_lookup},
         downloads::Downloads,
         failure,
     },
-    problem::{Code, NodeProblem},
+    problem::{Code, NextStep, NodeProblem},
     transfer::{EarlyRequest, NoMoreSources, Sources, StreamEnd},
 };
 
@@ -33,6 +34,8 @@ const PAUSE: Backoff = Backoff { first: Duration::from_millis(200), longest: Dur
 /// Lookups without a publisher before a newer version counts as the reason. After a restart, its publisher may first
 /// announce that one.
 const MISSES_FOR_NEWER: u32 = 3;
+/// Time for a publisher to return after its keeper has failed. Lookups without a hit do not count until then.
+const PUBLISHER_RETURNS_WITHIN: Duration = Duration::from_secs(8);
 /// Most downloads to disk at once. Further ones wait. Relays carry 32 streams of this node, and its publications and
 /// services need the others.
 const MAX_AT_ONCE: usize = 24;
@@ -77,6 +80,10 @@ pub(super) struct Publishers {
     was_found: bool,
     /// Lookups without a publisher since the last one with any.
     absent: u32,
+    /// Whether the last stream led to a keeper.
+    is_from_keeper: bool,
+    /// When a keeper has refused, or has sent wrong data.
+    keeper_failed_at: Option<Instant>,
     /// The reason why no publishers are left.
     pub(super) problem: Option<NodeProblem>,
     /// Whether that is only because nobody offers the content now.
@@ -102,6 +109,8 @@ impl Publishers {
             // Known content is looked up until a publisher returns.
             was_found: download.after_restart || !download.known_hits.is_empty(),
             absent: 0,
+            is_from_keeper: false,
+            keeper_failed_at: None,
             fault: None,
             turns,
             turn: None,
@@ -125,7 +134,8 @@ impl Publishers {
         let found = Found::read(&self.finder, &self.root);
         let count = found.publishers.len();
         self.was_found |= count > 0;
-        self.absent = if count == 0 && asked.is_ok() { self.absent.saturating_add(1) } else { 0 };
+        let may_return = self.keeper_failed_at.is_some_and(|at| at.elapsed() < PUBLISHER_RETURNS_WITHIN);
+        self.absent = if count == 0 && asked.is_ok() && !may_return { self.absent.saturating_add(1) } else { 0 };
         if found.has_changed && self.absent > 0 || self.absent >= MISSES_FOR_NEWER {
             let allow_weak = self.allows_weak();
             self.downloads.check_for_change(self.root, allow_weak, found.has_changed).await?;
@@ -227,6 +237,9 @@ impl Sources for Publishers {
         }
         self.has_failed = true;
         let at_fault = end.is_publishers_fault();
+        if at_fault && self.is_from_keeper {
+            self.keeper_failed_at = Some(Instant::now());
+        }
         self.progress.send_modify(|progress| {
             if at_fault { progress.record_wait(end.to_string()) } else { progress.record_break(end.to_string()) }
         });
@@ -258,7 +271,8 @@ impl Publishers {
                 self.progress.send_modify(|progress| progress.record_step("a path to its publisher is being built"));
             }
             match self.finder.connect(early).await {
-                Some((_, Ok((stream, is_sent)))) => {
+                Some((hit, Ok((stream, is_sent)))) => {
+                    self.is_from_keeper = self.downloads.node.find_present_keeper(&hit).is_some();
                     (self.failures, self.has_failed, self.retry_turn) = (0, false, None);
                     self.turn = self.turn.take().or_else(|| self.turns.clone().try_acquire_owned().ok());
                     if self.turn.is_none() {
@@ -291,6 +305,7 @@ impl Publishers {
         let why = match failure {
             Failure::NoPath | Failure::NoRoute => "the node is still finding a way to the others".to_owned(),
             Failure::TooWeak { .. } => failure::describe(failure),
+            Failure::ServerIsFirstRelay => write_warning(&failure::describe(failure), &NextStep::AllowWeak),
             Failure::StreamRefused(Refusal::Full) => {
                 "its publisher, or a relay on the way, has no room for another stream".to_owned()
             }

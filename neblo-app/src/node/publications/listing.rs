@@ -10,7 +10,7 @@ use neblo_behaviour::swarm::OfferState;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::versions::Version;
+use super::{leases::Lessor, versions::Version};
 use crate::{
     api::{self, ListedPublication},
     codes::{
@@ -70,7 +70,7 @@ impl Publications {
         let all: Vec<Version> = self.node.store().run(read).await?;
         let described = self.describe_publications(all.iter().map(|it| it.publication.clone()).collect()).await;
         let list = |(publication, version): (api::Publication, Version)| {
-            let Version { publication: saved, upkeep, original, .. } = version;
+            let Version { publication: saved, upkeep, lessor, original, .. } = version;
             let has_user_files = original.is_some() || !self.contents.copies.contains(&saved.path);
             ListedPublication {
                 unlisted: saved.metadata.is_unlisted(),
@@ -86,9 +86,22 @@ impl Publications {
                 note: self.offers.obstacles.lock().get(&saved.row).cloned().or(upkeep.note),
                 publication,
                 follow: upkeep.follow,
+                copies: lessor.map(|lessor| self.count_copies(&lessor)),
             }
         };
         Ok(described.into_iter().zip(all).map(list).collect())
+    }
+
+    /// Names the publications that nobody can fetch while this node is off.
+    pub(crate) async fn list_only_here(&self) -> Result<Vec<String>, NodeProblem> {
+        let read =
+            |store: &Store| Ok(store.publications()?.into_iter().map(|it| (Lessor::read(store, it.row), it)).collect());
+        let mut all: Vec<(Option<Lessor>, Publication)> = self.node.store().run(read).await?;
+        all.retain(|(lessor, it)| {
+            it.state == PublicationState::Published
+                && lessor.as_ref().is_none_or(|lessor| self.count_copies(lessor) == 0)
+        });
+        Ok(all.into_iter().map(|(_, it)| it.metadata.name).collect())
     }
 
     /// Describes publications. It looks at their sources, but does not wait for a drive that does not answer.
@@ -133,7 +146,8 @@ impl Publications {
 
     pub(super) fn describe_publication(&self, publication: &Publication, look: &Look) -> api::Publication {
         let metadata = &publication.metadata;
-        let offered = self.offers.announcements.state(publication.row) == OfferState::Held;
+        let offered = self.offers.announcements.state(publication.row) == OfferState::Held
+            || self.offers.handed_over.lock().contains(&publication.row);
         let is_lost = publication.state == PublicationState::SourceLost;
         let silence = if let Look::Unknown(reason) = look { Some(reason.clone()) } else { None };
         api::Publication {

@@ -11,7 +11,7 @@ use crate::{
     content::{Fingerprint, Outboards, Root, hash_file},
     node::{mount::Place, publications::Publications, run_blocking},
     problem::NodeProblem,
-    store::{Entry, Publication, PublicationRow, PublicationState},
+    store::{Details, Entry, Publication, PublicationRow, PublicationState},
     transfer::Status,
 };
 
@@ -53,7 +53,7 @@ impl Publications {
             return;
         }
         // The saved key belongs to the publication itself, which returns if the user reverts the change.
-        let Ok(rows) = self.offer(&Publication { secret_key: rand::random(), ..changed }, &[]) else { return };
+        let Ok(rows) = self.offer(&Publication { secret_key: rand::random(), ..changed }, &[], None) else { return };
         let id = rows.offer.id();
         self.offers.announcements.add(row, rows);
         // The user may have unpublished or republished it meanwhile.
@@ -135,7 +135,8 @@ impl Publications {
             let state = PublicationState::Published;
             let moved = Publication { copy: Some(now.path), path, fingerprint, state, ..now };
             let upkeep = Upkeep::read(publications.node.store(), row);
-            publications.node.store().put_publication(&moved, &entries)?;
+            let details = Details { lease: publications.node.store().publication_lease(row)?, ..Details::default() };
+            publications.node.store().put_with_details(&moved, &entries, &details)?;
             upkeep.save(publications.node.store(), row)?;
             Ok(true)
         });

@@ -7,6 +7,7 @@
 //! | keeps publications announced | `offers`, `rows`, `announcements` |
 //! | withdraws rows that outlast their offers | `withdrawals` |
 //! | brings them back after a start | `returning` |
+//! | lets keepers hold copies, checks those, and leaves the serving to them | `leases`, `visit`, `handover` |
 //! | checks their sources | `source_check`, `lost_sources` |
 //! | publishes new versions by itself | `new_versions` |
 //! | serves their bytes to others, until they end | `serve`, `endings` |
@@ -16,6 +17,8 @@ mod announcements;
 mod cleaned;
 mod drafts;
 mod endings;
+mod handover;
+mod leases;
 mod listing;
 mod lost_sources;
 mod new_versions;
@@ -31,20 +34,20 @@ mod source_check;
 mod tests;
 mod upkeep;
 mod versions;
+mod visit;
 mod withdrawals;
 
 use std::sync::Arc;
 
 use self::offers::Offers;
-use super::{contents::Contents, context::Context, served_streams::ServedStreams};
-use crate::transfer::RateLimiter;
+use super::{contents::Contents, context::Context, served_streams::ServedStreams, uploads::Uploads};
 
 /// The publications of one node. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Publications {
     node: Arc<Context>,
     contents: Arc<Contents>,
-    upload: RateLimiter,
+    uploads: Uploads,
     served_streams: Arc<ServedStreams>,
     offers: Arc<Offers>,
 }
@@ -53,14 +56,17 @@ impl Publications {
     pub(super) fn new(
         node: Arc<Context>,
         contents: Arc<Contents>,
-        upload: RateLimiter,
+        uploads: Uploads,
         served_streams: Arc<ServedStreams>,
     ) -> Self {
-        Self { node, contents, upload, served_streams, offers: Arc::default() }
+        Self { node, contents, uploads, served_streams, offers: Arc::default() }
     }
 
-    /// Counts the announced rows that are no publications to the user, and those of them that a leader holds.
-    pub(super) fn count_lists(&self) -> (usize, usize) {
-        self.offers.announcements.count_lists()
+    /// Turns the protocol's count of rows, and of those that a leader holds, into the user's count of publications.
+    pub(super) fn count_publications(&self, rows: usize, held: usize) -> (usize, usize) {
+        let (lists, revocations) = (self.offers.announcements.count_lists(), self.node.count_revocations());
+        let handed_over = self.offers.handed_over.lock().len();
+        let count = |rows: usize, others: usize| rows.saturating_sub(others).saturating_add(handed_over);
+        (count(rows, lists.0.saturating_add(revocations.0)), count(held, lists.1.saturating_add(revocations.1)))
     }
 }

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use super::{
     announcements::Announcements,
     endings::Endings,
+    leases::Lessor,
     scan::Scan,
     source_check::{EditedFiles, SourceState, check_source},
     versions::Version,
@@ -21,6 +22,7 @@ use super::{
 use crate::{
     api::write_warning,
     disks::DiskError,
+    metadata::lease::LeaseKey,
     node::{failure, mount::Drive, path_locks::PathLocks, publications::Publications, run_blocking},
     problem::{NextStep, NodeProblem},
     store::{Publication, PublicationRow, PublicationState},
@@ -65,6 +67,8 @@ pub(super) struct Offers {
     gone: Mutex<BTreeMap<PublicationRow, PathBuf>>,
     /// Publications that wait for their time to return after a start.
     pub(super) returning: Mutex<BTreeSet<PublicationRow>>,
+    /// Publications that only keepers offer.
+    pub(super) handed_over: Mutex<BTreeSet<PublicationRow>>,
     /// Publications whose source has gone since the last warning.
     newly_lost: AtomicUsize,
     /// Publications that have changed since the last warning, so that their user can publish the new version.
@@ -99,6 +103,7 @@ impl Offers {
         let reason = self.source_problems().get(&row).cloned();
         reason.or_else(|| match self.announcements.state(row) {
             OfferState::Failed(failure) => Some(failure::describe(&failure)),
+            _ if self.handed_over.lock().contains(&row) => None,
             OfferState::Announcing if self.returning.lock().contains(&row) => Some(RETURNS_LATER.to_owned()),
             _ => None,
         })
@@ -118,6 +123,11 @@ impl Publications {
 
     /// Withdraws a publication, deletes it from the database, ends its streams, and deletes the files that only this one needed.
     pub(super) async fn forget(&self, row: PublicationRow) -> Result<(), NodeProblem> {
+        self.forget_for(row, None).await
+    }
+
+    /// Does the same for a version that another one replaces. If that has a lease with the same key, keepers reuse their files.
+    pub(super) async fn forget_for(&self, row: PublicationRow, successor: Option<LeaseKey>) -> Result<(), NodeProblem> {
         self.offers.announcements.withdraw(row);
         self.offers.source_problems().remove(&row);
         self.offers.gone().remove(&row);
@@ -128,7 +138,9 @@ impl Publications {
             let publication = store.publication(row)?;
             let mut roots = store.roots_of(row)?;
             publication.iter().for_each(|publication| publications.save_withdrawal(publication));
+            publications.revoke_lease(row, Lessor::read(store, row).map(|lessor| lessor.key) != successor);
             store.remove_publication(row)?;
+            offers.handed_over.lock().remove(&row);
             // A check of the sources may have offered it again before its row was gone.
             offers.announcements.withdraw(row);
             offers.endings.end(row, Status::NotOffered);
@@ -160,7 +172,7 @@ impl Publications {
             let returning = self.hold_back_lost_rows(self.read_publications().await).await;
             tokio::join!(self.return_rows(returning), self.keep_checking());
         };
-        tokio::join!(offering, self.keep_withdrawing());
+        tokio::join!(offering, self.keep_withdrawing(), self.keep_handing_over());
     }
 
     async fn keep_checking(&self) {
@@ -213,7 +225,7 @@ impl Publications {
     }
 
     /// Checks the source of a publication. Then withdraws, announces or renews it as needed.
-    pub(super) async fn maintain(&self, publication: Publication) {
+    pub(super) async fn maintain(&self, mut publication: Publication) {
         let row = publication.row;
         let stored = publication.clone();
         let Ok(version) = self.node.store().run(move |store| Ok(Version::read(store, stored))).await else { return };
@@ -258,6 +270,19 @@ impl Publications {
             let took = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
             self.offers.check_micros.fetch_add(took, Ordering::Relaxed);
             return;
+        }
+        match &checked {
+            Ok(SourceState::Same) if version.lessor.as_ref().is_some_and(|lessor| lessor.is_revoked) => {
+                self.reissue_lease(row).await;
+                let Ok(Some(now)) = self.node.store().run(move |store| store.publication(row)).await else { return };
+                publication = now;
+            }
+            Ok(SourceState::PartlyLost(_)) => self.revoke_changed(row, false).await,
+            // Copies outlast a missing drive, as they outlast a closed laptop.
+            Ok(SourceState::Lost { reason, .. }) if status == Status::SourceLost && reason != DRIVE_MISSING => {
+                self.revoke_changed(row, true).await;
+            }
+            _ => {}
         }
         let partly = match checked {
             Ok(SourceState::Same) if version.original.is_some() && !is_followed => self.check_original(version).await,
@@ -321,9 +346,12 @@ impl Publications {
     }
 
     /// Offers a publication if it has no offer, or expires soon.
-    async fn offer_if_due(&self, mut publication: Publication) {
+    pub(super) async fn offer_if_due(&self, mut publication: Publication) {
         let (row, announcements) = (publication.row, &self.offers.announcements);
         if self.offers.returning.lock().contains(&row) {
+            return;
+        }
+        if self.offers.handed_over.lock().contains(&row) && publication.state == PublicationState::Published {
             return;
         }
         let before = announcements.list(row);

@@ -11,6 +11,7 @@ use tokio::sync::{RwLockReadGuard, mpsc};
 
 use super::{
     cleaned::CleanedCopy,
+    leases::Lessor,
     listing::Look,
     new_versions::{describe_busy, withhold_traces},
     scan::{Scan, look_at},
@@ -160,7 +161,7 @@ impl Publications {
         Ok(())
     }
 
-    /// Takes back the versions that `now` replaces. If it hides its dates, the remaining ones do too.
+    /// Takes back the versions that `now` replaces. If it hides its dates or forbids copies, the remaining ones do too.
     async fn take_back(
         &self,
         earlier: &Versions,
@@ -169,7 +170,7 @@ impl Publications {
         events: &mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         for (before, warning) in earlier.list_replaced(now, again) {
-            self.forget(before.publication.row).await?;
+            self.forget_for(before.publication.row, now.lessor.as_ref().map(|lessor| lessor.key)).await?;
             warn(events, warning).await;
         }
         for before in earlier.iter().filter(|it| now.upkeep.no_dates && !it.upkeep.no_dates) {
@@ -178,6 +179,22 @@ impl Publications {
                 .store()
                 .run(move |store| Upkeep { no_dates: true, ..Upkeep::read(store, row) }.save(store, row))
                 .await?;
+        }
+        for before in earlier.iter().filter(|it| it.publication.row != now.publication.row) {
+            let (publications, row) = (self.clone(), before.publication.row);
+            let (forbids, hides_dates) = (now.upkeep.no_copies, now.upkeep.no_dates && !before.upkeep.no_dates);
+            let revoking = run_blocking(move || {
+                let store = publications.node.store();
+                if forbids || hides_dates {
+                    // Keepers tell the dates that they have got. The next check of the source issues another lease.
+                    publications.revoke_lease(row, forbids);
+                }
+                if forbids {
+                    store.swap_publication_lease(row, store.publication_lease(row)?.as_deref(), None)?;
+                }
+                Ok(())
+            });
+            revoking.await?;
         }
         if now.original.is_some() || earlier.iter().any(|it| it.original.is_some()) {
             // The same content may have had another copy.
@@ -202,7 +219,7 @@ impl Publications {
         let nobody_waits = || NodeProblem::new(Code::Interrupted, "nobody waits for the link any more");
         let cannot = |failure| self.node.find_cause("publish", failure::explain("publish", &failure));
         // Each early return drops the offer, which withdraws it.
-        let rows = self.offer(&version.publication, &source.entries).map_err(cannot)?;
+        let rows = self.offer(&version.publication, &source.entries, version.lessor.as_ref()).map_err(cannot)?;
         if !rows.lists.is_empty() && rows.listed_files < source.entries.len() {
             warn(events, [format!("searches find only the first {} files of this folder by name", rows.listed_files)])
                 .await;
@@ -219,7 +236,9 @@ impl Publications {
             upkeep: Some(version.upkeep.encode()),
             attributes: Some(source.attributes),
             change_times: Some(source.change_times),
+            lease: version.lessor.as_ref().map(Lessor::encode),
         };
+        let successor = version.lessor.as_ref().map(|lessor| lessor.key);
         let (publications, now) = (self.clone(), version.publication.clone());
         // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
         let saving = run_blocking(move || {
@@ -229,11 +248,13 @@ impl Publications {
             {
                 return Err(NodeProblem::new(Code::NotFound, "it was unpublished while the node read it"));
             }
-            // The one with the same name loses its key.
+            // The one with the same name loses its key and its lease.
             let same = store.publications_of(&now.metadata.root)?;
-            same.iter()
-                .filter(|it| it.metadata.name == now.metadata.name)
-                .for_each(|it| publications.save_withdrawal(it));
+            for same in same.iter().filter(|it| it.metadata.name == now.metadata.name) {
+                publications.save_withdrawal(same);
+                publications
+                    .revoke_lease(same.row, Lessor::read(store, same.row).map(|lessor| lessor.key) != successor);
+            }
             Ok(save_publication(store, now, &source.entries, &details)?)
         });
         let (row, earlier) = saving.await?;
@@ -327,6 +348,7 @@ impl Publications {
         let mut upkeep = Upkeep { digest, note, ..earlier.begin_upkeep(options, &metadata, warned) };
         upkeep.signer.iter_mut().for_each(|signer| signer.number = signer.number.max(highest));
         upkeep.add_tags(&mut metadata, self.node.now())?;
+        let lessor = earlier.issue_lease(options, &metadata, self.node.today());
         let original = options.clean.then(|| path.clone());
         let place = Place::of_source(original.as_ref().unwrap_or(&read_from)).ok();
         let publication = Publication {
@@ -341,7 +363,7 @@ impl Publications {
             state: PublicationState::Published,
             allow_weak: options.allow_weak,
         };
-        Ok(Some(Prepared { version: Version { publication, upkeep, original, place }, source }))
+        Ok(Some(Prepared { version: Version { publication, upkeep, lessor, original, place }, source }))
     }
 
     /// Returns the cleaned copy of an earlier version, or else a new one.

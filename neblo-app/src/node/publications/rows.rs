@@ -3,6 +3,7 @@
 use neblo_behaviour::protocol::interface::{Announcement, Failure};
 use neblo_behaviour::swarm::Offer;
 
+use super::leases::Lessor;
 use crate::{
     codes::link::Kind,
     metadata::{Metadata, inside::FileList, unlisted::write_unlisted},
@@ -23,14 +24,21 @@ pub(super) struct OfferedRows {
 
 impl Publications {
     /// Keeps a publication announced until the result is dropped. `files` are those of a folder.
-    pub(super) fn offer(&self, publication: &Publication, files: &[Entry]) -> Result<OfferedRows, Failure> {
+    pub(super) fn offer(
+        &self,
+        publication: &Publication,
+        files: &[Entry],
+        lessor: Option<&Lessor>,
+    ) -> Result<OfferedRows, Failure> {
         let Publication { metadata, secret_key: secret, expiry_day, state, .. } = publication;
         let handle = self.node.handle().clone().with_weak_anonymity(publication.allow_weak);
         let announce = |secret, payload| Announcement { secret, payload, expiry_day: *expiry_day };
         let since = u32::try_from(publication.created / 86_400).ok().filter(|day| *day > 0);
         let since = since.unwrap_or_else(|| self.node.today());
         let payload = match (state, metadata.is_unlisted()) {
-            (PublicationState::Published, false) => metadata.encode_since(since),
+            (PublicationState::Published, false) => metadata
+                .encode_since(since)
+                .map(|plain| lessor.and_then(|lessor| lessor.sign(metadata)?.add_to(&plain)).unwrap_or(plain)),
             (PublicationState::SourceLost, false) => metadata.as_changed().encode_since(since),
             (PublicationState::Published, true) => {
                 Ok(write_unlisted(&metadata.root, &announce(*secret, Vec::new()).key()))
@@ -53,7 +61,8 @@ impl Publications {
             Kind::Collection => self.node.store().run(move |store| store.entries(row)).await.unwrap_or_default(),
             Kind::File => Vec::new(),
         };
-        self.offer(publication, &files)
+        let lessor = self.node.store().run(move |store| Ok(Lessor::read(store, row))).await.unwrap_or_default();
+        self.offer(publication, &files, lessor.as_ref())
     }
 }
 

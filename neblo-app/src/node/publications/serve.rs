@@ -5,63 +5,34 @@ use std::fs;
 use std::iter;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use futures::StreamExt;
 use futures::future::{BoxFuture, FutureExt};
 use neblo_behaviour::swarm::IncomingStream;
 use parking_lot::Mutex;
 use tokio::runtime;
-use tokio::time::{interval, sleep};
+use tokio::time::sleep;
 
 use super::{endings::Ending, upkeep::Upkeep};
 use crate::{
     codes::link::Kind,
     content::{Attributes, Content, ContentError, Extras, Fingerprint, Manifest, ManifestEntry, Root},
-    node::{
-        publications::Publications,
-        run_blocking,
-        served_streams::{ActiveStream, Activity, ServedStream},
-    },
+    node::{publications::Publications, run_blocking, served_streams::Activity},
     problem::NodeProblem,
     store::{Entry, Publication, PublicationRow},
-    tasks,
-    transfer::{Catalogue, EarlyRequest, ServeOptions, Status, serve_from},
+    transfer::{Catalogue, Status},
 };
 
-/// Interval at which idle streams end if there are too many.
-const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Interval at which a stream looks whether its file has changed. What a user deletes stops within a second, and the
 /// system answers from memory.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 impl Publications {
-    /// Serves incoming streams until the node stops.
-    pub(in crate::node) async fn keep_serving(self) {
-        let served_streams = &self.served_streams;
-        let mut incoming = self.node.handle().incoming();
-        let mut checks = interval(CHECK_EVERY);
-        loop {
-            let stream = tokio::select! {
-                stream = incoming.next() => stream,
-                _ = checks.tick() => {
-                    served_streams.end_idle(Instant::now());
-                    continue;
-                }
-            };
-            let Some(stream) = stream else { return };
-            let (publication, now) = (stream.publication, Instant::now());
-            if !served_streams.has_room(publication, now) {
-                tracing::debug!(target: "neblo", "refused a stream, because too many are open");
-                // A slow neighbour must not delay the next stream.
-                tasks::spawn(stream.refuse());
-                continue;
-            }
-            let (publications, activity) = (self.clone(), Activity::new(now));
-            let active = activity.clone();
-            let task = tasks::spawn(async move { publications.serve_one(stream, active).await });
-            served_streams.add(ServedStream { publication, activity, tunnel: None, task: task.abort_handle() }, now);
-        }
+    /// Serves a stream to a publication of this node.
+    pub(in crate::node) fn accept(&self, stream: IncomingStream) {
+        let publications = self.clone();
+        self.served_streams
+            .spawn(stream, |stream, activity| async move { publications.serve_one(stream, activity).await });
     }
 
     async fn serve_one(&self, stream: IncomingStream, activity: Activity) {
@@ -85,21 +56,8 @@ impl Publications {
                 return;
             }
         };
-        let options = ServeOptions { upload: self.upload.clone(), ..ServeOptions::default() };
-        let first = EarlyRequest::decode(&early, catalogue.publication.metadata.root);
-        if first.is_none() && !early.is_empty() {
-            tracing::debug!(target: "neblo", "a stream began with an invalid request");
-            return;
-        }
-        if first.is_some() {
-            // It came with the handshake, so nobody reads it from the stream.
-            activity.record(Instant::now());
-        }
-        let disk = self.node.disks.find(&catalogue.publication.path);
-        match serve_from(&disk, ActiveStream::new(stream, activity), first, Arc::new(catalogue), options).await {
-            Ok(served) => tracing::debug!(target: "neblo", ?served, "served a stream"),
-            Err(error) => tracing::debug!(target: "neblo", %error, "serving ended"),
-        }
+        let source = (catalogue.publication.metadata.root, self.node.disks.find(&catalogue.publication.path));
+        self.uploads.serve((stream, &early, activity), source, Arc::new(catalogue)).await;
     }
 
     /// The content that a stream for this publication may ask for. Blocks on the disk.

@@ -20,6 +20,8 @@ pub(super) struct Upkeep {
     pub(super) declined: bool,
     /// Whether to keep the dates of its files from others.
     pub(super) no_dates: bool,
+    /// Whether keepers must not hold a copy.
+    pub(super) no_copies: bool,
     pub(super) hidden: bool,
     pub(super) secrets: bool,
     /// Traces that the user has never been warned of. The node does not publish a file with such traces by itself.

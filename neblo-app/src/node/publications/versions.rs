@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{offers::DRIVE_MISSING, upkeep::Upkeep};
+use super::{leases::Lessor, offers::DRIVE_MISSING, upkeep::Upkeep};
 use crate::{
     api::PublishOptions,
     api::write_warning,
@@ -24,6 +24,8 @@ use crate::{
 pub(super) struct Version {
     pub(super) publication: Publication,
     pub(super) upkeep: Upkeep,
+    /// `None` if keepers must not hold a copy. Earlier releases saved none.
+    pub(super) lessor: Option<Lessor>,
     /// The user's file or folder, if the publication is a cleaned copy of it.
     pub(super) original: Option<PathBuf>,
     /// Earlier releases saved none.
@@ -35,6 +37,7 @@ impl Version {
         let row = publication.row;
         Self {
             upkeep: Upkeep::read(store, row),
+            lessor: Lessor::read(store, row),
             original: store.publication_original(row).ok().flatten(),
             place: store.publication_place(row).ok().flatten().and_then(|place| serde_json::from_str(&place).ok()),
             publication,
@@ -129,6 +132,10 @@ impl Versions {
                 options.no_dates = true;
                 kept.push(write_warning("without dates, as before", &NextStep::TellDates));
             }
+            if last.upkeep.no_copies && !options.copies && !options.no_copies {
+                options.no_copies = true;
+                kept.push(write_warning("without copies, as before", &NextStep::AllowCopies));
+            }
         }
         options.no_dates |= options.clean;
         let name = last.filter(|_| !options.again).map(Version::name);
@@ -158,6 +165,7 @@ impl Versions {
             follow,
             declined: !is_listed || self.iter().any(|it| it.upkeep.declined),
             no_dates: options.no_dates,
+            no_copies: options.no_copies,
             hidden: options.hidden,
             secrets: options.secrets,
             withheld: withheld.without(warned),
@@ -166,6 +174,13 @@ impl Versions {
             digest: None,
             note: None,
         }
+    }
+
+    /// Issues the lease of a new version, unless its user has forbidden copies or was never asked.
+    pub(super) fn issue_lease(&self, options: &PublishOptions, metadata: &Metadata, today: u32) -> Option<Lessor> {
+        let earlier = self.named(&metadata.name).rev().find_map(|it| it.lessor.as_ref());
+        let is_allowed = !options.no_copies && !metadata.is_unlisted() && (!options.again || earlier.is_some());
+        is_allowed.then(|| Lessor::issue(earlier, today))
     }
 
     /// Lists the versions that a new one replaces. Each comes with a warning if it has told more than the new one.

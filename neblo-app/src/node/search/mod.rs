@@ -145,10 +145,12 @@ impl Search {
             findings = search().await?;
         }
         found.exceeds_limit = findings.is_cut;
+        let present = self.node.keepers.borrow().present.clone();
+        let kept = catalogue.leases.read().list_kept(&present);
         for finding in findings.hits {
             let (root, is_folder) =
                 (finding.metadata.root, finding.file.is_none() && finding.metadata.kind == Kind::Collection);
-            let mut event = self.record_hit(finding, found);
+            let mut event = CommandSearchEvent { is_kept: kept.contains(&root), ..self.record_hit(finding, found) };
             if is_folder && preview > 0 {
                 let files = catalogue.read(move |listing| listing.list_files(root)).await?;
                 (event.files, event.first_files) = (files.len(), files.into_iter().take(preview).collect());

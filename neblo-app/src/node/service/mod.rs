@@ -13,13 +13,15 @@ mod shutdown;
 mod status;
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use tokio::task::AbortHandle;
+use futures::StreamExt;
+use tokio::{task::AbortHandle, time::interval};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    contents::Contents, context::Context, downloads::Downloads, failure, publications::Publications, search::Search,
-    served_streams::ServedStreams, tunnels::Tunnels,
+    contents::Contents, context::Context, downloads::Downloads, failure, keeper::Keeper, publications::Publications,
+    search::Search, served_streams::ServedStreams, tunnels::Tunnels, uploads::Uploads,
 };
 use crate::{
     index::{Index, Location},
@@ -29,12 +31,16 @@ use crate::{
     tunnel::Rates,
 };
 
+/// Interval at which idle streams end if there are too many.
+const END_IDLE_EVERY: Duration = Duration::from_secs(5);
+
 /// The services of one node. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Service {
     pub(crate) node: Arc<Context>,
     pub(crate) downloads: Downloads,
     pub(crate) publications: Publications,
+    pub(crate) keeper: Keeper,
     pub(crate) search: Search,
     pub(crate) tunnels: Tunnels,
     download: RateLimiter,
@@ -52,9 +58,12 @@ impl Service {
         let [upload, download] = [limits.upload_rate, limits.download_rate].map(|rate| RateLimiter::new(rate.bytes()));
         let rates = Rates { upload: upload.clone(), download: download.clone() };
         let served_streams = Arc::<ServedStreams>::default();
+        let uploads = Uploads::new(upload);
+        node.load_revocations().await?;
         let service = Self {
+            keeper: Keeper::open(node.clone(), uploads.clone(), download.clone()).await?,
             downloads: Downloads::new(node.clone(), contents.clone(), download.clone()),
-            publications: Publications::new(node.clone(), contents.clone(), upload, served_streams.clone()),
+            publications: Publications::new(node.clone(), contents.clone(), uploads, served_streams.clone()),
             search: Search::new(node.clone()),
             tunnels: Tunnels::new(node.clone(), rates, served_streams.clone()),
             node: node.clone(),
@@ -64,10 +73,14 @@ impl Service {
         };
         // Runs before anything is published, because publishing writes a hash tree before the row that uses it.
         contents.remove_unused().await;
+        service.publications.resume_handover().await?;
         let tasks = vec![
             tasks::spawn(node.clone().keep_catalogue(node.open_catalogue().await)).abort_handle(),
             tasks::spawn(service.search.clone().keep_directory(index)).abort_handle(),
-            tasks::spawn(service.publications.clone().keep_serving()).abort_handle(),
+            tasks::spawn(node.clone().keep_watching_keepers()).abort_handle(),
+            tasks::spawn(node.clone().keep_revoking()).abort_handle(),
+            tasks::spawn(service.clone().keep_serving()).abort_handle(),
+            tasks::spawn(service.keeper.clone().keep_copies()).abort_handle(),
             tasks::spawn(service.publications.clone().keep_offering()).abort_handle(),
         ];
         if node.allows_weak() == Some(true) {
@@ -77,6 +90,23 @@ impl Service {
         service.downloads.resume_downloads().await?;
         service.tunnels.resume_exposures().await?;
         Ok((service, tasks))
+    }
+
+    /// Passes incoming streams to the keeper or the publications, until the node stops.
+    async fn keep_serving(self) {
+        let (mut incoming, mut checks) = (self.node.handle().incoming(), interval(END_IDLE_EVERY));
+        loop {
+            tokio::select! {
+                stream = incoming.next() => {
+                    let Some(stream) = stream else { return };
+                    self.keeper.accept(stream).into_iter().for_each(|stream| self.publications.accept(stream));
+                }
+                _ = checks.tick() => {
+                    self.served_streams.end_idle(Instant::now());
+                    self.keeper.served_streams().end_idle(Instant::now());
+                }
+            }
+        }
     }
 
     /// Stops all downloads. They resume after the next start.

@@ -3,14 +3,18 @@
 use std::time::Instant;
 
 use super::Service;
-use crate::api::NodeUse;
+use crate::api::{NodeNeed, NodeUse};
 
 impl Service {
-    /// Asks the node to leave its network and end. Returns who uses it.
-    pub(crate) fn request_stop(&self) -> NodeUse {
-        let users = self.describe_use();
+    /// Asks the node to leave its network and end. Returns who needs it.
+    pub(crate) async fn request_stop(&self) -> NodeNeed {
+        let need = self.describe_need().await;
         self.stop_requested.cancel();
-        users
+        need
+    }
+
+    pub(crate) async fn describe_need(&self) -> NodeNeed {
+        NodeNeed { users: self.describe_use(), only_here: self.publications.list_only_here().await.unwrap_or_default() }
     }
 
     /// Waits until a command asks the node to end.
@@ -21,6 +25,7 @@ impl Service {
     /// Counts those who would notice the end of this node.
     pub(crate) fn describe_use(&self) -> NodeUse {
         let (uploads, connections) = self.served_streams.count_busy(Instant::now());
+        let uploads = uploads.saturating_add(self.keeper.served_streams().count_busy(Instant::now()).0);
         let downloads = self.downloads.count_active();
         NodeUse { uploads, connections, downloads }
     }

@@ -41,7 +41,9 @@ impl Service {
         let is_removed = circle.as_ref().is_some_and(|circle| circle.is_removed);
         let trouble = if is_removed { Some(explain_removal()) } else { self.node.find_trouble() };
         let next = trouble.as_ref().and_then(|trouble| trouble.next.clone());
-        let (lists, lists_held) = self.publications.count_lists();
+        let (publications, publications_held) =
+            self.publications.count_publications(status.publications, status.publications_held);
+        let (keepers, me) = (self.node.keepers.borrow().clone(), net.peer_id());
         let (facts, budget) = (net.host().reachability(), net.host().memory_budget());
         let details = self.node.handle().details().await.unwrap_or_default();
         let mut report = CommandStatus {
@@ -63,8 +65,11 @@ impl Service {
             trouble: trouble.map(|trouble| trouble.message),
             ring,
             subgroup,
-            publications: status.publications.saturating_sub(lists),
-            publications_held: status.publications_held.saturating_sub(lists_held),
+            publications,
+            publications_held,
+            is_keeper: self.keeper.is_on(),
+            keepers: keepers.listed.iter().filter(|keeper| **keeper != me).count(),
+            keepers_here: keepers.present.iter().filter(|keeper| **keeper != me).count(),
             paths,
             anonymity_set: status.carriers,
             odds_of_exposure: (self.node.config().paths.policy == Policy::Hardened && status.carriers > 0)

@@ -39,6 +39,11 @@ impl Outboards {
         Ok(Self { dir })
     }
 
+    /// Does the same without touching the disk.
+    pub(crate) fn inside(folder: &Path) -> Self {
+        Self { dir: folder.join(FOLDER) }
+    }
+
     /// Creates a temporary file, and the folder if the user deleted it.
     fn create_temporary(&self) -> io::Result<NamedTempFile> {
         let _exists = fs::create_dir(&self.dir);
@@ -100,7 +105,7 @@ impl Outboards {
 
     /// Reads the manifest of a collection that the node on `data_dir` has published or downloaded.
     pub fn read_manifest(data_dir: &Path, root: &Root) -> Option<Manifest> {
-        let outboards = Self { dir: data_dir.join(FOLDER) };
+        let outboards = Self::inside(data_dir);
         let bytes = fs::read(outboards.manifest_path(root)).ok()?;
         if blake3::hash(&bytes).as_bytes() != root {
             return None;

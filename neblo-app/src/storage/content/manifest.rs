@@ -36,7 +36,7 @@ pub struct ManifestEntry {
     #[serde(rename = "p")]
     pub path: String,
     /// Root of its content.
-    #[serde(rename = "r", with = "crate::cbor::bytes32")]
+    #[serde(rename = "r", with = "crate::cbor::byte_array")]
     pub root: Root,
     /// Its length.
     #[serde(rename = "l")]

@@ -79,7 +79,7 @@ struct State {
 #[derive(Serialize, Deserialize)]
 struct Progress {
     version: u8,
-    #[serde(with = "crate::cbor::bytes32")]
+    #[serde(with = "crate::cbor::byte_array")]
     root: Root,
     len: u64,
     present: Ranges,

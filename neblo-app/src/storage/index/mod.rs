@@ -5,9 +5,10 @@
 //! | a user, in the catalogue | `listing` |
 //! | another node, at this leader | [`Index`] |
 //!
-//! Both read every `entry` with one `matcher`.
+//! Both read every `entry` with one `matcher`. `leases` has the rows that concern keepers.
 
 mod entry;
+mod leases;
 mod listing;
 mod matcher;
 
@@ -19,6 +20,7 @@ use parking_lot::RwLock;
 use rand::seq::IteratorRandom;
 use tokio::sync::Semaphore;
 
+pub(crate) use self::leases::{KeepingRow, LeasedRow, Leases};
 use self::{
     entry::Entry,
     matcher::{Matcher, Strictness},

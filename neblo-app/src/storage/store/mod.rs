@@ -4,6 +4,8 @@
 
 mod downloads;
 mod follows;
+mod kept;
+mod leases;
 mod lock;
 mod publications;
 mod schema;
@@ -29,6 +31,7 @@ use crate::tasks;
 
 pub use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
 pub(crate) use follows::Follow;
+pub(crate) use kept::{CopyState, KeptCopy, RefusedCopy};
 pub(crate) use lock::is_locked;
 pub use lock::{DataDirLock, LockError};
 pub(crate) use publications::Details;

@@ -109,6 +109,8 @@ pub(crate) struct Details {
     pub(crate) attributes: Option<Vec<Attributes>>,
     /// The ctime of each file when it was hashed, in the same order.
     pub(crate) change_times: Option<Vec<i64>>,
+    /// Lets keepers hold a copy.
+    pub(crate) lease: Option<String>,
 }
 
 /// Longest encoding of the ctimes of all files in a publication. Each takes at most 9 bytes.
@@ -141,8 +143,8 @@ impl Store {
             tx.execute("DELETE FROM publications WHERE id = ?", [publication.row])?;
             tx.execute(
                 "INSERT INTO publications (id, root, path, mtime_ns, disk_len, metadata, secret_key, expiry_day, created,
-                     state, allow_weak, copy, original, real_path, place, upkeep, attributes, change_times)
-                 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+                     state, allow_weak, copy, original, real_path, place, upkeep, attributes, change_times, lease)
+                 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
                 params![
                     (publication.row != 0).then_some(publication.row),
                     &publication.metadata.root[..],
@@ -162,6 +164,7 @@ impl Store {
                     details.upkeep,
                     attributes,
                     change_times,
+                    details.lease,
                 ],
             )?;
             let row = tx.last_insert_rowid();

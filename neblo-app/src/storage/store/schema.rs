@@ -146,6 +146,26 @@ pub(super) const MIGRATIONS: &[&str] = &[
         allow_weak INTEGER NOT NULL
     ) STRICT;
 ",
+    "
+    -- The key with which its publisher lets keepers hold a copy, and the keepers that have one.
+    ALTER TABLE publications ADD COLUMN lease TEXT;
+    CREATE TABLE revocations (lease BLOB PRIMARY KEY, last_day INTEGER NOT NULL, signed BLOB NOT NULL) STRICT, WITHOUT ROWID;
+    -- The copies that this node keeps for others. `payload` is the publisher's row with the latest lease.
+    CREATE TABLE kept_copies (
+        key BLOB NOT NULL CHECK (length(key) = 32),
+        serial INTEGER NOT NULL,
+        root BLOB NOT NULL CHECK (length(root) = 32),
+        is_folder INTEGER NOT NULL,
+        last_day INTEGER NOT NULL,
+        space INTEGER NOT NULL,
+        state INTEGER NOT NULL,
+        admitted INTEGER NOT NULL,
+        checked_day INTEGER NOT NULL,
+        payload BLOB NOT NULL,
+        PRIMARY KEY (key, serial)
+    ) STRICT;
+    CREATE TABLE refused_copies (key BLOB NOT NULL, root BLOB NOT NULL, name TEXT NOT NULL, PRIMARY KEY (key, root)) STRICT;
+",
 ];
 
 /// Checks an opened database and migrates its schema.

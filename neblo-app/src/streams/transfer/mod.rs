@@ -13,10 +13,13 @@
 //! | requester | opens a stream, and replaces it if it breaks | `fetch` |
 //! | requester | requests windows over one stream, and verifies and writes them | `publisher_stream`, `queue`, `saving` |
 //! | requester | hides the length of the download | `padding` |
+//! | publisher | serves keepers last, and brings them leases | `precedence`, `keeping` |
 
 mod early;
 mod fetch;
+pub(crate) mod keeping;
 mod padding;
+mod precedence;
 mod publisher_stream;
 mod queue;
 mod rate;
@@ -27,6 +30,7 @@ pub(crate) mod wire;
 pub use early::EarlyRequest;
 pub(crate) use fetch::fetch_with_attributes;
 pub use fetch::{FetchError, FetchOptions, Fetcher, NoMoreSources, Progress, Sources, fetch_bytes};
+pub(crate) use precedence::Precedence;
 pub use publisher_stream::StreamEnd;
 pub use rate::RateLimiter;
 pub(crate) use serve::serve_from;

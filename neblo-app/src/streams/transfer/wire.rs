@@ -27,7 +27,7 @@ pub(super) enum Request {
 /// A range of content.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Window {
-    #[serde(rename = "r", with = "crate::cbor::bytes32")]
+    #[serde(rename = "r", with = "crate::cbor::byte_array")]
     pub(super) root: Root,
     /// Expected length of the content.
     #[serde(rename = "l")]
@@ -220,7 +220,7 @@ mod unit_tests {
 
     #[derive(Debug, PartialEq, Deserialize)]
     struct OldWindow {
-        #[serde(rename = "r", with = "crate::cbor::bytes32")]
+        #[serde(rename = "r", with = "crate::cbor::byte_array")]
         root: Root,
         #[serde(rename = "l")]
         len: u64,

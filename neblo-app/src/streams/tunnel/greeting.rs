@@ -16,7 +16,7 @@ pub const EARLY: &[u8] = &[1];
 /// Names a tunnel to both of its ends. Nobody else knows it, and it is another one for each tunnel.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct TunnelId(#[serde(with = "crate::cbor::bytes32")] [u8; 32]);
+pub struct TunnelId(#[serde(with = "crate::cbor::byte_array")] [u8; 32]);
 
 impl TunnelId {
     /// Draws a new one.

@@ -6,6 +6,7 @@ mod publisher;
 mod requester;
 #[cfg(test)]
 mod tests;
+mod visibility;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -14,10 +15,11 @@ use incoming_streams::IncomingStreams;
 use publications::Publications;
 use publisher::PublishRequest;
 use requester::{OpenLookup, PendingStream};
+use visibility::Visibility;
 
 use super::context::{Part, Peer, Time};
 use super::interface::{Answer, Failure, PublicationId, Purpose, Token};
-use super::leader_rpc::{LeaderReply, LeaderRequest};
+use super::leader_rpc::LeaderReply;
 use super::path::PathUserCtx;
 use crate::address::OverlayAddr;
 
@@ -82,6 +84,7 @@ impl AnonymitySet {
 /// The publications, searches and requested streams of one peer.
 #[derive(Debug)]
 pub struct Client<P> {
+    visibility: Visibility,
     /// The leader of the subgroup in which this peer has its paths.
     leader: Option<P>,
 
@@ -110,7 +113,7 @@ pub struct Client<P> {
 
     // As a requester, by request number:
     lookups: BTreeMap<u64, OpenLookup>,
-    streams: BTreeMap<u64, PendingStream>,
+    streams: BTreeMap<u64, PendingStream<P>>,
 }
 
 impl<P: Peer> Part<P> for Client<P> {
@@ -121,22 +124,6 @@ impl<P: Peer> Part<P> for Client<P> {
 
 type ClientCtx<'a, P> = PathUserCtx<'a, P, Client<P>>;
 
-/// Sends a request to the leader. Returns false if the path for this purpose is not ready.
-fn send_request<P: Peer>(ctx: &mut ClientCtx<'_, P>, purpose: Purpose, request: LeaderRequest) -> bool {
-    ctx.on_paths(|paths, ctx| paths.send_up(ctx, purpose, request))
-}
-
-/// Opens a path for this purpose, unless there is one.
-fn open_path<P: Peer>(ctx: &mut ClientCtx<'_, P>, purpose: Purpose) {
-    ctx.on_paths(|paths, ctx| paths.open_path(ctx, purpose));
-}
-
-/// Reports that a request over the path for this purpose got no answer in time.
-fn report_unanswered<P: Peer>(ctx: &mut ClientCtx<'_, P>, purpose: Purpose) {
-    tracing::debug!(target: "neblo", ?purpose, "a leader did not answer in time");
-    ctx.on_paths(|paths, ctx| paths.on_unanswered_request(ctx, purpose));
-}
-
 impl<P: Peer> Client<P> {
     /// Creates a client that does nothing yet.
     ///
@@ -144,6 +131,7 @@ impl<P: Peer> Client<P> {
     /// second path.
     pub fn new(lasts: Duration, second_path: bool) -> Self {
         Self {
+            visibility: Visibility::Hidden,
             renew_every: lasts / 3 * 2,
             second_path,
             publications: Publications::default(),
@@ -159,6 +147,11 @@ impl<P: Peer> Client<P> {
             leader: None,
             sealing: BTreeMap::new(),
         }
+    }
+
+    /// Creates a client that uses the open path.
+    pub(crate) fn without_anonymity(lasts: Duration) -> Self {
+        Self { visibility: Visibility::Open, ..Self::new(lasts, false) }
     }
 
     /// Handles a message from the leader.

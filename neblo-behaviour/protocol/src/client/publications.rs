@@ -5,10 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{ClientCtx, ClientEvent, send_request};
+use super::{ClientCtx, ClientEvent, Visibility};
 use crate::context::{Peer, Time, draw};
 use crate::interface::{Announcement, Answer, PublicationId, Purpose, Token};
-use crate::leader_rpc::{LeaderRequest, Withdraw};
 
 /// Wait before repeating an unanswered announcement or renewal.
 pub(super) const REPEAT_AFTER: Duration = Duration::from_secs(4);
@@ -124,12 +123,13 @@ impl Publication {
     pub(super) fn record_stored<P: Peer>(
         &mut self,
         ctx: &mut ClientCtx<'_, P>,
+        visibility: Visibility,
         id: PublicationId,
         purpose: Purpose,
         due: Time,
     ) {
         if let Stage::Replacing { former } = std::mem::replace(&mut self.stage, Stage::Renewing) {
-            withdraw_from_leader(ctx, purpose, former);
+            visibility.withdraw(ctx, purpose, former);
         }
         // The next renewal draws another registration, which a former leader does not know.
         let exposed_since = self.exposed_since.filter(|_| purpose == Purpose::Publishing);
@@ -262,8 +262,4 @@ impl Publications {
         self.schedule = self.by_id.iter().flat_map(|(id, publication)| publication.due(*id)).collect();
         self.stored = self.by_id.values().filter(|publication| publication.is_stored()).count();
     }
-}
-
-pub(super) fn withdraw_from_leader<P: Peer>(ctx: &mut ClientCtx<'_, P>, purpose: Purpose, registration: [u8; 16]) {
-    send_request(ctx, purpose, LeaderRequest::Withdraw(Withdraw { registration }));
 }

@@ -12,8 +12,8 @@
 
 use std::time::Duration;
 
-use super::publications::{PATHS, PathState, Publication, REPEAT_AFTER, Stage, withdraw_from_leader};
-use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer, open_path, report_unanswered, send_request};
+use super::publications::{PATHS, PathState, Publication, REPEAT_AFTER, Stage};
+use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer};
 use crate::codec::{Blob, List};
 use crate::context::{Peer, Time, draw};
 use crate::hashing::{finish, hasher};
@@ -126,7 +126,7 @@ impl<P: Peer> Client<P> {
             paths: [PathState { due: Time(0), unanswered: false, stored: false }; 2],
         };
         self.publications.insert(id, publication);
-        open_path(ctx, Purpose::Publishing);
+        self.visibility.open_path(ctx, Purpose::Publishing);
         self.announce_due(ctx);
         Ok(())
     }
@@ -136,9 +136,9 @@ impl<P: Peer> Client<P> {
         if let Some(publication) = self.publications.remove(id) {
             let purpose = publication.working_path();
             if let Stage::Replacing { former } = publication.stage {
-                withdraw_from_leader(ctx, purpose, former);
+                self.visibility.withdraw(ctx, purpose, former);
             }
-            withdraw_from_leader(ctx, purpose, publication.registration);
+            self.visibility.withdraw(ctx, purpose, publication.registration);
             if ctx.paths.people().is_circle() {
                 if self.withdrawn.len() >= MAX_WITHDRAWN {
                     self.withdrawn.pop_front();
@@ -171,14 +171,14 @@ impl<P: Peer> Client<P> {
     pub(super) fn announce_all(&mut self, ctx: &mut ClientCtx<'_, P>, purpose: Purpose) {
         if purpose == Purpose::Publishing {
             self.withdrawn.retain_mut(|(registration, repeated)| {
-                withdraw_from_leader(ctx, purpose, *registration);
+                self.visibility.withdraw(ctx, purpose, *registration);
                 *repeated += 1;
                 *repeated < WITHDRAWN_AGAIN
             });
         }
         if purpose == Purpose::Publishing && !self.publications.is_empty() {
             // The path from joining carries no publication. This opens another one.
-            open_path(ctx, purpose);
+            self.visibility.open_path(ctx, purpose);
         }
         self.publications.change_all(|publication| {
             if let Some(path) = publication.path_mut(purpose) {
@@ -208,7 +208,7 @@ impl<P: Peer> Client<P> {
             let was_renewal_unanswered = self.renew_due(ctx, *purpose);
             let was_announcement_unanswered = self.announce_new(ctx, *purpose);
             if was_renewal_unanswered || was_announcement_unanswered {
-                report_unanswered(ctx, *purpose);
+                self.visibility.report_unanswered(ctx, *purpose);
             }
         }
         self.schedule_check(ctx);
@@ -233,7 +233,7 @@ impl<P: Peer> Client<P> {
         let room = self.count_room(now, purpose).min(ANNOUNCEMENTS_AT_ONCE);
         let due = self.publications.due(purpose, false).take_while(|due| due.at <= now).map(|due| due.id);
         let due: Vec<_> = due.take(room).collect();
-        let (mut unanswered, keys, leader_key) = (false, ctx.keys, ctx.paths.leader_key(purpose));
+        let (mut unanswered, keys, leader_key) = (false, ctx.keys, self.visibility.leader_key(ctx, purpose));
         for id in due {
             // The leader ignores lower numbers, such as that of a late copy from a broken path.
             let request = self.next_number(ctx);
@@ -252,7 +252,7 @@ impl<P: Peer> Client<P> {
             });
             let Some(announce) = announce else { continue };
             let registration = announce.registration;
-            if send_request(ctx, purpose, LeaderRequest::Announce(announce)) {
+            if self.visibility.send_request(ctx, purpose, LeaderRequest::Announce(announce)) {
                 self.on_publish_request_sent(ctx.now, purpose, request, &[registration]);
             }
         }
@@ -295,7 +295,7 @@ impl<P: Peer> Client<P> {
             let request = self.next_number(ctx);
             let registrations = List::chop(batch.to_vec());
             let renew = Renew { request, registrations, second: purpose == Purpose::PublishingAgain };
-            if send_request(ctx, purpose, LeaderRequest::Renew(renew)) {
+            if self.visibility.send_request(ctx, purpose, LeaderRequest::Renew(renew)) {
                 self.on_publish_request_sent(ctx.now, purpose, request, batch);
             }
         }
@@ -335,7 +335,7 @@ impl<P: Peer> Client<P> {
             let Some(id) = self.publications.find(&registration) else {
                 if !is_unknown {
                     // The withdrawal went over the other path, and arrived first.
-                    withdraw_from_leader(ctx, sent.purpose, registration);
+                    self.visibility.withdraw(ctx, sent.purpose, registration);
                 }
                 continue;
             };
@@ -346,7 +346,7 @@ impl<P: Peer> Client<P> {
                     publication.stage = Stage::Announcing;
                     publication.forget_leader(sent.purpose);
                 } else {
-                    publication.record_stored(ctx, id, sent.purpose, due);
+                    publication.record_stored(ctx, self.visibility, id, sent.purpose, due);
                 }
             });
         }

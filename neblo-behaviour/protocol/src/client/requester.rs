@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer, open_path, report_unanswered, send_request};
+use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer};
 use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
 use crate::codec::Blob;
@@ -88,8 +88,10 @@ impl OpenLookup {
 
 /// A stream that this peer has requested.
 #[derive(Debug)]
-pub(super) struct PendingStream {
+pub(super) struct PendingStream<P> {
     pub(super) token: Token,
+    /// The member that serves it in the open. It must not be the first relay too.
+    server: Option<P>,
     /// Whether the subgroup is large enough, or need not be.
     pub(super) may_send: bool,
     stage: Stage,
@@ -108,7 +110,7 @@ pub(super) struct PendingStream {
     until: Time,
 }
 
-impl PendingStream {
+impl<P> PendingStream<P> {
     /// Records that the request to the leader was sent. Returns the timer to set.
     fn mark_sent(&mut self, now: Time) -> (Duration, ClientTimer) {
         if self.stage == Stage::Waiting {
@@ -185,7 +187,7 @@ impl<P: Peer> Client<P> {
         };
         self.lookups.insert(request, open);
         ctx.arm(window + PATHS_NEED, ClientTimer::EndRequest(request));
-        open_path(ctx, Purpose::Searching);
+        self.visibility.open_path(ctx, Purpose::Searching);
         self.send_lookups(ctx);
         Ok(())
     }
@@ -194,7 +196,7 @@ impl<P: Peer> Client<P> {
         for lookup in self.lookups.values_mut().filter(|lookup| lookup.sent_at.is_none() && lookup.may_send) {
             let window = lookup.until.since(ctx.now).max(LEAST_WINDOW).min(lookup.window);
             lookup.request.window = u32::try_from(window.as_millis()).unwrap_or(u32::MAX);
-            if !send_request(ctx, Purpose::Searching, LeaderRequest::Lookup(lookup.request.clone())) {
+            if !self.visibility.send_request(ctx, Purpose::Searching, LeaderRequest::Lookup(lookup.request.clone())) {
                 continue;
             }
             tracing::debug!(target: "neblo", "asks the leaders in a search");
@@ -219,17 +221,17 @@ impl<P: Peer> Client<P> {
             lookup.asked == 0 && lookup.sent_at.is_some_and(|sent_at| now.since(sent_at) >= RESEND_LOOKUP_AFTER)
         };
         let is_unprepared =
-            |stream: &&mut PendingStream| stream.stage == Stage::Asking && now.since(stream.sent_at) >= RESEND_AFTER;
+            |stream: &&mut PendingStream<P>| stream.stage == Stage::Asking && now.since(stream.sent_at) >= RESEND_AFTER;
         if let Some(lookup) = self.lookups.get_mut(&request).filter(is_unanswered) {
             lookup.sent_at = None;
             if std::mem::replace(&mut lookup.is_resent, true) {
                 // The first time, a new leader may still wait for the key of its table.
-                report_unanswered(ctx, Purpose::Searching);
+                self.visibility.report_unanswered(ctx, Purpose::Searching);
             }
             self.send_lookups(ctx);
         } else if let Some(stream) = self.streams.get_mut(&request).filter(is_unprepared) {
             stream.stage = Stage::Waiting;
-            report_unanswered(ctx, Purpose::Downloading);
+            self.visibility.report_unanswered(ctx, Purpose::Downloading);
             self.send_stream_requests(ctx);
         }
     }
@@ -264,6 +266,19 @@ impl<P: Peer> Client<P> {
         allow_weak: bool,
         hit: &Hit,
     ) -> Result<(), Failure> {
+        self.connect_to_server(ctx, anonymity_set, token, allow_weak, hit, None)
+    }
+
+    /// Does the same. The request fails if the path begins at the user of `server`, who would learn who asks.
+    pub(crate) fn connect_to_server(
+        &mut self,
+        ctx: &mut ClientCtx<'_, P>,
+        anonymity_set: AnonymitySet,
+        token: Token,
+        allow_weak: bool,
+        hit: &Hit,
+        server: Option<P>,
+    ) -> Result<(), Failure> {
         let may_send = anonymity_set.check(allow_weak)?;
         if self.streams.values().filter(|it| it.needs_leader()).count() >= MAX_OPEN_REQUESTS {
             return Err(Failure::Overloaded);
@@ -274,6 +289,7 @@ impl<P: Peer> Client<P> {
         let until = ctx.now + CONNECT_WITHIN;
         let stream = PendingStream {
             token,
+            server,
             may_send,
             stage: Stage::Waiting,
             sent_at: ctx.now,
@@ -285,7 +301,7 @@ impl<P: Peer> Client<P> {
         };
         self.streams.insert(request, stream);
         ctx.arm(CONNECT_WITHIN, ClientTimer::EndRequest(request));
-        open_path(ctx, Purpose::Downloading);
+        self.visibility.open_path(ctx, Purpose::Downloading);
         self.send_stream_requests(ctx);
         Ok(())
     }
@@ -302,12 +318,20 @@ impl<P: Peer> Client<P> {
     ///
     /// The last relay holds a stream until the leader answers. This saves three round trips of a link.
     pub(super) fn send_stream_requests(&mut self, ctx: &mut ClientCtx<'_, P>) {
-        let is_due = |stream: &&mut PendingStream| stream.stage == Stage::Waiting && stream.may_send;
-        for stream in self.streams.values_mut().filter(is_due) {
-            let resolve = hide_row(ctx, &self.sealing, &stream.resolve);
-            if send_request(ctx, Purpose::Downloading, resolve) {
+        let is_due = |stream: &PendingStream<P>| stream.stage == Stage::Waiting && stream.may_send;
+        self.streams.retain(|_, stream| {
+            let is_exposed = is_due(stream)
+                && stream.server.is_some_and(|server| ctx.paths.is_watched_by(Purpose::Downloading, server));
+            if is_exposed {
+                ctx.emit(ClientEvent::Answer(stream.token, Answer::Failed(Failure::ServerIsFirstRelay)));
+            }
+            !is_exposed
+        });
+        for stream in self.streams.values_mut().filter(|stream| is_due(stream)) {
+            let resolve = hide_row(ctx, self.visibility.find_curious_leader(ctx), &self.sealing, &stream.resolve);
+            if self.visibility.send_request(ctx, Purpose::Downloading, resolve) {
                 let (after, timer) = stream.mark_sent(ctx.now);
-                stream.early = open_stream(ctx, stream.token, stream.resolve.ticket, true);
+                stream.early = self.visibility.open_stream(ctx, stream.token, stream.resolve.ticket, true);
                 ctx.arm(after, timer);
             }
         }
@@ -323,7 +347,7 @@ impl<P: Peer> Client<P> {
 
     pub(super) fn on_resolved(&mut self, ctx: &mut ClientCtx<'_, P>, resolved: &Resolved) {
         let opening = self.streams.values().filter(|it| !it.needs_leader()).count();
-        let unanswered = |stream: &&mut PendingStream| matches!(stream.stage, Stage::Waiting | Stage::Asking);
+        let unanswered = |stream: &&mut PendingStream<P>| matches!(stream.stage, Stage::Waiting | Stage::Asking);
         let Some(stream) = self.streams.get_mut(&resolved.request).filter(unanswered) else { return };
         let token = stream.token;
         if resolved.found {
@@ -351,7 +375,7 @@ impl<P: Peer> Client<P> {
 
     /// Opens a stream that the leaders have prepared.
     fn open_prepared_stream(&mut self, ctx: &mut ClientCtx<'_, P>, token: Token, ticket: [u8; 16]) {
-        if !open_stream(ctx, token, ticket, false) {
+        if !self.visibility.open_stream(ctx, token, ticket, false) {
             // The path has just broken.
             self.on_stream_refused(ctx, token, Refusal::Unreachable);
         }
@@ -364,6 +388,11 @@ impl<P: Peer> Client<P> {
             Stage::Opening { publisher_ticket } => publisher_ticket,
             _ => stream.resolve.publisher_ticket(),
         }
+    }
+
+    /// Returns whether this client has requested the stream of a command.
+    pub(crate) fn has_stream(&self, token: Token) -> bool {
+        self.streams.values().any(|it| it.token == token)
     }
 
     /// Handles a refused stream. If a peer died or a path changed, the client asks the leader again. In the meantime, relays repair
@@ -415,7 +444,7 @@ impl<P: Peer> Client<P> {
     pub(super) fn retry_stream(&mut self, ctx: &mut ClientCtx<'_, P>, request: u64) {
         if let Some(stream) = self.streams.get_mut(&request).filter(|it| it.stage == Stage::Resting) {
             stream.stage = Stage::Waiting;
-            open_path(ctx, Purpose::Downloading);
+            self.visibility.open_path(ctx, Purpose::Downloading);
             self.send_stream_requests(ctx);
         }
     }
@@ -444,18 +473,13 @@ impl<P: Peer> Client<P> {
 /// and know no sealed requests.
 fn hide_row<P: Peer>(
     ctx: &mut ClientCtx<'_, P>,
+    own: Option<(OverlayAddr, P)>,
     sealing: &BTreeMap<OverlayAddr, (P, [u8; 32])>,
     resolve: &Resolve,
 ) -> LeaderRequest {
     let has_shelf = |subgroup, leader| sealing.get(&subgroup).is_some_and(|(signer, _)| *signer == leader);
-    let own = ctx.paths.find_leader(Purpose::Downloading);
     let may_seal = own.is_some_and(|(subgroup, leader)| subgroup != resolve.subgroup && has_shelf(subgroup, leader));
     let key = sealing.get(&resolve.subgroup).filter(|_| may_seal);
     let sealed = key.and_then(|(_, key)| SealedResolve::new(ctx.keys, ctx.rng, key, resolve));
     sealed.map_or_else(|| LeaderRequest::Resolve(resolve.clone()), LeaderRequest::SealedResolve)
-}
-
-/// Opens a stream over the downloading path. Returns false if the path is not ready.
-fn open_stream<P: Peer>(ctx: &mut ClientCtx<'_, P>, token: Token, ticket: [u8; 16], early: bool) -> bool {
-    ctx.on_paths(|paths, ctx| paths.open_stream(ctx, token, ticket, early))
 }

@@ -9,7 +9,7 @@ use crate::address::OverlayAddr;
 use crate::codec::{Blob, List};
 use crate::context::{Contact, Sink};
 use crate::interface::{Announcement, Hit, Search};
-use crate::leader_rpc::{Announced, Declined, Hits, Lookup, Renewed, Resolved};
+use crate::leader_rpc::{Announced, Declined, Hits, LeaderRequest, Lookup, Renewed, Resolved};
 use crate::path::{Open, Opened, PathConfig, PathEvent, PathMessage, PathTimer, Paths, Up, View};
 use crate::stand_in::StandInKeys;
 

@@ -83,6 +83,11 @@ pub enum Failure {
     /// The node shut down.
     #[error("the node has shut down")]
     Closed,
+    /// The member that serves it in the open is this node's first relay too.
+    #[error(
+        "the member that serves it is also this node's first relay, and would learn who asks: try another, or allow weak anonymity"
+    )]
+    ServerIsFirstRelay,
 }
 
 /// Lets `?` pass a failure on in a function that returns `io::Result`.

@@ -202,4 +202,15 @@ pub enum Command<P> {
         /// Whether one of the connections runs through no circuit relay.
         is_direct: bool,
     },
+    /// Publish like `Announce`, but without hiding this node (design D37). Requesters stay hidden.
+    ///
+    /// Under the paper's policy, it hides the node all the same.
+    AnnounceOpenly { token: Token, announcement: Announcement },
+    /// Open a stream like `Connect`, but without hiding this node. The publisher stays hidden.
+    ConnectOpenly { token: Token, hit: Box<Hit> },
+    /// Open a stream like `Connect`, to a member that serves in the open. It fails if that member's user is this node's first relay,
+    /// unless weak anonymity is allowed.
+    ConnectToServer { token: Token, hit: Box<Hit>, allow_weak: bool, server: P },
+    /// Take no first relay from the users of these members, if half of the people remain. It replaces the last list. No answer follows.
+    AvoidFirstRelays { peers: Vec<P> },
 }

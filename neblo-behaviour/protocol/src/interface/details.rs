@@ -11,4 +11,6 @@ pub struct Details {
     pub is_first_link_relayed: bool,
     /// Fellow members that it reaches only through a circuit.
     pub relayed_members: usize,
+    /// The ids of all members of its subgroups, with its own.
+    pub members: Vec<Vec<u8>>,
 }

@@ -155,6 +155,8 @@ pub enum Event<P> {
         /// The encoded frame.
         frame: Vec<u8>,
     },
+    /// The link for [`Command::AnnounceOpenly`](super::Command::AnnounceOpenly) has broken. The node sets up another one.
+    OpenPathLost,
 }
 
 /// A snapshot of a node for people and monitoring.

@@ -102,6 +102,7 @@ pub(super) trait Anonymity<P: Peer>: Sync {
             }
             Command::Withdraw { token, publication } => {
                 part!(node, step, over_paths | ctx | node.client.withdraw(ctx, publication));
+                node.call_open_client(step, |client, ctx| client.withdraw(ctx, publication));
                 Node::answer(step, token, Answer::Ok);
             }
             Command::Lookup { token, query, limit, window, allow_weak } => {
@@ -116,7 +117,26 @@ pub(super) trait Anonymity<P: Peer>: Sync {
                     part!(node, step, over_paths | ctx | node.client.connect(ctx, set, token, allow_weak, &hit));
                 Node::answer_failure(step, token, connect);
             }
-            Command::Cancel { token } => part!(node, step, over_paths | ctx | node.client.cancel(ctx, token)),
+            Command::ConnectToServer { token, hit, allow_weak, server } => {
+                let set = node.prepare_anonymity_set(step);
+                let server = Some(server).filter(|_| !allow_weak && !node.allows_weak);
+                let connect = part!(
+                    node,
+                    step,
+                    over_paths | ctx | node.client.connect_to_server(ctx, set, token, allow_weak, &hit, server)
+                );
+                Node::answer_failure(step, token, connect);
+            }
+            Command::AnnounceOpenly { token, announcement } => node.announce_openly(step, token, announcement),
+            Command::ConnectOpenly { token, hit } => node.connect_openly(step, token, &hit),
+            Command::AvoidFirstRelays { peers } => {
+                part!(node, step, |ctx| node.paths.avoid_first_relays(ctx, peers));
+                node.refresh_soon(step);
+            }
+            Command::Cancel { token } => {
+                part!(node, step, over_paths | ctx | node.client.cancel(ctx, token));
+                node.call_open_client(step, |client, ctx| client.cancel(ctx, token));
+            }
             Command::DirectoryAnswer { ask, rows } => {
                 part!(node, step, over_paths | ctx | node.directory.answer(ctx, ask, &rows));
             }
@@ -159,7 +179,7 @@ impl<P: Peer> Node<P> {
 
     /// Returns the anonymity set of this peer's paths. A leader, or a member of a tiny subgroup, also starts to look for a guest
     /// place.
-    fn prepare_anonymity_set(&mut self, step: &mut Step<'_, P>) -> AnonymitySet {
+    pub(super) fn prepare_anonymity_set(&mut self, step: &mut Step<'_, P>) -> AnonymitySet {
         if self.subgroups.leads() || self.paths.anonymity_set() < AnonymitySet::LEAST {
             part!(self, step, |ctx| self.subgroups.want_guest(ctx));
         }

@@ -56,6 +56,10 @@ impl<P: Peer> Node<P> {
             | Command::Withdraw { .. }
             | Command::Lookup { .. }
             | Command::Connect { .. }
+            | Command::AnnounceOpenly { .. }
+            | Command::ConnectOpenly { .. }
+            | Command::ConnectToServer { .. }
+            | Command::AvoidFirstRelays { .. }
             | Command::DirectoryAnswer { .. }
             | Command::FollowCatalogue { .. }
             | Command::ReplayRows => self.mechanism.on_command(self, step, command),

@@ -15,7 +15,8 @@ use crate::subgroup::SubgroupEvent;
 impl<P: Peer> Node<P> {
     /// Handles all events. Each may cause others.
     pub(super) fn pass_events(&mut self, step: &mut Step<'_, P>) {
-        while let Some(event) = self.queue.pop_front() {
+        while let Some(event) = self.queue.pop_front().or_else(|| self.paths.take_open_event().map(PartEvent::OpenPath))
+        {
             self.log(&event);
             match event {
                 PartEvent::Ring(event) => self.on_ring_event(step, event),
@@ -23,6 +24,7 @@ impl<P: Peer> Node<P> {
                 PartEvent::Messaging(event) => self.on_messaging_event(step, event),
                 PartEvent::Subgroup(event) => self.on_subgroup_event(step, event),
                 PartEvent::Path(event) => self.on_path_event(step, event),
+                PartEvent::OpenPath(event) => self.on_open_path_event(step, event),
                 PartEvent::Directory(event) => self.on_directory_event(step, event),
                 PartEvent::Client(event) => self.on_client_event(step, event),
                 PartEvent::Catalogue(event) => self.on_catalogue_event(step, event),

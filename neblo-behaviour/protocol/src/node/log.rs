@@ -34,6 +34,7 @@ impl<P: Peer> Node<P> {
             PartEvent::Paper(event) => log_paper(event),
             PartEvent::Catalogue(_)
             | PartEvent::Connectivity(_)
+            | PartEvent::OpenPath(_)
             | PartEvent::Line(_)
             | PartEvent::Client(_)
             | PartEvent::Directory(_)

@@ -115,11 +115,13 @@ impl<P: Peer> Node<P> {
             views.iter().find(|view| Some(view.subgroup) == path_subgroup && self.config.circle.is_none())
         {
             self.client.set_leader(step.now, view.leader.peer);
+            self.open_client.set_leader(step.now, view.leader.peer);
         }
         let led_subgroup = self.subgroups.led_subgroup().map(Membership::subgroup);
         let members = self.subgroups.memberships().flat_map(|membership| membership.list.members.iter());
         self.paths.set_speeds(members.filter_map(|member| Some((member.contact.peer, member.bandwidth?))).collect());
         part!(self, step, |ctx| self.paths.set_views(ctx, views, path_subgroup, led_subgroup));
+        self.resume_open_path(step);
         let anonymity_set = self.anonymity_set();
         part!(self, step, over_paths | ctx | self.client.on_anonymity_set_changed(ctx, anonymity_set));
     }
@@ -146,7 +148,7 @@ impl<P: Peer> Node<P> {
             part!(self, step, |ctx| self.subgroups.leave_guest(ctx));
         }
         // A new leader can continue to publish and search only as a guest elsewhere.
-        if too_few || leads && self.client.is_active() {
+        if too_few || leads && (self.client.is_active() || self.open_client.is_active()) {
             part!(self, step, |ctx| self.subgroups.want_guest(ctx));
         }
     }

@@ -27,6 +27,7 @@
 //! | sends requests, and answers them | `ports`, `ring_port` |
 //! | learns who is in its subgroups | `members` |
 //! | hides its user | `anonymity`; under the paper's policy, `paper` |
+//! | serves and fetches without hiding | `open` |
 //! | keeps the catalogue | `catalogue` |
 //! | measures its line | `line` |
 //! | learns which members it reaches directly | `connectivity` |
@@ -46,6 +47,7 @@ mod known_peers;
 mod line;
 mod log;
 mod members;
+mod open;
 mod other_rings;
 mod output;
 mod paper;
@@ -223,6 +225,8 @@ pub struct Node<P: Peer> {
     paths: Paths<P>,
     directory: Directory<P>,
     client: Client<P>,
+    /// The client for what this node does without hiding.
+    open_client: Client<P>,
     catalogue: Catalogue<P>,
     line: Line<P>,
     connectivity: Connectivity<P>,
@@ -305,6 +309,7 @@ impl<P: Peer> Node<P> {
             paths,
             directory: Directory::new(me, acknowledged_within),
             client: Client::new(acknowledged_within, second_path),
+            open_client: Client::without_anonymity(acknowledged_within),
             catalogue: Catalogue::new(me, public),
             line: Line::new(config.resources.bandwidth.filter(|_| !config.path_policy.is_paper())),
             connectivity: Connectivity::default(),
@@ -396,6 +401,9 @@ impl<P: Peer> Node<P> {
                     part!(self, step, keyless | ctx | self.links.suspect(ctx, peer));
                 }
                 self.refresh_soon(step);
+            }
+            Input::StreamRefused { token, reason } if self.open_client.has_stream(token) => {
+                self.call_open_client(step, |client, ctx| client.on_stream_refused(ctx, token, reason));
             }
             Input::StreamRefused { token, reason } => {
                 part!(self, step, over_paths | ctx | self.client.on_stream_refused(ctx, token, reason));
@@ -503,6 +511,7 @@ impl<P: Peer> Node<P> {
             PrivateTimer::Connectivity(timer) => {
                 part!(self, step, keyless | ctx | self.connectivity.on_timer(ctx, timer))
             }
+            PrivateTimer::OpenClient(timer) => self.call_open_client(step, |client, ctx| client.on_timer(ctx, timer)),
         }
     }
 

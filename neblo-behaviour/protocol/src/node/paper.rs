@@ -70,7 +70,13 @@ impl<P: Peer> Anonymity<P> for PaperPaths {
                 let look_up = part!(node, step, |ctx| node.paper.look_up(ctx, token, allow_weak, search));
                 Node::answer_failure(step, token, look_up);
             }
-            Command::Connect { token, hit, allow_weak } => {
+            Command::AnnounceOpenly { token, announcement } => {
+                self.on_command(node, step, Command::Announce { token, announcement, allow_weak: true });
+            }
+            Command::ConnectOpenly { token, hit } => {
+                self.on_command(node, step, Command::Connect { token, hit, allow_weak: true });
+            }
+            Command::Connect { token, hit, allow_weak } | Command::ConnectToServer { token, hit, allow_weak, .. } => {
                 let connect = part!(node, step, |ctx| node.paper.connect(ctx, token, allow_weak, &hit));
                 Node::answer_failure(step, token, connect);
             }

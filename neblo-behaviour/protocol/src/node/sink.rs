@@ -15,7 +15,7 @@ use crate::line::{Line, LineEvent, LineTimer};
 use crate::link::{LinkEvent, LinkTimer, Links};
 use crate::messaging::{Messaging, MessagingEvent, MessagingTimer};
 use crate::paper::{Paper, PaperEvent, PaperTimer};
-use crate::path::{PathEvent, PathMessage, PathTimer, Paths};
+use crate::path::{OpenPathEvent, PathEvent, PathMessage, PathTimer, Paths};
 use crate::released::NumberedTimers;
 use crate::ring::{Ring, RingEvent, RingTimer};
 use crate::subgroup::{SubgroupEvent, SubgroupMessage, SubgroupTimer, Subgroups};
@@ -58,6 +58,7 @@ pub enum Timer<P> {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum PrivateTimer<P> {
     Connectivity(ConnectivityTimer<P>),
+    OpenClient(ClientTimer),
 }
 
 /// An event of a part that `Node` has not handled yet.
@@ -67,13 +68,14 @@ pub(super) enum PartEvent<P> {
     Messaging(MessagingEvent<P>),
     Subgroup(SubgroupEvent<P>),
     Path(PathEvent<P>),
+    OpenPath(OpenPathEvent),
     Directory(DirectoryEvent<P>),
     Client(ClientEvent),
     Catalogue(CatalogueEvent<P>),
     Line(LineEvent),
     Paper(PaperEvent<P>),
     Connectivity(ConnectivityEvent),
-    /// This node has sent itself a message, as the only relay of its own path.
+    /// This node has sent itself a message, as the only relay of its own path or as the leader of its open one.
     ToSelf(PathMessage<P>),
 }
 
@@ -152,4 +154,35 @@ sinks! {
 sinks! {
     send_private(PrivateFrame), arm_private(PrivateTimer);
     Connectivity: Connectivity, PrivateFrame::Connectivity, JITTER_STEPS;
+}
+
+/// The sink of the open client. Its timers must not wake the other client, or the leader could match their requests by time.
+pub(super) struct OpenClientSink<'a, P>(pub(super) NodeSink<'a, P>);
+
+impl<P: Peer> Sink<P, Client<P>> for OpenClientSink<'_, P> {
+    fn send(&mut self, _: &Contact<P>, never: void::Void) {
+        void::unreachable(never)
+    }
+
+    fn arm(&mut self, after: Duration, timer: ClientTimer) {
+        self.0.arm_private(after, PrivateTimer::OpenClient(timer));
+    }
+
+    fn emit(&mut self, event: ClientEvent) {
+        self.0.queue.push_back(PartEvent::Client(event));
+    }
+}
+
+impl<P: Peer> Sink<P, Paths<P>> for OpenClientSink<'_, P> {
+    fn send(&mut self, to: &Contact<P>, message: PathMessage<P>) {
+        self.0.send_frame(to, Frame::Path(message));
+    }
+
+    fn arm(&mut self, after: Duration, timer: PathTimer) {
+        self.0.arm_timer(after, Timer::Path(timer));
+    }
+
+    fn emit(&mut self, event: PathEvent<P>) {
+        self.0.queue.push_back(PartEvent::Path(event));
+    }
 }

@@ -69,7 +69,7 @@ impl<P: Peer> Node<P> {
     /// Returns the ticket by which the publisher knows the stream that is being opened for this command. The requester's handshake
     /// names it.
     pub fn publisher_ticket(&self, token: Token) -> Option<[u8; 16]> {
-        self.client.publisher_ticket(token)
+        self.client.publisher_ticket(token).or_else(|| self.open_client.publisher_ticket(token))
     }
 
     /// Returns a snapshot of the node.
@@ -127,6 +127,7 @@ impl<P: Peer> Node<P> {
             possible_first_relays: self.paths.count_pool(),
             is_first_link_relayed: self.paths.is_first_link_relayed(),
             relayed_members: self.connectivity.list(Route::Relayed).count(),
+            members: self.fellow_members.iter().map(|member| member.to_bytes()).collect(),
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::forwarding::{open, seal};
-use super::relay_table::MAX_PER_PREVIOUS_HOP;
+use super::relay_table::{MAX_PER_PREVIOUS_HOP, PathKey};
 use super::{Down, Opened, PathCtx, PathEvent, PathMessage, Paths, Up, send_broken_to_owner};
 use crate::context::{Contact, Peer, Time};
 use crate::hashing::{finish, hasher};
@@ -97,7 +97,8 @@ impl<P: Peer> Paths<P> {
     /// Completes the setup of a path at this leader. Its last relay must be a member, because each one gets a share of the leader.
     pub(super) fn accept_path(&mut self, ctx: &mut PathCtx<'_, P>, last_relay: P, id: u64) {
         let view = self.leads.and_then(|subgroup| self.view(subgroup));
-        let is_member = view.is_some_and(|view| view.relays.iter().any(|relay| relay.peer == last_relay));
+        let is_member =
+            view.is_some_and(|view| last_relay == self.me || view.relays.iter().any(|relay| relay.peer == last_relay));
         if is_member && self.ends.insert(PathEnd { last_relay, id }) {
             ctx.out.send(&Contact::bare(last_relay), PathMessage::Opened(Opened { id }));
         } else {
@@ -142,6 +143,7 @@ impl<P: Peer> Paths<P> {
     pub(super) fn forget_ends_from(&mut self, ctx: &mut PathCtx<'_, P>, last_relay: P) {
         let lost: Vec<_> = self.ends.iter().filter(|end| end.last_relay == last_relay).copied().collect();
         for end in lost {
+            self.remember_orphaned(PathKey { previous: last_relay, id: end.id });
             self.forget_end(ctx, end);
         }
     }

@@ -94,6 +94,8 @@ pub(super) struct Candidates<'a, P> {
     owner: Option<Reach>,
     /// Whether the owner can do without the other nodes of the leader's user. Together, leader and first relay know everything.
     avoids_leader: bool,
+    /// Members that serve in the open. They see what is fetched, so they should not see who fetches.
+    avoided: &'a [P],
     /// Relays that are too slow.
     slow: &'a [P],
     /// Relays outside the pool. The owner draws none of them. It keeps one that it has, unless that is slow.
@@ -104,8 +106,20 @@ impl<'a, P: Peer> Candidates<'a, P> {
     pub(super) fn new(view: &'a View<P>, backed_off: &'a BackedOff<P>, people: &'a People<P>, owner: Reach) -> Self {
         let fitting = view.relays.iter().filter(|relay| owner.can_connect(relay)).count();
         let owner = Some(owner).filter(|_| fitting > 0 && fitting < view.relays.len());
-        let strict = Self { view, backed_off, people, owner, avoids_leader: true, slow: &[], left_out: &[] };
+        let strict =
+            Self { view, backed_off, people, owner, avoids_leader: true, avoided: &[], slow: &[], left_out: &[] };
         Self { avoids_leader: people.is_circle() && view.relays.iter().any(|relay| strict.fits(relay)), ..strict }
+    }
+
+    /// Leaves out the people behind these members, unless they are more than half of all. The others would then be too few to hide among.
+    pub(super) fn avoiding(self, avoided: &'a [P]) -> Self {
+        let count = |candidates: &Self| self.people.count(candidates.list().map(|relay| relay.peer));
+        let strict = Self { avoided, ..self };
+        if avoided.is_empty() || count(&strict) * 2 >= count(&self).max(1) { strict } else { self }
+    }
+
+    pub(super) fn avoids(&self, peer: P) -> bool {
+        self.avoided.iter().any(|avoided| self.people.is_same(*avoided, peer))
     }
 
     /// Leaves out the relays outside a pool.
@@ -126,7 +140,7 @@ impl<'a, P: Peer> Candidates<'a, P> {
     /// Returns whether the owner can use this relay.
     fn fits(&self, relay: &Contact<P>) -> bool {
         let is_leaders = self.avoids_leader && self.people.is_same(relay.peer, self.view.leader.peer);
-        self.can_reach(relay) && !is_leaders && !self.slow.contains(&relay.peer)
+        self.can_reach(relay) && !is_leaders && !self.avoids(relay.peer) && !self.slow.contains(&relay.peer)
     }
 
     /// Returns whether a circle has too few people to save a first relay.
@@ -276,6 +290,9 @@ impl<P: Peer> FirstRelays<P> {
         let chosen = self.find_sound(&candidates, second).or_else(|| self.retry_doubted(&candidates));
         if chosen.is_none() && !candidates.left_out.is_empty() {
             return self.choose(rng, now, Candidates { slow: &[], left_out: &[], ..candidates }, second);
+        }
+        if chosen.is_none() && !candidates.avoided.is_empty() {
+            return self.choose(rng, now, Candidates { avoided: &[], ..candidates }, second);
         }
         if chosen.is_none() && (candidates.owner.is_some() || candidates.avoids_leader) {
             // No fitting member is alive. A path over others carries everything except streams.

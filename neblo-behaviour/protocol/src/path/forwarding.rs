@@ -60,7 +60,7 @@ impl<P: Peer> Paths<P> {
     }
 
     /// Checks the size of a sealed payload, and counts its bytes for the sender. Returns whether to accept it.
-    fn admit(&mut self, now: Time, from: P, sealed: &Sealed) -> bool {
+    pub(super) fn admit(&mut self, now: Time, from: P, sealed: &Sealed) -> bool {
         SEALED_SIZES.contains(&sealed.len()) && self.byte_rates.take(now, self.people.party(from), sealed.len() as u64)
     }
 
@@ -117,19 +117,29 @@ impl<P: Peer> Paths<P> {
     }
 
     /// Sends a request to the leader. Returns false if the path is not ready or the request is too long.
-    pub fn send_up(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, mut request: LeaderRequest) -> bool {
+    pub fn send_up(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, request: LeaderRequest) -> bool {
         let Some(path) = self.own.get(purpose) else { return false };
         let Some(first) = path.ready_link() else { return false };
-        let ticket = match &mut request {
-            LeaderRequest::Resolve(resolve) if self.people.is_circle() => Some(std::mem::take(&mut resolve.ticket)),
-            _ => None,
-        };
-        let envelope = Envelope { reply: path.public, request };
-        let Some(sealed) = seal(ctx.keys, ctx.rng, &path.leader_key, &envelope) else { return false };
-        ctx.out.send(&first.contact, PathMessage::Up(Up { id: first.id, sealed, ticket }));
+        let up = seal_request(ctx, self.people.is_circle(), (first.id, path.public, path.leader_key), request);
+        let Some(up) = up else { return false };
+        ctx.out.send(&first.contact, PathMessage::Up(up));
         ctx.out.emit(PathEvent::Forwarded(first.contact.peer));
         true
     }
+}
+
+/// Seals a request for a path with this id, reply key and leader's key. Returns `None` if it is too long.
+pub(super) fn seal_request<P: Peer>(
+    ctx: &mut PathCtx<'_, P>,
+    is_circle: bool,
+    (id, reply, leader_key): (u64, [u8; 32], [u8; 32]),
+    mut request: LeaderRequest,
+) -> Option<Up> {
+    let ticket = match &mut request {
+        LeaderRequest::Resolve(resolve) if is_circle => Some(std::mem::take(&mut resolve.ticket)),
+        _ => None,
+    };
+    Some(Up { id, sealed: seal(ctx.keys, ctx.rng, &leader_key, &Envelope { reply, request })?, ticket })
 }
 
 /// Returns whether a leader's reply counts on an own path with this role.

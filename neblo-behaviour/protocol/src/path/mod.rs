@@ -15,6 +15,7 @@
 //! | sets up its own paths | `own_paths`, `first_relays`, `backed_off`, `breaks` |
 //! | starts and replaces them at random times | `renewal` |
 //! | relays the paths of others | `relay`, `relay_table`, `repair`, `delayed_breaks` |
+//! | serves and fetches without hiding | `open` |
 //! | receives requests as the leader | `ends` |
 //! | sends and forwards messages over paths | `forwarding` |
 //! | finds the next hop of a stream | `streams`, `tickets` |
@@ -30,6 +31,7 @@ mod first_relays;
 mod forwarding;
 mod inspection;
 mod message;
+mod open;
 mod own_paths;
 mod pool;
 mod reach;
@@ -56,6 +58,8 @@ pub(crate) use first_relays::Draw;
 pub use first_relays::FirstRelays;
 pub use inspection::{odds_of_exposure, odds_of_exposure_to};
 pub use message::*;
+use open::OpenPath;
+pub(crate) use open::OpenPathEvent;
 use own_paths::{BrokenBy, OwnPaths, Role};
 pub(crate) use pool::Routes;
 use reach::Reach;
@@ -65,7 +69,7 @@ use streams::Streams;
 pub use user::{PathUserCtx, PathUserSink};
 
 use super::circle::{Party, People};
-use super::context::{Contact, Part, Peer};
+use super::context::{Contact, Part, Peer, Time};
 use super::interface::{Purpose, Refusal, StreamHeader, Token};
 use super::leader_rpc::{Envelope, LeaderReply, PathEnd};
 use super::prefix::{IpVersion, read_ip_version};
@@ -229,6 +233,9 @@ pub struct Paths<P> {
     own: OwnPaths<P>,
     breaks: BTreeMap<Purpose, Breaks>,
     first_relays: FirstRelays<P>,
+    /// Members that should not be its first relay, and since when.
+    avoided: (Vec<P>, Time),
+    open: OpenPath<P>,
 
     // Paths of others
     relay_table: RelayTable<P>,
@@ -287,6 +294,8 @@ impl<P: Peer> Paths<P> {
             relay_table: RelayTable::default(),
             ends: Ends::new(),
             first_relays: FirstRelays::default(),
+            avoided: (Vec::new(), Time(0)),
+            open: OpenPath::default(),
             backed_off: BackedOff::default(),
             streams: Streams::default(),
             delayed_breaks: DelayedBreaks::default(),
@@ -298,6 +307,7 @@ impl<P: Peer> Paths<P> {
     /// Handles a message. `leader_secret` is the secret that opens requests to this leader.
     pub fn on_message(&mut self, ctx: &mut PathCtx<'_, P>, leader_secret: &[u8; 32], from: P, message: PathMessage<P>) {
         self.backed_off.remove(from);
+        let Some(message) = self.on_open_path_message(ctx, from, message) else { return };
         match message {
             PathMessage::Open(open) => self.on_open(ctx, from, &open),
             PathMessage::Opened(opened) => self.on_opened(ctx, from, opened.id),
@@ -342,6 +352,7 @@ impl<P: Peer> Paths<P> {
         self.repair_relayed_paths(ctx, peer);
         self.delayed_breaks.remove_peer(peer);
         self.forget_ends_from(ctx, peer);
+        self.open.on_peer_dead(peer);
         self.first_relays.mark_dead(ctx.now, peer);
         self.own.take(|path| path.role != Role::InUse && path.goes_through(peer));
         self.streams.remove_peer(peer);
@@ -369,6 +380,7 @@ impl<P: Peer> Paths<P> {
             self.leads = leads;
             self.close_all_ends(ctx);
         }
+        self.open.check(ctx, self.own_view.as_deref());
         self.check_relayed(ctx);
         self.check_speeds(ctx);
         self.check_own(ctx);
@@ -417,6 +429,14 @@ impl<P: Peer> Paths<P> {
     /// Prefers these first relays from an earlier run.
     pub fn prefer(&mut self, relays: Vec<(OverlayAddr, P)>) {
         self.first_relays.restore(relays);
+    }
+
+    /// Moves this peer's paths away from these members and their users' other nodes, if half of the people remain as first relays.
+    pub(crate) fn avoid_first_relays(&mut self, ctx: &mut PathCtx<'_, P>, peers: Vec<P>) {
+        if self.avoided.0 != peers {
+            self.avoided = (peers, ctx.now);
+            self.check_own(ctx);
+        }
     }
 
     /// Returns whether this peer can dial a member, or be dialled by it.

@@ -235,8 +235,14 @@ impl<P: Peer> Paths<P> {
         self.own.get(purpose).is_some_and(|path| path.is_ready() && path.goes_through(first))
     }
 
+    /// Returns whether the ready path for a purpose begins at this member, or at another node of its user.
+    pub(crate) fn is_watched_by(&self, purpose: Purpose, member: P) -> bool {
+        self.first_link(purpose).is_some_and(|(first, _)| self.people.is_same(first, member))
+    }
+
     /// Abandons all paths of this peer. Relays hear of it later, so that the time does not reveal who left.
     pub fn leave(&mut self, ctx: &mut PathCtx<'_, P>) {
+        self.open.close(ctx);
         self.wanted.clear();
         self.timers = TimerTable::default();
         self.abandon_replacements(ctx, None);
@@ -270,7 +276,7 @@ impl<P: Peer> Paths<P> {
         failures: u32,
     ) -> Option<OwnPath<P>> {
         let view = self.own_view.clone()?;
-        let candidates = Candidates::new(&view, &self.backed_off, &self.people, self.reach);
+        let candidates = Candidates::new(&view, &self.backed_off, &self.people, self.reach).avoiding(&self.avoided.0);
         let pool = self.find_first_pool(&candidates);
         let candidates = candidates.within(&pool);
         let order = self.first_relays.all();
@@ -468,9 +474,13 @@ impl<P: Peer> Paths<P> {
         self.check_own(ctx);
     }
 
-    /// Returns whether this peer has drawn another first relay since it set up a path.
+    /// Returns whether this peer has drawn another first relay since it set up a path, or has begun to avoid that of the path.
     pub(super) fn has_former_first_relay(&self, path: &OwnPath<P>) -> bool {
-        path.first().is_some_and(|first| self.first_relays.is_former(first.peer, path.set_up_at))
+        let Some((first, view)) = path.first().zip(self.own_view.as_ref()) else { return false };
+        let (avoided, since) = &self.avoided;
+        let candidates = || Candidates::new(view, &self.backed_off, &self.people, self.reach).avoiding(avoided);
+        self.first_relays.is_former(first.peer, path.set_up_at)
+            || path.set_up_at < *since && candidates().avoids(first.peer)
     }
 
     /// Returns whether a path is outdated. The subgroup has outgrown it, it may have a slow relay, or it needs another first relay.
@@ -484,7 +494,9 @@ impl<P: Peer> Paths<P> {
         }
         // The member list has its latest addresses.
         let first = view.relays.iter().find(|relay| *relay == first).unwrap_or(first);
-        let carries_streams = Candidates::new(view, &self.backed_off, &self.people, self.reach).can_reach(first);
+        let carries_streams = Candidates::new(view, &self.backed_off, &self.people, self.reach)
+            .avoiding(&self.avoided.0)
+            .can_reach(first);
         // If no fitting relay has answered lately, a new path would be no better. The owner would replace it again and again.
         let mut fitting = view.relays.iter().filter(|relay| self.reach.can_connect(relay));
         !carries_streams && fitting.any(|relay| !self.first_relays.is_dead(now, relay.peer))

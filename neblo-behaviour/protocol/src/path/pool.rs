@@ -100,7 +100,9 @@ impl<P: Peer> Paths<P> {
     /// Returns the pool of first relays for this peer's own paths.
     fn find_own_pool(&self) -> Option<FirstPool<P>> {
         let view = self.own_view.as_ref()?;
-        Some(self.find_first_pool(&Candidates::new(view, &self.backed_off, &self.people, self.reach)))
+        Some(self.find_first_pool(
+            &Candidates::new(view, &self.backed_off, &self.people, self.reach).avoiding(&self.avoided.0),
+        ))
     }
 
     /// Counts the people in that pool. This peer's own user and the leader's do not count.
@@ -125,7 +127,8 @@ impl<P: Peer> Paths<P> {
             return;
         };
         let draw = Draw { people: self.count_pool(), has_slow: pool.has_slow };
-        let candidates = Candidates::new(&view, &self.backed_off, &self.people, self.reach).within(&pool);
+        let candidates =
+            Candidates::new(&view, &self.backed_off, &self.people, self.reach).avoiding(&self.avoided.0).within(&pool);
         self.first_relays.draw_for_good(ctx.rng, ctx.now, candidates, &pool.members, draw);
         ctx.out.emit(PathEvent::FirstRelaysChanged);
         self.leave_former_first_relay(ctx);

@@ -180,14 +180,18 @@ impl<P: Peer> Paths<P> {
                 continue;
             }
             self.streams.forget_path(entry.key());
-            if self.orphaned.len() == MAX_ORPHANED {
-                self.orphaned.pop_front();
-            }
-            self.orphaned.push_back(entry.key());
+            self.remember_orphaned(entry.key());
             if entry.next.peer != dead {
                 self.report_later(ctx, &entry.next, entry.next_id);
             }
         }
+    }
+
+    pub(super) fn remember_orphaned(&mut self, key: PathKey<P>) {
+        if self.orphaned.len() == MAX_ORPHANED {
+            self.orphaned.pop_front();
+        }
+        self.orphaned.push_back(key);
     }
 
     /// Tells a peer that seemed dead which of its paths have ended here.

@@ -123,7 +123,7 @@ impl<P: Peer> Paths<P> {
 
     /// Updates the slow first relays. Returns the time of the oldest path whose first relay has become slow.
     fn update_slow_first(&mut self, view: &View<P>) -> Option<Time> {
-        let candidates = Candidates::new(view, &self.backed_off, &self.people, self.reach);
+        let candidates = Candidates::new(view, &self.backed_off, &self.people, self.reach).avoiding(&self.avoided.0);
         let slow = self.find_first_pool(&candidates).slow;
         let before = std::mem::replace(&mut self.speeds.slow_first, slow);
         let is_new = |first: &Contact<P>| self.speeds.slow_first.contains(&first.peer) && !before.contains(&first.peer);

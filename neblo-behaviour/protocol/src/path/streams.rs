@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use derive_where::derive_where;
 
+use super::open::OpenPathEvent;
 use super::own_paths::OwnPath;
 use super::relay_table::PathKey;
 use super::{Bind, Expect, Expecting, PathCtx, PathEvent, PathMessage, PathTimer, Paths, send_broken_to_leader};
@@ -27,13 +28,17 @@ const MAX_EARLY_PER_NEIGHBOUR: usize = 16;
 
 /// Where a last relay sends the stream with this ticket. Each ticket lets one stream through.
 #[derive(Clone, Debug)]
-enum Ticket<P> {
+pub(super) enum Ticket<P> {
     /// A stream from another last relay goes down this path to the publisher.
     Expect { path: PathKey<P> },
     /// A stream from the requester goes from this path to another last relay. `early` streams may pass too.
     Bind { path: PathKey<P>, next: Contact<P>, next_ticket: [u8; 16], early: bool },
     /// A stream ends at this publisher. Its ticket had this value before the relays renamed it.
     Renamed([u8; 16]),
+    /// A stream from a last relay ends at this publisher, which does not hide.
+    ExpectOpenly,
+    /// A stream of this peer goes straight to the publisher's last relay.
+    BindOpenly { next: Contact<P>, next_ticket: [u8; 16] },
 }
 
 /// A ticket, and when it expires.
@@ -58,6 +63,8 @@ enum StreamRoute<P> {
     Next { next: Contact<P>, header: StreamHeader },
     /// The stream has reached its publisher, with this ticket.
     Here([u8; 16]),
+    /// The same over the open path.
+    HereOpenly([u8; 16]),
 }
 
 impl<P> StreamRoute<P> {
@@ -109,6 +116,11 @@ impl<P: Peer> Streams<P> {
         self.open.values().filter_map(|[one, other]| Some([(*one)?, (*other)?])).flatten().collect()
     }
 
+    fn add_arrived(&mut self, stream: u64, from: P, ticket: [u8; 16]) {
+        self.open.insert(stream, [Some(from), None]);
+        self.arrived.insert(stream, ticket);
+    }
+
     fn count_with(&self, peer: P) -> usize {
         self.open.values().filter(|neighbours| neighbours.contains(&Some(peer))).count()
     }
@@ -129,13 +141,13 @@ impl<P: Peer> Streams<P> {
     pub(super) fn forget_path(&mut self, key: PathKey<P>) {
         self.tickets.retain(|_, kept| match &kept.ticket {
             Ticket::Expect { path } | Ticket::Bind { path, .. } => *path != key,
-            Ticket::Renamed(_) => true,
+            Ticket::Renamed(_) | Ticket::ExpectOpenly | Ticket::BindOpenly { .. } => true,
         });
     }
 }
 
 impl<P: Peer> Paths<P> {
-    fn keep_ticket(&mut self, ctx: &mut PathCtx<'_, P>, name: [u8; 16], ticket: Ticket<P>) {
+    pub(super) fn keep_ticket(&mut self, ctx: &mut PathCtx<'_, P>, name: [u8; 16], ticket: Ticket<P>) {
         self.streams.expire(ctx.now);
         let tickets = &mut self.streams.tickets;
         if tickets.len() >= MAX_TICKETS {
@@ -262,9 +274,12 @@ impl<P: Peer> Paths<P> {
                 ctx.out.emit(PathEvent::RefuseStream { stream, reason });
             }
             Ok(StreamRoute::Here(ticket)) => {
-                self.streams.open.insert(stream, [Some(from), None]);
-                self.streams.arrived.insert(stream, ticket);
+                self.streams.add_arrived(stream, from, ticket);
                 ctx.out.emit(PathEvent::StreamArrived { stream, ticket });
+            }
+            Ok(StreamRoute::HereOpenly(ticket)) => {
+                self.streams.add_arrived(stream, from, ticket);
+                self.open.events.push_back(OpenPathEvent::StreamArrived { stream, ticket });
             }
             Ok(StreamRoute::Next { next, header }) => {
                 if !self.has_room_between(from, next.peer) {
@@ -324,11 +339,13 @@ impl<P: Peer> Paths<P> {
 
     /// Sends a stream from a requester's last relay down the publisher's path.
     fn enter_publisher_path(&mut self, ticket: [u8; 16]) -> Result<StreamRoute<P>, Refusal> {
-        let Some(KeptTicket { ticket: Ticket::Expect { path }, .. }) = self.streams.tickets.get(&ticket) else {
-            return Err(Refusal::Unknown);
+        let path = match self.streams.tickets.get(&ticket).map(|kept| &kept.ticket) {
+            Some(Ticket::Expect { path }) => Some(*path),
+            Some(Ticket::ExpectOpenly) => None,
+            _ => return Err(Refusal::Unknown),
         };
-        let PathKey { previous, id } = *path;
         self.streams.tickets.remove(&ticket);
+        let Some(PathKey { previous, id }) = path else { return Ok(StreamRoute::HereOpenly(ticket)) };
         let path = self.relay_table.by_previous(previous, id).ok_or(Refusal::Unknown)?;
         let ticket = self.rename_ticket(Some(path), ticket);
         if previous == self.me {
@@ -366,10 +383,28 @@ impl<P: Peer> Paths<P> {
                 }
             }
         }
+        self.start_own_stream(ctx, token, next, header);
+        true
+    }
+
+    /// Opens a stream for a command as this peer's own last relay. Returns false unless the leader has said where it goes.
+    pub(crate) fn open_stream_openly(&mut self, ctx: &mut PathCtx<'_, P>, token: Token, ticket: [u8; 16]) -> bool {
+        let kept = self.streams.tickets.get(&ticket).map(|kept| kept.ticket.clone());
+        let Some(Ticket::BindOpenly { next, next_ticket }) = kept else { return false };
+        self.streams.tickets.remove(&ticket);
+        let route = match next.peer == self.me {
+            true => self.enter_publisher_path(next_ticket),
+            false => Ok(StreamRoute::next(next, None, next_ticket, false)),
+        };
+        let Ok(StreamRoute::Next { next, header }) = route else { return false };
+        self.start_own_stream(ctx, token, next, header);
+        true
+    }
+
+    fn start_own_stream(&mut self, ctx: &mut PathCtx<'_, P>, token: Token, next: Contact<P>, header: StreamHeader) {
         let stream = OWN_STREAMS | self.next_number();
         self.streams.open.insert(stream, [None, Some(next.peer)]);
         ctx.out.emit(PathEvent::OpenStream { token, stream, next, header });
-        true
     }
 
     /// Returns the ticket by which leader and requester know a stream that has reached this publisher.

@@ -184,10 +184,11 @@ impl Behaviour {
             NodeEvent::FasterPaths => Event::FasterPaths,
             NodeEvent::PathLost(purpose) => {
                 if purpose == Purpose::Publishing {
-                    self.shared.offers.lock().on_path_lost();
+                    self.shared.offers.lock().on_path_lost(false);
                 }
                 Event::PathLost(purpose)
             }
+            NodeEvent::OpenPathLost => return self.shared.offers.lock().on_path_lost(true),
             NodeEvent::Held(publication) => {
                 self.shared.offers.lock().on_held(publication);
                 Event::Held(publication)

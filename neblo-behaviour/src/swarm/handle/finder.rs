@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, MaybeDone, maybe_done, pending, select};
 use futures::{FutureExt, StreamExt};
+use libp2p_identity::PeerId;
 
 use super::catalogue::RowFilter;
 use super::lookup::HomeSearch;
@@ -26,13 +27,16 @@ const MAX_MISSES: u32 = 4;
 
 /// A stream, and whether its publisher has accepted the early data.
 type Opened = Result<(AnonymousStream, bool), Failure>;
+/// Names the member that serves a hit in the open.
+type FindServer = Arc<dyn Fn(&Hit) -> Option<PeerId> + Send + Sync>;
 
 impl Handle {
     /// Returns a [`Finder`] for the publishers of something. Each leader returns at most `limit` hits for `query`. A leader may send any
     /// hit, so `fits` selects the right ones.
     pub fn find(&self, query: Vec<u8>, limit: u16, fits: impl Fn(&Hit) -> bool + Send + 'static) -> Finder {
         let (queries, fits, excluded) = (vec![(query, None)], Box::new(fits), BTreeSet::new());
-        let search = Search { handle: self.clone(), queries, limit, fits, excluded, round: Round::default() };
+        let (find_server, round) = (Arc::new(|_: &Hit| None), Round::default());
+        let search = Search { handle: self.clone(), queries, limit, fits, find_server, excluded, round };
         Finder { search, race: Race::default(), again: None, last: None, ahead: None, misses: 0 }
     }
 }
@@ -112,6 +116,15 @@ impl Finder {
         self
     }
 
+    /// Prefers hits that members serve [in the open](Handle::without_anonymity). `find_server` names such a member.
+    ///
+    /// A stream fails with [`ServerIsFirstRelay`](Failure::ServerIsFirstRelay) if that member would learn who asks.
+    #[must_use]
+    pub fn with_servers(mut self, find_server: impl Fn(&Hit) -> Option<PeerId> + Send + Sync + 'static) -> Self {
+        self.search.find_server = Arc::new(find_server);
+        self
+    }
+
     /// Starts with hits that the program knows already.
     #[must_use]
     pub fn with_hits(mut self, hits: Vec<Hit>) -> Self {
@@ -149,8 +162,9 @@ impl Finder {
     /// Starts a stream to the first hit, so that [`collect`](Self::collect) costs no time if that hit comes first anyway. Otherwise, its
     /// publisher sees a stream that ends unused. Pass the same early data to [`connect`](Self::connect).
     pub fn connect_ahead(&mut self, early: &[u8]) {
-        let start = |hit: &Hit| (hit.clone(), maybe_done(open(&self.search.handle, hit.clone(), early)));
-        self.ahead = self.search.round.found.hits.first().map(start);
+        let Search { handle, find_server, round, .. } = &self.search;
+        let start = |hit: &Hit| (hit.clone(), maybe_done(open(handle, find_server, hit.clone(), early)));
+        self.ahead = round.found.hits.iter().min_by_key(|hit| find_server(hit).is_none()).map(start);
     }
 
     /// Waits a moment for the hits of slower leaders, so that the fastest one does not decide alone.
@@ -188,11 +202,11 @@ impl Finder {
     pub async fn connect(&mut self, early: &[u8]) -> Option<(Hit, Result<(AnonymousStream, bool), Failure>)> {
         let first = self.again.take().or_else(|| self.search.take_next())?;
         let mut ahead = self.ahead.take().filter(|(hit, _)| *hit == first);
-        let handle = self.search.handle.clone();
+        let (handle, find_server) = (self.search.handle.clone(), self.search.find_server.clone());
         let connect = |hit: Hit| match ahead.take() {
             Some((_, MaybeDone::Done(opened))) => std::future::ready(opened).boxed(),
             Some((_, MaybeDone::Future(opening))) => opening,
-            _ => open(&handle, hit, early),
+            _ => open(&handle, &find_server, hit, early),
         };
         let (hit, opened) = self.race.run(first, || self.search.take_next(), connect).await;
         if matches!(opened, Ok(_) | Err(Failure::NoPath | Failure::NoRoute)) {
@@ -214,9 +228,9 @@ impl Finder {
     }
 }
 
-fn open(handle: &Handle, hit: Hit, early: &[u8]) -> BoxFuture<'static, Opened> {
-    let (handle, early) = (handle.clone(), early.to_vec());
-    async move { handle.open_session(&hit, handle.allow_weak, early).await }.boxed()
+fn open(handle: &Handle, find_server: &FindServer, hit: Hit, early: &[u8]) -> BoxFuture<'static, Opened> {
+    let (handle, server, early) = (handle.clone(), find_server(&hit), early.to_vec());
+    async move { handle.open_session(&hit, server, handle.allow_weak, early).await }.boxed()
 }
 
 /// Asks leaders for hits, and hands them out in a fair order.
@@ -226,6 +240,7 @@ struct Search {
     queries: Vec<(Vec<u8>, Option<RowFilter>)>,
     limit: u16,
     fits: Box<dyn Fn(&Hit) -> bool + Send>,
+    find_server: FindServer,
     excluded: BTreeSet<PublicationId>,
     round: Round,
 }
@@ -290,7 +305,7 @@ impl Search {
         self.round.tried.len() < MAX_TRIED && !self.round.found.hits.is_empty()
     }
 
-    /// Takes a hit of the subgroup with the fewest tries.
+    /// Takes a hit of the subgroup with the fewest tries. Those of open servers come first.
     fn take_next(&mut self) -> Option<Hit> {
         if !self.has_next() {
             return None;
@@ -298,7 +313,8 @@ impl Search {
         let Round { found, tried, .. } = &mut self.round;
         found.hits = in_turn(&mut rand::rng(), std::mem::take(&mut found.hits), |hit| hit.subgroup);
         let count_tries = |at: &usize| tried.iter().filter(|tried| **tried == found.hits[*at].subgroup).count();
-        let at = (0..found.hits.len()).min_by_key(count_tries)?;
+        let at =
+            (0..found.hits.len()).min_by_key(|at| (count_tries(at), (self.find_server)(&found.hits[*at]).is_none()))?;
         let next = found.hits.swap_remove(at);
         tried.push(next.subgroup);
         Some(next)

@@ -7,6 +7,7 @@
 //! | finds a publisher that answers | `finder`, `race` |
 //! | sends messages, and answers them | `questions`, `messages`, `response`, `receivers`, `handlers` |
 //! | announces, searches and connects | `publications`, `offer`, `lookup`, `incoming` |
+//! | serves without hiding | `visibility` |
 //! | lists all publications | `catalogue` |
 //! | keeps an index, in case its node leads | `directory`, `exact_index` |
 //! | reads the node's state | `status` |
@@ -34,6 +35,8 @@ mod handlers;
 mod publications;
 
 mod offer;
+
+mod visibility;
 
 mod catalogue;
 
@@ -114,6 +117,8 @@ pub struct Handle {
     service_seed: [u8; 32],
     /// Whether services accept fewer than four subgroup members.
     allow_weak: bool,
+    /// Whether publications and streams do without hiding this node.
+    is_open: bool,
     /// Time limit of calls that wait for the network.
     deadline: Duration,
     /// Time after which a swarm without an answer counts as not polled.
@@ -143,6 +148,7 @@ impl Handle {
             incoming,
             service_seed,
             allow_weak: false,
+            is_open: false,
             deadline: DEADLINE,
             polled_within: DEADLINE,
             joined_within: JOINED_WITHIN,

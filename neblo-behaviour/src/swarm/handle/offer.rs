@@ -19,7 +19,12 @@ impl Handle {
     /// Several offers of one publication count as one, which ends with the last. Do not also [`withdraw`](Self::withdraw) it.
     pub fn offer(&self, announcement: Announcement) -> Offer {
         let id = announcement.id();
-        self.shared.offers.lock().add(id, announcement, self.allow_weak, self.shared.next_number());
+        self.shared.offers.lock().add(
+            id,
+            announcement,
+            self.choose_anonymity(self.allow_weak),
+            self.shared.next_number(),
+        );
         self.shared.waker.wake();
         Offer { id, handle: self.clone() }
     }

@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use futures::channel::oneshot;
+use libp2p_identity::PeerId;
 
 use super::{Directory, Handle, Incoming, Pending, Request};
 use crate::protocol::interface::{Announcement, Answer, Command, Failure, Hit, PublicationId, Refusal};
@@ -93,7 +94,7 @@ impl Handle {
     /// - [`Invalid`](Failure::Invalid): the payload is longer than 8 KiB.
     /// - All failures of [`ready`](Self::ready), if no leader stores the publication before the deadline.
     pub async fn announce(&self, announcement: Announcement, allow_weak: bool) -> Result<PublicationId, Failure> {
-        let announcing = self.run(|token| Command::Announce { token, announcement, allow_weak });
+        let announcing = self.run(|token| self.choose_anonymity(allow_weak).to_announce(token, announcement));
         match timeout(self.deadline, announcing).await {
             Some(Ok(Answer::Announced(publication))) => Ok(publication),
             Some(Ok(_)) => Err(Failure::Closed),
@@ -156,14 +157,15 @@ impl Handle {
         allow_weak: bool,
         data: &[u8],
     ) -> Result<(AnonymousStream, bool), Failure> {
-        let opened = self.open_session(hit, allow_weak, data.to_vec());
+        let opened = self.open_session(hit, None, allow_weak, data.to_vec());
         timeout(CONNECT_TIMEOUT, opened).await.unwrap_or(Err(Failure::TimedOut))
     }
 
-    /// Opens a stream, without a time limit.
+    /// Opens a stream, without a time limit. `server` is the member that serves the hit in the open.
     pub(super) async fn open_session(
         &self,
         hit: &Hit,
+        server: Option<PeerId>,
         allow_weak: bool,
         early: Vec<u8>,
     ) -> Result<(AnonymousStream, bool), Failure> {
@@ -173,8 +175,13 @@ impl Handle {
         let mut guard = self.create_guard();
         let token = guard.token;
         let (reply, answer) = oneshot::channel();
-        let command = Command::Connect { token, hit: Box::new(hit.clone()), allow_weak };
         let connect = ConnectCall { publication: hit.id(), key: hit.key, ticket: None, early, reply, attempt: None };
+        let hit = Box::new(hit.clone());
+        let command = match server {
+            _ if self.is_open => Command::ConnectOpenly { token, hit },
+            Some(server) => Command::ConnectToServer { token, hit, allow_weak, server },
+            None => Command::Connect { token, hit, allow_weak },
+        };
         self.submit(Request::Run { token, command, pending: Pending::Connect(connect) }).await?;
         let stream = match answer.await {
             Ok(stream) => stream,

@@ -1,91 +1,23 @@
-//! Opens the files of a folder, and gives them their final names.
+//! Opens the files of a folder.
 
-use std::{fs, ops::Range, path::Path, sync::Arc};
-
-use parking_lot::Mutex;
+use std::{path::Path, sync::Arc};
 
 use super::{super::fetch::FetchFailure, Item, disk::make_folder};
-use crate::content::{Attributes, MAX_SMALL, PartError, PartFile, Root, Sink, SmallFile};
+use crate::content::{Sink, open_folder_file};
 
 /// Opens a file in `staging`. `None` if it is complete. Blocks on the disk.
 pub(super) fn open(item: &Item, staging: &Path) -> Result<Option<Arc<dyn Sink>>, FetchFailure> {
-    let (path, root, len) = (staging.join(&item.entry.path), item.entry.root, item.entry.len);
+    let path = staging.join(&item.entry.path);
     make_folder(path.parent().unwrap_or(staging))?;
-    let file: Arc<dyn Sink> = if len <= MAX_SMALL {
-        Arc::new(SmallFile::new(path, root, len, item.attributes.unwrap_or_default())?)
-    } else {
-        // After a crash, something else may have the final name.
-        let _ = fs::remove_file(&path);
-        let part = PartFile::open(&path, root, len, false)?;
-        item.attributes.iter().for_each(|attributes| part.set_described(*attributes));
-        Arc::new(LargeFile { part, is_finished: Mutex::new(false) })
-    };
-    if !file.missing().is_empty() {
-        return Ok(Some(file));
-    }
-    file.save()?;
-    Ok(None)
-}
-
-/// A large file. It gets its final name when it is complete, and leaves nothing behind if no data arrived.
-struct LargeFile {
-    part: PartFile,
-    is_finished: Mutex<bool>,
-}
-
-impl Sink for LargeFile {
-    fn root(&self) -> Root {
-        self.part.root()
-    }
-
-    fn len(&self) -> u64 {
-        self.part.len()
-    }
-
-    fn missing(&self) -> Vec<Range<u64>> {
-        self.part.missing()
-    }
-
-    fn present(&self) -> u64 {
-        self.part.present()
-    }
-
-    fn write_slice(&self, range: Range<u64>, slice: &[u8]) -> Result<(), PartError> {
-        self.part.write_slice(range, slice)
-    }
-
-    fn save(&self) -> Result<(), PartError> {
-        let mut is_finished = self.is_finished.lock();
-        if *is_finished {
-            return Ok(());
-        }
-        if !self.part.missing().is_empty() {
-            return self.part.save();
-        }
-        self.part.finish(false)?;
-        *is_finished = true;
-        Ok(())
-    }
-
-    fn wants_attributes(&self) -> bool {
-        self.part.wants_attributes()
-    }
-
-    fn describe(&self, attributes: Vec<Attributes>) {
-        self.part.describe(attributes);
-    }
-}
-
-impl Drop for LargeFile {
-    fn drop(&mut self) {
-        self.part.remove_if_empty();
-    }
+    Ok(open_folder_file(path, item.entry.root, item.entry.len, item.attributes)?)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::{fs, ops::Range};
+
     use super::*;
-    use crate::content::{Content, ManifestEntry, MemoryContent};
+    use crate::content::{Content, MAX_SMALL, ManifestEntry, MemoryContent};
 
     #[test]
     fn a_file_gets_its_name_when_it_is_complete_and_leaves_nothing_without_data() {

@@ -20,7 +20,7 @@ pub(super) struct Mark {
     /// Begins with the name of the followed file or folder.
     #[serde(rename = "p")]
     pub(super) path: String,
-    #[serde(rename = "r", with = "crate::cbor::bytes32")]
+    #[serde(rename = "r", with = "crate::cbor::byte_array")]
     pub(super) root: Root,
     /// While the file has this stamp, nobody needs to read it. `None` if it may not be there yet.
     #[serde(rename = "s")]

@@ -1,0 +1,58 @@
+//! Knows which keepers are here, and takes no first relay from them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::PeerId;
+use neblo_behaviour::swarm::Hit;
+use tokio::time::sleep;
+
+use super::Context;
+
+/// Interval at which a node looks for keepers in the member list.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::node) struct Keepers {
+    /// All that have a row. In a circle, a row stays for days after its keeper has left.
+    pub(in crate::node) listed: BTreeSet<PeerId>,
+    pub(in crate::node) present: BTreeSet<PeerId>,
+}
+
+impl Context {
+    /// Follows the keepers until the node stops.
+    pub(in crate::node) async fn keep_watching_keepers(self: Arc<Self>) {
+        let mut changes = self.catalogue.watch();
+        loop {
+            let listed: BTreeSet<_> = self.catalogue.leases.read().keepers().map(|(keeper, _)| *keeper).collect();
+            let mut present = listed.clone();
+            if self.is_in_circle() && !listed.is_empty() {
+                let members = self.handle().details().await.unwrap_or_default().members;
+                present.retain(|keeper| members.contains(&keeper.to_bytes()));
+            }
+            if listed != self.keepers.borrow().listed {
+                let others = listed.iter().copied().filter(|keeper| *keeper != self.net.peer_id());
+                let _has_stopped = self.handle().avoid_first_relays(others.collect()).await;
+            }
+            let (is_idle, now) = (listed.is_empty(), Keepers { listed, present });
+            self.keepers.send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
+            if !is_idle {
+                sleep(LOOK_EVERY).await;
+            } else if changes.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Returns the keeper behind a hit, if it is here.
+    pub(in crate::node) fn find_present_keeper(&self, hit: &Hit) -> Option<PeerId> {
+        let holder = self.catalogue.leases.read().find_row((hit.subgroup, hit.registration))?.holder?;
+        Some(holder.keeper).filter(|keeper| self.keepers.borrow().present.contains(keeper))
+    }
+
+    /// Returns whether a hit is a copy that its publisher has taken back.
+    pub(in crate::node) fn is_revoked_copy(&self, hit: &Hit) -> bool {
+        self.catalogue.leases.read().is_revoked_copy((hit.subgroup, hit.registration))
+    }
+}

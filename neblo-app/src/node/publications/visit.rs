@@ -1,0 +1,84 @@
+//! Visits a keeper: brings it the latest lease, and checks its copy by a random piece.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::PeerId;
+use neblo_behaviour::swarm::{AnonymousStream, Hit};
+use rand::seq::IteratorRandom;
+
+use super::leases::Lessor;
+use crate::{
+    content::Sample,
+    metadata::lease::LeaseId,
+    node::publications::Publications,
+    store::{PublicationRow, Store},
+    tasks,
+    transfer::{
+        FetchError, FetchOptions, Fetcher, NoMoreSources, Sources,
+        keeping::{WITH_A_LEASE, send_lease},
+    },
+};
+
+/// Time for the piece to arrive.
+const SAMPLE_WITHIN: Duration = Duration::from_secs(20);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum VisitError {
+    /// The keeper or a relay does not answer.
+    Unreachable,
+    /// The keeper refuses the lease, or lacks the content.
+    Failed,
+}
+
+impl Publications {
+    /// Returns the last day of the lease that the keeper has now.
+    pub(super) async fn visit(
+        &self,
+        row: PublicationRow,
+        id: LeaseId,
+        keeper: PeerId,
+        hit: Hit,
+    ) -> Result<u32, VisitError> {
+        let read = move |store: &Store| {
+            let files = store.entries(row)?.into_iter().filter(|file| file.fingerprint.len > 0);
+            let file = files.choose(&mut rand::rng()).map(|file| (file.root, file.fingerprint.len));
+            Ok(store
+                .publication(row)?
+                .zip(Lessor::read(store, row))
+                .map(|(publication, lessor)| (publication, lessor, file)))
+        };
+        let (publication, lessor, file) =
+            self.node.store().run(read).await.ok().flatten().ok_or(VisitError::Unreachable)?;
+        let lease = lessor.sign(&publication.metadata).filter(|lease| lease.id == id).ok_or(VisitError::Unreachable)?;
+        let handle = self.node.handle().clone().with_weak_anonymity(publication.allow_weak);
+        let mut finder = handle.find(Vec::new(), 0, |_| true).with_hits(vec![hit]).with_servers(move |_| Some(keeper));
+        let Some((_, Ok((mut stream, true)))) = finder.connect(WITH_A_LEASE).await else {
+            return Err(VisitError::Unreachable);
+        };
+        if !send_lease(&mut stream, &lease).await.map_err(|_| VisitError::Unreachable)? {
+            return Err(VisitError::Failed);
+        }
+        let (root, len) = file.unwrap_or((publication.metadata.root, publication.metadata.len));
+        let options = FetchOptions { no_progress: SAMPLE_WITHIN, ..FetchOptions::default() };
+        let mut fetcher = Fetcher::new(OneStream(Some(stream)), options);
+        match fetcher.fetch(Arc::new(Sample::draw(root, len)), &self.node.stopping, &mut |_| {}).await {
+            Ok(()) => {
+                tasks::spawn(fetcher.finish());
+                Ok(lease.last_day)
+            }
+            Err(FetchError::NoSources { last: Some(end), .. }) if end.is_publishers_fault() => Err(VisitError::Failed),
+            Err(_) => Err(VisitError::Unreachable),
+        }
+    }
+}
+
+struct OneStream(Option<AnonymousStream>);
+
+impl Sources for OneStream {
+    type Stream = AnonymousStream;
+
+    async fn open(&mut self) -> Result<AnonymousStream, NoMoreSources> {
+        self.0.take().ok_or_else(|| NoMoreSources { why: "the stream has ended".to_owned() })
+    }
+}

@@ -1,0 +1,48 @@
+//! Sends content to a requester, for publications and copies alike.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use neblo_behaviour::swarm::AnonymousStream;
+
+use super::served_streams::{ActiveStream, Activity};
+use crate::{
+    content::Root,
+    disks::Disk,
+    transfer::{Catalogue, EarlyRequest, Precedence, RateLimiter, ServeOptions, keeping::FOR_A_COPY, serve_from},
+};
+
+/// This node's line, as all uploads share it. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(super) struct Uploads {
+    pub(super) rate: RateLimiter,
+    precedence: Precedence,
+}
+
+impl Uploads {
+    pub(super) fn new(rate: RateLimiter) -> Self {
+        Self { rate, precedence: Precedence::default() }
+    }
+
+    /// Serves a stream to the publication of `root`, which lies on `disk`. `early` came with its handshake.
+    pub(super) async fn serve(
+        &self,
+        (stream, early, activity): (AnonymousStream, &[u8], Activity),
+        (root, disk): (Root, Disk),
+        catalogue: Arc<dyn Catalogue>,
+    ) {
+        let (first, is_for_keeper) = (EarlyRequest::decode(early, root), early == FOR_A_COPY);
+        if first.is_some() {
+            // It came with the handshake, so nobody reads it from the stream.
+            activity.record(Instant::now());
+        } else if !early.is_empty() && !is_for_keeper {
+            return tracing::debug!(target: "neblo", "a stream began with an invalid request");
+        }
+        let stream = self.precedence.wrap(ActiveStream::new(stream, activity), is_for_keeper);
+        let options = ServeOptions { upload: self.rate.clone(), ..ServeOptions::default() };
+        match serve_from(&disk, stream, first, catalogue, options).await {
+            Ok(served) => tracing::debug!(target: "neblo", ?served, "served a stream"),
+            Err(error) => tracing::debug!(target: "neblo", %error, "serving ended"),
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Opens one of many files that arrive together, and gives it its final name.
+
+use std::{fs, ops::Range, path::PathBuf, sync::Arc};
+
+use parking_lot::Mutex;
+
+use super::{Attributes, MAX_SMALL, PartError, PartFile, Root, Sink, SmallFile};
+
+/// Opens a file in a folder of the node's own. `None` if it is complete. Blocks on the disk.
+pub(crate) fn open_folder_file(
+    path: PathBuf,
+    root: Root,
+    len: u64,
+    attributes: Option<Attributes>,
+) -> Result<Option<Arc<dyn Sink>>, PartError> {
+    let file: Arc<dyn Sink> = if len <= MAX_SMALL {
+        Arc::new(SmallFile::new(path, root, len, attributes.unwrap_or_default())?)
+    } else {
+        // After a crash, something else may have the final name.
+        let _ = fs::remove_file(&path);
+        let part = PartFile::open(&path, root, len, false)?;
+        attributes.iter().for_each(|attributes| part.set_described(*attributes));
+        Arc::new(LargeFile { part, is_finished: Mutex::new(false) })
+    };
+    if !file.missing().is_empty() {
+        return Ok(Some(file));
+    }
+    file.save()?;
+    Ok(None)
+}
+
+/// A large file. It gets its final name when it is complete, and leaves nothing behind if no data arrived.
+struct LargeFile {
+    part: PartFile,
+    is_finished: Mutex<bool>,
+}
+
+impl Sink for LargeFile {
+    fn root(&self) -> Root {
+        self.part.root()
+    }
+
+    fn len(&self) -> u64 {
+        self.part.len()
+    }
+
+    fn missing(&self) -> Vec<Range<u64>> {
+        self.part.missing()
+    }
+
+    fn present(&self) -> u64 {
+        self.part.present()
+    }
+
+    fn write_slice(&self, range: Range<u64>, slice: &[u8]) -> Result<(), PartError> {
+        self.part.write_slice(range, slice)
+    }
+
+    fn save(&self) -> Result<(), PartError> {
+        let mut is_finished = self.is_finished.lock();
+        if *is_finished {
+            return Ok(());
+        }
+        if !self.part.missing().is_empty() {
+            return self.part.save();
+        }
+        self.part.finish(false)?;
+        *is_finished = true;
+        Ok(())
+    }
+
+    fn wants_attributes(&self) -> bool {
+        self.part.wants_attributes()
+    }
+
+    fn describe(&self, attributes: Vec<Attributes>) {
+        self.part.describe(attributes);
+    }
+}
+
+impl Drop for LargeFile {
+    fn drop(&mut self) {
+        self.part.remove_if_empty();
+    }
+}

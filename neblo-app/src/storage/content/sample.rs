@@ -1,0 +1,67 @@
+//! Checks that a source has some content, by one group of it.
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+
+use super::{Attributes, GROUP, PartError, Root, Sink, slice};
+
+/// A random group of some content. It is verified, and then dropped.
+#[derive(Debug)]
+pub(crate) struct Sample {
+    root: Root,
+    len: u64,
+    range: Range<u64>,
+    has_arrived: AtomicBool,
+    attributes: Mutex<Option<Vec<Attributes>>>,
+}
+
+impl Sample {
+    pub(crate) fn draw(root: Root, len: u64) -> Self {
+        let start = rand::random_range(0..len.div_ceil(GROUP).max(1)).saturating_mul(GROUP);
+        let range = start..start.saturating_add(GROUP).min(len);
+        Self { root, len, range, has_arrived: AtomicBool::new(len == 0), attributes: Mutex::default() }
+    }
+
+    /// Returns the attributes that came with it.
+    pub(crate) fn attributes(&self) -> Vec<Attributes> {
+        self.attributes.lock().take().unwrap_or_default()
+    }
+}
+
+impl Sink for Sample {
+    fn root(&self) -> Root {
+        self.root
+    }
+
+    fn len(&self) -> u64 {
+        self.len
+    }
+
+    fn missing(&self) -> Vec<Range<u64>> {
+        std::iter::once(self.range.clone()).filter(|_| !self.has_arrived.load(Ordering::Relaxed)).collect()
+    }
+
+    fn present(&self) -> u64 {
+        0
+    }
+
+    fn write_slice(&self, range: Range<u64>, slice: &[u8]) -> Result<(), PartError> {
+        slice::decode(&self.root, self.len, &range, slice)?;
+        self.has_arrived.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn save(&self) -> Result<(), PartError> {
+        Ok(())
+    }
+
+    fn wants_attributes(&self) -> bool {
+        self.attributes.lock().is_none()
+    }
+
+    fn describe(&self, attributes: Vec<Attributes>) {
+        *self.attributes.lock() = Some(attributes);
+    }
+}

@@ -1,0 +1,45 @@
+//! Serves and connects without hiding this node.
+
+use libp2p_identity::PeerId;
+
+use super::{Handle, Request};
+use crate::protocol::interface::{Command, Failure};
+use crate::swarm::offers::Anonymity;
+
+/// # Services that need not hide
+///
+/// A server that everybody knows needs no relays of its own. Its streams then cross three relays instead of six. Its callers stay hidden.
+///
+/// ```no_run
+/// # async fn example(neblo: neblo_behaviour::Handle) -> Result<(), neblo_behaviour::Failure> {
+/// let service = neblo.without_anonymity().serve("clock", async |stream| drop(stream)).await?;
+/// # Ok(())
+/// # }
+/// ```
+impl Handle {
+    /// Returns a handle whose services, offers and streams do not hide this node. The leader and the other end's last relay see it.
+    ///
+    /// The other end stays hidden. So does all that this node does through other handles, and so do lookups.
+    #[must_use]
+    pub fn without_anonymity(self) -> Self {
+        Self { is_open: true, allow_weak: true, ..self }
+    }
+
+    /// Makes the node take no first relay from the users of these members, as long as half of the people remain. Name those that serve
+    /// in the open: they see what is fetched, and a first relay sees who fetches. Each call replaces the last.
+    ///
+    /// # Errors
+    ///
+    /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
+    pub async fn avoid_first_relays(&self, peers: Vec<PeerId>) -> Result<(), Failure> {
+        self.submit(Request::Notify(Command::AvoidFirstRelays { peers })).await
+    }
+
+    pub(super) fn choose_anonymity(&self, allow_weak: bool) -> Anonymity {
+        match (self.is_open, allow_weak) {
+            (true, _) => Anonymity::None,
+            (false, true) => Anonymity::Weak,
+            (false, false) => Anonymity::Required,
+        }
+    }
+}
