@@ -152,6 +152,9 @@ fn friends_fetch_a_file_and_a_folder_while_their_publisher_is_off() {
     circle.run(KEEPER, &["keep", "off"]).expect(0);
     assert!(!kept.exists());
     circle.restart(PUBLISHER);
+    let is_own_row = |hit: &Value| hit["name"] == "film.mkv" && hit["kept"] == false;
+    let has_returned = || circle.run(FRIEND, &["search", "film", "--json"]).json().iter().any(is_own_row);
+    wait_until(SOON, "the publisher has returned", || has_returned().then_some(()));
     assert_eq!(fs::read(circle.get(&file, "film once more")).unwrap(), film);
 }
 
@@ -168,7 +171,8 @@ fn unpublish_reaches_a_keeper_also_if_it_was_off() {
     circle.stop(KEEPER);
     circle.wait_for_members(&[1, 2, 3]);
     circle.run(PUBLISHER, &["unpublish", other.to_str().unwrap()]).expect(0);
-    let is_unlisted = || circle.run(FRIEND, &["search", "other", "--json"]).json().iter().all(|it| it["name"].is_null());
+    let is_unlisted =
+        || circle.run(FRIEND, &["search", "other", "--json"]).json().iter().all(|it| it["name"].is_null());
     wait_until(SOON, "a friend knows the revocation", || is_unlisted().then_some(()));
     circle.stop(PUBLISHER);
     let target = circle.dir.path().join("taken back");

@@ -145,3 +145,17 @@ async fn each_call_has_a_deadline_and_says_what_is_missing() {
     drop(swarm);
     assert_eq!(in_time(handle.ready()).await, Err(Failure::Closed));
 }
+
+#[tokio::test]
+async fn a_service_that_does_not_hide_needs_no_relays_of_its_own() {
+    let hosts = network(10, Config::default().with_subgroup_size(5)).await;
+    let count_relaying = async || {
+        let statuses = join_all(hosts.iter().map(|host| host.handle.status())).await;
+        statuses.into_iter().map(|status| status.unwrap().relayed_streams).sum::<usize>()
+    };
+    let handle = hosts[3].handle.clone().without_anonymity();
+    let _open = tokio::spawn(handle.serve("open", async |stream| echo(stream, "open").await).await.unwrap());
+    let stream = hosts[8].handle.open("open").await.unwrap();
+    assert_eq!(count_relaying().await, 3);
+    assert_eq!(say(stream, "hello").await, "open: hello");
+}

@@ -21,6 +21,8 @@ use crate::files::{check_file, write_file};
 const LINES: [u8; 14] = [20, 50, 10, 40, 5, 10, 40, 20, 10, 50, 5, 20, 40, 10];
 /// Nodes with at least this line publish.
 const FAST: u8 = 40;
+/// Its line uploads 40 Mbit/s.
+const KEEPER: usize = 3;
 const READY_WITHIN: Duration = Duration::from_secs(90);
 
 /// A computer with its line.
@@ -56,9 +58,10 @@ impl Host {
     }
 }
 
-/// Prints the share of its publisher's line that each download gets. Each run has a new network, and ten downloads.
+/// Prints the share of its publisher's line that each download gets. Each run has a new network, ten downloads from publishers, and ten
+/// from a keeper.
 pub(crate) async fn run(size: u64, runs: u16) -> anyhow::Result<()> {
-    let (mut shares, mut direct) = (Vec::new(), Vec::new());
+    let [mut shares, mut direct, mut kept, mut kept_direct] = [const { Vec::new() }; 4];
     for _ in 0..runs {
         let internet =
             Space::new().map_err(|why| anyhow!("home lines need root, unshare, setpriv, nsenter, ip and tc: {why}"))?;
@@ -88,10 +91,33 @@ pub(crate) async fn run(size: u64, runs: u16) -> anyhow::Result<()> {
                 direct[direct.len() - 1]
             );
         }
+        nodes[KEEPER].run(&["keep", "10GB"]).await?;
+        let others: Vec<_> = (0..LINES.len()).filter(|number| *number != KEEPER).collect();
+        for (round, &publisher) in others.iter().enumerate().take(10) {
+            let requester = others[(round + 3) % others.len()];
+            let find_rate = |took: Duration| size as f64 * 8e-6 / took.as_secs_f64();
+            write_file(&source, size, &format!("kept {round}"))?;
+            let link = nodes[publisher].run(&["publish", &source.to_string_lossy(), "--wait-kept"]).await?;
+            let began = Instant::now();
+            nodes[requester].fetch(&link, &target).await?;
+            let rate = find_rate(began.elapsed());
+            check_file(&source, &target)?;
+            nodes[publisher].unpublish(link).await?;
+            std::fs::remove_file(&source)?;
+            let straight = find_rate(hosts[publisher].send_directly(&hosts[requester], size)?);
+            println!("{:2} Mbit/s: from the keeper {rate:.1} Mbit/s, direct {straight:.1}", LINES[publisher]);
+            kept.push(rate);
+            kept_direct.push(rate / straight);
+        }
     }
-    for (name, mut all) in [("NEBLO", shares), ("direct", direct)] {
+    for (name, mut all) in [
+        ("NEBLO, share of the line", shares),
+        ("direct, share of the line", direct),
+        ("from a keeper, Mbit/s", kept),
+        ("from a keeper, times a direct connection", kept_direct),
+    ] {
         all.sort_by(f64::total_cmp);
-        println!("{name}: median share {:.2}, least {:.2}", all[all.len() / 2], all[0]);
+        println!("{name}: median {:.2}, least {:.2}, most {:.2}", all[all.len() / 2], all[0], all[all.len() - 1]);
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! A `neblo up` process.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -26,6 +26,8 @@ const SUBGROUP: &str = "7";
 pub(super) struct Node {
     child: Child,
     client: Client,
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only home lines need it"))]
+    data_dir: PathBuf,
     /// The address through which others join.
     pub(super) bootstrap: String,
     /// Delays everything that others send here.
@@ -89,11 +91,20 @@ impl Node {
             }
             None => (own.clone(), None),
         };
-        Ok(Self { child, client: Client::new(dir), bootstrap, proxy })
+        Ok(Self { child, client: Client::new(dir), data_dir: dir.to_owned(), bootstrap, proxy })
     }
 
     pub(super) async fn status(&self) -> anyhow::Result<Status> {
         Ok(self.client.get("/v1/status").await?)
+    }
+
+    /// Runs a command, and returns its output.
+    #[cfg(target_os = "linux")]
+    pub(super) async fn run(&self, args: &[&str]) -> anyhow::Result<String> {
+        let output =
+            Command::new(env!("CARGO_BIN_EXE_neblo")).args(args).arg("--data-dir").arg(&self.data_dir).output().await?;
+        anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     }
 
     /// Returns the process id.

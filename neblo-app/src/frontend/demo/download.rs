@@ -225,7 +225,7 @@ impl Download<'_> {
     }
 }
 
-async fn has_same_bytes(a: &Path, b: &Path) -> Result<bool, Problem> {
+pub(super) async fn has_same_bytes(a: &Path, b: &Path) -> Result<bool, Problem> {
     let (a, b) = (a.to_owned(), b.to_owned());
     let hash = |path: &Path| -> std::io::Result<blake3::Hash> {
         let mut hasher = blake3::Hasher::new();

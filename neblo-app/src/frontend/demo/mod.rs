@@ -1,7 +1,9 @@
-//! `neblo demo`: publishes, searches and downloads in one process over real sockets, and kills a relay on the way.
+//! `neblo demo`: publishes, searches and downloads in one process over real sockets, and kills a relay on the way. Then a keeper
+//! serves the file after its publisher has left.
 
 mod download;
 mod fleet;
+mod keeper;
 mod report;
 mod run;
 

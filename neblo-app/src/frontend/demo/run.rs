@@ -12,6 +12,7 @@ use super::{
     Options, Step,
     download::{Pair, download},
     fleet::{Fleet, count_subgroups, is_leader},
+    keeper::outlive_publisher,
     report::print,
 };
 use crate::{
@@ -65,6 +66,9 @@ pub(super) async fn run(options: Options, out: Output) -> Result<(), Problem> {
     let hit = search(&fleet, pair, &publication, out, &bar).await?;
     bar.finish_and_clear();
     let summary = download(&mut fleet, pair, &hit, &options.file, out).await?;
+    if matches!(summary, Step::Summary { ok: true, .. }) {
+        outlive_publisher(&mut fleet, pair, &hit, &options.file, out).await?;
+    }
     out.data(&summary, Step::text);
     match summary {
         Step::Summary { ok: true, .. } => Ok(()),

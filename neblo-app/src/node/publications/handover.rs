@@ -153,7 +153,8 @@ impl Publications {
                 }
             } else if self.offers.handed_over.lock().contains(&row) {
                 let soon = Instant::now() + RETURN_AFTER;
-                let first = if was_covered.contains(&row) { soon } else { soon.max(joined_at + FIRST_RETURN_AFTER) };
+                let may_be_starting = !was_covered.contains(&row) && !keepers.listed.is_empty();
+                let first = if may_be_starting { soon.max(joined_at + FIRST_RETURN_AFTER) } else { soon };
                 match state.returns_at.get(&row).copied().unwrap_or(first) {
                     at if Instant::now() < at => drop(returns_at.insert(row, at)),
                     _ => self.take_over_again(row).await,

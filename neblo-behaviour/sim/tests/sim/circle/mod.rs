@@ -4,6 +4,7 @@ mod admission;
 mod capture;
 mod homes;
 mod hours;
+mod keepers;
 mod tickets;
 
 use std::cell::RefCell;
