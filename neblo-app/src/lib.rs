@@ -15,7 +15,7 @@ mod released;
 mod tasks;
 
 pub use formats::codes::{address, invitation, link};
-use formats::{cbor, codes, network, spelling};
+use formats::{cbor, codes, media, network, spelling};
 pub use formats::{metadata, names, pasted, query, units};
 #[cfg(feature = "commands")]
 pub use frontend::cli;
@@ -25,5 +25,5 @@ pub use frontend::{api, files, files::Files, output};
 pub use neblo_behaviour;
 pub use problem::Problem;
 pub use storage::{content, index, store};
-use storage::{disks, kept_files, traces};
+use storage::{disks, kept_files, thumbnails, traces};
 pub use streams::{transfer, tunnel};

@@ -1,4 +1,4 @@
-// Runs nodes as a user does. Each has a home folder of its own, with a desktop that only notes what it should show.
+// Runs nodes as a user does. Each has a home folder of its own, with a desktop and a service manager that only note what they are asked.
 
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 
 /** Time for anything. A busy machine may need much of it. */
-export const DEADLINE = 90_000;
+export const DEADLINE = Number(process.env.DEADLINE ?? 90_000);
 
 export async function waitUntil(what, check) {
   for (const end = Date.now() + DEADLINE; Date.now() < end; await sleep(100)) {
@@ -22,12 +22,20 @@ export async function waitUntil(what, check) {
 export class Node {
   log = '';
 
-  constructor(home, settings = '') {
+  constructor(home, settings = '', listen = '/ip4/127.0.0.1/tcp/0') {
     this.home = home;
-    this.write('data/neblo.toml', `network = "our-photos"\njoin_cost = 3\nlisten = ["/ip4/127.0.0.1/tcp/0"]\n${settings}`);
-    fs.chmodSync(this.write('bin/xdg-open', '#!/bin/sh\nprintf "%s\\n" "$*" >>"$HOME/shown"\n'), 0o755);
+    this.write('data/neblo.toml', `network = "our-photos"\njoin_cost = 3\nlisten = ["${listen}"]\n${settings}`);
+    for (const name of ['xdg-open', 'systemctl', 'loginctl']) {
+      fs.chmodSync(this.write(`bin/${name}`, '#!/bin/sh\nprintf "%s\\n" "$*" >>"$HOME/shown"\n'), 0o755);
+    }
     this.write('shown', '');
     this.env = { HOME: home, NEBLO_DATA_DIR: `${home}/data`, PATH: `${home}/bin:${process.env.PATH}` };
+  }
+
+  /** Lets the program choose the data directories, as it does for people. */
+  useDefaultDirectory() {
+    delete this.env.NEBLO_DATA_DIR;
+    return this;
   }
 
   /** Starts the node. It joins through `first`, if there is one. */
@@ -43,7 +51,7 @@ export class Node {
   }
 
   async stop() {
-    if (this.process.kill()) await once(this.process, 'exit');
+    if (this.process.exitCode === null && this.process.kill()) await once(this.process, 'exit');
   }
 
   /** Runs a command, and returns its output. */

@@ -7,41 +7,31 @@ import fs from 'node:fs';
 import http from 'node:http';
 import os from 'node:os';
 import { after, test } from 'node:test';
-import { chromium } from 'playwright-core';
-import { DEADLINE, Node, waitUntil } from './nodes.js';
+import { browser, click, drop, faults, findRow, go, readClipboard, see, visit, waitInPage } from './browser.js';
+import { Node, waitUntil } from './nodes.js';
+import { PDF, drawPhotos, makeSong } from './samples.js';
 
 const HOSTILE = '<img src=x onerror=document.title=1>&lt;b&gt; film.mp4.exe';
 
 const folder = fs.mkdtempSync(`${os.tmpdir()}/neblo-page-`);
-const args = ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP evil.test 127.0.0.1'];
-const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args });
 const founder = await new Node(`${folder}/founder`).start();
 const guest = new Node(`${folder}/guest`, '[limits]\ndownload_rate = "512 KiB/s"\n');
 const others = [3, 4].map(number => new Node(`${folder}/${number}`));
-const newcomer = new Node(`${folder}/newcomer`);
-/** Errors of scripts, and things that the policy has blocked. */
-const faults = [];
+const newcomer = new Node(`${folder}/newcomer`).useDefaultDirectory();
+const rejoiner = new Node(`${folder}/rejoiner`).useDefaultDirectory();
+const leaver = new Node(`${folder}/leaver`);
 const servers = [];
 let sharing, getting;
 
 after(async () => {
   await browser.close();
-  await newcomer.run('stop').catch(() => {});
+  for (const network of ['our-photos', 'choir']) await newcomer.run('stop', '--network', network).catch(() => {});
+  await rejoiner.run('stop').catch(() => {});
+  leaver.process?.kill('SIGCONT');
   servers.forEach(server => (server.close(), server.closeAllConnections()));
-  await Promise.all([founder, guest, ...others].filter(node => node.process).map(node => node.stop()));
+  await Promise.all([founder, guest, leaver, ...others].filter(node => node.process).map(node => node.stop()));
   fs.rmSync(folder, { recursive: true });
 });
-
-/** Opens an address in a browser that has seen nothing before. */
-async function visit(address) {
-  const context = await browser.newContext({ permissions: ['clipboard-read', 'clipboard-write'] });
-  context.setDefaultTimeout(DEADLINE);
-  const page = await context.newPage();
-  page.on('pageerror', error => faults.push(error.message));
-  page.on('console', message => /Content Security Policy|Trusted/.test(message.text()) && faults.push(message.text()));
-  await page.goto(address);
-  return page;
-}
 
 async function serve(answer) {
   const server = http.createServer(answer).listen(0, '127.0.0.1');
@@ -50,11 +40,8 @@ async function serve(answer) {
   return server.address().port;
 }
 
-const see = (where, text) => where.getByText(text).first().waitFor();
-const click = (where, name) => where.getByRole('button', { name }).first().click();
-const go = (page, name) => page.getByRole('navigation').getByRole('link', { name }).click();
-const findRow = (page, name) => page.getByRole('listitem').filter({ has: page.getByTitle(name, { exact: true }) }).last();
-const readClipboard = page => page.evaluate(() => navigator.clipboard.readText());
+const PLACE = fs.readFileSync(new URL('../../traces/tests/files/place.jpg', import.meta.url));
+const list = async node => (await node.run('list', '--json')).split('\n').filter(Boolean).map(line => JSON.parse(line));
 
 test('`neblo open` leads a browser in, and no command line or log has the token', async () => {
   assert.equal(await founder.run('open'), '');
@@ -74,10 +61,9 @@ test('`neblo open` leads a browser in, and no command line or log has the token'
 test('the page invites, says where the code works, and sees friends come', async () => {
   await click(sharing, 'Invite a friend');
   await see(sharing, 'This code works only on this computer');
-  await click(sharing, 'Copy code');
+  await click(sharing, 'Copy invitation');
   await see(sharing, 'Copied');
-  assert.match(await readClipboard(sharing), /^neblo-join:\w+$/);
-  await sharing.locator('.qr path[d^=M]').waitFor();
+  assert.match(await readClipboard(sharing), /We use NEBLO.*\n\nneblo-join:\w+$/);
 
   await guest.start(founder);
   await sharing.getByRole('button', { name: 'I trust them' }).waitFor();
@@ -88,16 +74,15 @@ test('the page invites, says where the code works, and sees friends come', async
 
 test('a dropped folder and a chosen file are shared after a preview', async () => {
   ['coast/1.jpg', 'coast/2.jpg', 'id_rsa'].forEach(name => founder.write(`Holiday/${name}`, name));
-  founder.write('Holiday/place.jpg', fs.readFileSync(new URL('../../traces/tests/files/place.jpg', import.meta.url)));
-  const data = { items: [], files: [`${founder.home}/Holiday`], dragOperationsMask: 1 };
-  const mouse = await sharing.context().newCDPSession(sharing);
-  for (const type of ['dragEnter', 'dragOver', 'drop']) await mouse.send('Input.dispatchDragEvent', { type, x: 300, y: 300, data });
+  founder.write('Holiday/place.jpg', PLACE);
+  await drop(sharing, [`${founder.home}/Holiday`]);
   await sharing.locator('[multiple]').setInputFiles({ name: 'Grüße.txt', mimeType: 'text/plain', buffer: Buffer.from('See you on Sunday') });
   await see(findRow(sharing, 'Grüße.txt'), '17 bytes');
   await see(findRow(sharing, 'Holiday'), /keys or passwords \(id_rsa\)/);
   await see(findRow(sharing, 'Holiday'), /where .* taken/);
   assert.equal(await founder.run('list', '--json'), '');
 
+  await findRow(sharing, 'Holiday').getByLabel('Remove places and names').uncheck();
   await click(sharing, 'Share all 2');
   await see(findRow(sharing, 'Holiday'), /^Shared$/);
   await click(findRow(sharing, 'Grüße.txt'), 'Copy link');
@@ -117,8 +102,7 @@ test('typing narrows the list and tells no leader the words; the keyboard gets a
   await getting.getByRole('searchbox').pressSequentially('gru');
   await getting.keyboard.press('Enter');
   await see(getting, 'One item');
-  await getting.keyboard.press('Tab');
-  await getting.keyboard.press('Enter');
+  await getting.getByRole('button', { name: 'Get: Grüße.txt' }).press('Enter');
   await see(getting, 'On your computer');
   assert.deepEqual(queries.filter(({ query, is_typing }) => query !== '*' && !is_typing), []);
   assert.equal(String(guest.read('Downloads/NEBLO/Grüße (2).txt')), 'See you on Sunday');
@@ -128,12 +112,22 @@ test('typing narrows the list and tells no leader the words; the keyboard gets a
   await getting.getByRole('searchbox').fill('');
 });
 
-test('a folder opens in place, and one file of it comes alone', async () => {
+test('ticked files of a folder come together, the page remembers that, and Back goes back', async () => {
   await click(getting, /^Holiday/);
   await click(getting, /^coast/);
-  await click(getting, 'Get: 2.jpg');
-  await see(findRow(getting, '2.jpg'), 'On your computer');
+  for (const name of ['1.jpg', '2.jpg']) await getting.getByLabel(`Select: ${name}`).check();
+  await click(getting, 'Get them');
+  const arrived = name => findRow(getting, name).getByRole('img', { name: 'On your computer' });
+  for (const name of ['1.jpg', '2.jpg']) await arrived(name).waitFor();
   assert.equal(String(guest.read('Downloads/NEBLO/2.jpg')), 'coast/2.jpg');
+  fs.rmSync(`${guest.home}/Downloads/NEBLO/1.jpg`);
+  await getting.reload();
+  await arrived('2.jpg').waitFor();
+  await arrived('1.jpg').waitFor({ state: 'detached' });
+  await getting.goBack();
+  await getting.getByRole('heading', { name: 'Holiday' }).waitFor();
+  await getting.goBack();
+  await see(getting, '4 items');
 });
 
 test('a hostile name stays text, and a program looks like one', async () => {
@@ -180,6 +174,154 @@ test('a service is offered on one page, and reached from the other', async () =>
   await site.close();
 });
 
+test('a folder is shared in place, and a friend sees its photos without saving them', async () => {
+  const photos = await drawPhotos(sharing, 6, 640, 480);
+  photos.forEach((photo, nth) => founder.write(`Pictures/Alps/IMG_${nth + 8}.jpg`, photo));
+  const script = '<script>fetch("http://evil.test/");document.title=1</script>';
+  const svg = `<svg xmlns="http://www.w3.org/2000/svg">${script}</svg>`;
+  const files = { 'a.svg': svg, 'a.html': script, 'svg.jpg': svg, 'html.txt': script, 'list.mp4': '#EXTM3U\nhttp://evil.test/', 'map.pdf': PDF, 'song.wav': makeSong(600) };
+  Object.entries(files).forEach(([name, content]) => founder.write(`Pictures/Alps/${name}`, content));
+  await click(sharing, 'Choose a folder');
+  for (const name of [/^Pictures/, /^Alps/]) await click(sharing.getByRole('dialog'), name);
+  await see(sharing.getByRole('dialog'), 'song');
+  await click(sharing, 'Choose this folder');
+  await findRow(sharing, 'Alps').getByLabel('Keep up with my changes').check();
+  await click(sharing, 'Share: Alps');
+  await see(findRow(sharing, 'Alps'), 'Keeps up with your changes');
+  assert.equal((await list(founder)).find(it => it.name === 'Alps').path, `${founder.home}/Pictures/Alps`);
+
+  await go(getting, 'Look around');
+  await see(findRow(getting, 'Alps'), /^New$/);
+  await click(getting, /^Alps/);
+  await waitInPage(getting, () => [...document.querySelectorAll('.grid img')].filter(it => Math.max(it.naturalWidth, it.naturalHeight) === 360).length === 6);
+  const before = fs.readdirSync(`${guest.home}/Downloads/NEBLO`);
+  const seePhoto = name => waitInPage(getting, name => document.querySelector(`.large[alt="${name}"]`)?.naturalWidth >= 480, name);
+  await click(getting, 'IMG_9.jpg');
+  await seePhoto('IMG_9.jpg');
+  await getting.keyboard.press('ArrowRight');
+  await seePhoto('IMG_10.jpg');
+  await getting.mouse.move(400, 400), await getting.mouse.down(), await getting.mouse.move(700, 400), await getting.mouse.up();
+  await seePhoto('IMG_9.jpg');
+  await getting.keyboard.press('Escape');
+  await getting.getByRole('dialog').waitFor({ state: 'detached' });
+  assert.deepEqual(fs.readdirSync(`${guest.home}/Downloads/NEBLO`), before);
+});
+
+test('a song plays and jumps while it loads; text and PDF open; nothing of a stranger runs', async () => {
+  const view = async (name, check) => (await click(getting, name), await check(), await getting.goBack());
+  // At the guest's rate, all of it would take 100 s.
+  await view(/^song/, async () => {
+    await waitInPage(getting, () => document.querySelector('audio')?.currentTime > 0);
+    await getting.locator('audio').evaluate(audio => (audio.currentTime = 550));
+    await waitInPage(getting, () => document.querySelector('audio').currentTime > 550.1);
+  });
+  await view(/^html/, () => see(getting.locator('pre'), '<script>'));
+  let address;
+  await view(/^map/, async () => (address = await getting.locator('iframe').getAttribute('src')));
+  for (const name of [/^svg/, /^list/]) await view(name, () => see(getting, 'It cannot be shown'));
+  assert.equal(await getting.locator('.opener', { hasText: /^a\./ }).count(), 0);
+
+  assert.notEqual(new URL(address).origin, new URL(getting.url()).origin);
+  const ask = (name, headers) => fetch(address.replace('map.pdf', name), { headers });
+  assert.equal(await (await ask('map.pdf')).text(), PDF);
+  for (const name of ['a.svg', 'a.html', 'list.mp4']) assert.equal((await ask(name)).status, 400, name);
+  const disguised = await ask('svg.jpg');
+  assert.deepEqual(['content-type', 'x-content-type-options'].map(name => disguised.headers.get(name)), ['image/jpeg', 'nosniff']);
+  assert.match(disguised.headers.get('content-security-policy'), /sandbox/);
+  const end = Buffer.from(await (await ask('song.wav', { range: 'bytes=-300000' })).arrayBuffer());
+  assert.ok(end.equals(founder.read('Pictures/Alps/song.wav').subarray(-300_000)));
+  assert.equal((await ask('song.wav', { range: 'bytes=99999999-' })).status, 416);
+});
+
+test('a filter finds files inside folders, and the list is sorted', async () => {
+  await getting.getByLabel('Order').selectOption('size');
+  assert.equal(await getting.locator('.list .name').first().textContent(), 'song.wav');
+  await go(getting, 'Look around');
+  await getting.getByRole('searchbox').fill('music');
+  await findRow(getting, 'song.wav').waitFor();
+  await getting.getByRole('searchbox').fill('');
+  await click(getting, 'Photos');
+  await getting.getByRole('button', { name: 'IMG_13.jpg' }).waitFor();
+  await click(getting, /^All$/);
+});
+
+test('several photos become one album without places, and the same album replaces it', async () => {
+  const share = async names => {
+    await sharing.locator('[multiple]').setInputFiles(names.map(name => ({ name, mimeType: 'image/jpeg', buffer: PLACE })));
+    // The focus stays on Cancel when Share appears.
+    await sharing.getByRole('button', { name: /^Cancel/ }).focus();
+    await sharing.getByLabel('Name of the album').waitFor();
+    assert.equal(await sharing.evaluate(() => document.activeElement.textContent), 'Cancel');
+    await sharing.getByLabel('Name of the album').fill('Sunday');
+    await click(sharing, 'Share: Sunday');
+    await sharing.locator('.drafts').waitFor({ state: 'detached' });
+  };
+  await share(['a.jpg', 'b.jpg']);
+  await share(['a.jpg', 'b.jpg', 'c.jpg']);
+  const albums = (await list(founder)).filter(it => it.name === 'Sunday');
+  assert.equal(albums.length, 1);
+  await others[0].run('get', albums[0].link);
+  assert.ok(others[0].read('Sunday/c.jpg').length < PLACE.length);
+  assert.doesNotMatch(await others[0].run('publish', 'Sunday', '--unlisted', '--json'), /photo was taken/);
+});
+
+test('settings need no terminal, and a keeper serves the thumbnails of a friend who is away', async () => {
+  await go(getting, 'Settings');
+  await getting.getByLabel('No limit for getting').fill('80');
+  await getting.keyboard.press('Enter');
+  await waitUntil('the limit is saved', () => String(guest.read('data/neblo.toml')).includes('download_rate = 10000000'));
+  await click(getting, 'Forget it');
+  await see(getting, 'holds 0 bytes');
+  await getting.getByLabel('Start with the computer').check();
+  await waitUntil('the service is enabled', () => String(guest.read('shown')).includes('--user enable'));
+  guest.write('Inbox/.keep', '');
+  await click(getting, 'Choose another folder');
+  await click(getting.getByRole('dialog'), /^Inbox/);
+  await waitInPage(getting, () => document.querySelector('.where input').value.endsWith('Inbox'));
+  await click(getting, 'Choose this folder');
+  await see(getting, /land in .*Inbox/);
+  await getting.getByLabel('Gigabytes').fill('1');
+  await click(getting, 'Keep copies');
+  await see(getting, /of 1 GB are used/);
+
+  await leaver.start(founder);
+  await leaver.waitReady();
+  (await drawPhotos(sharing, 2, 400, 400)).forEach((photo, nth) => leaver.write(`Kept/${nth}.jpg`, photo));
+  for (let nth = 0; nth < 6; nth++) await leaver.run('publish', leaver.write(`Away ${nth}/file.txt`, `${nth}`).replace('/file.txt', ''), '--no-copies');
+  await leaver.run('publish', 'Kept', '--wait-kept');
+  await go(getting, 'Look around');
+  await see(findRow(getting, 'Kept'), 'Always there');
+  // It hangs, as a closed laptop does.
+  leaver.process.kill('SIGSTOP');
+});
+
+test('six folders of an absent friend do not stop the page', async () => {
+  for (let nth = 0; nth < 6; nth++) {
+    await click(getting, `Away ${nth}`);
+    await click(getting, 'Get: file.txt');
+    await getting.goBack();
+  }
+  await getting.getByRole('searchbox').fill('IMG_1');
+  await findRow(getting, 'IMG_13.jpg').waitFor({ timeout: 5000 });
+  await getting.getByRole('searchbox').fill('');
+  await click(getting, /^Kept/);
+  await waitInPage(getting, () => [...document.querySelectorAll('.grid img')].filter(it => it.naturalWidth).length === 2);
+  leaver.process.kill('SIGCONT');
+  await waitUntil('the downloads have gone on', () => fs.readdirSync(`${guest.home}/Inbox`).filter(name => name.endsWith('.txt')).length === 6);
+  await leaver.stop();
+});
+
+test('a bookmark and an open tab work after a restart', async () => {
+  await guest.stop();
+  await see(getting, 'NEBLO is not running');
+  await guest.start(founder);
+  await see(getting, 'Connected.');
+  const bookmark = await getting.context().newPage();
+  await bookmark.goto(new URL(getting.url()).origin);
+  await see(bookmark, 'Connected.');
+  await bookmark.close();
+});
+
 test('a site on another port learns nothing, and its cookies do not lock the page', async () => {
   const { origin, port } = new URL(sharing.url());
   let cookie;
@@ -202,7 +344,7 @@ test('a site on another port learns nothing, and its cookies do not lock the pag
 
 test('no view is wider than a phone', async () => {
   await getting.setViewportSize({ width: 360, height: 700 });
-  for (const name of ['Look around', 'Downloads', 'Share', 'Friends']) {
+  for (const name of ['Look around', 'Downloads', 'Share', 'Friends', 'Settings']) {
     await go(getting, name);
     await getting.getByRole('heading', { name, level: 1 }).waitFor();
     assert.ok((await getting.evaluate(() => document.documentElement.scrollWidth)) <= 360, name);
@@ -226,15 +368,52 @@ test('a newcomer joins on the page, and a link of a followed folder leads to its
   await see(page, 'Connected.');
   await opening;
   await page.getByRole('searchbox').fill(`our album: ${link}`);
-  await page.keyboard.press('Enter');
+  await click(page, 'Get each new version');
   await see(findRow(page, 'album'), 'Folder');
   await page.getByRole('button', { name: 'Show in folder: album' }).waitFor();
   assert.equal(String(newcomer.read('Downloads/NEBLO/album/1.txt')), 'the second');
-  await page.close();
+  await see(page, 'Gets each new version');
+  newcomer.page = page;
+});
+
+test('the page starts a second circle, restarts, switches, leaves and quits', async () => {
+  const { page } = newcomer;
+  const seeCircle = name => page.locator('.brand', { hasText: name }).waitFor();
+  await go(page, 'Settings');
+  await page.getByLabel('Such as our-photos').fill('choir');
+  await click(page, /^Start$/);
+  await seeCircle('choir');
+  assert.equal(await newcomer.run('remove', '--network', 'choir', '--json'), '');
+  const code = JSON.parse(await newcomer.run('invite', '--network', 'choir', '--json')).code;
+
+  // A friend whose invitation is taken back joins again with a new code.
+  await rejoiner.run('join', code, '--background');
+  const friend = await visit(await rejoiner.run('open', '--print'));
+  await see(friend, /one other computer is here/i);
+  await newcomer.run('remove', '1', '--network', 'choir');
+  await friend.getByRole('link', { name: 'Use a new code' }).click();
+  await friend.getByLabel('Invitation code').fill(await newcomer.run('invite', '--network', 'choir'));
+  await click(friend, 'Join');
+  await see(friend, /one other computer is here/i);
+  await click(friend, 'Leave');
+  await friend.keyboard.press('Escape');
+  await friend.getByRole('group', { name: 'Leave' }).waitFor({ state: 'detached' });
+  await click(friend, 'Leave');
+  await click(friend.getByRole('group', { name: 'Leave' }), 'Leave');
+  await see(friend, 'You have left the circle');
+  await waitUntil('it is in no network', async () => (await rejoiner.run('networks', '--json')) === '');
+
+  await go(page, 'Settings');
+  await click(page, 'Open: our-photos');
+  await seeCircle('our-photos');
+  await go(page, 'Settings');
+  await click(page, 'Quit NEBLO');
+  await click(page.getByRole('group', { name: 'Quit NEBLO' }), 'Quit NEBLO');
+  await see(page, 'NEBLO has quit');
 });
 
 test('the copy goes when sharing stops, and the page says when its node is off', async () => {
-  for (const name of ['Holiday', 'Grüße.txt']) {
+  for (const name of ['Holiday', 'Grüße.txt', 'Sunday', 'Alps']) {
     await click(findRow(sharing, name), 'Stop sharing');
     await click(sharing.getByRole('group'), 'Stop sharing');
     await findRow(sharing, name).waitFor({ state: 'detached' });

@@ -14,18 +14,13 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::sessions::Sessions;
+use crate::{memory::Memory, sessions::Sessions};
 
 /// The header with the key of a session.
 pub(crate) const KEY_HEADER: &str = "neblo-key";
 
-/// Headers of every answer. The page runs only its own modules, talks only to its node, and cannot turn text into HTML.
-const POLICY: [(&str, &str); 6] = [
-    (
-        "content-security-policy",
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
-         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
-    ),
+/// Headers of every answer, beside the content security policy.
+const POLICY: [(&str, &str); 5] = [
     ("cross-origin-opener-policy", "same-origin"),
     ("cross-origin-resource-policy", "same-origin"),
     ("x-content-type-options", "nosniff"),
@@ -38,11 +33,25 @@ const POLICY: [(&str, &str); 6] = [
 pub(crate) struct Guard {
     address: SocketAddr,
     sessions: Mutex<Sessions>,
+    memory: Memory,
+    content_policy: HeaderValue,
 }
 
 impl Guard {
-    pub(crate) fn new(address: SocketAddr) -> Self {
-        Self { address, sessions: Mutex::default() }
+    pub(crate) fn new(address: SocketAddr, media: SocketAddr, memory: Memory) -> Self {
+        // The page runs only its own modules, talks only to its node, and cannot turn text into HTML.
+        let policy = format!(
+            "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' http://{media}; media-src http://{media}; \
+             frame-src http://{media}; connect-src 'self' http://{media}; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+             require-trusted-types-for 'script'; trusted-types 'none'"
+        );
+        let content_policy = policy.try_into().unwrap_or(HeaderValue::from_static("default-src 'none'"));
+        Self {
+            address,
+            sessions: Mutex::new(Sessions::new(memory.read_secrets(address.port()))),
+            memory,
+            content_policy,
+        }
     }
 
     pub(crate) fn port(&self) -> u16 {
@@ -75,6 +84,7 @@ pub(crate) async fn check_site(State(guard): State<Arc<Guard>>, request: Request
     } else {
         refuse(StatusCode::FORBIDDEN, "this page answers only at its own address")
     };
+    response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, guard.content_policy.clone());
     for (name, value) in POLICY {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
@@ -94,10 +104,16 @@ pub(crate) struct SessionRequest {
 }
 
 pub(crate) async fn begin_session(State(guard): State<Arc<Guard>>, Json(request): Json<SessionRequest>) -> Response {
-    let Some(key) = guard.sessions.lock().begin(&request.token) else {
+    let mut sessions = guard.sessions.lock();
+    let Some((secret, key)) = sessions.begin(&request.token) else {
         return refuse(StatusCode::UNAUTHORIZED, "this address was used before");
     };
-    Json(json!({ "key": key.reveal() })).into_response()
+    guard.memory.save(guard.port(), sessions.list_secrets());
+    Json(json!({ "key": key.reveal(), "secret": secret.reveal() })).into_response()
+}
+
+pub(crate) async fn tell_nonce(State(guard): State<Arc<Guard>>) -> Response {
+    Json(json!({ "nonce": guard.sessions.lock().nonce() })).into_response()
 }
 
 /// An error in the form that the node's API has.

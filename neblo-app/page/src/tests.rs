@@ -8,9 +8,16 @@ use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use super::*;
-use crate::{guard::KEY_HEADER, sessions::MAX_KEPT};
+use crate::{
+    guard::KEY_HEADER,
+    sessions::{MAX_KEPT, derive_key},
+};
 
 const HOST: (&str, &str) = ("host", "127.0.0.1:4000");
+
+fn create_media_site() -> Arc<MediaSite> {
+    Arc::new(MediaSite::new("127.0.0.1:4001".parse().unwrap(), HOST.1.parse().unwrap()))
+}
 
 struct Site {
     router: Router,
@@ -19,8 +26,12 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
+        Self::with_memory(Memory::default())
+    }
+
+    fn with_memory(memory: Memory) -> Self {
         let api = Router::new().route("/v1/status", get(async || "fine")).fallback(async || "another call");
-        let (router, guard) = build_router(api, HOST.1.parse().unwrap());
+        let (router, guard) = build_router(api, HOST.1.parse().unwrap(), create_media_site(), memory);
         Self { router, guard }
     }
 
@@ -123,4 +134,41 @@ async fn the_page_keeps_its_port_on_loopback() {
     assert_ne!(first, second);
     assert_eq!(first.split_once('#').unwrap().0, second.split_once('#').unwrap().0);
     assert!(!format!("{page:?}").contains(first.split_once('=').unwrap().1));
+}
+
+#[tokio::test]
+async fn a_secret_outlasts_a_restart_and_a_key_does_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let memory = Memory::at(dir.path().join("page"));
+    let first = Site::with_memory(memory.clone());
+    let old_key = first.enter(&first.draw_token()).await.unwrap();
+    let (site, secret) = (Site::with_memory(memory.clone()), memory.read_secrets(4000).remove(0));
+    let answer: Value =
+        serde_json::from_slice(&to_bytes(site.get("/session", &[HOST]).await.into_body(), 1000).await.unwrap())
+            .unwrap();
+    let key = derive_key(secret.reveal(), answer["nonce"].as_str().unwrap()).unwrap();
+    for (key, status) in [
+        (key.reveal(), StatusCode::OK),
+        (&old_key, StatusCode::UNAUTHORIZED),
+        (secret.reveal(), StatusCode::UNAUTHORIZED),
+    ] {
+        assert_eq!(site.get("/v1/status", &[HOST, (KEY_HEADER, key)]).await.status(), status);
+    }
+    assert!(memory.read_secrets(4002).is_empty());
+}
+
+#[tokio::test]
+async fn media_need_their_key_and_their_host_and_come_in_a_sandbox() {
+    let site = create_media_site();
+    let (address, router) =
+        (site.write_address(), site.build_router(Router::new().route("/v1/view", get(async || "bytes"))));
+    let path = format!("{}/v1/view", address.strip_prefix("http://127.0.0.1:4001").unwrap());
+    for (path, host, is_sent) in
+        [(&*path, "127.0.0.1:4001", true), (&path, "evil.test:4001", false), ("/key/v1/view", "127.0.0.1:4001", false)]
+    {
+        let response =
+            router.clone().oneshot(Request::get(path).header("host", host).body(Body::empty()).unwrap()).await.unwrap();
+        assert_eq!(response.status().is_success(), is_sent, "{path} at {host}");
+        assert!(response.headers()[header::CONTENT_SECURITY_POLICY].to_str().unwrap().contains("sandbox"));
+    }
 }

@@ -1,6 +1,8 @@
 // Calls the node. The commands use the same calls.
 
 const KEY = 'neblo-key';
+/** The secret of this browser's session. It is never sent. */
+const SECRET = 'neblo-secret';
 
 /** A failure with a cause and a next step. `code` is the node's, or `locked` without a session. */
 export class Problem extends Error {
@@ -17,12 +19,24 @@ export async function enter() {
   history.replaceState(null, '', '/');
   // If the token is used up, this browser may have its session already.
   const session = await post('/session', { token }).catch(() => null);
-  if (session) localStorage.setItem(KEY, session.key);
+  if (session) localStorage.setItem(KEY, session.key), localStorage.setItem(SECRET, session.secret);
+}
+
+/** Derives the key for this run of the node. Returns whether it differs from the one that was refused. */
+async function renewKey(refused) {
+  const [secret, encode] = [localStorage.getItem(SECRET), text => new TextEncoder().encode(text)];
+  if (!secret) return false;
+  const { nonce } = await (await fetch('/session', { credentials: 'omit' }).catch(explain)).json();
+  const signer = await crypto.subtle.importKey('raw', encode(secret), { name: 'HMAC', hash: 'SHA-256' }, false, ['sign']);
+  const key = [...new Uint8Array(await crypto.subtle.sign('HMAC', signer, encode(nonce)))].map(byte => byte.toString(16).padStart(2, '0')).join('');
+  localStorage.setItem(KEY, key);
+  return key !== refused;
 }
 
 export const get = async path => (await send('GET', path)).json();
 export const post = async (path, request) => (await send('POST', path, JSON.stringify(request))).json();
 export const put = (path, file, signal) => send('PUT', path, file, signal);
+export const postForm = (path, form, signal) => send('POST', path, form, signal);
 
 /** Yields the events of a long answer. Leaving the loop ends the request. */
 export async function* stream(path, request, signal) {
@@ -51,6 +65,7 @@ async function send(method, path, body, signal) {
   const keepalive = path.endsWith('/discard');
   const response = await fetch(path, { method, headers, body, signal, keepalive, credentials: 'omit' }).catch(explain);
   if (response.ok) return response;
+  if (response.status === 401 && path !== '/session' && (await renewKey(headers[KEY]))) return send(method, path, body, signal);
   if (response.status === 401) throw new Problem({ code: 'locked' });
   const answer = await response.json().catch(() => null);
   throw new Problem(answer?.error ?? { code: 'failed', message: response.statusText });

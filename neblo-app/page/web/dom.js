@@ -4,7 +4,8 @@
 const SVG = 'http://www.w3.org/2000/svg';
 const descriptions = new WeakMap();
 
-/** Describes an element. `tag` may have classes, as in `p.note`. A `key` follows an element when its list changes. */
+/** Describes an element. `tag` may have classes, as in `p.note`. A `key` follows an element when its list changes. `onmount` gets it
+ * once it is in the page. */
 export function h(tag, attributes, ...children) {
   const [name, ...classes] = tag.split('.');
   const { key, class: more, ...rest } = attributes ?? {};
@@ -25,12 +26,19 @@ export function draw(parent, children) {
     update(node, child, identity);
     return node;
   });
-  unused.forEach(node => node.remove());
+  unused.forEach(remove);
   let next = parent.firstChild;
   for (const node of nodes) {
     if (node === next) next = node.nextSibling;
     else parent.insertBefore(node, next);
   }
+}
+
+/** A player or picture would go on loading without its place in the page. */
+function remove(node) {
+  const loading = node.querySelectorAll ? [node, ...node.querySelectorAll('[src]')].filter(it => it.matches('img, video, audio')) : [];
+  node.remove();
+  for (const element of loading) (element.onerror = null), element.removeAttribute('src'), element.load?.();
 }
 
 function create(parent, { name }) {
@@ -39,16 +47,20 @@ function create(parent, { name }) {
 }
 
 function update(node, child, identity) {
-  const before = descriptions.get(node)?.attributes ?? {};
-  descriptions.set(node, { identity, attributes: child.attributes });
+  const last = descriptions.get(node);
+  // A view may reuse the description of a row that has not changed.
+  if (last?.child === child) return;
+  const before = last?.child.attributes ?? {};
+  descriptions.set(node, { identity, child });
   if (!child.name) {
     if (node.data !== String(child)) node.data = child;
     return;
   }
   for (const name of Object.keys({ ...before, ...child.attributes })) {
     const value = child.attributes[name];
-    if (name.startsWith('on')) node[name] = value ?? null;
-    else if (name === 'value' && child.name === 'input') node.value === value || (node.value = value);
+    if (name === 'onmount') last || queueMicrotask(() => value(node));
+    else if (name.startsWith('on')) node[name] = value ?? null;
+    else if (child.name === 'input' && (name === 'value' || name === 'checked')) node[name] === value || (node[name] = value);
     else if (value === before[name]) continue;
     else if (value == null || value === false) node.removeAttribute(name);
     else node.setAttribute(name, value === true ? '' : value);

@@ -1,6 +1,8 @@
 // Reads the files and folders that the user drops or chooses. Each becomes `{ name, isFolder, list }`. `list` returns its files with their
 // paths, which begin with its name.
 
+import { findKind, splitName } from './format.js';
+
 export function watchDrops(showDragging, take) {
   const hasFiles = event => event.dataTransfer?.types.includes('Files');
   let depth = 0;
@@ -28,16 +30,30 @@ async function listEntry(entry, path) {
   const [reader, found] = [entry.createReader(), []];
   // A browser hands out the entries of a folder in batches.
   for (let batch; (batch = await new Promise((done, fail) => reader.readEntries(done, fail))).length; ) {
-    for (const inner of batch) found.push(await listEntry(inner, `${path}/${inner.name}`));
+    found.push(...batch.map(inner => listEntry(inner, `${path}/${inner.name}`)));
   }
-  return found.flat();
+  return (await Promise.all(found)).flat();
+}
+
+/** Puts several loose photos and films into one folder, so that they take one row in everybody's list. */
+export function gatherAlbum(sources, name) {
+  const pictures = sources.filter(source => ['photo', 'video'].includes(findKind(source.name, source.isFolder)));
+  if (pictures.length < 2) return sources;
+  const list = async () => {
+    const [files, taken] = [(await Promise.all(pictures.map(source => source.list()))).flat(), new Set()];
+    return files.map(({ path, file }) => {
+      const { stem, ending } = splitName(path);
+      for (let number = 2; taken.has(path.toLowerCase()); number++) path = `${stem} (${number})${ending}`;
+      taken.add(path.toLowerCase());
+      return { path: `${name}/${path}`, file };
+    });
+  };
+  return [{ name, isFolder: true, isAlbum: true, list }, ...sources.filter(source => !pictures.includes(source))];
 }
 
 /** Reads the choice in a file input. */
 export function readChosen(input) {
   const files = [...input.files];
   input.value = '';
-  if (!input.webkitdirectory || !files.length) return files.map(readFile);
-  const list = async () => files.map(file => ({ path: file.webkitRelativePath, file }));
-  return [{ name: files[0].webkitRelativePath.split('/')[0], isFolder: true, list }];
+  return files.map(readFile);
 }

@@ -14,7 +14,17 @@ const ENDINGS = {
   document: 'pdf txt md rtf doc docx odt xls xlsx ods csv ppt pptx odp epub',
   archive: 'zip 7z rar tar gz xz zst bz2 iso',
 };
-const KINDS = new Map(Object.entries(ENDINGS).flatMap(([kind, endings]) => endings.split(' ').map(ending => [ending, kind])));
+/** Endings that the page shows itself. The node has the same list, and refuses all others. */
+const SHOWN = {
+  img: 'jpg jpeg png gif webp avif bmp',
+  video: 'mp4 m4v mov webm mkv',
+  audio: 'mp3 m4a aac flac ogg opus wav',
+  pdf: 'pdf',
+  text: 'txt md csv log',
+};
+const invert = lists => new Map(Object.entries(lists).flatMap(([name, endings]) => endings.split(' ').map(ending => [ending, name])));
+const VIEWERS = invert(SHOWN);
+const KINDS = invert(ENDINGS);
 
 /** Splits a name before its ending. */
 export function splitName(name) {
@@ -25,6 +35,14 @@ export function splitName(name) {
 export function findKind(name, isFolder) {
   return isFolder ? 'folder' : (KINDS.get(splitName(name).ending.slice(1).toLowerCase()) ?? 'file');
 }
+
+/** Names the way in which the page shows a file, if there is one. */
+export const findViewer = name => VIEWERS.get(name.match(/.\.([^.]+)$/s)?.[1].toLowerCase());
+
+/** Writes the node's query for a kind of files. */
+export const writeKindQuery = kind => `(${(ENDINGS[kind] ?? kind).split(' ').map(ending => `type:${ending}`).join(' OR ')})`;
+
+export const byName = new Intl.Collator(texts.language, { numeric: true }).compare;
 
 export function formatSize(bytes) {
   const power = Math.min(UNITS.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));

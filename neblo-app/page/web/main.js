@@ -4,42 +4,48 @@ import { enter } from './api.js';
 import { draw, h } from './dom.js';
 import { watchDrops } from './dropping.js';
 import { keepPolling, listen, nameNetwork, poll, redraw, state } from './state.js';
+import { findPlace, goTo } from './places.js';
 import { texts } from './texts.js';
 import { empty, icon } from './widgets.js';
-import { countActive, downloadsView } from './views/downloads.js';
+import { chooserDialog } from './views/chooser.js';
+import { countActive, downloadsView, noticeOfArrivals } from './views/downloads.js';
 import { friendsView } from './views/friends.js';
 import { headline } from './views/headline.js';
-import { lookView } from './views/look.js';
+import { countNew, lookView } from './views/look.js';
+import { settingsView } from './views/settings.js';
 import { shareView } from './views/share.js';
 import { addDrafts } from './views/drafts.js';
 import { welcomeView } from './views/welcome.js';
 
 const VIEWS = [
-  { name: 'look', symbol: 'search', view: lookView },
+  { name: 'look', symbol: 'search', view: lookView, count: countNew },
   { name: 'downloads', symbol: 'down', view: downloadsView, count: countActive },
   { name: 'share', symbol: 'up', view: shareView },
   { name: 'friends', symbol: 'friends', view: friendsView },
+  { name: 'settings', symbol: 'settings', view: settingsView },
 ];
 
 let isDragging = false;
 
 function frame() {
   if (state.cutOff) {
-    const { title, text } = texts.cutOff[state.cutOff];
-    return h('main.alone', {}, empty(state.cutOff === 'locked' ? 'lock' : 'moon', title, text, h('code', {}, 'neblo open')));
+    const { title, text } = texts.cutOff[(state.cutOff === 'not_running' && state.ending) || state.cutOff];
+    return h('main.alone', {}, empty(state.cutOff === 'locked' ? 'lock' : 'moon', title, text, state.ending !== 'restarting' && h('code', {}, 'neblo open')));
   }
   if (!state.status) return null;
   if (state.status.is_new) return h('main.alone', {}, welcomeView());
   const current = VIEWS.find(({ name }) => location.hash === `#${name}`) ?? VIEWS[0];
   document.title = `${texts.views[current.name]} · ${nameNetwork()} · NEBLO`;
   const tab = ({ name, symbol, count }) =>
-    h('a', { href: `#${name}`, 'aria-current': name === current.name && 'page' },
+    h('a', { href: `#${name}`, onclick: event => name === current.name && findPlace().folder && (event.preventDefault(), goTo({})), 'aria-current': name === current.name && 'page' },
       icon(symbol), h('span', {}, texts.views[name]), count?.() > 0 && h('span.count', {}, count()));
   return [
     h('aside.side', {},
       h('div.brand', {}, h('img', { src: '/icon.svg', alt: '' }), h('div', {}, h('strong', {}, 'NEBLO'), h('span', {}, nameNetwork()))),
       h('nav', {}, VIEWS.map(tab))),
     h('main.content', {}, headline(), h('div.view', { key: current.name }, current.view())),
+    noticeOfArrivals(),
+    chooserDialog(),
     isDragging && h('div.curtain', {}, icon('up'), h('p', {}, texts.share.release)),
   ];
 }

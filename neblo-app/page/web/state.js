@@ -6,18 +6,28 @@ const POLL_EVERY = 1000;
 /** A list of publications makes the node look at the user's drives, so only every fifth poll asks for it. */
 const LIST_EVERY = 5;
 
+const ALWAYS = ['status', 'use', 'wishes', 'transfers', 'connections'];
+
 /** With fewer other people, they can tell what the user does. */
 export const HIDES_AMONG = 3;
 
 export const state = {
   /** `locked` or `not_running` while the page cannot talk to its node. */
   cutOff: null,
+  /** `restarting`, `quit` or `left` if the user has ended the node. */
+  ending: null,
   status: null,
   use: { uploads: 0, connections: 0, downloads: 0 },
   transfers: [],
   publications: [],
   exposed: [],
   codes: [],
+  wishes: [],
+  connections: [],
+  /** The numbers of downloads that the user has deleted or moved. */
+  'transfers/missing': [],
+  /** The beginning of the addresses of friends' files. */
+  media: null,
 };
 
 const listeners = { change: [], poll: [] };
@@ -39,14 +49,16 @@ export function redraw() {
 /** Asks the node for its state now. */
 export async function poll(withLists = true) {
   const number = ++latestPoll;
-  const names = ['status', 'use', 'transfers', ...(withLists ? ['publications', 'exposed', ...(state.status?.circle ? ['codes'] : [])] : [])];
+  const lists = ['media', 'publications', 'exposed', 'transfers/missing', ...(state.status?.circle ? ['codes'] : [])];
+  const names = [...ALWAYS, ...(withLists || state.cutOff ? lists : [])];
   const answers = await Promise.allSettled(names.map(name => get(`/v1/${name}`)));
   const isLatest = number === latestPoll;
   answers.forEach(({ value }, place) => {
     // A later poll may have answered first, but it may not have asked for the lists.
-    if (value && (isLatest || place >= 3)) state[names[place]] = value;
+    if (value && (isLatest || place >= ALWAYS.length)) state[names[place]] = value;
   });
   const code = answers[0].reason?.code;
+  if (state.cutOff && !code) state.ending = null;
   state.cutOff = code === 'locked' || code === 'not_running' ? code : null;
   if (isLatest && !state.cutOff) listeners.poll.forEach(listener => listener());
   redraw();
@@ -85,6 +97,11 @@ export async function act(place, work) {
   await poll();
   running.delete(place);
   redraw();
+}
+
+/** Waits until the node can share. */
+export async function waitUntilReady(signal) {
+  while (!state.status?.ready && !signal.aborted) await new Promise(resume => setTimeout(resume, POLL_EVERY)).then(() => document.hidden && poll(false));
 }
 
 export const findProblem = place => problems.get(place);

@@ -3,7 +3,7 @@
 import { post } from './api.js';
 import { h } from './dom.js';
 import { formatSentence, splitName } from './format.js';
-import { findProblem, isRunning, redraw } from './state.js';
+import { act, findProblem, isRunning, redraw } from './state.js';
 import { texts } from './texts.js';
 
 const SHEET = 'M6 3h8l5 5v13H6zM14 3v5h5';
@@ -28,6 +28,8 @@ const ICONS = {
   pause: 'M9 6v12M15 6v12',
   play: 'M8 5l11 7-11 7z',
   chevron: 'M9 6l6 6-6 6',
+  back: 'M15 6l-6 6 6 6',
+  settings: 'M4 7h9M17 7h3M4 17h3M11 17h9M13 7a2 2 0 1 0 4 0a2 2 0 1 0-4 0M7 17a2 2 0 1 0 4 0a2 2 0 1 0-4 0',
   lock: 'M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3',
   moon: 'M20 14.5A8.5 8.5 0 1 1 9.5 4a7 7 0 0 0 10.5 10.5z',
 };
@@ -36,14 +38,15 @@ const COPIED_FOR = 2000;
 
 export const icon = name => h('svg.icon', { viewBox: '0 0 24 24', 'aria-hidden': 'true' }, h('path', { d: ICONS[name] }));
 
-/** A button. `look` is `main` or `quiet`. While the action at `place` runs, it looks busy but keeps the focus. */
+/** A button. `look` is `main` or `quiet`. While the action at `place` runs, it looks busy but keeps the focus.
+ * Its label is its `key`, so a button under the focus never turns into another one. */
 export function button(label, onclick, { look, symbol, place, about, ...more } = {}) {
-  const attributes = { type: 'button', class: look, onclick, 'aria-label': about && `${label}: ${about}`, 'aria-busy': isRunning(place) && 'true' };
+  const attributes = { key: label, type: 'button', class: look, onclick, 'aria-label': about && `${label}: ${about}`, 'aria-busy': isRunning(place) && 'true' };
   return h('button.button', { ...attributes, ...more }, symbol && icon(symbol), h('span', {}, label));
 }
 
 export function iconButton(label, symbol, onclick, about, more) {
-  return h('button.round', { type: 'button', onclick, title: label, 'aria-label': `${label}: ${about}`, ...more }, icon(symbol));
+  return h('button.round', { key: label, type: 'button', onclick, title: label, 'aria-label': `${label}: ${about}`, ...more }, icon(symbol));
 }
 
 /** A name that may be a stranger's. If it is too long, its ending stays in sight. */
@@ -55,9 +58,9 @@ export function fileName(name) {
 export const facts = (...all) => h('p.facts', {}, all.flat().filter(Boolean).map(fact => (fact.name ? fact : h('span', {}, fact))));
 
 /** A line of a list: a tile for its kind, words, buttons, and more below them. */
-export function row({ key, kind, title, details, actions, below }) {
+export function row({ key, kind, tick, title, details, actions, below }) {
   return h('li.row', { key },
-    h('span.tile', { class: kind }, icon(kind)),
+    h(tick ? 'label.tile' : 'span.tile', { class: kind }, icon(kind), tick),
     h('div.words', {}, title, details),
     h('div.actions', {}, actions),
     h('div.below', {}, below));
@@ -69,6 +72,18 @@ export function heading(title, lead, ...more) {
 
 export const empty = (symbol, title, text, ...more) => h('div.empty', {}, icon(symbol), h('h2', {}, title), h('p', {}, text), more);
 
+/** A checkbox with its label, and a note below that. */
+export function toggle(label, note, checked, onchange, more) {
+  const box = h('input', { type: 'checkbox', checked: Boolean(checked), onchange: event => (onchange(event.target.checked), redraw()), ...more });
+  return h('label.toggle', { key: label }, box, h('span', {}, label, note && h('small', {}, note)));
+}
+
+/** A window above the page. It keeps the focus inside, and Escape closes it. */
+export function dialog(look, label, close, attributes, ...children) {
+  const oncancel = event => (event.preventDefault(), close());
+  return h('dialog', { key: look, class: look, 'aria-label': label, onmount: node => node.showModal(), oncancel, ...attributes }, children);
+}
+
 /** The next step in the page's words. Without those, it shows the node's `hint`, which may be for a terminal. */
 export function advice(hint, next) {
   const words = next?.step === 'advice' ? next.text : texts.steps[next?.step];
@@ -76,8 +91,12 @@ export function advice(hint, next) {
   return hint && h('span.advice', {}, /neblo \w| --?[a-z]/.test(hint) ? texts.inTerminal(hint.replaceAll('`', '')) : formatSentence(hint));
 }
 
-export function problemAt(place) {
-  const problem = findProblem(place);
+/** The node's advice for a closed router. Where that names options of the commands, the page names its own way. */
+export const adviseOnReach = hint => (/neblo \w| --?[a-z]/.test(hint ?? '') ? h('span.advice', {}, texts.friends.openRouter) : advice(hint));
+
+export const problemAt = place => showProblem(findProblem(place));
+
+export function showProblem(problem) {
   if (!problem) return null;
   return h('p.problem', { role: 'alert' }, formatSentence(problem.message || texts.noAnswer), ' ', advice(problem.hint, problem.next));
 }
@@ -92,13 +111,13 @@ export function copyButton(label, text, options) {
     setTimeout(() => copied === mine && ((copied = null), redraw()), COPIED_FOR);
   };
   const isCopied = copied?.text === text;
-  return button(isCopied ? texts.copied : label, copy, { symbol: isCopied ? 'check' : 'link', 'aria-live': 'polite', ...options });
+  return button(isCopied ? texts.copied : label, copy, { key: label, symbol: isCopied ? 'check' : 'link', 'aria-live': 'polite', ...options });
 }
 
 const codes = new Map();
 
-/** A link or invitation as a QR code, and as text. */
-export function codePanel(text, ...beside) {
+/** A link as a QR code, and as text. */
+function codePanel(text, ...beside) {
   if (!codes.has(text)) {
     codes.set(text, []);
     post('/v1/qr', text).then(rows => (codes.set(text, rows), redraw()), () => {});
@@ -126,17 +145,37 @@ export function linkTools(link, about) {
 
 let asking = null;
 
-/** A button for something that cannot be undone. It asks in place first. */
-export function askFirst(place, { label, about, question, work }) {
-  const ask = to => () => {
-    asking = to;
+/** A button for something that cannot be undone. It asks in place first, with the focus on the harmless answer. */
+export function askFirst(place, { label, about, question, work, keep = texts.keep, hasText }) {
+  const close = () => {
+    const opener = asking.opener;
+    asking = null;
     redraw();
-    if (to) queueMicrotask(() => document.querySelector('.question button')?.focus());
+    opener.focus();
   };
+  const isOpen = asking?.place === place;
+  const open = event => (isOpen ? close() : ((asking = { place, opener: event.currentTarget }), redraw()));
+  const expanded = { 'aria-expanded': String(isOpen) };
+  const onkeydown = event => event.key === 'Escape' && close();
   return {
-    button: iconButton(label, 'close', ask(asking === place ? null : place), about, { 'aria-expanded': String(asking === place) }),
-    panel: asking === place && h('div.question', { role: 'group', 'aria-label': label },
+    button: hasText ? button(label, open, { place, ...expanded }) : iconButton(label, 'close', open, about, expanded),
+    panel: isOpen && h('div.question', { role: 'group', 'aria-label': label, onkeydown },
       h('p', {}, question),
-      h('div.buttons', {}, button(label, () => (ask(null)(), work()), { look: 'danger' }), button(texts.keep, ask(null)))),
+      h('div.buttons', {}, button(label, () => (close(), work()), { look: 'danger' }), button(keep, close, { onmount: node => node.focus() }))),
   };
+}
+
+const typedTexts = new Map();
+
+/** A form with one text field. `submit` gets its text, and runs as the action at `place`. */
+export function fieldForm(place, { field, label, look, initial = '', submit, inputmode, isOptional }) {
+  const value = typedTexts.get(place) ?? initial;
+  const oninput = event => (typedTexts.set(place, event.target.value), redraw());
+  const onsubmit = event => (event.preventDefault(), act(place, async () => (await submit(value.trim()), typedTexts.delete(place))));
+  return [
+    h('form.inline', { key: place, onsubmit },
+      h('input', { value, oninput, required: !isOptional, inputmode, placeholder: field, 'aria-label': field, autocomplete: 'off', spellcheck: 'false' }),
+      button(label, null, { type: 'submit', look, place })),
+    problemAt(place),
+  ];
 }

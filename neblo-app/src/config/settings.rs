@@ -51,9 +51,15 @@ pub(crate) fn save_allow_weak(path: &Path, allow: bool) -> Result<(), Problem> {
     change_file(path, |document| set_in_table(document, "paths", "allow_weak", allow.into()))
 }
 
-/// Saves that this node meets its friends through IPFS.
-pub(crate) fn save_meeting(path: &Path) -> Result<(), Problem> {
-    change_file(path, |document| set_in_table(document, super::ipfs::TABLE, "meet", true.into()))
+/// Saves a limit in bytes, or that there is none.
+pub(crate) fn save_limit(path: &Path, key: &str, bytes: Option<u64>) -> Result<(), Problem> {
+    let value = bytes.and_then(|bytes| i64::try_from(bytes).ok()).map_or_else(|| "unlimited".into(), Value::from);
+    change_file(path, |document| set_in_table(document, "limits", key, value))
+}
+
+/// Saves whether this node meets its friends through IPFS.
+pub(crate) fn save_meeting(path: &Path, meets: bool) -> Result<(), Problem> {
+    change_file(path, |document| set_in_table(document, super::ipfs::TABLE, "meet", meets.into()))
 }
 
 /// Saves the addresses at which others reach this node.

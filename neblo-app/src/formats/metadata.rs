@@ -3,6 +3,7 @@
 pub(crate) mod inside;
 pub(crate) mod keeper;
 pub(crate) mod lease;
+pub(crate) mod previews;
 pub(crate) mod signed;
 pub(crate) mod unlisted;
 pub(crate) mod versions;

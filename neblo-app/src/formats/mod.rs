@@ -2,6 +2,7 @@
 
 pub(crate) mod cbor;
 pub(crate) mod codes;
+pub(crate) mod media;
 pub mod metadata;
 pub mod names;
 pub(crate) mod network;

@@ -4,6 +4,7 @@ use std::io::IsTerminal;
 use std::path::Path;
 use std::sync::Arc;
 
+use axum::Router;
 use futures::future::OptionFuture;
 use neblo_page::Page;
 use neblo_platform::{descriptors, process, signals::Signals};
@@ -19,17 +20,21 @@ use crate::{
     tasks,
 };
 
+/// The file in the data directory with the page's port and sessions.
+const PAGE_FILE: &str = "page.json";
+
 /// Runs a node until it is asked to stop.
 pub async fn run(data_dir: &Path, config: Config, out: Output) -> Result<(), Problem> {
-    run_with_metrics(data_dir, Settings::from_released(config, data_dir), out, None).await
+    run_with_metrics(data_dir, Settings::from_released(config, data_dir), out, None, Router::new()).await
 }
 
-/// The same, with metrics at a port of loopback.
+/// The same, with metrics at a port of loopback, and with further calls for its page.
 pub(crate) async fn run_with_metrics(
     data_dir: &Path,
     mut config: Settings,
     out: Output,
     metrics_port: Option<u16>,
+    page_calls: Router,
 ) -> Result<(), Problem> {
     let out = out.for_node();
     let mut signals =
@@ -63,7 +68,9 @@ pub(crate) async fn run_with_metrics(
         out.data(&listening, |listening| listening.bootstrap.join("\n"));
     }
     let router = api::build_router(node.service.clone());
-    let page = Arc::new(Page::new(router.clone()));
+    let page = Page::new(router.clone().merge(page_calls)).with_media(api::build_media_router(node.service.clone()));
+    let page = Arc::new(page.with_memory(data_dir.join(PAGE_FILE)));
+    page.resume().await;
     tell_page(&page, out).await;
 
     // A service manager may wait for this before it starts other programs.

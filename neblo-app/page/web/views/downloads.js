@@ -1,79 +1,67 @@
 // Downloads: starts them, and shows each with its progress and buttons, here and where the user found it.
 
-import { post, stream } from '../api.js';
+import { post } from '../api.js';
 import { h } from '../dom.js';
-import { findKind, formatDuration, formatSentence, formatSize, splitName } from '../format.js';
-import { act, isRunning, listen, poll, state } from '../state.js';
+import { findKind, formatDuration, formatSentence, formatSize } from '../format.js';
+import { act, findProblem, listen, state } from '../state.js';
 import { texts } from '../texts.js';
-import { askFirst, button, empty, facts, fileName, heading, iconButton, problemAt, row } from '../widgets.js';
+import { askFirst, button, empty, facts, fileName, heading, icon, iconButton, problemAt, row, showProblem } from '../widgets.js';
 
 /** The node's reason for a download that its user has paused. */
 const PAUSED = 'stopped by its user';
 /** The rate is the average over so many milliseconds. */
 const RATE_OVER = 8000;
-/** Most names to try if other files have the same one. */
-const MAX_NAMES = 50;
+/** Time for which the page says that a download has ended. */
+const NOTICE_FOR = 6000;
+/** Wishes in one request. The node limits its length. */
+const AT_ONCE = 200;
 /** Kinds that the page offers to open. For all others it shows the folder. */
 const OPENED = ['photo', 'video', 'music', 'document'];
 
 const words = texts.downloads;
 const isActive = transfer => ['searching', 'running', 'waiting'].includes(transfer.state);
-export const countActive = () => state.transfers.filter(isActive).length;
+export const countActive = () => state.transfers.filter(isActive).length + state.wishes.filter(it => !it.has_failed).length;
+const isMissing = transfer => state['transfers/missing'].includes(transfer.id);
 
 /** Recent progress of each running download. */
 const samples = new Map();
-/** The download that each target has started. */
-const started = new Map();
-/** Requests whose download the node does not list yet. */
-const starting = new Set();
+/** The downloads by their roots, and by their places in a folder. */
+let known = new Map();
+let wishes = new Map();
+let wereActive = new Set();
+let arrivals = { names: [], at: -Infinity };
 
 listen('poll', () => {
   const now = performance.now();
-  for (const { id, state: stage, done } of state.transfers) {
+  for (const { id, name, state: stage, done } of state.transfers) {
     const recent = (samples.get(id) ?? []).filter(sample => now - sample.at < RATE_OVER);
     if (stage === 'running') samples.set(id, [...recent, { at: now, done }]);
     else samples.delete(id);
+    if (stage === 'done' && wereActive.has(id)) arrivals = { names: [...(now - arrivals.at < NOTICE_FOR ? arrivals.names : []), name], at: now };
   }
-  // A browser has only six connections to the node, and the download goes on without one.
-  for (const { target, name, request, known } of starting) {
-    const transfer = state.transfers.find(it => isActive(it) && it.name === name && !known.has(it.id));
-    if (transfer) started.set(target, transfer.id), request.abort();
-  }
+  wereActive = new Set(state.transfers.filter(isActive).map(it => it.id));
+  const present = state.transfers.filter(it => it.state !== 'cancelled' && !isMissing(it));
+  known = new Map(present.flatMap(it => [it.root, it.inside?.join('/')].filter(Boolean).map(key => [key, it])));
+  wishes = new Map(state.wishes.map(wish => [wish.target, wish]));
 });
 
-/** Downloads a link. If another file has its name, it keeps both. */
-export function download(target, name) {
-  return act(target, async () => {
-    const folder = await post('/v1/download-folder', null);
-    for (let number = 1, output = `${folder}/`; ; ) {
-      try {
-        return await start(target, name, output);
-      } catch (problem) {
-        const taken = problem.message.match(/^(.*) exists already, and /s) ?? problem.message.match(/ writes other content to (.*)$/s);
-        if (!taken || number === MAX_NAMES) throw problem;
-        name ??= taken[1].slice(folder.length + 1);
-        const { stem, ending } = splitName(name);
-        output = `${folder}/${stem} (${++number})${ending}`;
-      }
-    }
-  });
+export const findWish = item => wishes.get(item.target);
+
+/** Finds the download of an item, or the complete download of a folder around it. */
+export function findTransfer({ root, folderRoot, path }) {
+  if (!known.size || root) return known.get(root);
+  const parts = [folderRoot, ...path.split('/')];
+  const around = parts.map((_, depth) => known.get(parts.slice(0, depth + 1).join('/')));
+  const whole = around.slice(0, -1).find(it => it?.state === 'done');
+  return around.at(-1) ?? (whole && { ...whole, isAround: true });
 }
 
-async function start(target, name, output) {
-  const entry = { target, name, request: new AbortController(), known: new Set(state.transfers.filter(isActive).map(it => it.id)) };
-  starting.add(entry);
-  try {
-    for await (const event of stream('/v1/get', { target, output, waiting: true, waits: true }, entry.request.signal)) {
-      if (event.transfer) return started.set(target, event.transfer);
-      if (event.event !== 'done') continue;
-      await poll();
-      const transfer = state.transfers.findLast(it => it.output === event.path && it.state === 'done');
-      if (!transfer) throw new Error(words.isThere(event.path));
-      return started.set(target, transfer.id);
-    }
-  } finally {
-    starting.delete(entry);
-  }
+/** Asks the node for downloads. It goes on by itself. Returns whether it has taken them. */
+export async function download(targets, follow = false) {
+  await act('download', async () => {
+    for (let at = 0; at < targets.length; at += AT_ONCE) await post('/v1/wishes', { targets: targets.slice(at, at + AT_ONCE), follow });
+  });
+  return !findProblem('download');
 }
 
 function describeRate(transfer) {
@@ -89,6 +77,8 @@ function describe(transfer, kind) {
   const { id, name, done, total, reason } = transfer;
   const place = `transfer ${id}`;
   const call = (what, more) => () => act(place, () => post(`/v1/transfers/${what}`, { id, ...more }));
+  if (transfer.isAround) return { facts: [h('span.good', {}, words.done)] };
+  if (transfer.state === 'done' && isMissing(transfer)) return { facts: [h('span.warn', {}, words.missing)] };
   if (transfer.state === 'done') {
     const actions = [
       OPENED.includes(kind) && button(words.open, call('show', { folder: false }), { about: name }),
@@ -101,11 +91,11 @@ function describe(transfer, kind) {
   const amount = total > 0 && words.amount(formatSize(done), formatSize(total));
   const cancel = askFirst(place, { label: words.cancel, about: name, question: words.cancelQuestion, work: call('cancel') });
   const bar = h('progress', { max: Math.max(1, total), value: done, 'aria-label': name, class: transfer.state !== 'running' && 'still' });
-  const why = reason && reason !== PAUSED && h(isActive(transfer) ? 'p.note' : 'p.problem', {}, formatSentence(reason));
+  const why = reason && reason !== PAUSED && h(isActive(transfer) ? 'p.note' : 'p.problem', {}, formatSentence(reason), ' ', transfer.state === 'waiting' && words.goesOn);
   const stage = words.stages[reason === PAUSED ? 'paused' : transfer.state];
   const toggle = isActive(transfer)
-    ? button(words.pause, call('stop'), { symbol: 'pause', place, about: name })
-    : button(reason === PAUSED ? words.resume : words.retry, call('resume'), { symbol: 'play', place, about: name });
+    ? button(words.pause, call('stop'), { key: 'toggle', symbol: 'pause', place, about: name })
+    : button(reason === PAUSED ? words.resume : words.retry, call('resume'), { key: 'toggle', symbol: 'play', place, about: name });
   return {
     hasAmount: Boolean(amount),
     facts: [stage, amount, ...describeRate(transfer)],
@@ -114,20 +104,30 @@ function describe(transfer, kind) {
   };
 }
 
-/** A row for something that the user can download. `more` adds facts, a title or something below. */
-export function downloadRow({ target, name, size, root, isFolder, isOwn }, more = {}) {
-  const kind = findKind(name, isFolder);
-  const transfer = state.transfers.findLast(it => it.state !== 'cancelled' && (it.root === root || it.id === started.get(target)));
-  const getting = button(isRunning(target) ? words.asking : words.get, () => download(target, name), { symbol: 'down', place: target, about: name });
-  const shown = transfer ? describe(transfer, kind) : { actions: isOwn ? h('span.badge', {}, words.own) : getting };
-  return row({
-    key: target,
-    kind,
-    title: more.title ?? fileName(name),
-    details: facts(describeKind(kind), !shown.hasAmount && [formatSize(size), ...(more.facts ?? [])].filter(Boolean).map(it => h('span', {}, it)), shown.facts),
-    actions: shown.actions,
-    below: [shown.below, problemAt(target), more.below],
-  });
+function describeWish({ target, problem, has_failed: hasFailed }, name) {
+  const remove = iconButton(hasFailed ? words.forget : words.cancel, 'close', () => act(target, () => post('/v1/wishes/remove', target)), name);
+  if (hasFailed) return { actions: [button(words.retry, () => download([target]), { about: name }), remove], below: showProblem(problem) };
+  const why = problem && h('p.note', {}, formatSentence(problem.message), ' ', words.goesOn);
+  return { facts: [problem ? words.stages.waiting : words.asking], actions: remove, below: why };
+}
+
+/** The facts, buttons and bar for an item of a list. */
+export function describeItem(item, label = words.get) {
+  const [{ target, name }, transfer, wish] = [item, findTransfer(item), findWish(item)];
+  if (transfer) return describe(transfer, findKind(name, item.isFolder));
+  if (wish) return describeWish(wish, name);
+  return { actions: item.isOwn ? h('span.badge', {}, words.own) : button(label, () => download([target]), { symbol: 'down', about: name }) };
+}
+
+export function noticeOfArrivals() {
+  const isRecent = performance.now() - arrivals.at < NOTICE_FOR && location.hash !== '#downloads';
+  return h('div.notices', { role: 'status' }, isRecent && h('a.notice', { href: '#downloads' }, icon('check'), h('bdi', {}, words.arrived(arrivals.names))));
+}
+
+function wishRow(wish) {
+  const name = wish.target.includes('/') ? wish.target.split('/').at(-1) : texts.look.fileLink;
+  const shown = describeWish(wish, name);
+  return row({ key: wish.target, kind: 'link', title: fileName(name), details: facts(shown.facts ?? []), actions: shown.actions, below: shown.below });
 }
 
 export const describeKind = kind => h('span', { class: kind === 'program' && 'danger' }, texts.kinds[kind]);
@@ -151,8 +151,8 @@ export function downloadsView() {
   const transfers = state.transfers.filter(it => it.state !== 'cancelled').reverse();
   return [
     heading(texts.views.downloads, words.lead),
-    transfers.length
-      ? h('ul.list', {}, transfers.map(transferRow))
+    transfers.length + state.wishes.length
+      ? h('ul.list', {}, state.wishes.map(wishRow), transfers.map(transferRow))
       : empty('down', words.none, words.noneNext, h('a.button', { href: '#look', class: 'main' }, texts.views.look)),
   ];
 }

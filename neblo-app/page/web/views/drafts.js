@@ -1,28 +1,58 @@
-// Drafts: files that are not shared yet. A browser does not tell where a file is, so the node gets a copy. Nothing leaves the computer until
-// the user has seen what friends will get.
+// Drafts: files that are not shared yet. Nothing leaves the computer until the user has seen what friends will get.
+// A draft from the chooser has a `path`, and stays where it is. A browser does not tell where a dropped file is, so the node gets a copy.
 
-import { post, stream, put } from '../api.js';
+import { post, postForm, put, stream } from '../api.js';
 import { h } from '../dom.js';
+import { gatherAlbum } from '../dropping.js';
 import { findKind, formatSentence, formatSize } from '../format.js';
-import { act, findProblem, nameNetwork, redraw } from '../state.js';
+import { act, findProblem, isRunning, nameNetwork, redraw, state, waitUntilReady } from '../state.js';
 import { texts } from '../texts.js';
-import { button, facts, fileName, problemAt, row } from '../widgets.js';
+import { button, facts, fileName, iconButton, problemAt, row, toggle } from '../widgets.js';
+
+/** Most files, and most bytes, in one request. A longer file has a request of its own. */
+const [BATCH_FILES, BATCH_BYTES] = [250, 4 << 20];
+/** Requests at once. The polls need the browser's other connections. */
+const AT_ONCE = 3;
+
+/** The tag that keeps a publication out of all lists. */
+const UNLISTED = ['neblo unlisted', 'yes'];
 
 const words = texts.drafts;
 let drafts = [];
 let count = 0;
-/** Copies one after the other, so that polls still get a connection. */
+/** The node's warnings about what is shared now, until the user closes them. */
+let notes = [];
 let turn = Promise.resolve();
+
+/** Does one thing after the other. */
+const queue = work => (turn = turn.then(work, work));
+
+/** Finds the publication that a draft replaces. */
+function findEarlier({ path, name, isFolder }) {
+  const isSame = it => (path ? (it.original ?? it.path) === path : isFolder && it.collection && it.name === name && it.is_dropped);
+  return state.publications.findLast(isSame);
+}
 
 export function addDrafts(sources) {
   if (!sources.length) return;
-  for (const source of sources) {
-    const draft = { ...source, place: `draft ${++count}`, request: new AbortController(), done: 0, total: 0 };
+  for (const source of sources[0].path ? sources : gatherAlbum(sources, words.albumName(new Date()))) {
+    const draft = { ...source, place: `draft ${++count}`, request: new AbortController(), done: 0, total: 0, chosen: {} };
     drafts.push(draft);
-    turn = turn.then(() => act(draft.place, () => copy(draft)));
+    queue(() => act(draft.place, async () => (draft.preview = await (draft.path ? post('/v1/local/preview', draft.path) : copy(draft)))));
   }
   location.hash = '#share';
   redraw();
+}
+
+function listBatches(files) {
+  const batches = [];
+  let room = 0;
+  for (const entry of files) {
+    if (entry.file.size > room || batches.at(-1)?.length === BATCH_FILES || !batches.length) batches.push([]), (room = BATCH_BYTES);
+    batches.at(-1).push(entry);
+    room -= entry.file.size;
+  }
+  return batches;
 }
 
 async function copy(draft) {
@@ -30,19 +60,51 @@ async function copy(draft) {
   const files = await draft.list();
   if (signal.aborted) return;
   if (!files.length) throw new Error(words.noFiles);
-  draft.total = files.reduce((sum, { file }) => sum + file.size, 0);
+  Object.assign(draft, { total: files.reduce((sum, { file }) => sum + file.size, 0), files: files.length, copied: 0 });
   draft.id = await post('/v1/drafts', { name: draft.name });
-  for (const { path, file } of files) {
-    await put(`/v1/drafts/${draft.id}?${new URLSearchParams({ path, modified: Math.max(0, file.lastModified) })}`, file, signal);
-    draft.done += file.size;
-    redraw();
-  }
-  draft.preview = await post(`/v1/drafts/${draft.id}/preview`, null);
+  const describe = ({ path, file }) => new URLSearchParams({ path, modified: Math.max(0, file.lastModified) });
+  const batches = listBatches(files);
+  const send = async () => {
+    for (let batch; (batch = batches.shift()); redraw()) {
+      const form = new FormData();
+      if (batch.length > 1) batch.forEach(entry => form.append(describe(entry), entry.file, '-'));
+      await (batch.length > 1 ? postForm(`/v1/drafts/${draft.id}/files`, form, signal) : put(`/v1/drafts/${draft.id}?${describe(batch[0])}`, batch[0].file, signal));
+      draft.done += batch.reduce((sum, { file }) => sum + file.size, 0);
+      draft.copied += batch.length;
+    }
+  };
+  await Promise.all(Array.from({ length: AT_ONCE }, send));
+  return post(`/v1/drafts/${draft.id}/preview`, null);
+}
+
+/** The switches of a draft. Those that the user has not touched are as they were the last time. */
+function readChoices(draft) {
+  const earlier = findEarlier(draft);
+  const usual = {
+    clean: draft.preview.traces || Boolean(earlier?.original),
+    follow: Boolean(earlier?.follow),
+    unlisted: Boolean(earlier?.unlisted),
+    copies: !earlier || earlier.unlisted || earlier.copies !== undefined,
+  };
+  const choices = { ...usual, ...draft.chosen };
+  // Nobody can follow or keep what is unlisted.
+  return choices.unlisted ? { ...choices, follow: false, copies: false } : choices;
 }
 
 function publish(draft) {
+  const { clean, follow, unlisted, copies } = readChoices(draft);
+  const { path, name, request: { signal }, preview } = draft;
+  const tags = unlisted ? [UNLISTED] : [];
+  const options = { path, name: name.trim(), tags, follow, clean, no_clean: !clean, listed: !unlisted, copies, no_copies: !copies && !unlisted, replace: true };
   return act(draft.place, async () => {
-    for await (const _ of stream(`/v1/drafts/${draft.id}/publish`, null, draft.request.signal));
+    Object.assign(draft, { done: 0, total: 0 });
+    await waitUntilReady(signal);
+    await queue(async () => {
+      for await (const { event, message, done, total } of stream(path ? '/v1/publish/discreetly' : `/v1/drafts/${draft.id}/publish`, options, signal)) {
+        if (event === 'hashing') Object.assign(draft, { done, total }), redraw();
+        if (event === 'warning' && !preview.warnings.includes(message) && !message.startsWith('weak anonymity')) notes.push(message);
+      }
+    });
     drafts = drafts.filter(it => it !== draft);
   });
 }
@@ -58,26 +120,46 @@ function discard(draft) {
 addEventListener('beforeunload', event => drafts.length > 0 && event.preventDefault());
 addEventListener('pagehide', () => drafts.forEach(discard));
 
+/** The node's warnings end with options of the commands. */
+const warn = warning => h('p.warning', {}, formatSentence(warning.replace(/[;\n][^;]*( --[a-z]|neblo [a-z]).*$/s, '')));
+
+function switches(draft) {
+  const [choices, earlier] = [readChoices(draft), findEarlier(draft)];
+  const choice = (name, note, isFixed) =>
+    toggle(words.choices[name], note, choices[name], to => (draft.chosen[name] = to), { disabled: isFixed || isRunning(draft.place) });
+  return h('div.toggles', {},
+    (draft.preview.traces || earlier?.original) && choice('clean', draft.path ? words.cleanInPlace(formatSize(draft.preview.size)) : words.clean),
+    draft.path && choice('follow', words.follow, choices.unlisted || earlier?.follow),
+    choice('unlisted', words.unlisted, earlier?.follow),
+    choice('copies', words.copies, choices.unlisted));
+}
+
+function describeStage(draft) {
+  const { preview, place, files, copied } = draft;
+  if (findProblem(place)) return words.notShared;
+  if (!preview) return copied < files ? words.copying(copied, files) : words.checking;
+  return isRunning(place) && (state.status.ready ? words.sharing : words.waiting);
+}
+
 function draftRow(draft) {
   const { name, place, preview, done, total } = draft;
   const kind = findKind(name, draft.isFolder);
-  const hasFailed = Boolean(findProblem(place));
-  // The page has no options for files that are left out.
-  const warn = warning => h('p.warning', {}, formatSentence(warning.replace(/; add --.*$/, '')));
+  const oninput = event => ((draft.name = event.target.value), redraw());
+  const isCleaned = preview && readChoices(draft).clean;
   return row({
     key: place,
     kind,
-    title: fileName(name),
-    details: preview
-      ? facts(texts.kinds[kind], draft.isFolder && words.files(preview.files), formatSize(preview.size))
-      : facts(hasFailed ? words.notShared : words.copying),
+    title: draft.isAlbum && preview ? h('input.album', { value: name, oninput, 'aria-label': words.albumField }) : fileName(name),
+    details: facts(preview && [texts.kinds[kind], draft.isFolder && words.files(preview.files), formatSize(preview.size), draft.path ? words.inPlace : words.asCopy], describeStage(draft)),
     actions: [
       preview && button(words.share, () => publish(draft), { look: 'main', place, about: name }),
       button(words.discard, () => discard(draft), { look: 'quiet', about: name }),
     ],
     below: [
-      !preview && !hasFailed && h('progress', { max: Math.max(1, total), value: done > 0 && done < total ? done : null, 'aria-label': name }),
-      preview?.warnings.map(warn),
+      isRunning(place) && h('progress', { max: Math.max(1, total), value: done > 0 && done < total ? done : null, 'aria-label': name }),
+      preview?.warnings.map(warning => (isCleaned && warning.startsWith('others can see') ? h('p.note', {}, words.removed(warning)) : warn(warning))),
+      preview && findEarlier(draft) && h('p.warning', {}, words.replaces),
+      preview && switches(draft),
       problemAt(place),
     ],
   });
@@ -85,10 +167,12 @@ function draftRow(draft) {
 
 export function draftsSection() {
   const ready = drafts.filter(it => it.preview);
-  const publishAll = () => act('drafts', async () => { for (const draft of ready) if (drafts.includes(draft)) await publish(draft); });
-  return drafts.length > 0 && h('section.drafts', {},
-    h('div.title', {},
-      h('div', {}, h('h2', {}, words.title), h('p.note', {}, words.lead(nameNetwork()))),
-      ready.length > 1 && button(words.shareAll(ready.length), publishAll, { look: 'main', place: 'drafts' })),
-    h('ul.list', {}, drafts.map(draftRow)));
+  return [
+    notes.length > 0 && h('section.notes', { role: 'alert' }, h('div', {}, notes.map(warn)), iconButton(words.close, 'close', () => ((notes = []), redraw()), words.notes)),
+    drafts.length > 0 && h('section.drafts', {},
+      h('div.title', {},
+        h('div', {}, h('h2', {}, words.title), h('p.note', {}, words.lead(nameNetwork()))),
+        ready.length > 1 && button(words.shareAll(ready.length), () => ready.forEach(publish), { key: 'all', look: 'main' })),
+      h('ul.list', {}, drafts.map(draftRow))),
+  ];
 }

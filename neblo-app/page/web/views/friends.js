@@ -4,7 +4,7 @@ import { h } from '../dom.js';
 import { formatDuration, formatSize } from '../format.js';
 import { HIDES_AMONG, countOthers, nameNetwork, state } from '../state.js';
 import { texts } from '../texts.js';
-import { advice, button, heading } from '../widgets.js';
+import { adviseOnReach, button, heading } from '../widgets.js';
 import { circle } from './circle.js';
 import { codesSection, invite, inviteSection } from './invite.js';
 
@@ -30,7 +30,16 @@ function reachCard() {
   const verdict = isDirect ? (isTested ? 'direct' : 'untested') : how;
   const mood = { direct: 'good', relayed: 'good', checking: 'busy', unreachable: 'bad' }[verdict] ?? 'warn';
   const { title, text } = words.reached[verdict];
-  return card(words.reach, mood, title, h('p.note', {}, text), next && h('p.note', {}, advice(next)));
+  return card(words.reach, mood, title, h('p.note', {}, text), next && h('p.note', {}, adviseOnReach(next)));
+}
+
+function peopleFacts() {
+  const { circle, keepers, keepers_here: keepersHere } = state.status;
+  return [
+    circle && [h('dt', {}, words.people(circle.people_here, circle.people_known)), h('dd', {}, words.noNames)],
+    h('dt', {}, keepers > 0 ? words.keepers(keepersHere, keepers) : state.status.is_keeper ? words.youKeep : words.noKeeper),
+    h('dd', {}, keepers > 0 || state.status.is_keeper ? words.keepersNote : words.noKeeperNote),
+  ];
 }
 
 function details() {
@@ -57,11 +66,14 @@ export function friendsView() {
     h('section.picture', { class: 'card' },
       circle(),
       h('div', {},
-        h('h2', {}, people < HIDES_AMONG ? words.whoWillKnow : words.whoKnows),
-        h('dl.knowledge', {}, words.knowledge.map(([who, what]) => [h('dt', {}, who), h('dd', {}, what)])),
+        h('h2', {}, words.whoIsHere),
+        h('dl.knowledge', {}, peopleFacts()),
         away.length > 0 && h('p.note', {}, words.away(away.length, formatDuration(away[0]))))),
-    h('div.cards', {}, hidingCard(), reachCard()),
     codesSection(),
+    h('div.cards', {}, hidingCard(), reachCard()),
+    h('details.details', {},
+      h('summary', {}, people < HIDES_AMONG ? words.whoWillKnow : words.whoKnows),
+      h('dl', {}, words.knowledge.map(([who, what]) => [h('dt', {}, who), h('dd', {}, what)]))),
     details(),
   ];
 }

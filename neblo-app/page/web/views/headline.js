@@ -13,7 +13,9 @@ function judge() {
   const { here, people, away } = countOthers();
   const words = texts.headline;
   const inviting = button(texts.invite.title, invite, { look: 'main' });
-  if (status.trouble) return { mood: 'bad', title: formatSentence(status.trouble), text: advice(status.next_step, status.next) };
+  const newCode = h('a.button', { href: '#settings' }, words.newCode);
+  if (status.circle?.is_removed) return { mood: 'bad', title: words.removed, text: words.removedNext, action: newCode };
+  if (status.trouble) return { mood: 'bad', title: formatSentence(status.trouble), text: advice(status.next_step, status.next), action: !status.ring && newCode };
   if (!status.ring) return { mood: 'busy', title: words.joining };
   if (here === 0 && away.length) return { mood: 'warn', title: words.allAway, text: words.lastLeft(formatDuration(away[0])) };
   if (here === 0) return { mood: 'warn', title: words.alone, text: words.aloneNext, action: inviting };

@@ -4,14 +4,16 @@
 import { get, post } from '../api.js';
 import { h } from '../dom.js';
 import { formatDuration } from '../format.js';
-import { act, redraw, state } from '../state.js';
+import { act, nameNetwork, redraw, state } from '../state.js';
 import { texts } from '../texts.js';
-import { advice, askFirst, button, codePanel, copyButton, facts, iconButton, problemAt, row } from '../widgets.js';
+import { adviseOnReach, askFirst, button, copyButton, facts, iconButton, problemAt, row } from '../widgets.js';
 
 const words = texts.invite;
 /** The friend's name while the user types it, or else `null`. */
 let name = null;
 let invitation = null;
+/** The codes that were made in this tab, by number. The node cannot show one again. */
+const made = new Map();
 
 export function invite() {
   location.hash = '#friends';
@@ -23,7 +25,10 @@ export function invite() {
 
 function makeCode(event) {
   event.preventDefault();
-  act('invite', async () => ([invitation, name] = [await post('/v1/invitation', { name: name.trim() || null }), null]));
+  act('invite', async () => {
+    [invitation, name] = [await post('/v1/invitation', { name: name.trim() || null }), null];
+    made.set((await get('/v1/codes')).at(-1).number, invitation);
+  });
 }
 
 function nameForm() {
@@ -38,8 +43,10 @@ function nameForm() {
 
 function code({ code, reach, next_step: next }) {
   return [
-    h(reach === 'internet' ? 'p.fine' : 'p.warning', { role: 'status' }, h('strong', {}, words.reach[reach]), ' ', advice(next), ' ', words.otherWay[reach]),
-    codePanel(code, h('p.note', {}, words.steps, ' ', state.status.circle && words.oneEach), copyButton(words.copy, code, { look: 'main' })),
+    h(reach === 'internet' ? 'p.fine' : 'p.warning', { role: 'status' }, h('strong', {}, words.reach[reach]), ' ', adviseOnReach(next), ' ', words.otherWay[reach]),
+    h('code', { tabindex: 0 }, code),
+    h('p.note', {}, words.steps, ' ', state.status.circle && (state.status.circle.is_founder ? words.oneEach : words.asMember)),
+    h('div.buttons', {}, copyButton(words.copy, words.message(nameNetwork(), code), { look: 'main' })),
   ];
 }
 
@@ -61,7 +68,7 @@ function codeRow({ number, name, age, computers, here }) {
     kind: 'friends',
     title: h('span.name', {}, h('bdi.stem', {}, title)),
     details: facts(here > 0 ? h('span.good', {}, words.here) : computers > 0 ? words.away : words.unused, words.made(formatDuration(age))),
-    actions: remove.button,
+    actions: [made.has(number) && computers === 0 && button(words.show, () => ((invitation = made.get(number)), redraw(), scrollTo(0, 0)), { about: title }), remove.button],
     below: [remove.panel, problemAt(place)],
   });
 }

@@ -1,26 +1,28 @@
 // Look around: everything that friends share, narrowed with each letter.
 // The node answers from its catalogue. If that is partial, leaders read the words of a search, so the page sends them only on request.
 
-import { post, stream } from '../api.js';
+import { stream } from '../api.js';
 import { h } from '../dom.js';
-import { findKind, fold, formatDay } from '../format.js';
-import { act, findProblem, isRunning, listen, redraw, state } from '../state.js';
+import { byName, findKind, fold, formatDay, writeKindQuery } from '../format.js';
+import { findPlace } from '../places.js';
+import { remember } from '../seen.js';
+import { act, isRunning, listen, redraw, state } from '../state.js';
 import { texts } from '../texts.js';
-import { button, empty, facts, fileName, heading, icon, problemAt, row } from '../widgets.js';
-import { download, downloadRow } from './downloads.js';
-import { connect } from './services.js';
+import { button, empty, heading, icon, problemAt } from '../widgets.js';
+import { folderView, openFolder } from './folder.js';
+import { findList, showItems, toolbar } from './items.js';
+import { findLink, linkRow, useLink } from './links.js';
 
 /** Average time between two lists that leaders are asked for. Each pause is random, so that they see no rhythm. */
 const ASK_AGAIN_AFTER = 20_000;
 const REFRESH_AFTER = 3000;
-/** Rows that one click adds. */
-const STEP = 100;
+/** After a start, friends' files appear one by one within this time. */
+const RETURN_WITHIN = 120_000;
 
 const words = texts.look;
-const byName = new Intl.Collator(texts.language, { numeric: true }).compare;
+const list = findList('', 'date');
 
 let typed = '';
-let shown = STEP;
 /** The last answer to a search for everything, to one while typing, and to one that may go to leaders. */
 let everything = null;
 let narrowed = null;
@@ -29,8 +31,13 @@ let asked = null;
 let refreshAt = 0;
 let listProblem = null;
 let ownRoots = '';
-/** The open folders, by link. Each has its files, and the path that the user is at. */
-const folders = new Map();
+let isNew = () => false;
+let readyAt = null;
+/** The items that are shown, and what they were made of. */
+let shown = { from: [] };
+
+export const countNew = () => everything?.hits.filter(hit => isNew(hit.root) && !isOwn(hit)).length;
+const isOwn = hit => !hit.inside && state.publications.some(it => it.root === hit.root);
 
 async function search(query, is_typing = false) {
   const answer = { query, hits: [], isCut: false };
@@ -48,145 +55,116 @@ async function search(query, is_typing = false) {
 async function refresh() {
   refreshAt = Infinity;
   try {
-    [everything, listProblem] = [await search('*'), null];
+    // A node that is alone answers only from its last list.
+    const answer = await search('*', !state.status.ready);
+    if (JSON.stringify(answer) !== JSON.stringify(everything)) {
+      if (answer.hits.length) isNew = remember('', answer.hits.map(hit => hit.root));
+      everything = answer;
+      narrow();
+    }
+    listProblem = null;
   } catch (problem) {
     listProblem = problem;
   }
-  refreshAt = performance.now() + (listProblem || everything.isAtHome ? REFRESH_AFTER : ASK_AGAIN_AFTER * (0.5 + Math.random()));
+  refreshAt = performance.now() + (listProblem || everything.isAtHome || !state.status.ready ? REFRESH_AFTER : ASK_AGAIN_AFTER * (0.5 + Math.random()));
   redraw();
-  narrow();
 }
 
-/** Lets the node search for the typed words, one search at a time. It also finds files inside folders. */
+/** Writes the query for the typed words and the filter. A word such as "photos" finds that kind too. */
+function writeQuery() {
+  const named = words.kindWords[fold(typed).trim()];
+  const text = named ? `${typed} OR ${writeKindQuery(named)}` : typed.trim();
+  const filter = !['all', 'folder'].includes(list.kind) && writeKindQuery(list.kind);
+  return findLink(typed) ? '' : filter && text ? `(${text}) ${filter}` : filter || text;
+}
+
+/** Lets the node search, one search at a time. It also finds files inside folders. */
 async function narrow() {
-  const query = typed;
-  if (isNarrowing || !query.trim() || findLink()) return;
+  const query = writeQuery();
+  if (isNarrowing || !query) return;
   isNarrowing = true;
   // Half a query may be invalid. The list then narrows by names alone.
-  narrowed = await search(query, true).catch(() => null);
+  narrowed = await search(query, true).catch(() => ({ query, hits: [] }));
   isNarrowing = false;
   redraw();
-  if (query !== typed) narrow();
+  if (query !== writeQuery()) narrow();
 }
 
 listen('poll', () => {
-  if (!state.status?.ready || !['', '#look'].includes(location.hash) || refreshAt === Infinity) return;
+  const wasReady = readyAt !== null;
+  readyAt = state.status?.ready ? (readyAt ?? (everything || listProblem ? performance.now() : -Infinity)) : null;
+  // Leaders are asked only while the user looks.
+  const isLooking = ['', '#look'].includes(location.hash);
+  if (!state.status || state.status.is_new || !(isLooking || everything?.isAtHome) || refreshAt === Infinity) return;
   const roots = state.publications.map(it => it.root).join();
-  if (performance.now() >= refreshAt || roots !== ownRoots) refresh();
+  if (performance.now() >= refreshAt || roots !== ownRoots || (!wasReady && readyAt !== null)) refresh();
   ownRoots = roots;
 });
 
-function toggleFolder(link) {
-  if (folders.delete(link)) return redraw();
-  const folder = { files: null, path: [], shown: STEP };
-  folders.set(link, folder);
-  act(`folder ${link}`, async () => (folder.files = (await post('/v1/folder', { target: link })).files));
-}
-
-/** The files and folders at the user's place in a folder. */
-function listLevel({ files, path }) {
-  const prefix = path.map(part => `${part}/`).join('');
-  const entries = new Map();
-  for (const [file, size] of files.filter(([file]) => file.startsWith(prefix))) {
-    const [name, below] = file.slice(prefix.length).split('/', 2);
-    entries.set(name, { name, path: prefix + name, isFolder: below !== undefined, size: size + (entries.get(name)?.size ?? 0) });
-  }
-  return [...entries.values()].sort((a, b) => b.isFolder - a.isFolder || byName(a.name, b.name));
-}
-
-const opener = (name, onclick, isOpen) => h('button.opener', { type: 'button', onclick, 'aria-expanded': isOpen }, fileName(name), icon('chevron'));
-
-function folderContents(hit, folder) {
-  const place = `folder ${hit.link}`;
-  if (!folder.files) return findProblem(place) ? problemAt(place) : h('p.note', { role: 'status' }, words.opening);
-  const go = path => event => {
-    const inside = event.currentTarget.closest('.inside');
-    Object.assign(folder, { path, entries: null, shown: STEP });
-    redraw();
-    inside.focus({ preventScroll: true });
+function describeHit(hit) {
+  const { link, name, size, root, collection, inside, since_day: day, is_kept: isKept } = hit;
+  const tags = Object.entries(hit.tags).slice(0, 3).map(([key, value]) => h('bdi.tag', {}, `${key}: ${value}`));
+  return {
+    ...(inside ? { folderRoot: root, path: [...inside.split('/').slice(1), name].join('/') } : { root }),
+    target: link, name, size, day, isFolder: collection, isOwn: isOwn(hit), isNew: !inside && !isOwn(hit) && isNew(root),
+    facts: [inside && h('bdi', {}, words.inside(inside)), day && formatDay(day), isKept && h('span.good', {}, words.kept), ...tags],
+    open: () => openFolder({ link, name, size, root, isKept }),
   };
-  const entries = (folder.entries ??= listLevel(folder));
-  const entryRow = ({ path, ...entry }) =>
-    downloadRow({ ...entry, target: `${hit.link}/${path}` }, { title: entry.isFolder ? opener(entry.name, go(path.split('/'))) : null });
-  const crumb = (name, depth) => [depth > 0 && icon('chevron'), button(name, go(folder.path.slice(0, depth)), { look: 'quiet' })];
-  return h('div.inside', { tabindex: -1 },
-    folder.path.length > 0 && h('div.crumbs', {}, [hit.name, ...folder.path].map(crumb)),
-    h('ul', {}, entries.slice(0, folder.shown).map(entryRow)),
-    !entries.length && h('p.note', {}, words.emptyFolder),
-    moreButton(entries.length - folder.shown, () => (folder.shown += STEP)));
 }
 
-const moreButton = (hidden, show) => hidden > 0 && button(words.more(hidden), () => (show(), redraw()), { look: 'wide' });
-
-function hitRow(hit) {
-  const { link, name, size, collection, inside } = hit;
-  const root = inside ? undefined : hit.root;
-  const folder = folders.get(link);
-  return downloadRow({ target: link, name, size, root, isFolder: collection, isOwn: state.publications.some(it => it.root === root) }, {
-    title: collection ? opener(name, () => toggleFolder(link), String(Boolean(folder))) : null,
-    facts: [inside && h('bdi', {}, words.inside(inside)), hit.since_day && formatDay(hit.since_day), ...Object.entries(hit.tags).slice(0, 3).map(([key, value]) => h('bdi.tag', {}, `${key}: ${value}`))],
-    below: folder && folderContents(hit, folder),
-  });
+function listItems(query) {
+  const from = [everything, asked, narrowed, typed, query, ownRoots];
+  if (from.some((it, nth) => it !== shown.from[nth])) {
+    const parts = fold(typed).split(/\s+/).filter(Boolean);
+    const listed = everything.hits.filter(hit => parts.every(part => hit.words.includes(part)));
+    const found = [asked, narrowed].flatMap(answer => (query && answer?.query === query ? answer.hits : []));
+    shown = { from, items: [...new Map([...listed, ...found].map(hit => [hit.link, hit])).values()].map(describeHit) };
+  }
+  return shown.items;
 }
 
-const isInvitation = link => /^neblo-join:/i.test(link);
-const findLink = () => typed.match(/neblo(-[a-z]+)?:[^\s"<>]+/i)?.[0];
-
-async function useLink(link) {
-  const isService = /^neblo-connect:/i.test(link);
-  await (isService ? connect(link) : download(link));
-  if (findProblem(link)) return;
-  typed = '';
-  location.hash = isService ? '#share' : '#downloads';
-}
-
-function linkRow(link) {
-  if (isInvitation(link)) return empty('friends', words.invitation, words.invitationNext, h('code', {}, 'neblo join CODE'));
-  const [kind, title, label] = /^neblo-connect:/i.test(link) ? ['service', words.serviceLink, words.connect] : ['link', words.fileLink, texts.downloads.get];
-  const actions = button(label, () => useLink(link), { look: 'main', place: link });
-  return h('ul.list', {}, row({ kind, title: fileName(title), details: facts(words.linkNote), actions, below: problemAt(link) }));
-}
+const clear = () => ((typed = ''), redraw());
 
 function submit(event) {
   event.preventDefault();
-  const link = findLink();
-  if (link) isInvitation(link) || useLink(link);
-  else if (everything?.isCut && !everything.isAtHome && typed.trim()) act('search', async () => (asked = await search(typed)));
+  if (findLink(typed)) useLink(typed, clear);
+  else if (everything?.isCut && !everything.isAtHome && writeQuery()) act('search', async () => (asked = await search(writeQuery())));
+}
+
+function explainList(query) {
+  if (listProblem || !state.status.ready) return words.stale;
+  if (query ? narrowed?.isCut : everything.isCut) return words.cut;
+  return everything.isPartial ? words.partial : performance.now() - readyAt < RETURN_WITHIN && words.returning;
 }
 
 function results() {
-  const link = findLink();
-  if (link) return linkRow(link);
-  if (!everything && !state.status.ready) return empty('friends', words.waiting, words.waitingNext);
+  if (findLink(typed)) return linkRow(typed, clear);
+  if (!everything?.hits.length && !state.status.ready) return empty('friends', words.waiting, words.waitingNext);
   if (!everything) return listProblem ? empty('moon', words.noAnswer, words.noAnswerNext) : empty('search', words.loading, '');
-  const parts = fold(typed).split(/\s+/).filter(Boolean);
-  const listed = everything.hits.filter(hit => parts.every(part => hit.words.includes(part)));
-  const found = [asked, narrowed].flatMap(answer => (answer?.query === typed ? answer.hits : []));
-  const hits = [...new Map([...listed, ...found].map(hit => [hit.link, hit])).values()];
-  const mayAsk = everything.isCut && !everything.isAtHome && parts.length > 0 && asked?.query !== typed;
-  const isStale = listProblem || !state.status.ready;
+  const query = writeQuery();
+  const [count, items] = showItems(list, listItems(query), list.kind === 'photo');
+  const mayAsk = everything.isCut && !everything.isAtHome && query && asked?.query !== query;
+  const explainNone = () => {
+    if (query && narrowed?.query !== query) return empty('search', words.loading, '');
+    if (query || everything.hits.length) return empty('search', words.noMatch, words.noMatchNext);
+    return empty('folder', words.nothing, words.nothingNext, h('a.button', { href: '#share', class: 'main' }, words.shareFirst));
+  };
   return [
-    h('p.summary', { role: 'status' }, hits.length > 0 && words.count(hits.length), ' ',
-      isStale ? words.stale : everything.isCut && !parts.length ? words.cut : everything.isPartial && words.partial),
-    mayAsk && h('div.question', {}, h('p', {}, words.askNote), button(isRunning('search') ? words.loading : words.ask, submit, { place: 'search' })),
+    everything.hits.length > 0 && toolbar(list, narrow),
+    h('p.summary', { role: 'status' }, count > 0 && [words.count(count), ' ', explainList(query)]),
+    mayAsk && h('div.question', {}, h('p', {}, words.askNote), button(isRunning('search') ? words.loading : words.ask, submit, { key: 'ask', place: 'search' })),
     problemAt('search'),
-    hits.length > 0 && h('ul.list', {}, hits.slice(0, shown).map(hitRow)),
-    moreButton(hits.length - shown, () => (shown += STEP)),
-    !hits.length && (parts.length
-      ? empty('search', words.noMatch, words.noMatchNext)
-      : empty('folder', words.nothing, words.nothingNext, h('a.button', { href: '#share', class: 'main' }, words.shareFirst))),
+    items,
+    count === 0 && explainNone(),
   ];
 }
 
 export function lookView() {
-  const oninput = event => {
-    [typed, shown] = [event.target.value, STEP];
-    redraw();
-    narrow();
-  };
+  if (findPlace().folder) return folderView(findPlace());
+  const oninput = event => ((typed = event.target.value), redraw(), narrow());
   return [
-    heading(texts.views.look, words.lead),
-    h('form.search', { role: 'search', onsubmit: submit },
+    heading(texts.views.look, state.status.keepers > 0 ? words.leadWithKeepers : words.lead),
+    h('form.search', { key: 'everything', role: 'search', onsubmit: submit },
       icon('search'),
       h('input', { type: 'search', value: typed, oninput, placeholder: words.field, 'aria-label': words.field, autocomplete: 'off', spellcheck: 'false' })),
     results(),

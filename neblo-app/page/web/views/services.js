@@ -1,23 +1,18 @@
 // Services: those that the user offers, and those of friends that this page has connected to.
 
-import { post, stream } from '../api.js';
+import { post } from '../api.js';
 import { h } from '../dom.js';
 import { formatSentence } from '../format.js';
 import { act, redraw, state } from '../state.js';
 import { texts } from '../texts.js';
-import { askFirst, button, facts, linkTools, problemAt, row } from '../widgets.js';
+import { askFirst, button, facts, fieldForm, linkTools, problemAt, row, showProblem } from '../widgets.js';
 
-/** Each one takes one of the browser's six connections to the node. */
-const MAX_CONNECTED = 2;
 /** Set in this browser once its user has read the warning about web sites. */
 const WARNED = 'neblo-warned-of-sites';
 
 const words = texts.services;
-let port = '';
 /** The link whose warning is open. */
 let warning = null;
-/** Open services by link. The node closes each when its request ends. */
-const connected = new Map();
 
 /** An address in 127.0.0.0/8. All visitors of a service get the same one, so it does not tell them apart. */
 async function deriveAddress(link) {
@@ -25,39 +20,19 @@ async function deriveAddress(link) {
   return `127.${1 + (a % 254)}.${b}.${1 + (c % 254)}`;
 }
 
-async function listen(link, at, request) {
-  const events = stream('/v1/connect', { link, at }, request.signal);
-  let event;
-  do event = (await events.next()).value;
-  while (event && event.event !== 'listening');
-  if (!event) throw new Error(texts.noAnswer);
-  return { at: event.at, events };
+/** Browsers keep cookies by host, whatever the port. So each service gets a loopback address of its own. macOS has only one. */
+export const connect = link => act(link, async () => post('/v1/connections', { link, at: `${await deriveAddress(link)}:0` }));
+
+const hosts = new Map();
+
+/** A name below `localhost` keeps the cookies apart where the address cannot. */
+function findHost(link, at) {
+  if (!hosts.has(link)) deriveAddress(link).then(own => (hosts.set(link, `${own.replaceAll('.', '-')}.localhost`), redraw()));
+  return hosts.has(link) && at?.replace('127.0.0.1', hosts.get(link));
 }
 
-export function connect(link) {
-  return act(link, async () => {
-    if (connected.has(link)) return;
-    if (connected.size >= MAX_CONNECTED) throw new Error(words.tooMany);
-    const request = new AbortController();
-    // Browsers keep cookies by host, whatever the port. So each service gets a loopback address of its own. macOS has only one.
-    const own = await deriveAddress(link);
-    const { at, events } = await listen(link, `${own}:0`, request).catch(problem => {
-      if (!problem.message.startsWith('cannot listen')) throw problem;
-      return listen(link, '0', request);
-    });
-    const host = at.replace('127.0.0.1', `${own.replaceAll('.', '-')}.localhost`);
-    connected.set(link, { at, host, request });
-    act(`connected ${link}`, async () => {
-      try {
-        for await (const _ of events);
-      } finally {
-        connected.delete(link);
-      }
-    });
-  });
-}
-
-function connectedRow([link, { at, host, request }]) {
+function connectedRow({ link, at, problem }) {
+  const host = findHost(link, at);
   const isWarned = localStorage.getItem(WARNED);
   const visit = (label, onclick) => h('a.button', { href: `http://${host}/`, target: '_blank', rel: 'noopener noreferrer', onclick }, label);
   const warn = to => () => ((warning = to), redraw());
@@ -65,15 +40,16 @@ function connectedRow([link, { at, host, request }]) {
   return row({
     key: link,
     kind: 'service',
-    title: h('span.name', {}, words.friendsAt(at)),
-    details: facts(words.whileOpen),
+    title: h('span.name', {}, at ? words.friendsAt(at) : words.friends),
+    details: facts(at ? words.connected : !problem && words.connecting),
     actions: [
-      isWarned ? visit(words.visit) : button(words.visit, warn(link)),
-      button(words.disconnect, () => request.abort(), { look: 'quiet' }),
+      host && (isWarned ? visit(words.visit) : button(words.visit, warn(link))),
+      problem && button(texts.downloads.retry, () => connect(link), { place: link }),
+      button(words.disconnect, () => act(link, () => post('/v1/connections/remove', link)), { look: 'quiet' }),
     ],
-    below: warning === link && h('div.question', { role: 'group', 'aria-label': words.visit },
+    below: showProblem(problem) ?? (warning === link && h('div.question', { role: 'group', 'aria-label': words.visit },
       h('p', {}, words.visitWarning),
-      h('div.buttons', {}, visit(words.visitAnyway, accept), button(words.visitNot, warn(null)))),
+      h('div.buttons', {}, visit(words.visitAnyway, accept), button(words.visitNot, warn(null))))),
   });
 }
 
@@ -92,22 +68,10 @@ function exposedRow({ link, to, offered, reason, connections }) {
   });
 }
 
-function expose(event) {
-  event.preventDefault();
-  act('expose', async () => {
-    await post('/v1/expose', { to: port.trim() });
-    port = '';
-  });
-}
-
 export function servicesSection() {
-  const oninput = event => ((port = event.target.value), redraw());
-  const rows = [...state.exposed.map(exposedRow), ...[...connected].map(connectedRow)];
+  const rows = [...state.exposed.map(exposedRow), ...state.connections.map(connectedRow)];
   return h('section.services', {},
     h('div.title', {}, h('div', {}, h('h2', {}, words.title), h('p.note', {}, words.lead))),
     rows.length > 0 && h('ul.list', {}, rows),
-    h('form.inline', { onsubmit: expose },
-      h('input', { value: port, oninput, required: true, inputmode: 'numeric', placeholder: words.port, 'aria-label': words.port }),
-      button(words.offer, null, { type: 'submit', place: 'expose' })),
-    problemAt('expose'));
+    fieldForm('expose', { field: words.port, label: words.offer, inputmode: 'numeric', submit: to => post('/v1/expose', { to }) }));
 }

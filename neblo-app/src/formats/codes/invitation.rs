@@ -74,7 +74,7 @@ impl InvitationError {
             Self::Service => name_command(Scheme::Connect),
             Self::Newer => "install the newest neblo, then join again",
             Self::Senseless(_) => "ask for a new code, made by `neblo invite`",
-            _ => "copy the whole code again, as `neblo invite` printed it",
+            _ => "copy the whole code again, as your friend sent it",
         }
     }
 }

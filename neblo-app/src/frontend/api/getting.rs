@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::FileId;
+use super::{FileId, hints::ApiProblem};
 use crate::problem::Problem;
 
 /// `neblo get`: the request.
@@ -203,6 +203,9 @@ pub(crate) struct ListedTransfer {
     /// The `neblo-follow:` link that it follows, or has followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) follow_link: Option<String>,
+    /// For a part of a published folder: the root of that folder, and the path in it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) inside: Option<(String, String)>,
     /// The latest conflict between a version and the user's own files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) note: Option<String>,
@@ -233,4 +236,26 @@ pub enum TransferState {
 pub(crate) struct TransferId {
     /// The number.
     pub(crate) id: u64,
+}
+
+/// Asks for downloads into the user's folder for them. If another file has the name, the node keeps both.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct WishRequest {
+    /// Links, which paths may follow.
+    pub(crate) targets: Vec<String>,
+    /// Fetch each new version behind `neblo-follow:` links.
+    #[serde(default)]
+    pub(crate) follow: bool,
+}
+
+/// A download that is not in the list of transfers yet.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ListedWish {
+    pub(crate) target: String,
+    /// The reason why it waits or has failed.
+    pub(crate) problem: Option<ApiProblem>,
+    /// Whether the node has given up.
+    pub(crate) has_failed: bool,
 }

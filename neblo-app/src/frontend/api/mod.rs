@@ -8,6 +8,7 @@
 //! A command calls [`Client`]. In the node, `routes` passes the request to [`Service`](crate::node::Service). The other modules define
 //! requests and answers, which `--json` prints too. `docs/json.md` documents them for users, and `openapi.json` for programs.
 
+mod chooser;
 mod circle;
 mod client;
 mod computers;
@@ -22,6 +23,7 @@ pub(crate) mod metrics;
 #[cfg(test)]
 mod openapi;
 mod page;
+mod preferences;
 mod publishing;
 mod responses;
 mod routes;
@@ -30,6 +32,7 @@ mod server;
 mod services;
 mod status;
 mod types;
+mod viewing;
 
 use std::path::{Path, PathBuf};
 
@@ -44,6 +47,7 @@ pub(crate) use keeping::*;
 #[cfg(feature = "page")]
 pub(crate) use page::add_opening;
 pub(crate) use page::{PageAddress, PageRequest};
+pub(crate) use preferences::Preferences;
 pub use publishing::*;
 pub(crate) use responses::ErrorResponse;
 pub(crate) use routes::build_router;
@@ -53,6 +57,8 @@ pub use server::{bind, serve};
 pub use services::*;
 pub use status::*;
 pub use types::*;
+#[cfg(feature = "page")]
+pub(crate) use viewing::build_media_router;
 
 /// Name of the socket in the data directory.
 pub const SOCKET_FILE: &str = "neblo.sock";

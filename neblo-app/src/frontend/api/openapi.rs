@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use axum::{
     Json,
     body::Body,
-    extract::{Path, Query, State},
+    extract::{Path, Query, Request, State},
     http::HeaderMap,
 };
 use schemars::{JsonSchema, SchemaGenerator, generate::SchemaSettings};
@@ -13,8 +13,10 @@ use serde_json::{Value, json};
 
 use super::{
     PublishOptions,
+    page::OptionalJson,
     responses::{ErrorEvent, ErrorResponse, Events},
     routes::{REQUEST_HEADER, describe_routes},
+    viewing::{Media, RequestedRange},
 };
 
 const DESCRIPTION: &str = "HTTP over the Unix socket `neblo.sock` in the node's data directory. Paths of files are absolute. Long answers \
@@ -77,6 +79,33 @@ impl Describe for HeaderMap {
             operation,
             json!({ "name": REQUEST_HEADER, "in": "header", "required": true, "content": content }),
         );
+    }
+}
+
+impl Describe for RequestedRange {
+    fn describe_input(operation: &mut Value, _: &mut SchemaGenerator) {
+        add_parameter(
+            operation,
+            json!({ "name": "range", "in": "header", "required": false, "schema": { "type": "string" } }),
+        );
+    }
+}
+
+impl Describe for Media {
+    fn describe_output(operation: &mut Value, _: &mut SchemaGenerator) {
+        operation["responses"]["2XX"] = json!({ "description": "The bytes", "content": { "*/*": {} } });
+    }
+}
+
+impl Describe for Request {
+    fn describe_input(operation: &mut Value, _: &mut SchemaGenerator) {
+        operation["requestBody"] = json!({ "required": true, "content": { "multipart/form-data": {} } });
+    }
+}
+
+impl<T: JsonSchema> Describe for OptionalJson<T> {
+    fn describe_input(operation: &mut Value, schemas: &mut SchemaGenerator) {
+        operation["requestBody"] = json!({ "required": false, "content": describe_json::<T>(schemas) });
     }
 }
 

@@ -5,19 +5,24 @@ use std::path::PathBuf;
 use axum::{
     Json,
     body::Body,
-    extract::{Path, Query, State},
+    extract::{FromRequest, Path, Query, Request, State},
+    http::header::CONTENT_TYPE,
 };
+use multer::{Constraints, Multipart, SizeLimit};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DraftFile, NewDraft, NodeNeed, Preview, PublishEvent, TransferId,
-    responses::{Answer, Events, stream_events},
+    DraftFile, NewDraft, NodeNeed, Preview, PublishEvent, PublishOptions, TransferId, WishRequest,
+    responses::{Answer, ErrorResponse, Events, stream_events},
 };
 use crate::{
     frontend::desktop,
     node::Service,
     problem::{NodeProblem, Problem},
 };
+
+/// Most bytes of the small files in one request.
+const MAX_BATCH: u64 = 16 << 20;
 
 #[cfg(feature = "page")]
 type SharedPage = std::sync::Arc<neblo_page::Page>;
@@ -45,6 +50,19 @@ pub(super) struct ShowRequest {
     folder: bool,
 }
 
+/// A body that earlier releases did not read. It may be empty or `null`.
+pub(super) struct OptionalJson<T>(T);
+
+impl<T: Default + serde::de::DeserializeOwned> FromRequest<Service> for OptionalJson<T> {
+    type Rejection = ErrorResponse;
+
+    async fn from_request(request: Request, service: &Service) -> Result<Self, ErrorResponse> {
+        let text = String::from_request(request, service).await.map_err(|error| Problem::usage(error.to_string()))?;
+        let read = serde_json::from_str::<Option<T>>(if text.is_empty() { "null" } else { &text });
+        Ok(Self(read.map_err(|error| Problem::usage(error.to_string()))?.unwrap_or_default()))
+    }
+}
+
 /// Adds the call that hands out addresses of the page. Only the socket has it.
 #[cfg(feature = "page")]
 pub(crate) fn add_opening(api: axum::Router, page: SharedPage) -> axum::Router {
@@ -64,10 +82,19 @@ pub(super) async fn describe_use(State(service): State<Service>) -> Json<NodeNee
 }
 
 pub(super) async fn create_download_folder(State(service): State<Service>) -> Answer<PathBuf> {
+    // A folder that the user has chosen may be on a drive that is not there.
+    if let Some(chosen) = service.find_download_folder().await? {
+        return Ok(Json(chosen));
+    }
     let folder = desktop::find_download_folder()?;
     let created = folder.clone();
     service.node.run_at(&folder, move || Ok(desktop::create_folder(&created)?)).await?;
     Ok(Json(folder))
+}
+
+pub(super) async fn add_wishes(service: State<Service>, Json(request): Json<WishRequest>) -> Answer<()> {
+    let Json(folder) = create_download_folder(service.clone()).await?;
+    Ok(Json(service.downloads.add_wishes(request, &folder)?))
 }
 
 pub(super) async fn resume(State(service): State<Service>, Json(TransferId { id }): Json<TransferId>) -> Answer<()> {
@@ -107,8 +134,35 @@ pub(super) async fn preview_draft(State(service): State<Service>, Path(draft): P
     Ok(Json(service.publications.preview_draft(draft).await?))
 }
 
-pub(super) async fn publish_draft(State(service): State<Service>, Path(draft): Path<u32>) -> Events<PublishEvent> {
-    stream_events(|events| async move { service.publications.publish_draft(draft, events).await })
+pub(super) async fn add_all_to_draft(
+    State(service): State<Service>,
+    Path(draft): Path<u32>,
+    request: Request,
+) -> Answer<()> {
+    let refuse = |error: &dyn std::fmt::Display| NodeProblem::usage(format!("cannot read the files: {error}"));
+    let media_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let boundary = multer::parse_boundary(media_type).map_err(|error| refuse(&error))?;
+    let limit = Constraints::new().size_limit(SizeLimit::new().whole_stream(MAX_BATCH));
+    let (mut parts, mut files) =
+        (Multipart::with_constraints(request.into_body().into_data_stream(), boundary, limit), Vec::new());
+    while let Some(part) = parts.next_field().await.map_err(|error| refuse(&error))? {
+        let address = format!("/?{}", part.name().unwrap_or_default()).parse().map_err(|error| refuse(&error))?;
+        let Query(file) = Query::<DraftFile>::try_from_uri(&address).map_err(|error| refuse(&error))?;
+        files.push((file, part.bytes().await.map_err(|error| refuse(&error))?));
+    }
+    Ok(Json(service.publications.add_all_to_draft(draft, files).await?))
+}
+
+pub(super) async fn preview_path(State(service): State<Service>, Json(path): Json<PathBuf>) -> Answer<Preview> {
+    Ok(Json(service.publications.preview_path(path).await?))
+}
+
+pub(super) async fn publish_draft(
+    State(service): State<Service>,
+    Path(draft): Path<u32>,
+    options: OptionalJson<PublishOptions>,
+) -> Events<PublishEvent> {
+    stream_events(|events| async move { service.publications.publish_draft(draft, options.0, events).await })
 }
 
 pub(super) async fn discard_draft(State(service): State<Service>, Path(draft): Path<u32>) -> Json<()> {

@@ -53,7 +53,8 @@ impl From<PublishRequest> for ExtendedPublishRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct PublishOptions {
-    /// Absolute path of the file or folder.
+    /// Absolute path of the file or folder. A draft needs none.
+    #[serde(default)]
     pub(crate) path: String,
     /// Name to publish under; the file's own by default.
     pub(crate) name: Option<String>,
@@ -99,6 +100,9 @@ pub(crate) struct PublishOptions {
     /// List it, although the last version was unlisted. A tag makes it unlisted.
     #[serde(default)]
     pub(crate) listed: bool,
+    /// Take back the earlier version with this name. For a draft, that is the folder of this name that was dropped before.
+    #[serde(default)]
+    pub(crate) replace: bool,
     /// Accept that it is on another drive than the last version.
     #[serde(default)]
     pub(crate) moved: bool,
@@ -205,6 +209,12 @@ pub(crate) struct ListedPublication {
     /// Other computers that keep a checked copy. Missing if keepers must not hold one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) copies: Option<usize>,
+    /// Whether the node has only a copy that it got from the page or from standard input. Unpublishing deletes that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_dropped: bool,
+    /// Whether the node still makes thumbnails of its photos, or no keeper has those yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) awaits_previews: bool,
 }
 
 impl ListedPublication {

@@ -11,10 +11,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed, FolderListing,
-    FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, LatestRequest, ListedCode,
-    ListedPublication, ListedTransfer, NodeNeed, Paths, Peer, PublishEvent, PublishOptions, RefuseRequest,
-    RemoveRequest, SearchOptions, Transfer, TransferId, UnexposeRequest, UnpublishRequest, Unpublished, page,
+    FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, KeptConnection, KnownFiles,
+    LatestRequest, ListedCode, ListedPublication, ListedTransfer, ListedWish, NodeNeed, Paths, Peer, Preferences,
+    PublishEvent, PublishOptions, RefuseRequest, RemoveRequest, SearchOptions, Transfer, TransferId, UnexposeRequest,
+    UnpublishRequest, Unpublished, chooser, page,
     responses::{Answer, ErrorResponse, Events, stream_events},
+    viewing,
 };
 use crate::{
     node::Service,
@@ -72,20 +74,32 @@ routes! {
     post "/v1/keeper/refuse" refuse_to_keep: "Refuses to keep a publication, or accepts it again, and returns its name",
     post "/v1/drafts" page::begin_draft: "Begins a copy that is not published yet, and returns its number",
     put "/v1/drafts/{draft}" page::add_to_draft: "Adds the body to a draft, as one file",
+    post "/v1/drafts/{draft}/files" page::add_all_to_draft: "Adds small files to a draft. Each part is named like the query of a single file",
     post "/v1/drafts/{draft}/preview" page::preview_draft: "Says what a draft would share",
     post "/v1/drafts/{draft}/publish" page::publish_draft: "Publishes a draft",
     post "/v1/drafts/{draft}/discard" page::discard_draft: "Deletes a draft",
 
+    post "/v1/local/folder" chooser::list_local_folder: "Lists a folder on the node's computer",
+    post "/v1/local/preview" page::preview_path: "Says what publishing a path would share",
     post "/v1/search" search: "Searches all that is shared",
     post "/v1/search/hit" hit: "Returns the link of a numbered hit",
     get "/v1/catalogue/whole" has_whole_catalogue: "Says whether searches stay on this computer",
     post "/v1/latest" latest: "Returns the link of the latest version behind a `neblo-follow:` link",
     post "/v1/folder" folder: "Lists the files of a shared folder",
 
+    post "/v1/folder/known" known_files: "Lists them at once, as far as the node knows them",
+    get "/v1/view" viewing::view: "Sends a photo, film, song, text or PDF, or a range of it, without saving it",
+    get "/v1/thumbnail" viewing::thumbnail: "Sends the thumbnail of a photo in a folder",
+    get "/v1/cache" viewing::measure_cache: "Counts the bytes that the node remembers of what was viewed",
+    post "/v1/cache/empty" viewing::empty_cache: "Forgets them",
+    get "/v1/wishes" wishes: "Lists the downloads that have not begun",
+    post "/v1/wishes" page::add_wishes: "Asks for downloads into the user's folder for them, and returns at once",
+    post "/v1/wishes/remove" remove_wish: "Ends the wish for a link",
     post "/v1/get" download: "Downloads a link. The download goes on if the caller disconnects",
     post "/v1/follow" follow: "Downloads each version of a `neblo-follow:` link",
-    post "/v1/download-folder" page::create_download_folder: "Creates the folder NEBLO in the user's downloads, and returns its path",
+    post "/v1/download-folder" page::create_download_folder: "Creates the user's folder for downloads, and returns its path",
     get "/v1/transfers" transfers: "Lists the downloads",
+    get "/v1/transfers/missing" missing_transfers: "Lists the complete downloads that are no longer at their places",
     post "/v1/transfers/stop" stop: "Stops a download, and keeps its data",
     post "/v1/transfers/resume" page::resume: "Resumes a stopped download",
     post "/v1/transfers/cancel" cancel: "Stops a download, and deletes its data",
@@ -96,6 +110,11 @@ routes! {
     post "/v1/expose" expose: "Lets others reach a local address",
     post "/v1/unexpose" unexpose: "Stops exposing an address",
     post "/v1/connect" connect: "Offers another node's service at a local address, until the caller disconnects",
+    get "/v1/connections" connections: "Lists the services that the node keeps at local addresses",
+    post "/v1/connections" keep_connected: "Begins to keep a service at a local address, and returns at once",
+    post "/v1/connections/remove" disconnect: "Ends that for a link",
+    get "/v1/preferences" preferences: "Reports the limits on speed, the folder for downloads, and whether the node meets through IPFS",
+    post "/v1/preferences" save_preferences: "Changes them",
 }
 
 /// Number of a hit of the last search.
@@ -268,4 +287,42 @@ async fn forget(
     Json(ForgetTransfers { id }): Json<ForgetTransfers>,
 ) -> Answer<Vec<Transfer>> {
     Ok(Json(service.downloads.forget_transfers(id).await?))
+}
+
+async fn known_files(State(service): State<Service>, Json(target): Json<String>) -> Answer<KnownFiles> {
+    Ok(Json(service.downloads.list_known_files(&target).await?))
+}
+
+async fn wishes(State(service): State<Service>) -> Json<Vec<ListedWish>> {
+    Json(service.downloads.list_wishes())
+}
+
+async fn remove_wish(State(service): State<Service>, Json(target): Json<String>) -> Json<()> {
+    service.downloads.remove_wish(&target);
+    Json(())
+}
+
+async fn missing_transfers(State(service): State<Service>) -> Answer<Vec<u64>> {
+    Ok(Json(service.downloads.list_missing().await?))
+}
+
+async fn connections(State(service): State<Service>) -> Json<Vec<KeptConnection>> {
+    Json(service.tunnels.list_kept())
+}
+
+async fn keep_connected(State(service): State<Service>, Json(request): Json<ConnectRequest>) -> Answer<()> {
+    Ok(Json(service.tunnels.keep_connected(request)?))
+}
+
+async fn disconnect(State(service): State<Service>, Json(link): Json<String>) -> Json<()> {
+    service.tunnels.disconnect(&link);
+    Json(())
+}
+
+async fn preferences(State(service): State<Service>) -> Answer<Preferences> {
+    Ok(Json(service.read_preferences().await?))
+}
+
+async fn save_preferences(State(service): State<Service>, Json(request): Json<Preferences>) -> Answer<()> {
+    Ok(Json(service.save_preferences(request).await?))
 }

@@ -185,3 +185,15 @@ pub(crate) struct FolderListing {
     /// Path and size of each file. Empty if the publication is a single file.
     pub(crate) files: Vec<(String, u64)>,
 }
+
+/// The files of a shared folder, as far as the node knows them now.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct KnownFiles {
+    /// Path and size of each.
+    pub(crate) files: Vec<(String, u64)>,
+    /// Whether the node has checked this list. Otherwise it is from the catalogue, and may lack files. Ask again then.
+    pub(crate) is_whole: bool,
+    /// The reason why the node's last try to fetch the list has failed.
+    pub(crate) trouble: Option<String>,
+}

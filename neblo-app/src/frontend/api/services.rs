@@ -95,6 +95,17 @@ pub struct ConnectRequest {
     pub once: bool,
 }
 
+/// A service of another node that this one keeps at a local address.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct KeptConnection {
+    pub(crate) link: String,
+    /// The address, once it takes connections.
+    pub(crate) at: Option<String>,
+    /// The reason why the node has given up.
+    pub(crate) problem: Option<super::hints::ApiProblem>,
+}
+
 /// Events of an opened service. The node closes the local address when their reader goes away.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use neblo_platform::{SYSTEM, System, desktop::find_home, terminal::find_user_id};
 
-use super::data_dir::{claim, find_default_network, is_running, read_network};
+use super::data_dir::{DataDirs, claim, find_default_network, is_running, read_network};
 use super::{Env, background, last_start::read_reach_args, stop::stop_node};
 use crate::{
     api::{Client, CommandStatus, Reached},
     config::{Config, Overrides},
+    output::Output,
     problem::{Code, Problem, quote},
 };
 
@@ -94,6 +95,8 @@ struct Manager {
     text: fn(&Unit) -> String,
     install: fn(file: &Path, unit: &Unit) -> Vec<Step>,
     remove: fn(file: &Path, unit: &Unit) -> Vec<Step>,
+    /// Does either without starting or stopping the node.
+    switch: fn(file: &Path, unit: &Unit, is_on: bool) -> Vec<Step>,
 }
 
 const MANAGER: Manager = match SYSTEM {
@@ -102,19 +105,23 @@ const MANAGER: Manager = match SYSTEM {
     System::Windows => startup_folder::MANAGER,
 };
 
-impl Service {
-    pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
-        let data_dir = env.data_dirs.choose_for_node(env.network.as_deref())?;
-        let network = env.network.clone().map_or_else(|| find_default_network(&data_dir), Ok)?;
-        let (dir, reach) = (path_text(&data_dir)?, read_reach_args(&data_dir));
+/// The service of one node, whether it is installed or not.
+pub(super) struct Autostart {
+    unit: Unit,
+    file: PathBuf,
+}
+
+impl Autostart {
+    pub(super) fn find(data_dirs: &DataDirs, data_dir: &Path, network: String) -> Result<Self, Problem> {
+        let dir = path_text(data_dir)?;
         let unit = Unit {
-            is_default: env.data_dirs.is_default(&data_dir),
+            is_default: data_dirs.is_default(data_dir),
             program: std::env::current_exe()
                 .map_err(|error| Problem::failed(format!("cannot find this program: {error}")))?,
             args: ["up", "--data-dir", &dir, "--network", &network]
                 .into_iter()
                 .map(str::to_owned)
-                .chain(reach.clone())
+                .chain(read_reach_args(data_dir))
                 .collect(),
             log: data_dir.join(background::LOG_FILE),
             user: find_user_id(),
@@ -123,7 +130,33 @@ impl Service {
         let home = find_home().ok_or_else(|| {
             Problem::failed("cannot find your home directory").hint("set HOME, then run the command again")
         })?;
-        let file = (MANAGER.file)(&home, &unit);
+        Ok(Self { file: (MANAGER.file)(&home, &unit), unit })
+    }
+
+    pub(super) fn is_on(&self) -> bool {
+        self.file.exists()
+    }
+
+    /// Installs or removes the service, and leaves the running node alone. It holds from the next start of the computer on.
+    pub(super) fn switch(&self, is_on: bool) -> Result<(), Problem> {
+        let Self { unit, file } = self;
+        if is_on {
+            save(file, &(MANAGER.text)(unit))?;
+        }
+        let switched = run_steps(Output::discard(), &(MANAGER.switch)(file, unit, is_on));
+        if is_on != switched.is_ok() {
+            delete(file)?;
+        }
+        switched
+    }
+}
+
+impl Service {
+    pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
+        let data_dir = env.data_dirs.choose_for_node(env.network.as_deref())?;
+        let network = env.network.clone().map_or_else(|| find_default_network(&data_dir), Ok)?;
+        let (Autostart { unit, file }, reach) =
+            (Autostart::find(&env.data_dirs, &data_dir, network)?, read_reach_args(&data_dir));
         match self.action {
             Action::Install => {
                 // Reports errors in the settings now, not in a log.
@@ -136,7 +169,7 @@ impl Service {
                     env.out.say("your node is running: it stops, and starts again as a service");
                     stop_node(&Client::new(&data_dir)).await?;
                 }
-                if let Err(problem) = run_steps(env, &(MANAGER.install)(&file, &unit)) {
+                if let Err(problem) = run_steps(env.out, &(MANAGER.install)(&file, &unit)) {
                     if was_running {
                         background::start(env, &data_dir, unit.args.iter().map(Into::into)).await?;
                     }
@@ -159,12 +192,11 @@ impl Service {
                     return Err(Problem::new(Code::NotFound, format!("there is no service for {}", unit.network))
                         .hint("`neblo stop` ends a node that runs without one"));
                 }
-                run_steps(env, &(MANAGER.remove)(&file, &unit))?;
+                run_steps(env.out, &(MANAGER.remove)(&file, &unit))?;
                 if is_running(&data_dir) {
                     stop_node(&Client::new(&data_dir)).await?;
                 }
-                std::fs::remove_file(&file)
-                    .map_err(|error| Problem::failed(format!("cannot delete {}: {error}", file.display())))?;
+                delete(&file)?;
                 env.out
                     .say(format_args!("your node is stopped, and no longer starts {}; its data stays", MANAGER.when));
             }
@@ -218,7 +250,11 @@ fn save(file: &Path, text: &str) -> Result<(), Problem> {
         .map_err(|error| Problem::failed(format!("cannot write {}: {error}", file.display())))
 }
 
-fn run_steps(env: &Env, steps: &[Step]) -> Result<(), Problem> {
+fn delete(file: &Path) -> Result<(), Problem> {
+    std::fs::remove_file(file).map_err(|error| Problem::failed(format!("cannot delete {}: {error}", file.display())))
+}
+
+fn run_steps(out: Output, steps: &[Step]) -> Result<(), Problem> {
     for Step { command, on_failure } in steps {
         let Some((program, args)) = command.split_first() else { continue };
         let why = match Command::new(program).args(args).output() {
@@ -234,7 +270,7 @@ fn run_steps(env: &Env, steps: &[Step]) -> Result<(), Problem> {
                     .hint("if this computer has no such service manager, run `neblo up --background` at each login"));
             }
             OnFailure::Warn => {
-                env.out.say(format_args!("warning: {message}\n  next: the node starts when you log in, not before"))
+                out.say(format_args!("warning: {message}\n  next: the node starts when you log in, not before"))
             }
             OnFailure::Ignore => {}
         }

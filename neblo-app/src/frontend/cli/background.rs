@@ -15,7 +15,7 @@ use super::{Env, data_dir::is_running};
 use crate::problem::{Code, Problem};
 
 /// Tells a process that it is the node in the background.
-const DETACHED: &str = "NEBLO_DETACHED";
+pub(super) const DETACHED: &str = "NEBLO_DETACHED";
 /// The file in the data directory with the messages of such a node.
 pub(super) const LOG_FILE: &str = "neblo.log";
 /// A log of this size is put aside at the next start. A node writes a few lines a day, so this lasts for years.

@@ -62,6 +62,11 @@ impl DataDirs {
         matches!(self, Self::Default(default) if default == dir)
     }
 
+    /// Whether this is the directory of one of the user's further networks.
+    pub(super) fn has_sibling(&self, dir: &Path) -> bool {
+        matches!(self, Self::Default(default) if is_sibling(default, dir))
+    }
+
     /// The directories that have been used, the default one first.
     pub(super) fn list_used(&self) -> Vec<PathBuf> {
         let mut all = match self {

@@ -16,6 +16,7 @@ use super::{
     data_dir::{DataDirs, claim, is_running, read_network},
     input::read_input,
     last_start::{save_reach_args, write_reach_args},
+    running::run_node,
     stop::stop_node,
     up::{ReachArgs, save_announced, save_meeting},
 };
@@ -23,7 +24,7 @@ use crate::{
     api::{self, Client},
     codes::invitation::parse_code,
     config::{Overrides, Settings},
-    node::{self, describe_circle, explain_wait, membership::prepare_to_accept},
+    node::{describe_circle, explain_wait, membership::prepare_to_accept},
     output::Output,
     problem::{Code, NextStep, NodeProblem, Problem, quote},
 };
@@ -104,8 +105,7 @@ impl Join {
             return env.say_if_slow("looking for your friends", report_entry(env.out, &Client::new(&data_dir))).await;
         }
         save_reach_args(&data_dir, &write_reach_args(&over))?;
-        let config = Settings::load(&data_dir, over)?;
-        node::run_with_metrics(&data_dir, config, env.out, None).await
+        run_node(env, &data_dir, Settings::load(&data_dir, over.clone())?, over, None).await
     }
 }
 
@@ -144,7 +144,7 @@ async fn report_entry(out: Output, client: &Client) -> Result<(), Problem> {
 }
 
 /// Saves the code in the data directory. Its user has agreed to its path policy.
-fn accept(data_dir: &Path, code: &JoinCode, same_network: bool, out: Output) -> Result<(), Problem> {
+pub(super) fn accept(data_dir: &Path, code: &JoinCode, same_network: bool, out: Output) -> Result<(), Problem> {
     let network = &code.network.name;
     match prepare_to_accept(data_dir, code)?.allow_paper_policy(true).allow_merge(same_network).accept(code) {
         Ok(_) => Ok(()),

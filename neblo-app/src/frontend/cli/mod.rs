@@ -24,6 +24,7 @@ mod other_circle;
 mod peers;
 mod publish;
 mod remove;
+mod running;
 mod search;
 mod status;
 mod stop;

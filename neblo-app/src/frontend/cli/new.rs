@@ -40,6 +40,10 @@ pub(super) struct New {
     /// Name of the network, as your friends will see it
     #[arg(required = true)]
     name: Vec<String>,
+    /// Print no invitation
+    #[arg(long)]
+    no_code: bool,
+
     #[command(flatten)]
     reach: ReachArgs,
 }
@@ -66,6 +70,9 @@ impl New {
         background::start(env, &data_dir, write_node_args(&data_dir, name, &over)).await?;
         env.say_if_slow("looking for an address that friends can reach", wait_for_address(&Client::new(&data_dir)))
             .await?;
+        if self.no_code {
+            return Ok(());
+        }
         let there = Env { data_dirs: env.data_dirs.clone(), network: Some(name.clone()), out: env.out };
         Invite::default().run(&there).await
     }

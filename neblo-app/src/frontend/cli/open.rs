@@ -35,13 +35,13 @@ Examples:
   neblo open --print                    for a browser of your choice
 
 For a node on a server, run `neblo open --print --port 8040` there, and this on
-your own computer:
-  ssh -L 8040:127.0.0.1:8040 SERVER")]
+your own computer; photos and films use the next port:
+  ssh -L 8040:127.0.0.1:8040 -L 8041:127.0.0.1:8041 SERVER")]
 pub(super) struct Open {
     /// Print the address, and start no browser
     #[arg(long)]
     print: bool,
-    /// Port for the page [default: a free one]
+    /// Port for the page [default: the last one, or a free one]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..))]
     port: Option<u16>,
 }
@@ -50,6 +50,10 @@ impl Open {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let client = match env.client() {
             Ok(client) if is_running(client.data_dir()) => client,
+            // The page leads to the other circles.
+            Err(_) if env.network.is_none() && !self.print && env.data_dirs.list_used().len() > 1 => {
+                start_node(env).await?
+            }
             Err(problem) if problem.code != Code::NotRunning => return Err(problem),
             _ if env.data_dirs.list_used().is_empty() => return self.welcome(env).await,
             _ => start_node(env).await?,
@@ -95,9 +99,14 @@ fn explain_no_network() -> Problem {
 }
 
 async fn start_node(env: &Env) -> Result<Client, Problem> {
-    let data_dir = &env.data_dirs.choose_for_node(env.network.as_deref())?;
+    // The user may have left their first network.
+    let first = env.data_dirs.list_used().into_iter().next().filter(|_| env.network.is_none());
+    let data_dir = &first.map_or_else(|| env.data_dirs.choose_for_node(env.network.as_deref()), Ok)?;
     if !data_dir.join(IDENTITY_FILE).exists() {
         return Err(explain_no_network());
+    }
+    if is_running(data_dir) {
+        return Ok(Client::new(data_dir));
     }
     let args = ["up", "--background", "--network", &read_network(data_dir), "--data-dir"].map(OsString::from);
     // The only output of this command is the address.

@@ -46,11 +46,14 @@ impl Stop {
 /// Stops a node, and waits until another one can use its data directory.
 pub(super) async fn stop_node(client: &Client) -> Result<NodeNeed, Problem> {
     let users = client.post("/v1/stop", &()).await?;
-    if timeout(ENDS_WITHIN, wait_until_free(client.data_dir())).await.is_err() {
-        return Err(Problem::new(Code::Unreachable, "the node is still saving its data")
-            .hint(format!("wait a moment; if it does not end, end its process with {PROCESS_KILLER}")));
-    }
-    Ok(users)
+    wait_until_stopped(client.data_dir()).await.map(|()| users)
+}
+
+pub(super) async fn wait_until_stopped(data_dir: &Path) -> Result<(), Problem> {
+    timeout(ENDS_WITHIN, wait_until_free(data_dir)).await.map_err(|_| {
+        Problem::new(Code::Unreachable, "the node is still saving its data")
+            .hint(format!("wait a moment; if it does not end, end its process with {PROCESS_KILLER}"))
+    })
 }
 
 async fn wait_until_free(data_dir: &Path) {

@@ -10,11 +10,11 @@ use super::{
     background::{self, is_detached},
     data_dir::{claim, find_default_network},
     last_start::{save_reach_args, write_reach_args},
+    running::run_node,
 };
 use crate::{
     codes::address::{self, bootstrap_peer, check_announce, check_listen},
     config::{CONFIG_FILE, Overrides, Policy, Settings, settings},
-    node,
     problem::Problem,
 };
 
@@ -152,35 +152,33 @@ impl Up {
         let file = self.config.clone().unwrap_or_else(|| data_dir.join(CONFIG_FILE));
         let reach = self.reach.overrides();
         let reach_args = write_reach_args(&reach);
-        let mut config = Settings::load(
-            &data_dir,
-            Overrides {
-                file: self.config,
-                bootstrap: self.bootstrap.into_iter().flat_map(|Addresses(all)| all).collect(),
-                network: Some(network),
-                subgroup_size: self.subgroup_size,
-                path_policy: self.path_policy,
-                ..reach
-            },
-        )?;
+        let over = Overrides {
+            file: self.config,
+            bootstrap: self.bootstrap.into_iter().flat_map(|Addresses(all)| all).collect(),
+            network: Some(network),
+            subgroup_size: self.subgroup_size,
+            path_policy: self.path_policy,
+            ..reach
+        };
+        let mut config = Settings::load(&data_dir, over.clone())?;
         config.ipfs.meet = meets.then_some(true).or(config.ipfs.meet);
         config.check_meeting()?;
         claim(&data_dir, &config.network)?;
         if meets && is_own_file {
-            settings::save_meeting(&file)?;
+            settings::save_meeting(&file, true)?;
         }
         save_announced(&data_dir, &announced)?;
         save_reach_args(&data_dir, &reach_args)?;
         if starts_in_background {
             return background::start(env, &data_dir, std::env::args_os().skip(1)).await;
         }
-        node::run_with_metrics(&data_dir, config, env.out, self.metrics).await
+        run_node(env, &data_dir, config, over, self.metrics).await
     }
 }
 
 /// Saves that this node meets its friends through IPFS, and tells the user what that reveals.
 pub(super) fn save_meeting(env: &Env, data_dir: &Path) -> Result<(), Problem> {
-    settings::save_meeting(&data_dir.join(CONFIG_FILE))?;
+    settings::save_meeting(&data_dir.join(CONFIG_FILE), true)?;
     env.out.say("note: this network meets through IPFS, whose hosts see your IP address and that you run NEBLO");
     Ok(())
 }

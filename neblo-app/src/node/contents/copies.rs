@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures::{Stream, StreamExt};
-use neblo_platform::{disks::has_windows_names, paths::allow_long};
+use neblo_platform::{disks::has_windows_names, paths::allow_long, rights::create_private_options};
 use parking_lot::Mutex;
 
 use crate::{
-    content::{sync, write_sparse},
+    content::{Root, sync, write_sparse},
     names::windows::{adapt_name, is_storable},
     node::run_blocking,
     problem::{Code, NodeProblem},
@@ -116,6 +116,28 @@ impl Copies {
             kept.map(drop).map_err(|error| failed(&path, &error))
         })
         .await
+    }
+
+    /// Saves a small file of a draft. Publishing syncs all of them together. Blocks on the disk.
+    pub(in crate::node) fn save_small(
+        path: &Path,
+        modified: Option<SystemTime>,
+        bytes: &[u8],
+    ) -> Result<(), NodeProblem> {
+        let save = || {
+            let path = allow_long(path)?;
+            let create = || create_private_options().write(true).truncate(true).open(&path);
+            let mut file =
+                create().or_else(|_| fs::create_dir_all(path.parent().unwrap_or(&path)).and_then(|()| create()))?;
+            file.write_all(bytes)?;
+            modified.map_or(Ok(()), |modified| file.set_modified(modified))
+        };
+        save().map_err(|error| failed(path, &error))
+    }
+
+    /// Returns the path of a folder's previews.
+    pub(in crate::node) fn locate_previews(&self, folder: &Root) -> PathBuf {
+        self.dir.join(format!("{}.previews", hex::encode(folder)))
     }
 
     async fn write<B, E>(

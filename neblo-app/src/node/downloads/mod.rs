@@ -3,6 +3,8 @@
 //! | a node | in |
 //! |---|---|
 //! | chooses what to fetch, and where to | `get`, `latest`, `request`, `destination` |
+//! | does that without a command that waits | `wishes` |
+//! | shows a file without saving it | `viewing` |
 //! | starts, resumes and ends downloads | `running`, `disk_limit` |
 //! | follows a link, version after version | `follow` |
 //! | reuses the data of an earlier version | `earlier` |
@@ -32,10 +34,12 @@ mod request;
 mod running;
 mod standard_output;
 mod transfers;
+mod viewing;
+mod wishes;
 
 use std::sync::Arc;
 
-use self::running::Active;
+use self::{running::Active, viewing::Viewing, wishes::Wishes};
 use super::{contents::Contents, context::Context};
 use crate::transfer::RateLimiter;
 
@@ -46,11 +50,13 @@ pub(crate) struct Downloads {
     contents: Arc<Contents>,
     download: RateLimiter,
     active: Arc<Active>,
+    viewing: Arc<Viewing>,
+    wishes: Arc<Wishes>,
 }
 
 impl Downloads {
     pub(super) fn new(node: Arc<Context>, contents: Arc<Contents>, download: RateLimiter) -> Self {
-        Self { node, contents, download, active: Arc::default() }
+        Self { node, contents, download, active: Arc::default(), viewing: Arc::default(), wishes: Arc::default() }
     }
 
     /// Counts those that have not ended yet.

@@ -1,13 +1,16 @@
 //! Lists, stops, resumes and forgets downloads.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use tokio::time::sleep;
+use futures::future::join_all;
+use tokio::time::{sleep, timeout};
 
 use super::{destination::discard, drives::is_elsewhere, request::DownloadRequest, running::to_id};
 use crate::{
     api::{ListedTransfer, Transfer, TransferState},
-    codes::link::{Kind, Target},
+    codes::link::{Inside, Kind, Target},
     node::downloads::Downloads,
     problem::{Code, NextStep, NodeProblem},
     store::{Download, DownloadState, Store},
@@ -17,6 +20,8 @@ use crate::{
 const DISCONNECT_WITHIN: Duration = Duration::from_secs(1);
 /// Interval at which it checks that.
 const POLL_EVERY: Duration = Duration::from_millis(10);
+/// Time for a drive to say whether downloads are still there.
+const LOOK_WITHIN: Duration = Duration::from_secs(1);
 
 impl Downloads {
     /// All downloads, including finished ones, oldest first.
@@ -25,6 +30,7 @@ impl Downloads {
         let list = |download: &Download| {
             let (id, follow) = (to_id(download.id), self.node.store().follow(download.id)?);
             let running = self.active.running().get(&id).map(|running| running.progress.borrow().transfer.clone());
+            let inside = self.node.store().download_inside(download.id)?;
             let follower = self.active.followers.describe(id);
             let transfer = running.unwrap_or_else(|| {
                 let mut saved = download.clone();
@@ -39,10 +45,27 @@ impl Downloads {
                 collection: matches!(download.target.parse(), Ok(Target::Link(link)) if link.kind == Kind::Collection),
                 follow: follower.is_some(),
                 follow_link: follow.as_ref().map(|follow| follow.link.clone()),
+                inside: inside.as_deref().and_then(Inside::read).map(|it| (hex::encode(it.folder.root), it.path)),
                 note: follow.and_then(|follow| follow.note),
             })
         };
         all.iter().map(list).collect()
+    }
+
+    /// Lists the complete downloads that are no longer at their places. It skips drives that do not answer.
+    pub(crate) async fn list_missing(&self) -> Result<Vec<u64>, NodeProblem> {
+        let mut by_folder = BTreeMap::<_, Vec<_>>::new();
+        for Download { id, destination, state, .. } in self.node.store().run(Store::downloads).await? {
+            if let (DownloadState::Done, Some(folder)) = (state, destination.parent()) {
+                by_folder.entry(folder.to_owned()).or_default().push((to_id(id), destination));
+            }
+        }
+        let look = async |(folder, all): (PathBuf, Vec<(u64, PathBuf)>)| {
+            let missing =
+                move || Ok(all.into_iter().filter(|(_, path)| !path.exists()).map(|(id, _)| id).collect::<Vec<_>>());
+            timeout(LOOK_WITHIN, self.node.run_at(&folder, missing)).await.ok().and_then(Result::ok).unwrap_or_default()
+        };
+        Ok(join_all(by_folder.into_iter().map(look)).await.concat())
     }
 
     /// Goes on with a download that was stopped or has failed.

@@ -2,19 +2,24 @@
 //! *draft* until the user has seen a preview and publishes it.
 
 use std::ops::ControlFlow;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use axum::body::Bytes;
 use futures::Stream;
 use tokio::sync::mpsc;
 
-use super::{scan::Scan, source::Source};
+use super::{
+    scan::Scan,
+    source::{Source, check_place},
+};
 use crate::{
-    api::{DraftFile, Preview, PublishEvent},
+    api::{DraftFile, Preview, PublishEvent, PublishOptions},
     content::{Extras, KnownFiles},
     names::check_name,
-    node::{publications::Publications, run_blocking},
+    node::{contents::Copies, publications::Publications, run_blocking},
     problem::NodeProblem,
+    traces,
 };
 
 impl Publications {
@@ -38,6 +43,22 @@ impl Publications {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
+        let (path, modified) = self.locate_in_draft(draft, &file)?;
+        self.contents.copies.save_as(path, modified, bytes).await
+    }
+
+    /// Adds many small files to a draft.
+    pub(crate) async fn add_all_to_draft(&self, draft: u32, files: Vec<(DraftFile, Bytes)>) -> Result<(), NodeProblem> {
+        let publications = self.clone();
+        let save = move |(file, bytes): (DraftFile, Bytes)| {
+            let (path, modified) = publications.locate_in_draft(draft, &file)?;
+            Copies::save_small(&path, modified, &bytes)
+        };
+        run_blocking(move || files.into_iter().try_for_each(save)).await
+    }
+
+    /// Returns the path and the date of a file in a draft.
+    fn locate_in_draft(&self, draft: u32, file: &DraftFile) -> Result<(PathBuf, Option<SystemTime>), NodeProblem> {
         let source = self.contents.copies.find_draft(draft)?;
         let (folder, inside) = (source.parent().unwrap_or(&source), Path::new(&file.path));
         if let Some(name) = file.path.split(['/', '\\']).find(|name| !self.contents.copies.can_store(name)) {
@@ -49,8 +70,7 @@ impl Publications {
         if !inside.components().all(|part| matches!(part, Component::Normal(_))) || !path.starts_with(&source) {
             return Err(NodeProblem::usage(format!("{:?} is not inside this draft", file.path)));
         }
-        let modified = file.modified.and_then(|at| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(at)));
-        self.contents.copies.save_as(path, modified, bytes).await
+        Ok((path, file.modified.and_then(|at| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(at)))))
     }
 
     /// Reads a draft as publishing would, but announces nothing.
@@ -68,13 +88,34 @@ impl Publications {
         .await
     }
 
+    /// Says what publishing the user's own file or folder would share. It hashes nothing, so secrets inside files are found only later.
+    pub(crate) async fn preview_path(&self, path: PathBuf) -> Result<Preview, NodeProblem> {
+        if !path.is_absolute() {
+            return Err(NodeProblem::usage("the node needs an absolute path"));
+        }
+        let at = path.clone();
+        let looking = self.node.run_at(&at, move || {
+            check_place(&path)?;
+            let (scan, name) =
+                (Scan::take(&path, Extras::default())?, path.file_name().unwrap_or_default().to_string_lossy());
+            let inside = scan.folder.iter().flat_map(|folder| folder.files.iter().cloned());
+            let report = traces::check(&traces::name_files(&path, &name, inside));
+            let left_out = scan.folder.iter().flat_map(|folder| folder.left_out.sentences(&path));
+            let size = scan.files().filter_map(|file| file.stamp).map(|stamp| stamp.len).sum();
+            let warnings = left_out.chain(report.warnings).collect();
+            Ok(Preview { files: scan.files().count(), size, warnings, traces: report.sorts.any() })
+        });
+        looking.await
+    }
+
     /// Publishes a draft. If that fails, it stays a draft.
     pub(crate) async fn publish_draft(
         &self,
         draft: u32,
+        options: PublishOptions,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
-        self.publish_copy(self.contents.copies.find_draft(draft)?, events).await?;
+        self.publish_copy(self.contents.copies.find_draft(draft)?, options, events).await?;
         self.discard_draft(draft).await;
         Ok(())
     }

@@ -131,9 +131,11 @@ impl Publications {
             if Lessor::read(publications.node.store(), row).is_some_and(|lessor| !lessor.is_revoked) {
                 publications.revoke_lease(row, is_final);
             }
-            Ok(())
+            Ok(publications.node.store().publication(row)?)
         });
-        let _has_stopped = revoking.await;
+        if let Ok(Some(publication)) = revoking.await {
+            let _is_tried_again = self.remove_previews(publication.metadata.root).await;
+        }
     }
 
     /// Gives a publication whose source is whole again a new lease.

@@ -1,6 +1,6 @@
 //! Lists the publications, with changes of their sources that the next check will record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,6 +68,12 @@ impl Publications {
     pub(crate) async fn list_publications(&self) -> Result<Vec<ListedPublication>, NodeProblem> {
         let read = |store: &Store| Ok(store.publications()?.into_iter().map(|it| Version::read(store, it)).collect());
         let all: Vec<Version> = self.node.store().run(read).await?;
+        let (previews, all): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|it| it.publication.metadata.find_previewed().is_some());
+        let is_kept = |it: &&Version| it.lessor.as_ref().is_none_or(|lessor| self.count_copies(lessor) > 0);
+        let mut settled: BTreeSet<_> =
+            previews.iter().filter(is_kept).filter_map(|it| it.publication.metadata.find_previewed()).collect();
+        settled.extend(self.offers.previews.failed.lock().iter());
         let described = self.describe_publications(all.iter().map(|it| it.publication.clone()).collect()).await;
         let list = |(publication, version): (api::Publication, Version)| {
             let Version { publication: saved, upkeep, lessor, original, .. } = version;
@@ -84,6 +90,10 @@ impl Publications {
                 undecided: !upkeep.follow && !upkeep.declined && has_user_files,
                 original: original.map(|path| path.display().to_string()),
                 note: self.offers.obstacles.lock().get(&saved.row).cloned().or(upkeep.note),
+                is_dropped: !has_user_files,
+                awaits_previews: upkeep.has_previews
+                    && publication.reason.is_none()
+                    && !settled.contains(&saved.metadata.root),
                 publication,
                 follow: upkeep.follow,
                 copies: lessor.map(|lessor| self.count_copies(&lessor)),
@@ -99,6 +109,7 @@ impl Publications {
         let mut all: Vec<(Option<Lessor>, Publication)> = self.node.store().run(read).await?;
         all.retain(|(lessor, it)| {
             it.state == PublicationState::Published
+                && it.metadata.find_previewed().is_none()
                 && lessor.as_ref().is_none_or(|lessor| self.count_copies(lessor) == 0)
         });
         Ok(all.into_iter().map(|(_, it)| it.metadata.name).collect())

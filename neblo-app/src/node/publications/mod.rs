@@ -8,6 +8,7 @@
 //! | withdraws rows that outlast their offers | `withdrawals` |
 //! | brings them back after a start | `returning` |
 //! | lets keepers hold copies, checks those, and leaves the serving to them | `leases`, `visit`, `handover` |
+//! | publishes thumbnails of a folder's photos | `previews` |
 //! | checks their sources | `source_check`, `lost_sources` |
 //! | publishes new versions by itself | `new_versions` |
 //! | serves their bytes to others, until they end | `serve`, `endings` |
@@ -23,6 +24,7 @@ mod listing;
 mod lost_sources;
 mod new_versions;
 mod offers;
+mod previews;
 mod publish;
 mod returning;
 mod rows;
@@ -38,6 +40,8 @@ mod visit;
 mod withdrawals;
 
 use std::sync::Arc;
+
+use neblo_behaviour::swarm::OfferState;
 
 use self::offers::Offers;
 use super::{contents::Contents, context::Context, served_streams::ServedStreams, uploads::Uploads};
@@ -65,8 +69,13 @@ impl Publications {
     /// Turns the protocol's count of rows, and of those that a leader holds, into the user's count of publications.
     pub(super) fn count_publications(&self, rows: usize, held: usize) -> (usize, usize) {
         let (lists, revocations) = (self.offers.announcements.count_lists(), self.node.count_revocations());
-        let handed_over = self.offers.handed_over.lock().len();
-        let count = |rows: usize, others: usize| rows.saturating_sub(others).saturating_add(handed_over);
-        (count(rows, lists.0.saturating_add(revocations.0)), count(held, lists.1.saturating_add(revocations.1)))
+        let (announcements, previews) = (&self.offers.announcements, self.offers.previews.rows.lock().clone());
+        let handed_over = self.offers.handed_over.lock().difference(&previews).count();
+        let count = |rows: usize, others: [usize; 3]| {
+            others.into_iter().fold(rows, usize::saturating_sub).saturating_add(handed_over)
+        };
+        let offered = previews.iter().map(|row| announcements.list(*row).len()).sum();
+        let held_previews = previews.iter().filter(|row| announcements.state(**row) == OfferState::Held).count();
+        (count(rows, [lists.0, revocations.0, offered]), count(held, [lists.1, revocations.1, held_previews]))
     }
 }

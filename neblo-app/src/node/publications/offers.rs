@@ -15,6 +15,7 @@ use super::{
     announcements::Announcements,
     endings::Endings,
     leases::Lessor,
+    previews::Previews,
     scan::Scan,
     source_check::{EditedFiles, SourceState, check_source},
     versions::Version,
@@ -61,6 +62,7 @@ pub(super) struct Offers {
     /// Reasons why the node publishes no new version of a source.
     pub(super) obstacles: Mutex<BTreeMap<PublicationRow, String>>,
     pub(super) endings: Endings,
+    pub(super) previews: Previews,
     /// Reasons why a source cannot be served, or not fully.
     source_problems: Mutex<BTreeMap<PublicationRow, String>>,
     /// Missing files that may come back with their drive, one for each lost publication.
@@ -128,6 +130,19 @@ impl Publications {
 
     /// Does the same for a version that another one replaces. If that has a lease with the same key, keepers reuse their files.
     pub(super) async fn forget_for(&self, row: PublicationRow, successor: Option<LeaseKey>) -> Result<(), NodeProblem> {
+        let publication = self.node.store().run(move |store| store.publication(row)).await?;
+        self.remove_publication(row, successor).await?;
+        match publication {
+            Some(publication) => self.remove_previews(publication.metadata.root).await,
+            None => Ok(()),
+        }
+    }
+
+    pub(super) async fn remove_publication(
+        &self,
+        row: PublicationRow,
+        successor: Option<LeaseKey>,
+    ) -> Result<(), NodeProblem> {
         self.offers.announcements.withdraw(row);
         self.offers.source_problems().remove(&row);
         self.offers.gone().remove(&row);
@@ -172,7 +187,7 @@ impl Publications {
             let returning = self.hold_back_lost_rows(self.read_publications().await).await;
             tokio::join!(self.return_rows(returning), self.keep_checking());
         };
-        tokio::join!(offering, self.keep_withdrawing(), self.keep_handing_over());
+        tokio::join!(offering, self.keep_withdrawing(), self.keep_handing_over(), self.keep_previews());
     }
 
     async fn keep_checking(&self) {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::Stream;
-use neblo_platform::{paths::is_process_path, rights::check_readable};
+use neblo_platform::{durable::sync_all_below, paths::is_process_path, rights::check_readable};
 use parking_lot::Mutex;
 use tokio::sync::{RwLockReadGuard, mpsc};
 
@@ -27,6 +27,7 @@ use crate::{
     node::{failure, mount::Place, publications::Publications, run_blocking},
     problem::{Code, NextStep, NodeProblem},
     store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
+    thumbnails::is_photo,
     traces::Sorts,
 };
 
@@ -112,16 +113,38 @@ impl Publications {
         Ok(())
     }
 
-    /// Publishes a file or folder among the node's copies.
+    /// Publishes a draft, or a cleaned copy of it.
     pub(super) async fn publish_copy(
         &self,
-        path: PathBuf,
+        mut path: PathBuf,
+        options: PublishOptions,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
-        let metadata = describe_unread(choose_name(&path)?, path.is_dir());
-        self.prepare_to_publish(false, &events).await?;
+        let (name, is_folder) = (options.name.clone().map_or_else(|| choose_name(&path), Ok)?, path.is_dir());
+        let metadata = add_tags(describe_unread(name.clone(), is_folder), options.tags.clone())?;
+        self.prepare_to_publish(options.allow_weak, &events).await?;
         let publishing = self.contents.publishing.read().await;
-        self.publish_source(Job::for_copy(path, PublishOptions::default(), metadata), events, publishing).await
+        let (publications, sender) = (self.clone(), events.clone());
+        let PublishOptions { clean, no_copies, no_dates, replace, allow_weak, .. } = options;
+        let preparing = run_blocking(move || {
+            let (copies, mut notes) = (&publications.contents.copies, Vec::new());
+            if clean {
+                let copy = CleanedCopy::new(&copies.choose_path(&name));
+                notes = copy.update(&Scan::take(&path, Extras::default())?, || sender.is_closed())?;
+                path = copy.path;
+            } else {
+                sync_all_below(path.parent().unwrap_or(&path))
+                    .map_err(|error| NodeProblem::failed(format!("cannot save the copy: {error}")))?;
+            }
+            let earlier =
+                (replace && is_folder).then(|| Versions::read_dropped(publications.node.store(), copies, &name));
+            Ok((path, earlier.transpose()?.unwrap_or_default(), notes))
+        });
+        let (path, earlier, notes) = preparing.await?;
+        warn(&events, notes).await;
+        let options =
+            PublishOptions { no_copies, no_dates: no_dates || clean, replace, allow_weak, ..PublishOptions::default() };
+        self.publish_source(Job { earlier, ..Job::for_copy(path, options, metadata) }, events, publishing).await
     }
 
     async fn prepare_to_publish(
@@ -141,7 +164,7 @@ impl Publications {
         events: mpsc::Sender<PublishEvent>,
         publishing: RwLockReadGuard<'_, ()>,
     ) -> Result<(), NodeProblem> {
-        let (earlier, again) = (job.earlier.clone(), job.options.again);
+        let (earlier, again) = (job.earlier.clone(), job.options.again || job.options.replace);
         let published = self.try_publish(job, &events).await;
         drop(publishing);
         let version = match published {
@@ -154,6 +177,10 @@ impl Publications {
         };
         self.forget_earlier(&version.publication).await;
         self.take_back(&earlier, &version, again, &events).await?;
+        // Its choices may have changed.
+        for version in earlier.iter().chain([&version]) {
+            self.remove_previews(version.publication.metadata.root).await?;
+        }
         // A leader has just had it, even if its path has broken since.
         let state = api::PublicationState::Offered;
         let described = api::Publication { state, ..self.describe_publication(&version.publication, &Look::Same) };
@@ -346,6 +373,7 @@ impl Publications {
             same_copy.map_or((scan.path, source.fingerprint), |it| (it.path, it.fingerprint));
         let mut metadata = Metadata { root: source.root, len: source.len, size: source.size, ..metadata.clone() };
         let mut upkeep = Upkeep { digest, note, ..earlier.begin_upkeep(options, &metadata, warned) };
+        upkeep.has_previews &= source.entries.iter().any(|file| is_photo(&file.name, file.fingerprint.len));
         upkeep.signer.iter_mut().for_each(|signer| signer.number = signer.number.max(highest));
         upkeep.add_tags(&mut metadata, self.node.now())?;
         let lessor = earlier.issue_lease(options, &metadata, self.node.today());

@@ -22,6 +22,8 @@ pub(super) struct Upkeep {
     pub(super) no_dates: bool,
     /// Whether keepers must not hold a copy.
     pub(super) no_copies: bool,
+    /// Whether it is a listed folder that may have photos. Those of earlier releases get no previews, which would show who has upgraded.
+    pub(super) has_previews: bool,
     pub(super) hidden: bool,
     pub(super) secrets: bool,
     /// Traces that the user has never been warned of. The node does not publish a file with such traces by itself.

@@ -13,7 +13,10 @@ use crate::{
         unlisted::UNLISTED_TAG,
         versions::{MAX_EARLIER, is_version_tag},
     },
-    node::mount::{Drive, Place},
+    node::{
+        contents::Copies,
+        mount::{Drive, Place},
+    },
     problem::{Code, NextStep, NodeProblem},
     store::{Publication, Store},
     traces::Sorts,
@@ -87,6 +90,13 @@ impl Versions {
     /// `real_path` is `path` without symbolic links.
     pub(super) fn read(store: &Store, path: &Path, real_path: &Path) -> Result<Self, NodeProblem> {
         Ok(Self(store.versions_of(path, real_path)?.into_iter().map(|it| Version::read(store, it)).collect()))
+    }
+
+    /// Reads the folders of this name that the user has dropped on the page.
+    pub(super) fn read_dropped(store: &Store, copies: &Copies, name: &str) -> Result<Self, NodeProblem> {
+        let mut all = store.publications()?;
+        all.retain(|it| it.metadata.name == name && it.metadata.kind == Kind::Collection && copies.contains(&it.path));
+        Ok(Self(all.into_iter().map(|it| Version::read(store, it)).filter(|it| it.original.is_none()).collect()))
     }
 
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Version> {
@@ -166,6 +176,7 @@ impl Versions {
             declined: !is_listed || self.iter().any(|it| it.upkeep.declined),
             no_dates: options.no_dates,
             no_copies: options.no_copies,
+            has_previews: is_listed && metadata.kind == Kind::Collection,
             hidden: options.hidden,
             secrets: options.secrets,
             withheld: withheld.without(warned),

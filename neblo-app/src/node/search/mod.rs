@@ -82,7 +82,9 @@ impl Search {
         let query = query::parse(&request.query)
             .map_err(|error| NodeProblem::usage(error.to_string()).next(NextStep::ReadQueryHelp))?;
         // Nobody sees a search at home, so one other node is enough.
-        self.node.check_nodes("search", true).await?;
+        if !request.is_typing {
+            self.node.check_nodes("search", true).await?;
+        }
         let began = Instant::now();
         let mut found = Found {
             numbered: request.numbered.then(|| self.numbered_lists.begin(request.terminal)),

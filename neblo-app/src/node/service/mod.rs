@@ -4,11 +4,13 @@
 //! |---|---|
 //! | does what programs ask for | `operations` |
 //! | reports its state | `status` |
+//! | takes choices that hold at once | `preferences` |
 //! | invites friends, and takes invitations back | `circle` |
 //! | ends when a command asks for it | `shutdown` |
 
 mod circle;
 mod operations;
+mod preferences;
 mod shutdown;
 mod status;
 
@@ -43,7 +45,7 @@ pub struct Service {
     pub(crate) keeper: Keeper,
     pub(crate) search: Search,
     pub(crate) tunnels: Tunnels,
-    download: RateLimiter,
+    rates: Rates,
     served_streams: Arc<ServedStreams>,
     /// Cancelled when a command asks the node to end.
     stop_requested: CancellationToken,
@@ -65,9 +67,9 @@ impl Service {
             downloads: Downloads::new(node.clone(), contents.clone(), download.clone()),
             publications: Publications::new(node.clone(), contents.clone(), uploads, served_streams.clone()),
             search: Search::new(node.clone()),
-            tunnels: Tunnels::new(node.clone(), rates, served_streams.clone()),
+            tunnels: Tunnels::new(node.clone(), rates.clone(), served_streams.clone()),
             node: node.clone(),
-            download,
+            rates,
             served_streams,
             stop_requested: CancellationToken::new(),
         };
@@ -80,6 +82,8 @@ impl Service {
             tasks::spawn(node.clone().keep_watching_keepers()).abort_handle(),
             tasks::spawn(node.clone().keep_revoking()).abort_handle(),
             tasks::spawn(service.clone().keep_serving()).abort_handle(),
+            tasks::spawn(service.downloads.clone().keep_wishes()).abort_handle(),
+            tasks::spawn(service.downloads.clone().keep_freeing_cache()).abort_handle(),
             tasks::spawn(service.keeper.clone().keep_copies()).abort_handle(),
             tasks::spawn(service.publications.clone().keep_offering()).abort_handle(),
         ];
@@ -119,6 +123,6 @@ impl Service {
 
     /// Limits the download rate until the next start.
     pub fn limit_downloads(&self, rate: Option<u64>) {
-        self.download.set_rate(rate);
+        self.rates.download.set_rate(rate);
     }
 }

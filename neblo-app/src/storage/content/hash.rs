@@ -25,7 +25,7 @@ const BUFFER: usize = 256 * 1024;
 pub(super) const IN_MEMORY: u64 = 1 << 20;
 
 /// The data that a node needs to serve publications, besides the files themselves. `<root>.obao4` holds a hash tree, and
-/// `<root>.manifest` the list of files of a collection.
+/// `<root>.manifest` the list of files of a collection. `<root>.thumbnail` is the thumbnail of a photo.
 #[derive(Debug, Clone)]
 pub struct Outboards {
     dir: PathBuf,
@@ -118,9 +118,24 @@ impl Outboards {
         self.open_source(&self.manifest_path(root), root, Fingerprint { len, mtime_ns: 0 })
     }
 
-    /// Deletes the tree and the manifest of `root`, if any.
+    fn thumbnail_path(&self, root: &Root) -> PathBuf {
+        self.dir.join(format!("{}.thumbnail", hex::encode(root)))
+    }
+
+    /// Reads the saved thumbnail of a photo. A power cut may have emptied it.
+    pub(crate) fn read_thumbnail(&self, root: &Root) -> Option<Vec<u8>> {
+        fs::read(self.thumbnail_path(root)).ok().filter(|bytes| !bytes.is_empty())
+    }
+
+    pub(crate) fn save_thumbnail(&self, root: &Root, thumbnail: &[u8]) -> io::Result<()> {
+        let mut file = self.create_temporary()?;
+        file.write_all(thumbnail)?;
+        Ok(file.persist(self.thumbnail_path(root)).map(drop)?)
+    }
+
+    /// Deletes the tree, the manifest and the thumbnail of `root`, if any.
     pub fn remove(&self, root: &Root) -> Result<(), ContentError> {
-        for path in [self.path(root), self.manifest_path(root)] {
+        for path in [self.path(root), self.manifest_path(root), self.thumbnail_path(root)] {
             match fs::remove_file(&path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     return Err(ContentError::read("remove", &path, error));
@@ -144,7 +159,9 @@ impl Outboards {
             let mut root = [0; 32];
             let wanted = name
                 .to_str()
-                .and_then(|name| name.strip_suffix(".obao4").or(name.strip_suffix(".manifest")))
+                .and_then(|name| {
+                    [".obao4", ".manifest", ".thumbnail"].into_iter().find_map(|end| name.strip_suffix(end))
+                })
                 .is_some_and(|hex| hex::decode_to_slice(hex, &mut root).is_ok() && keep(&root));
             if !wanted {
                 fs::remove_file(entry.path()).map_err(|e| ContentError::read("remove", &entry.path(), e))?;

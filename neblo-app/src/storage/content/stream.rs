@@ -13,6 +13,7 @@ pub struct OrderedTarget {
     root: Root,
     len: u64,
     at: Mutex<u64>,
+    end: u64,
     reader: mpsc::Sender<Vec<u8>>,
 }
 
@@ -25,7 +26,12 @@ impl OrderedTarget {
         if len == 0 && root != empty_root() {
             return Err(PartError::WrongLength { len });
         }
-        Ok(Self { root, len, at: Mutex::new(0), reader })
+        Ok(Self { root, len, at: Mutex::new(0), end: len, reader })
+    }
+
+    /// Passes on only this range. It begins at a group, and ends at one or at the end of the content.
+    pub(crate) fn with_range(self, range: Range<u64>) -> Self {
+        Self { at: Mutex::new(range.start), end: range.end.min(self.len), ..self }
     }
 
     fn at(&self) -> u64 {
@@ -43,7 +49,7 @@ impl Sink for OrderedTarget {
     }
 
     fn missing(&self) -> Vec<Range<u64>> {
-        let rest = self.at()..self.len;
+        let rest = self.at()..self.end;
         std::iter::once(rest).filter(|rest| !rest.is_empty()).collect()
     }
 

@@ -5,8 +5,15 @@ use std::time::Duration;
 
 use super::{Manager, OnFailure, Step, Unit};
 
-pub(super) const MANAGER: Manager =
-    Manager { when: "when you log in", starts_within: Some(Duration::from_secs(30)), file, text, install, remove };
+pub(super) const MANAGER: Manager = Manager {
+    when: "when you log in",
+    starts_within: Some(Duration::from_secs(30)),
+    file,
+    text,
+    install,
+    remove,
+    switch,
+};
 
 fn label(unit: &Unit) -> String {
     if unit.is_default { "neblo.node".to_owned() } else { format!("neblo.node.{}", unit.network) }
@@ -73,4 +80,10 @@ fn remove(_: &Path, unit: &Unit) -> Vec<Step> {
         &["launchctl", "bootout", &format!("{}/{}", name_domain(unit), label(unit))],
         OnFailure::Ignore,
     )]
+}
+
+/// At each login, launchd loads the files that are there.
+fn switch(_: &Path, unit: &Unit, is_on: bool) -> Vec<Step> {
+    let job = format!("{}/{}", name_domain(unit), label(unit));
+    is_on.then(|| Step::try_to_run(&["launchctl", "enable", &job], OnFailure::Ignore)).into_iter().collect()
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::{Manager, OnFailure, Step, Unit};
 
 pub(super) const MANAGER: Manager =
-    Manager { when: "when you log in", starts_within: None, file, text, install, remove };
+    Manager { when: "when you log in", starts_within: None, file, text, install, remove, switch };
 
 fn file(home: &Path, unit: &Unit) -> PathBuf {
     let roaming = std::env::var_os("APPDATA").map_or_else(|| home.join(r"AppData\Roaming"), PathBuf::from);
@@ -35,5 +35,9 @@ fn install(_: &Path, unit: &Unit) -> Vec<Step> {
 }
 
 fn remove(_: &Path, _: &Unit) -> Vec<Step> {
+    Vec::new()
+}
+
+fn switch(_: &Path, _: &Unit, _: bool) -> Vec<Step> {
     Vec::new()
 }

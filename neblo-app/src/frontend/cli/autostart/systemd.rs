@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::{Manager, OnFailure, Step, Unit};
 
 pub(super) const MANAGER: Manager =
-    Manager { when: "with the computer", starts_within: None, file, text, install, remove };
+    Manager { when: "with the computer", starts_within: None, file, text, install, remove, switch };
 
 /// The unit that packages install. The unit of a node differs only in its command.
 const PACKAGED: &str = include_str!("../../../../packaging/neblo.service");
@@ -52,4 +52,11 @@ fn install(file: &Path, _: &Unit) -> Vec<Step> {
 
 fn remove(file: &Path, _: &Unit) -> Vec<Step> {
     vec![Step::run(&["systemctl", "--user", "disable", "--now", name(file)])]
+}
+
+fn switch(file: &Path, unit: &Unit, is_on: bool) -> Vec<Step> {
+    if !is_on {
+        return vec![Step::run(&["systemctl", "--user", "disable", name(file)])];
+    }
+    install(file, unit).into_iter().filter(|step| step.command.iter().all(|word| word != "restart")).collect()
 }

@@ -27,7 +27,7 @@ pub(super) async fn wait_until_kept(env: &Env, client: &Client, links: &[String]
             return Err(Problem::usage(format!("keepers must not hold a copy of {}", forbidden.publication.name))
                 .hint("publish it again with --copies, and with --listed if it is unlisted"));
         }
-        if listed.iter().all(|it| it.copies > Some(0)) {
+        if listed.iter().all(|it| it.copies > Some(0) && !it.awaits_previews) {
             env.out.say("a keeper has a copy: you can close this computer");
             return Ok(());
         }

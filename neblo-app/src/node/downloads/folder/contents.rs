@@ -73,7 +73,12 @@ impl Downloads {
     }
 
     /// Reads the list of a folder's files. The node has it if it shares or downloads the folder, or has listed it lately.
-    async fn read_folder(&self, folder: &Link, allow_weak: bool, timeout: Duration) -> Result<Manifest, NodeProblem> {
+    pub(in crate::node::downloads) async fn read_folder(
+        &self,
+        folder: &Link,
+        allow_weak: bool,
+        timeout: Duration,
+    ) -> Result<Manifest, NodeProblem> {
         let (data, root) = (self.node.data.path().to_owned(), folder.root);
         if let Some(saved) = run_blocking(move || Ok(Outboards::read_manifest(&data, &root))).await? {
             return Ok(saved);

@@ -1,0 +1,39 @@
+// Starts Chromium, and uses a page as people do: by the words on it.
+
+import { chromium } from 'playwright-core';
+import { DEADLINE } from './nodes.js';
+
+const args = ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP evil.test 127.0.0.1'];
+export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args });
+/** Errors of scripts, and things that the policy has blocked. */
+export const faults = [];
+
+/** Opens an address in a browser that has seen nothing before. */
+export async function visit(address, options) {
+  const context = await browser.newContext({ permissions: ['clipboard-read', 'clipboard-write'], ...options });
+  context.setDefaultTimeout(DEADLINE);
+  const page = await context.newPage();
+  page.on('pageerror', error => faults.push(error.stack));
+  page.on('console', message => /Content Security Policy|Trusted/.test(message.text()) && faults.push(message.text()));
+  await page.goto(address);
+  return page;
+}
+
+export const see = (where, text) => where.getByText(text).first().waitFor();
+export const click = (where, name) => where.getByRole('button', { name }).first().click();
+export const go = (page, name) => page.getByRole('navigation').getByRole('link', { name }).click();
+export const findRow = (page, name) => page.getByRole('listitem').filter({ has: page.getByTitle(name, { exact: true }) }).last();
+export const readClipboard = page => page.evaluate(() => navigator.clipboard.readText());
+
+export async function drop(page, files) {
+  const [mouse, data] = [await page.context().newCDPSession(page), { items: [], files, dragOperationsMask: 1 }];
+  for (const type of ['dragEnter', 'dragOver', 'drop']) await mouse.send('Input.dispatchDragEvent', { type, x: 300, y: 300, data });
+}
+
+/** Checks a condition in the page again and again. The page's policy forbids the usual way. */
+export async function waitInPage(page, check, argument) {
+  for (const end = Date.now() + DEADLINE; Date.now() < end; await new Promise(resume => setTimeout(resume, 20))) {
+    if (await page.evaluate(check, argument)) return;
+  }
+  throw new Error(`waited in vain for ${check}`);
+}

@@ -1,0 +1,47 @@
+//! The file with the page's port and the secrets of its sessions. If it is lost, browsers need a new address.
+
+use std::io::Write;
+use std::path::PathBuf;
+
+use neblo_platform::rights::create_private_options;
+use serde::{Deserialize, Serialize};
+
+use crate::sessions::Secret;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Memory(Option<PathBuf>);
+
+#[derive(Serialize, Deserialize)]
+struct Saved {
+    port: u16,
+    secrets: Vec<Secret>,
+}
+
+impl Memory {
+    pub(crate) fn at(file: PathBuf) -> Self {
+        Self(Some(file))
+    }
+
+    fn read(&self) -> Option<Saved> {
+        serde_json::from_slice(&std::fs::read(self.0.as_ref()?).ok()?).ok()
+    }
+
+    pub(crate) fn find_port(&self) -> Option<u16> {
+        Some(self.read()?.port)
+    }
+
+    /// A browser keeps a secret for one port, so those of another port are of no use.
+    pub(crate) fn read_secrets(&self, port: u16) -> Vec<Secret> {
+        self.read().filter(|saved| saved.port == port).map(|saved| saved.secrets).unwrap_or_default()
+    }
+
+    pub(crate) fn save(&self, port: u16, secrets: Vec<Secret>) {
+        let (Some(path), Ok(bytes)) = (&self.0, serde_json::to_vec(&Saved { port, secrets })) else { return };
+        let _is_full =
+            create_private_options().write(true).truncate(true).open(path).and_then(|mut file| file.write_all(&bytes));
+    }
+
+    pub(crate) fn forget(&self) {
+        let _is_gone = self.0.as_ref().map(std::fs::remove_file);
+    }
+}

@@ -1,0 +1,94 @@
+// A friend's folder. The node answers at once with the files that it knows, so an absent friend holds up nothing.
+
+import { post } from '../api.js';
+import { h } from '../dom.js';
+import { fold, formatSize } from '../format.js';
+import { findPlace, goTo } from '../places.js';
+import { remember } from '../seen.js';
+import { listen, redraw, state } from '../state.js';
+import { texts } from '../texts.js';
+import { button, empty, facts, icon, showProblem } from '../widgets.js';
+import { describeItem } from './downloads.js';
+import { findList, showItems, toolbar } from './items.js';
+
+const words = texts.folder;
+/** The folder that was open last. */
+let open = null;
+
+export function openFolder(folder, path = []) {
+  goTo({ folder, path });
+  scrollTo(0, 0);
+  queueMicrotask(() => document.querySelector('h1')?.focus({ preventScroll: true }));
+}
+
+async function load(folder) {
+  if (folder.isLoading || folder.isWhole) return;
+  folder.isLoading = true;
+  try {
+    const { files, is_whole: isChecked, trouble } = await post('/v1/folder/known', folder.link);
+    const isWhole = isChecked || (files.length > 0 && files.reduce((sum, [, size]) => sum + size, 0) === folder.size);
+    if (files.length !== folder.files.length) {
+      // A folder keeps its name from version to version.
+      const isNew = isWhole ? remember(`folder ${folder.name}`, files.map(String)) : () => false;
+      Object.assign(folder, { files: files.map(file => ({ path: file[0], size: file[1], isNew: isNew(String(file)) })), signature: null });
+    }
+    Object.assign(folder, { isWhole, problem: null, trouble: trouble ?? folder.trouble });
+  } catch (problem) {
+    folder.problem = problem;
+  }
+  folder.isLoading = false;
+  redraw();
+}
+
+listen('poll', () => open && open.link === findPlace().folder?.link && load(open));
+
+/** Lists the files and folders at a path. A filter or a search lists the files of all levels below it. */
+function listItems(place, kind) {
+  const { folder, path } = place;
+  const [prefix, parts] = [path.map(part => `${part}/`).join(''), fold(open.typed).split(/\s+/).filter(Boolean)];
+  const isOwn = state.publications.some(it => it.root === folder.root);
+  const signature = JSON.stringify([prefix, kind, parts, isOwn]);
+  if (open.signature === signature) return open.items;
+  const [items, isFlat] = [new Map(), parts.length > 0 || !['all', 'folder'].includes(kind)];
+  for (const file of open.files.filter(file => file.path.startsWith(prefix))) {
+    const names = file.path.slice(prefix.length).split('/');
+    if (!parts.every(part => fold(file.path).includes(part))) continue;
+    const [inner, isFolder] = isFlat ? [file.path, false] : [prefix + names[0], names.length > 1];
+    const item = items.get(inner) ?? {
+      name: isFlat ? names.at(-1) : names[0], path: inner, target: `${folder.link}/${inner}`, folderRoot: folder.root, isFolder, isOwn, size: 0,
+      facts: [isFlat && names.length > 1 && h('bdi', {}, texts.look.inside(names.slice(0, -1).join('/')))],
+      open: () => openFolder(folder, inner.split('/')),
+    };
+    items.set(inner, Object.assign(item, { size: item.size + file.size, isNew: item.isNew || file.isNew }));
+  }
+  return Object.assign(open, { signature, items: [...items.values()] }).items;
+}
+
+export function folderView(place) {
+  const { folder, path } = place;
+  if (open?.link !== folder.link) load((open = { ...folder, files: [], typed: '' }));
+  const list = findList(`${folder.link}/${path.join('/')}`, 'name');
+  const [count, items] = showItems(list, listItems(place, list.kind), true);
+  const name = path.at(-1) ?? folder.name;
+  const inner = path.join('/');
+  const whole = inner ? { target: `${folder.link}/${inner}`, folderRoot: folder.root, path: inner } : { target: folder.link, root: folder.root };
+  const shown = describeItem({ ...whole, name, isFolder: true, isOwn: state.publications.some(it => it.root === folder.root) }, words.getAll);
+  const crumb = (label, depth) => [icon('chevron'), button(label, () => openFolder(folder, path.slice(0, depth)), { look: 'quiet' })];
+  const oninput = event => ((open.typed = event.target.value), redraw());
+  return [
+    h('div.crumbs', {}, button(texts.views.look, () => goTo({}), { look: 'quiet' }), [folder.name, ...path].slice(0, -1).map(crumb)),
+    h('header.heading', {},
+      h('div', {},
+        h('h1', { tabindex: -1 }, h('bdi', {}, name)),
+        facts(!inner && [words.files(open.files.length), formatSize(folder.size)], folder.isKept ? h('span.good', {}, texts.look.kept) : words.notKept, shown.facts)),
+      h('div.actions', {}, shown.actions)),
+    shown.below,
+    h('form.search', { class: 'narrow', role: 'search', onsubmit: event => event.preventDefault() },
+      icon('search'), h('input', { type: 'search', value: open.typed, oninput, placeholder: words.field, 'aria-label': words.field, autocomplete: 'off' })),
+    toolbar(list),
+    showProblem(open.problem),
+    !open.isWhole && !open.problem && h('p.note', { role: 'status' }, open.trouble ? words.away : words.opening),
+    items,
+    open.isWhole && count === 0 && empty('folder', open.files.length ? texts.look.noMatch : words.empty, ''),
+  ];
+}

@@ -1,0 +1,129 @@
+// A list of friends' files and folders: its filter and order, rows and a grid of photos, and the ticks that get several at once.
+// An item has `target`, `name`, `size` and `isFolder`. In a folder it has `folderRoot` and `path`, elsewhere `root`.
+
+import { h } from '../dom.js';
+import { byName, findKind, findViewer, formatSize } from '../format.js';
+import { locateThumbnail, noteMissing } from '../media.js';
+import { redraw } from '../state.js';
+import { texts } from '../texts.js';
+import { button, facts, fileName, icon, problemAt, row } from '../widgets.js';
+import { describeItem, describeKind, download, findTransfer, findWish } from './downloads.js';
+import { openViewer, viewerDialog } from './viewer.js';
+
+/** Items that are added when the user scrolls near the end. */
+const STEP = 120;
+const KINDS = ['all', 'photo', 'video', 'music', 'document', 'folder'];
+const ORDERS = { date: (a, b) => (b.day ?? 0) - (a.day ?? 0), name: (a, b) => byName(a.path ?? a.name, b.path ?? b.name), size: (a, b) => b.size - a.size };
+
+const words = texts.items;
+/** The filter, order and length of each list that the user has seen. */
+const lists = new Map();
+const ticked = new Map();
+let lastTicked = null;
+/** The last description of each item that is not being downloaded. Drawing thousands again each second would slow the page. */
+const drawn = new WeakMap();
+
+export function findList(name, order) {
+  if (!lists.has(name)) lists.set(name, { kind: 'all', order, orders: Object.keys(ORDERS).filter(it => it !== 'date' || order === it), shown: STEP });
+  return lists.get(name);
+}
+
+export function toolbar(list, onchange) {
+  const change = choice => (Object.assign(list, choice, { shown: STEP }), onchange?.(), redraw());
+  const chip = kind => h('button.chip', { type: 'button', 'aria-pressed': String(list.kind === kind), onclick: () => change({ kind }) }, words.kinds[kind]);
+  return h('div.toolbar', {},
+    h('div.chips', { role: 'group', 'aria-label': words.filter }, KINDS.map(chip)),
+    h('select', { key: list.orders.join(), 'aria-label': words.order, onchange: event => change({ order: event.target.value }) },
+      list.orders.map(order => h('option', { value: order, selected: order === list.order }, words.orders[order]))));
+}
+
+/** Filters and sorts items. The result stays the same object while nothing changes. */
+function arrange(list, items, hasGrid) {
+  const signature = `${list.kind} ${list.order} ${hasGrid}`;
+  if (list.items === items && list.signature === signature) return list.arranged;
+  const rank = item => (list.order === 'date' ? 0 : -item.isFolder);
+  const all = items.filter(item => list.kind === 'all' || findKind(item.name, item.isFolder) === list.kind);
+  all.sort((a, b) => rank(a) - rank(b) || ORDERS[list.order](a, b));
+  const isTile = item => hasGrid && findKind(item.name, item.isFolder) === 'photo';
+  const [rows, tiles] = [all.filter(item => !isTile(item)), all.filter(isTile)];
+  return Object.assign(list, { items, signature, arranged: { rows, tiles, all: [...rows, ...tiles] } }).arranged;
+}
+
+/** With Shift, a tick holds for all since the last one. */
+function tickBox(item, list) {
+  const onclick = event => {
+    const { all } = list.arranged;
+    const ends = [item.target, event.shiftKey ? lastTicked : item.target].map(target => all.findIndex(it => it.target === target)).sort((a, b) => a - b);
+    for (const it of ends[0] < 0 ? [item] : all.slice(ends[0], ends[1] + 1)) event.target.checked ? ticked.set(it.target, it) : ticked.delete(it.target);
+    lastTicked = item.target;
+    redraw();
+  };
+  return h('input.tick', { type: 'checkbox', checked: ticked.has(item.target), onclick, 'aria-label': `${words.tick}: ${item.name}` });
+}
+
+const newMark = item => item.isNew && h('span.new', {}, words.new);
+
+function itemRow(item, list) {
+  const { name, target, size, isFolder } = item;
+  const [kind, shown] = [findKind(name, isFolder), describeItem(item)];
+  const open = isFolder ? item.open : findViewer(name) && (() => openViewer(item));
+  return row({
+    key: target,
+    kind,
+    tick: !item.isOwn && tickBox(item, list),
+    title: open ? h('button.opener', { type: 'button', onclick: open }, fileName(name), isFolder && icon('chevron')) : fileName(name),
+    details: facts(newMark(item), describeKind(kind), !shown.hasAmount && [formatSize(size), ...(item.facts ?? [])].filter(Boolean).map(it => h('span', {}, it)), shown.facts),
+    actions: shown.actions,
+    below: shown.below,
+  });
+}
+
+function itemTile(item, list) {
+  const { name, target } = item;
+  const [src, transfer] = [item.folderRoot && locateThumbnail(target), findTransfer(item)];
+  const stage = transfer?.state === 'done' ? 'check' : (transfer || findWish(item)) && 'down';
+  return h('li.photo', { key: target },
+    h('button.frame', { type: 'button', title: name, 'aria-label': name, onclick: () => openViewer(item) },
+      icon('photo'), fileName(name),
+      src && h('img', { src, alt: '', loading: 'lazy', onerror: () => noteMissing(target) })),
+    !item.isOwn && tickBox(item, list),
+    newMark(item),
+    stage && h('span.stage', { role: 'img', 'aria-label': stage === 'check' ? texts.downloads.done : words.coming }, icon(stage)));
+}
+
+function drawOnce(describe, item, list) {
+  if (findTransfer(item) || findWish(item)) return describe(item, list);
+  const signature = `${describe.name} ${ticked.has(item.target)} ${item.isOwn} ${describe === itemTile && locateThumbnail(item.target)}`;
+  if (drawn.get(item)?.signature !== signature) drawn.set(item, { signature, description: describe(item, list) });
+  return drawn.get(item).description;
+}
+
+function tickBar(all) {
+  if (!ticked.size) return null;
+  const size = [...ticked.values()].reduce((sum, item) => sum + item.size, 0);
+  const get = async () => (await download([...ticked.keys()])) && (ticked.clear(), redraw());
+  return h('div.ticks', { role: 'group', 'aria-label': words.ticks },
+    h('p', { role: 'status' }, h('strong', {}, words.ticked(ticked.size)), ' ', formatSize(size)),
+    button(words.tickAll, () => (all.forEach(item => item.isOwn || ticked.set(item.target, item)), redraw()), { look: 'quiet' }),
+    button(words.tickNone, () => (ticked.clear(), redraw()), { look: 'quiet' }),
+    button(words.get, get, { look: 'main', symbol: 'down', place: 'download' }));
+}
+
+/** Returns the number of items that pass the filter, and their description. */
+export function showItems(list, items, hasGrid) {
+  const { rows, tiles, all } = arrange(list, items, hasGrid);
+  const shownTiles = tiles.slice(0, Math.max(0, list.shown - rows.length));
+  const showMore = () => ((list.shown += STEP), redraw());
+  const watchEnd = node => {
+    const observer = new IntersectionObserver(([{ isIntersecting }]) => isIntersecting && (observer.disconnect(), showMore()), { rootMargin: '800px' });
+    observer.observe(node);
+  };
+  return [all.length, [
+    problemAt('download'),
+    rows.length > 0 && h('ul.list', {}, rows.slice(0, list.shown).map(item => drawOnce(itemRow, item, list))),
+    shownTiles.length > 0 && h('ul.grid', {}, shownTiles.map(item => drawOnce(itemTile, item, list))),
+    all.length > list.shown && h('p.summary', { key: `after ${list.shown}`, onmount: watchEnd }, words.more(all.length - list.shown)),
+    tickBar(all),
+    viewerDialog(all),
+  ]];
+}

@@ -1,0 +1,115 @@
+// Settings: the user's circles, and all that the node does with this computer.
+
+import { get, post } from '../api.js';
+import { h } from '../dom.js';
+import { formatSize } from '../format.js';
+import { act, listen, redraw, state } from '../state.js';
+import { texts } from '../texts.js';
+import { askFirst, button, fieldForm, heading, problemAt, toggle } from '../widgets.js';
+import { choosePath } from './chooser.js';
+import { circlesSection, endNode } from './circles.js';
+
+const [GIGABYTE, MEGABIT] = [1e9, 125_000];
+
+/** Most copies that the page names. */
+const MAX_LISTED = 500;
+
+const words = texts.settings;
+/** The node's answers. A node inside another program has no `program`. */
+const known = { program: null, preferences: null, keeper: null, cache: 0 };
+/** The states of switches whose change the node has not confirmed yet. */
+const pending = new Map();
+
+async function load() {
+  await Promise.allSettled(Object.keys(known).map(async name => (known[name] = await get(`/v1/${name}`))));
+  redraw();
+}
+
+listen('poll', () => location.hash === '#settings' && load());
+
+const save = (path, request) => post(path, request).finally(load);
+const prefer = change => save('/v1/preferences', { ...known.preferences, ...change });
+const card = (title, ...children) => h('section.card', { key: title }, h('h2', {}, title), children);
+const note = text => h('p.note', {}, text);
+
+function readNumber(text) {
+  const number = Number(text.replace(',', '.'));
+  if (!(number > 0 && number < 1e9)) throw new Error(words.noNumber);
+  return number;
+}
+
+function switchFor(place, label, about, isOn, work) {
+  const change = to => (pending.set(place, to), act(place, () => work(to).finally(() => pending.delete(place))));
+  return [toggle(label, about, pending.get(place) ?? isOn, change), problemAt(place)];
+}
+
+function computerCard() {
+  const { only_here: onlyHere = [], uploads } = state.use;
+  const question = [words.quitQuestion, ' ', onlyHere.length > 0 && words.onlyHere(onlyHere.length), ' ', uploads > 0 && `${texts.share.fetching}.`];
+  const quit = askFirst('quit', { label: words.quit, question, work: () => act('quit', () => endNode('quit', '/v1/stop')), keep: words.keepRunning, hasText: true });
+  const meet = async to => (await prefer({ meet_through_ipfs: to }), known.program && endNode('restarting', '/v1/restart'));
+  return card(words.computer,
+    known.program && switchFor('autostart', words.autostart, words.autostartNote, known.program.starts_with_computer, to => save('/v1/autostart', to)),
+    state.status.circle && switchFor('ipfs', words.meet, words.meetNote, known.preferences.meet_through_ipfs, meet),
+    h('div.buttons', {}, quit.button), quit.panel, problemAt('quit'));
+}
+
+function keeperCard() {
+  const { size, used, dir, copies, trouble, no_room: noRoom } = known.keeper;
+  const submit = text => save('/v1/keeper', { size: Math.round(readNumber(text) * GIGABYTE) });
+  const move = async () => {
+    const chosen = await choosePath(words.keepWhere);
+    if (chosen) act('keeper', () => save('/v1/keeper', { size, dir: chosen.path }));
+  };
+  const work = () => act('keeper', () => save('/v1/keeper', { size: null }));
+  const stop = askFirst('keeper', { label: words.stopKeeping, question: words.stopKeepingQuestion, work, keep: words.keepThem, hasText: true });
+  const refuse = (target, refuse) => () => act('keeper', () => save('/v1/keeper/refuse', { target, refuse }));
+  const line = (name, action) => h('li', { key: name }, h('bdi.stem', {}, name), action);
+  return card(words.keep,
+    note([words.keepNote, ' ', !state.status.circle && words.keepStrangers]),
+    fieldForm('keep', { field: words.gigabytes, label: size ? words.change : words.keepThem, initial: size ? String(size / GIGABYTE) : '', inputmode: 'decimal', submit }),
+    size && [
+      h('progress', { max: size, value: used, 'aria-label': words.keep }),
+      note([words.used(formatSize(used), formatSize(size), dir), ' ', noRoom > 0 && words.noRoom(noRoom)]),
+      trouble && h('p.warning', {}, words.troubles[trouble.kind] ?? trouble.reason),
+      h('details.details', {}, h('summary', {}, words.kept(copies.length)),
+        h('ul.plain', {},
+          copies.slice(0, MAX_LISTED).map(({ name, link }) => line(name, button(words.refuse, refuse(link, true), { look: 'quiet', about: name }))),
+          known.keeper.refused.map(name => line(name, button(words.accept, refuse(name, false), { look: 'quiet', about: name }))))),
+      h('div.buttons', {}, button(words.otherDisk, move), stop.button), stop.panel,
+    ],
+    problemAt('keeper'));
+}
+
+function downloadsCard() {
+  const folder = known.preferences.download_folder;
+  const use = path => act('folder', () => prefer({ download_folder: path }));
+  const choose = async () => {
+    const chosen = await choosePath(words.downloadsWhere);
+    if (chosen) use(chosen.path);
+  };
+  return card(texts.views.downloads,
+    note(folder ? words.goTo(folder) : texts.downloads.noneNext),
+    h('div.buttons', {}, button(words.otherFolder, choose), folder && button(words.usualFolder, () => use(null), { look: 'quiet' })),
+    problemAt('folder'),
+    note(words.cache(formatSize(known.cache))),
+    h('div.buttons', {}, button(words.emptyCache, () => act('cache', () => save('/v1/cache/empty', null)), { place: 'cache' })));
+}
+
+function speedCard() {
+  const limit = name => {
+    const rate = known.preferences[name];
+    const submit = text => prefer({ [name]: text ? Math.round(readNumber(text) * MEGABIT) : null });
+    const initial = rate ? String(Number((rate / MEGABIT).toPrecision(4))) : '';
+    return [note(words.rates[name]), fieldForm(name, { field: words.fields[name], label: words.save, initial, inputmode: 'decimal', isOptional: true, submit })];
+  };
+  return card(words.speed, limit('upload_rate'), limit('download_rate'), note(words.speedNote));
+}
+
+export function settingsView() {
+  return [
+    heading(texts.views.settings),
+    known.preferences && known.keeper && h('div.cards', {}, computerCard(), keeperCard(), downloadsCard(), speedCard()),
+    known.program && circlesSection(known.program),
+  ];
+}

@@ -1,0 +1,93 @@
+// The viewer: shows one photo, film, song, text or PDF while it loads, and saves nothing. Arrow keys and swiping lead to the next one.
+
+import { h } from '../dom.js';
+import { findViewer, formatSize } from '../format.js';
+import { locateFile, locateThumbnail } from '../media.js';
+import { findPlace, goTo, replacePlace } from '../places.js';
+import { redraw } from '../state.js';
+import { texts } from '../texts.js';
+import { button, dialog, fileName, iconButton } from '../widgets.js';
+import { describeItem } from './downloads.js';
+
+/** Pixels that a finger must move sideways. */
+const SWIPE = 60;
+/** Bytes of a text that the viewer shows. */
+const MAX_TEXT = 256 * 1024;
+
+const words = texts.viewer;
+/** The file in the viewer: its `stage`, and its `text`. */
+let current = {};
+let touchedAt = null;
+let opener = null;
+
+export function openViewer(item) {
+  opener = document.activeElement;
+  goTo({ ...findPlace(), viewed: item.target });
+}
+
+async function readText(file, item) {
+  const response = await fetch(locateFile(item.target), { credentials: 'omit', headers: item.size > MAX_TEXT ? { range: `bytes=0-${MAX_TEXT - 1}` } : {} });
+  if (!response.ok) throw new Error();
+  const bytes = new Uint8Array(await response.arrayBuffer());
+  // Some editors on Windows save UTF-16.
+  file.text = new TextDecoder({ 255: 'utf-16le', 254: 'utf-16be' }[bytes[0]] ?? 'utf-8').decode(bytes);
+}
+
+function content(item, next, step) {
+  const [file, src, how] = [current, locateFile(item.target), findViewer(item.name)];
+  const reach = stage => () => ((file.stage = stage), redraw());
+  if (!how) return h('p.message', {}, words.onlySaved);
+  if (file.stage === 'failed') return h('div.message', { role: 'alert' }, h('p', {}, words.failed), button(texts.downloads.retry, () => ((current = {}), redraw())));
+  const common = { key: item.target, src, onerror: reach('failed') };
+  if (how === 'video' || how === 'audio') {
+    const onended = () => how === 'audio' && findViewer(next?.name ?? '') === 'audio' && step(1);
+    return h(how, { ...common, controls: true, autoplay: true, playsinline: true, onloadedmetadata: reach('loaded'), onended });
+  }
+  if (how === 'pdf') return h('iframe', { key: item.target, src, title: item.name, onload: reach('loaded') });
+  if (how === 'text') {
+    const onmount = () => readText(file, item).then(reach('loaded'), reach('failed'));
+    return h('pre', { key: item.target, tabindex: 0, onmount }, file.text, file.text && item.size > MAX_TEXT && `\n\n${words.cut}`);
+  }
+  const thumbnail = item.folderRoot && file.stage !== 'loaded' && locateThumbnail(item.target);
+  return [
+    thumbnail && h('img.small', { key: `small ${item.target}`, src: thumbnail, alt: '' }),
+    h('img.large', { ...common, alt: item.name, draggable: 'false', onload: reach('loaded') }),
+    // The node fetches the next photo while the user looks at this one.
+    file.stage === 'loaded' && findViewer(next?.name ?? '') === 'img' && h('img', { key: `next ${next.target}`, src: locateFile(next.target), alt: '', hidden: true }),
+  ];
+}
+
+export function viewerDialog(items) {
+  const place = findPlace();
+  const all = place.viewed ? items.filter(item => item.target === place.viewed || (!item.isFolder && findViewer(item.name))) : [];
+  const at = all.findIndex(item => item.target === place.viewed);
+  if (at < 0) {
+    const last = opener;
+    [current, opener] = [{}, null];
+    if (last) queueMicrotask(() => last.focus());
+    return null;
+  }
+  const item = all[at];
+  if (current.target !== item.target) current = { target: item.target, stage: 'loading' };
+  const step = by => all[at + by] && replacePlace({ ...place, viewed: all[at + by].target });
+  const onkeydown = event => {
+    const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+    // A player uses these keys to jump.
+    if (by && !event.altKey && !event.target.matches('video, audio')) event.preventDefault(), step(by);
+  };
+  const swiping = findViewer(item.name) === 'img' && {
+    onpointerdown: event => (touchedAt = event.clientX),
+    onpointerup: event => (Math.abs(event.clientX - (touchedAt ?? event.clientX)) > SWIPE && step(Math.sign(touchedAt - event.clientX)), (touchedAt = null)),
+  };
+  const arrow = (by, label, symbol) => iconButton(label, symbol, () => step(by), item.name, { class: symbol, 'aria-disabled': String(!all[at + by]) });
+  const shown = describeItem(item);
+  return dialog('viewer', item.name, () => history.back(), { onkeydown },
+    h('header', {},
+      iconButton(words.close, 'close', () => history.back(), item.name),
+      h('div', {}, fileName(item.name), h('p.facts', {}, h('span', {}, words.position(at + 1, all.length)), h('span', {}, formatSize(item.size)), shown.facts?.filter(it => it?.name))),
+      h('div.actions', {}, shown.actions)),
+    h('div.screen', { ...swiping }, content(item, all[at + 1], step)),
+    current.stage === 'loading' && findViewer(item.name) && h('progress', { 'aria-label': words.loading }),
+    arrow(-1, words.previous, 'back'),
+    arrow(1, words.next, 'chevron'));
+}

@@ -1,0 +1,188 @@
+//! The calls of a node's page that reach beyond that node. They are not on its socket, because programs have the commands.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::{
+    Json, Router,
+    extract::State,
+    routing::{get, post},
+};
+use neblo_host::JoinCode;
+use parking_lot::Mutex;
+use serde::Serialize;
+
+use super::commands::Commands;
+use crate::{
+    api::{
+        Client, CommandStatus, ErrorResponse, KeepRequest, KeeperStatus, ListedPublication, NodeNeed, PageAddress,
+        UnpublishRequest, Unpublished,
+    },
+    cli::{
+        autostart::Autostart,
+        data_dir::{DataDirs, is_running, read_network},
+    },
+    codes::invitation::parse_code,
+    config::{Overrides, Settings},
+    problem::Problem,
+    tasks,
+};
+
+/// Time for withdrawals and revocations to reach the circle, before a node leaves it for good.
+const WITHDRAWN_WITHIN: Duration = Duration::from_secs(5);
+
+type Answer<T> = Result<Json<T>, ErrorResponse>;
+
+#[derive(Debug)]
+pub(super) enum AfterStop {
+    Restart,
+    /// Takes a new code for the same circle, and restarts.
+    Accept(Box<JoinCode>),
+    Leave,
+}
+
+#[derive(Debug)]
+pub(super) struct PageCalls {
+    data_dir: PathBuf,
+    data_dirs: DataDirs,
+    next_step: Mutex<Option<AfterStop>>,
+    /// The failure of the last step after a stop.
+    problem: Mutex<Option<Problem>>,
+}
+
+/// The program around a node.
+#[derive(Serialize)]
+struct Program {
+    /// The user's other networks, each with whether its node runs.
+    others: Vec<(String, bool)>,
+    starts_with_computer: bool,
+    problem: Option<Problem>,
+}
+
+impl PageCalls {
+    pub(super) fn new(data_dir: &Path) -> Self {
+        // A node in the background gets its directory by name, even the default one.
+        let usual = DataDirs::new(None).ok().filter(|usual| usual.is_default(data_dir) || usual.has_sibling(data_dir));
+        let data_dirs = usual.unwrap_or_else(|| DataDirs::Named(data_dir.to_owned()));
+        Self { data_dir: data_dir.to_owned(), data_dirs, next_step: Mutex::default(), problem: Mutex::default() }
+    }
+
+    pub(super) fn build_router(self: &Arc<Self>) -> Router {
+        Router::new()
+            .route("/v1/program", get(describe))
+            .route("/v1/autostart", post(set_autostart))
+            .route("/v1/restart", post(restart))
+            .route("/v1/join", post(join))
+            .route("/v1/new", post(found))
+            .route("/v1/switch", post(switch))
+            .route("/v1/leave", post(leave))
+            .with_state(self.clone())
+    }
+
+    pub(super) fn take_next_step(&self) -> Option<AfterStop> {
+        self.next_step.lock().take()
+    }
+
+    pub(super) fn record_problem(&self, problem: Option<Problem>) {
+        *self.problem.lock() = problem;
+    }
+
+    async fn stop_for(&self, next: AfterStop) -> Result<(), Problem> {
+        *self.next_step.lock() = Some(next);
+        Client::new(&self.data_dir).post::<NodeNeed>("/v1/stop", &()).await.map(drop)
+    }
+
+    fn find_autostart(&self) -> Result<Autostart, Problem> {
+        Autostart::find(&self.data_dirs, &self.data_dir, read_network(&self.data_dir))
+    }
+
+    /// Refuses a second circle for a user who has named one data directory.
+    fn prepare_commands(&self) -> Result<Commands, Problem> {
+        match &self.data_dirs {
+            DataDirs::Default(_) => Ok(Commands::new(&self.data_dirs)),
+            DataDirs::Named(dir) => {
+                Err(Problem::usage(format!("the data directory {} can hold only one circle", dir.display()))
+                    .hint("leave this circle first, or start NEBLO without a data directory of your own"))
+            }
+        }
+    }
+}
+
+async fn describe(State(calls): State<Arc<PageCalls>>) -> Answer<Program> {
+    let describing = tasks::spawn_blocking(move || {
+        let others = calls.data_dirs.list_used().into_iter().filter(|dir| *dir != calls.data_dir);
+        Program {
+            others: others.map(|dir| (read_network(&dir), is_running(&dir))).collect(),
+            starts_with_computer: calls.find_autostart().is_ok_and(|autostart| autostart.is_on()),
+            problem: calls.problem.lock().clone(),
+        }
+    });
+    Ok(Json(describing.await.map_err(Problem::from)?))
+}
+
+async fn set_autostart(State(calls): State<Arc<PageCalls>>, Json(is_on): Json<bool>) -> Answer<()> {
+    Ok(Json(tasks::spawn_blocking(move || calls.find_autostart()?.switch(is_on)).await.map_err(Problem::from)??))
+}
+
+async fn restart(State(calls): State<Arc<PageCalls>>) -> Answer<()> {
+    Ok(Json(calls.stop_for(AfterStop::Restart).await?))
+}
+
+/// Returns no address if this node takes the code. It restarts then.
+async fn join(State(calls): State<Arc<PageCalls>>, Json(text): Json<String>) -> Answer<Option<PageAddress>> {
+    let code = parse_code(&text)?;
+    if code.network.name != read_network(&calls.data_dir) {
+        return Ok(Json(Some(calls.prepare_commands()?.join(&text).await?)));
+    }
+    let status: CommandStatus = Client::new(&calls.data_dir).get("/v1/status").await?;
+    if code.network.secret != Settings::load(&calls.data_dir, Overrides::default())?.secret {
+        return Err(Problem::usage("this code is for another circle with the same name")
+            .hint("leave this one first")
+            .into());
+    }
+    if code.network.has_paper_policy {
+        return Err(Problem::usage("this network uses the paper's path policy, which hides less")
+            .hint("use `neblo join`")
+            .into());
+    }
+    if status.ring.is_some_and(|ring| ring.successors > 0) && status.circle.is_none_or(|circle| !circle.is_removed) {
+        return Err(Problem::usage("you are in this circle already").into());
+    }
+    calls.stop_for(AfterStop::Accept(Box::new(code))).await?;
+    Ok(Json(None))
+}
+
+async fn found(State(calls): State<Arc<PageCalls>>, Json(title): Json<String>) -> Answer<PageAddress> {
+    Ok(Json(calls.prepare_commands()?.found(&title).await?))
+}
+
+async fn switch(State(calls): State<Arc<PageCalls>>, Json(network): Json<String>) -> Answer<PageAddress> {
+    Ok(Json(calls.prepare_commands()?.open(&network).await?))
+}
+
+/// Takes all publications back, deletes the copies for others, and ends the node for good.
+async fn leave(State(calls): State<Arc<PageCalls>>) -> Answer<()> {
+    // It goes on if the page closes.
+    let leaving = tasks::spawn(async move {
+        let client = Client::new(&calls.data_dir);
+        let listed: Vec<ListedPublication> = client.get("/v1/publications").await?;
+        for it in &listed {
+            client
+                .post::<Unpublished>("/v1/unpublish", &UnpublishRequest { target: it.publication.link.clone() })
+                .await?;
+        }
+        let was_keeper = client.get::<KeeperStatus>("/v1/keeper").await?.size.is_some();
+        client.post::<KeeperStatus>("/v1/keeper", &KeepRequest { size: None, dir: None }).await?;
+        let switching = calls.clone();
+        tasks::spawn_blocking(move || {
+            switching.find_autostart().ok().filter(Autostart::is_on).map_or(Ok(()), |it| it.switch(false))
+        })
+        .await??;
+        if was_keeper || !listed.is_empty() {
+            tokio::time::sleep(WITHDRAWN_WITHIN).await;
+        }
+        calls.stop_for(AfterStop::Leave).await
+    });
+    Ok(Json(leaving.await.map_err(Problem::from)??))
+}

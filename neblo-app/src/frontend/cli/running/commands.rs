@@ -1,0 +1,70 @@
+//! Runs `neblo join`, `neblo new` and `neblo open` for a page, and returns the address of the other node's page.
+
+use std::path::PathBuf;
+use std::process::Stdio;
+
+use tokio::{io::AsyncWriteExt, process::Command};
+
+use crate::{
+    api::PageAddress,
+    cli::{background::DETACHED, data_dir::DataDirs},
+    codes::invitation::parse_code,
+    network::shorten_title,
+    problem::{ErrorObject, Problem},
+};
+
+const DATA_DIR: &str = "NEBLO_DATA_DIR";
+
+#[derive(Debug)]
+pub(in crate::frontend::cli) struct Commands {
+    /// The data directory, if the user has named one.
+    named: Option<PathBuf>,
+}
+
+impl Commands {
+    pub(in crate::frontend::cli) fn new(data_dirs: &DataDirs) -> Self {
+        Self { named: if let DataDirs::Named(dir) = data_dirs { Some(dir.clone()) } else { None } }
+    }
+
+    pub(in crate::frontend::cli) async fn join(&self, code: &str) -> Result<PageAddress, Problem> {
+        let network = parse_code(code)?.network.name;
+        // Other users could read the code in a command line.
+        self.run(&["join", "-", "--background"], code).await?;
+        self.open(&network).await
+    }
+
+    pub(in crate::frontend::cli) async fn found(&self, title: &str) -> Result<PageAddress, Problem> {
+        self.run(&["new", "--no-code", "--", title], "").await?;
+        self.open(&shorten_title(title.trim())).await
+    }
+
+    /// Also starts the node if it is off.
+    pub(super) async fn open(&self, network: &str) -> Result<PageAddress, Problem> {
+        let printed = self.run(&["open", "--print", &format!("--network={network}")], "").await?;
+        serde_json::from_str(&printed).map_err(|error| Problem::failed(error.to_string()))
+    }
+
+    /// Runs a command, and returns its last line of JSON.
+    async fn run(&self, args: &[&str], input: &str) -> Result<String, Problem> {
+        let running = async {
+            let mut command = Command::new(std::env::current_exe()?);
+            // These describe the node that runs this command.
+            for name in [DETACHED, DATA_DIR, "NEBLO_NETWORK", "NEBLO_METRICS", "NOTIFY_SOCKET"] {
+                command.env_remove(name);
+            }
+            command.arg("--json").args(args).envs(self.named.iter().map(|dir| (DATA_DIR, dir)));
+            let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+            if let Some(mut stdin) = child.stdin.take() {
+                stdin.write_all(input.as_bytes()).await?;
+            }
+            child.wait_with_output().await
+        };
+        let output = running.await.map_err(|error| Problem::failed(format!("cannot start a node: {error}")))?;
+        let last = String::from_utf8_lossy(&output.stdout).lines().last().unwrap_or_default().to_owned();
+        match serde_json::from_str::<ErrorObject>(&last) {
+            _ if output.status.success() => Ok(last),
+            Ok(object) => Err(object.error),
+            Err(_) => Err(Problem::failed(format!("cannot start a node: it ended with {}", output.status))),
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Runs a node in this process, and does for its page what only a command can do.
+//!
+//! | the program | in |
+//! |---|---|
+//! | answers the page's calls for circles, restarts and the start with the computer | `calls` |
+//! | starts the node of another circle | `commands` |
+
+mod calls;
+pub(super) mod commands;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use self::calls::{AfterStop, PageCalls};
+use super::{Env, background::LOG_FILE, join::accept, stop::wait_until_stopped};
+use crate::{
+    config::{Overrides, Settings},
+    node,
+    output::Output,
+    problem::Problem,
+};
+
+/// Runs a node until it ends. If its page restarts it, it reads its settings again, with the options `over`.
+pub(super) async fn run_node(
+    env: &Env,
+    data_dir: &Path,
+    mut config: Settings,
+    over: Overrides,
+    metrics: Option<u16>,
+) -> Result<(), Problem> {
+    let calls = Arc::new(PageCalls::new(data_dir));
+    loop {
+        node::run_with_metrics(data_dir, config, env.out, metrics, calls.build_router()).await?;
+        let Some(next) = calls.take_next_step() else { return Ok(()) };
+        wait_until_stopped(data_dir).await?;
+        match next {
+            AfterStop::Leave => return put_aside(data_dir),
+            AfterStop::Restart => {}
+            AfterStop::Accept(code) => calls.record_problem(accept(data_dir, &code, false, Output::discard()).err()),
+        }
+        config = Settings::load(data_dir, over.clone())?;
+    }
+}
+
+/// Moves all files of a node into a subfolder, so that the directory counts as unused. They may include the user's last copies.
+fn put_aside(data_dir: &Path) -> Result<(), Problem> {
+    const PREFIX: &str = "left-";
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let aside = data_dir.join(format!("{PREFIX}{now}"));
+    let moving = || {
+        let names =
+            std::fs::read_dir(data_dir)?.map(|entry| Ok(entry?.file_name())).collect::<std::io::Result<Vec<_>>>()?;
+        std::fs::create_dir(&aside)?;
+        let mut moved = names.iter().filter(|name| *name != LOG_FILE && !name.to_string_lossy().starts_with(PREFIX));
+        moved.try_for_each(|name| std::fs::rename(data_dir.join(name), aside.join(name)))
+    };
+    moving().map_err(|error| Problem::failed(format!("cannot move the node's files to {}: {error}", aside.display())))
+}

@@ -1,0 +1,115 @@
+//! Shows files without saving them: reads any range of a file through a cache of checked blocks (design D39).
+//!
+//! | a node | in |
+//! |---|---|
+//! | fetches the blocks that a reader needs | `reader` |
+//! | keeps them for a while | `cache` |
+//! | finds the thumbnails of a folder | `thumbnails` |
+//! | lists a folder at once, also if its publisher is away | `folders` |
+
+mod cache;
+mod folders;
+mod reader;
+mod thumbnails;
+
+use std::ops::Range;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use axum::body::Bytes;
+use futures::{Stream, stream};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
+
+use self::{
+    cache::BlockCache,
+    folders::Listings,
+    reader::{Load, Reader},
+    thumbnails::KnownPreviews,
+};
+use crate::{
+    codes::link::{Inside, Kind, Link, Target, Wanted},
+    node::downloads::Downloads,
+    problem::{NextStep, NodeProblem},
+};
+
+/// Time without data after which a view fails. A browser has few connections, and its user waits.
+const GIVE_UP_AFTER: Duration = Duration::from_secs(15);
+/// Most readers at once. The node refuses more.
+const MAX_READERS: usize = 64;
+/// The cache empties itself after one to two such periods without use.
+const UNUSED_FOR: Duration = Duration::from_secs(600);
+
+#[derive(Debug)]
+pub(super) struct Viewing {
+    cache: Mutex<BlockCache>,
+    /// The loads that run. Several readers may wait for one.
+    loads: Mutex<Vec<Weak<Load>>>,
+    readers: Arc<Semaphore>,
+    previews: KnownPreviews,
+    listings: Listings,
+}
+
+impl Default for Viewing {
+    fn default() -> Self {
+        let (cache, loads, previews, listings) = Default::default();
+        Self { cache, loads, readers: Arc::new(Semaphore::new(MAX_READERS)), previews, listings }
+    }
+}
+
+/// A file that somebody shares.
+#[derive(Clone, Debug)]
+pub(crate) struct View {
+    pub(crate) link: Link,
+    inside: Option<Inside>,
+}
+
+impl Downloads {
+    /// Finds the file behind a link, which a path may follow.
+    pub(crate) async fn find_view(&self, target: &str) -> Result<View, NodeProblem> {
+        let (link, inside) = match self.node.parse_wanted(target)? {
+            Wanted::Whole(Target::Link(link)) => (link, None),
+            Wanted::Whole(Target::Root(root)) => (self.find_link(root, false).await?.0, None),
+            Wanted::Inside(inside) => {
+                self.find_inside(inside, false, GIVE_UP_AFTER).await.map(|(link, at)| (link, Some(at)))?
+            }
+        };
+        if link.kind == Kind::Collection {
+            return Err(NodeProblem::usage(format!("{} is a folder", link.name))
+                .next(NextStep::ListFolder { link: link.short().to_string() }));
+        }
+        Ok(View { link, inside })
+    }
+
+    /// Reads a range of a file, or all of it. The node fetches only a little ahead of the caller.
+    pub(crate) fn read_view(
+        &self,
+        view: View,
+        range: Option<Range<u64>>,
+    ) -> Result<impl Stream<Item = Result<Bytes, NodeProblem>> + use<>, NodeProblem> {
+        let reader = Reader::open(self.clone(), view, range)?;
+        Ok(stream::try_unfold(reader, async |mut reader| Ok(reader.read().await?.map(|piece| (piece, reader)))))
+    }
+
+    /// Counts the bytes of what the user has looked at.
+    pub(crate) fn measure_cache(&self) -> usize {
+        self.viewing.cache.lock().size()
+    }
+
+    pub(crate) fn empty_cache(&self) {
+        *self.viewing.cache.lock() = BlockCache::default();
+        self.viewing.previews.clear();
+    }
+
+    /// Frees the cache whenever nobody uses it, until the node stops.
+    pub(in crate::node) async fn keep_freeing_cache(self) {
+        loop {
+            let uses = self.viewing.cache.lock().count_uses();
+            sleep(UNUSED_FOR).await;
+            if self.viewing.cache.lock().count_uses() == uses {
+                self.empty_cache();
+            }
+        }
+    }
+}

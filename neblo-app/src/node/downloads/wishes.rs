@@ -1,0 +1,205 @@
+//! Starts downloads for callers that do not wait. A *wish* lasts until its download is in the list of transfers.
+//!
+//! That takes long for a file in a folder whose publisher is away, because the node first needs the folder's list.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Notify, mpsc};
+use tokio::time::sleep;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::{
+    destination::{choose_destination, find_size},
+    request::DownloadRequest,
+};
+use crate::{
+    api::{GetEvent, GetOptions, ListedWish, WishRequest},
+    codes::{
+        follow::FollowLink,
+        link::{Target, Wanted},
+    },
+    node::{downloads::Downloads, path_locks::PathLocks},
+    problem::{Code, NextStep, NodeProblem},
+    store::DownloadState,
+    tasks,
+};
+
+/// Their name in the database.
+const SETTING: &str = "wishes";
+/// Most wishes. The node refuses more.
+const MAX_WISHES: usize = 2_000;
+/// Time for a folder's list, and the pause before the next try.
+const LIST_WITHIN: Duration = Duration::from_secs(20);
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// Changes within this time are saved together.
+const SAVE_AFTER: Duration = Duration::from_millis(500);
+/// Most names to try if other files have the same one.
+const MAX_NAMES: usize = 50;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Wish {
+    target: String,
+    folder: PathBuf,
+    follow: bool,
+}
+
+#[derive(Debug)]
+struct Pending {
+    wish: Wish,
+    problem: Option<NodeProblem>,
+    has_failed: bool,
+    _cancel: DropGuard,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Wishes {
+    pending: Mutex<BTreeMap<String, Pending>>,
+    /// One wish for each publication at a time. The first fetches the list that the others need.
+    publications: PathLocks,
+    changed: Notify,
+}
+
+/// Puts a number before the ending of a name.
+fn number_name(name: &str, number: usize) -> String {
+    match name.rsplit_once('.') {
+        _ if number == 1 => name.to_owned(),
+        Some((stem, ending)) if !stem.is_empty() && !ending.contains(' ') => format!("{stem} ({number}).{ending}"),
+        _ => format!("{name} ({number})"),
+    }
+}
+
+impl Downloads {
+    /// Takes wishes for downloads into `folder`, and returns at once.
+    pub(crate) fn add_wishes(
+        &self,
+        WishRequest { targets, follow }: WishRequest,
+        folder: &Path,
+    ) -> Result<(), NodeProblem> {
+        if self.wishes.pending.lock().len().saturating_add(targets.len()) > MAX_WISHES {
+            return Err(NodeProblem::usage(format!("more than {MAX_WISHES} downloads would wait"))
+                .advise("get their whole folder"));
+        }
+        targets.into_iter().for_each(|target| self.start_wish(Wish { target, folder: folder.to_owned(), follow }));
+        Ok(())
+    }
+
+    pub(crate) fn list_wishes(&self) -> Vec<ListedWish> {
+        let describe = |it: &Pending| ListedWish {
+            target: it.wish.target.clone(),
+            has_failed: it.has_failed,
+            problem: it.problem.clone().map(Into::into),
+        };
+        self.wishes.pending.lock().values().map(describe).collect()
+    }
+
+    pub(crate) fn remove_wish(&self, target: &str) {
+        self.wishes.pending.lock().remove(target);
+        self.wishes.changed.notify_one();
+    }
+
+    /// Resumes the wishes of the last run, and saves each change until the node stops.
+    pub(in crate::node) async fn keep_wishes(self) {
+        let saved = self.node.store().run(|store| store.setting(SETTING)).await.ok().flatten();
+        let saved: Vec<Wish> = saved.and_then(|saved| serde_json::from_str(&saved).ok()).unwrap_or_default();
+        if !saved.is_empty() {
+            self.node.wait_after_start().await;
+        }
+        saved.into_iter().for_each(|wish| self.start_wish(wish));
+        loop {
+            self.wishes.changed.notified().await;
+            let open: Vec<_> =
+                self.wishes.pending.lock().values().filter(|it| !it.has_failed).map(|it| it.wish.clone()).collect();
+            let text = serde_json::to_string(&open).unwrap_or_default();
+            if let Err(error) = self.node.store().run(move |store| store.set_setting(SETTING, &text)).await {
+                tracing::warn!(target: "neblo", %error, "cannot save which downloads wait");
+            }
+            sleep(SAVE_AFTER).await;
+        }
+    }
+
+    fn start_wish(&self, wish: Wish) {
+        let (downloads, cancel) = (self.clone(), self.node.stopping.child_token());
+        let pending =
+            Pending { wish: wish.clone(), problem: None, has_failed: false, _cancel: cancel.clone().drop_guard() };
+        self.wishes.pending.lock().insert(wish.target.clone(), pending);
+        self.wishes.changed.notify_one();
+        tasks::spawn(CancellationToken::run_until_cancelled_owned(cancel, async move {
+            while let Err(problem) = downloads.start_wished(&wish).await {
+                let has_failed = problem.code != Code::Unreachable;
+                if let Some(pending) = downloads.wishes.pending.lock().get_mut(&wish.target) {
+                    (pending.problem, pending.has_failed) = (Some(problem), has_failed);
+                }
+                if has_failed {
+                    return downloads.wishes.changed.notify_one();
+                }
+                sleep(RETRY_AFTER).await;
+            }
+            downloads.remove_wish(&wish.target);
+        }));
+    }
+
+    async fn start_wished(&self, Wish { target, folder, follow }: &Wish) -> Result<(), NodeProblem> {
+        let wanted = match FollowLink::find(target)? {
+            Some(link) if *follow => return self.start_wished_follow(link, folder).await,
+            Some(link) => Wanted::Whole(Target::Link(self.find_latest(link, false).await?)),
+            None => self.node.parse_wanted(target)?,
+        };
+        let _one_at_a_time = self.wishes.publications.lock(Path::new(&hex::encode(wanted.publication().root()))).await;
+        self.node.check_nodes("fetch", false).await?;
+        let (link, inside) = match wanted {
+            Wanted::Whole(Target::Link(link)) => (link, None),
+            Wanted::Whole(Target::Root(root)) => (self.find_link(root, false).await?.0, None),
+            Wanted::Inside(inside) => {
+                self.find_inside(inside, false, LIST_WITHIN).await.map(|(link, at)| (link, Some(at)))?
+            }
+        };
+        let mut download = DownloadRequest { inside, waits: true, ..DownloadRequest::new(link, PathBuf::new()) };
+        for number in 1.. {
+            let (link, output) = (download.link.clone(), folder.join("").display().to_string());
+            let choosing = self.node.run_at(folder, move || {
+                let destination = choose_destination(&output, &number_name(&link.name, number), false)?;
+                Ok((find_size(&link, &destination).is_some(), destination))
+            });
+            let is_there;
+            (is_there, download.destination) = choosing.await?;
+            if is_there {
+                return self.check_listed(download.destination).await;
+            }
+            self.take_over_earlier(&download).await?;
+            let Err(problem) = self.start_download(download.clone()).await else { break };
+            let is_taken = matches!(
+                problem.next,
+                Some(NextStep::ChooseName | NextStep::ChooseNameOrOverwrite | NextStep::CancelFirst { .. })
+            );
+            if !is_taken || number == MAX_NAMES {
+                return Err(problem);
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the user where a file is that they have already, unless the list of transfers does.
+    async fn check_listed(&self, path: PathBuf) -> Result<(), NodeProblem> {
+        let all = self.node.store().run(|store| store.downloads()).await?;
+        let is_listed = all.iter().any(|it| it.destination == path && it.state == DownloadState::Done);
+        if is_listed { Ok(()) } else { Err(NodeProblem::usage(format!("you have it already: {}", path.display()))) }
+    }
+
+    async fn start_wished_follow(&self, link: FollowLink, folder: &Path) -> Result<(), NodeProblem> {
+        let options = GetOptions {
+            target: link.to_string(),
+            output: folder.display().to_string(),
+            waits: true,
+            ..GetOptions::default()
+        };
+        let (sender, mut events) = mpsc::channel(1);
+        // It goes on without a reader once it has a number.
+        let reading =
+            async move { while events.recv().await.is_some_and(|event| !matches!(event, GetEvent::Waiting { .. })) {} };
+        tokio::join!(self.follow(options, sender), reading).0
+    }
+}

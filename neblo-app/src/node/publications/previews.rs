@@ -1,0 +1,256 @@
+//! Makes thumbnails of a folder's photos in the background, and publishes them beside it (design D39).
+//!
+//! The previews are an ordinary publication that no list shows. They share the key of their folder's lease, and end with their folder.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, Write};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio::time::timeout;
+
+use super::{leases::Lessor, upkeep::Upkeep, versions::Version};
+use crate::{
+    codes::link::Kind,
+    content::{Fingerprint, Root, hash_file, sync},
+    metadata::{
+        Metadata,
+        previews::{MAX_THUMBNAILS, PreviewIndex},
+    },
+    node::{publications::Publications, run_blocking},
+    problem::NodeProblem,
+    store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
+    thumbnails::{is_photo, make_thumbnail},
+};
+
+/// Interval of tries after a failure.
+const RETRY_EVERY: Duration = Duration::from_secs(300);
+/// A photo that takes longer gets no thumbnail.
+const DECODE_WITHIN: Duration = Duration::from_secs(20);
+/// Is saved in place of a thumbnail if a photo cannot be decoded.
+const NO_THUMBNAIL: &[u8] = b"-";
+
+#[derive(Debug)]
+pub(super) struct Previews {
+    pub(super) rows: Mutex<BTreeSet<PublicationRow>>,
+    /// Folders whose previews the node could not make in its last try.
+    pub(super) failed: Mutex<BTreeSet<Root>>,
+    wake: Notify,
+    /// Nobody can stop a decoder. One that is late keeps this, so that memory stays bounded.
+    decoder: Arc<Semaphore>,
+}
+
+impl Default for Previews {
+    fn default() -> Self {
+        let (rows, failed, wake) = Default::default();
+        Self { rows, failed, wake, decoder: Arc::new(Semaphore::new(1)) }
+    }
+}
+
+fn explain(error: impl std::fmt::Display) -> NodeProblem {
+    NodeProblem::failed(error.to_string())
+}
+
+/// Finds the publication of a folder that may have previews.
+fn find_folder(store: &Store, root: &Root) -> Result<Option<Version>, StoreError> {
+    Ok(store.publications_of(root)?.into_iter().map(|it| Version::read(store, it)).find(|it| it.upkeep.has_previews))
+}
+
+fn is_for(previews: &Version, folder: &Version) -> bool {
+    let find_key = |version: &Version| version.lessor.as_ref().map(|lessor| lessor.key);
+    previews.publication.state == PublicationState::Published && find_key(previews) == find_key(folder)
+}
+
+impl Publications {
+    /// Ends the previews of a folder. If it is still published, the node makes new ones.
+    pub(super) async fn remove_previews(&self, folder: Root) -> Result<(), NodeProblem> {
+        let path = self.contents.copies.locate_previews(&folder);
+        for Publication { row, .. } in self.node.store().run(move |store| store.publications_at(&path)).await? {
+            self.remove_publication(row, None).await?;
+            self.offers.previews.rows.lock().remove(&row);
+        }
+        self.offers.previews.wake.notify_one();
+        Ok(())
+    }
+
+    /// Gives each folder with photos its previews, until the node stops.
+    pub(super) async fn keep_previews(&self) {
+        let _is_tried_again = self.list_folders_without_previews().await;
+        self.node.wait_after_start().await;
+        loop {
+            for folder in self.list_folders_without_previews().await.unwrap_or_default() {
+                let root = folder.publication.metadata.root;
+                if let Err(problem) = self.publish_previews(folder).await {
+                    tracing::debug!(target: "neblo", %problem, "cannot make the previews of a folder");
+                    self.offers.previews.failed.lock().insert(root);
+                }
+            }
+            if timeout(RETRY_EVERY, self.offers.previews.wake.notified()).await.is_err() {
+                self.offers.previews.failed.lock().clear();
+            }
+        }
+    }
+
+    /// Also ends the previews that a crash has left without their folder. The smallest folder comes first.
+    async fn list_folders_without_previews(&self) -> Result<Vec<Version>, NodeProblem> {
+        let read = |store: &Store| {
+            let (mut previews, mut folders) = (Vec::new(), Vec::new());
+            for publication in store.publications()? {
+                if let Some(root) = publication.metadata.find_previewed() {
+                    let version = Version::read(store, publication);
+                    let fits = find_folder(store, &root)?.is_some_and(|folder| is_for(&version, &folder));
+                    previews.push((version.publication.row, root, fits));
+                } else if publication.metadata.kind == Kind::Collection {
+                    folders.extend(find_folder(store, &publication.metadata.root)?);
+                }
+            }
+            Ok((previews, folders))
+        };
+        let (previews, mut folders): (Vec<_>, Vec<Version>) = self.node.store().run(read).await?;
+        let mut done = self.offers.previews.failed.lock().clone();
+        for (row, root, fits) in previews {
+            if fits {
+                self.offers.previews.rows.lock().insert(row);
+                done.insert(root);
+            } else {
+                self.remove_previews(root).await?;
+            }
+        }
+        folders.retain(|Version { publication, lessor, .. }| {
+            let is_whole = publication.state == PublicationState::Published
+                && !self.offers.source_problems().contains_key(&publication.row);
+            is_whole
+                && lessor.as_ref().is_none_or(|lessor| !lessor.is_revoked)
+                && done.insert(publication.metadata.root)
+        });
+        folders.sort_by_key(|it| it.publication.metadata.size);
+        Ok(folders)
+    }
+
+    async fn publish_previews(&self, folder: Version) -> Result<(), NodeProblem> {
+        let (row, root) = (folder.publication.row, folder.publication.metadata.root);
+        let mut photos = self.node.store().run(move |store| store.entries(row)).await?;
+        photos.retain(|file| is_photo(&file.name, file.fingerprint.len));
+        let data_dir = self.node.data.path().to_owned();
+        let mut body = run_blocking(move || tempfile::tempfile_in(data_dir).map_err(explain)).await?;
+        let mut index = Vec::new();
+        for photo in photos.into_iter().take(MAX_THUMBNAILS) {
+            if self.node.store().run(move |store| store.publication(row)).await?.is_none() {
+                return Ok(());
+            }
+            let thumbnail = self.read_thumbnail(&photo).await?;
+            if thumbnail != NO_THUMBNAIL {
+                index.push((photo.name, thumbnail.len()));
+                body = run_blocking(move || body.write_all(&thumbnail).map(|()| body).map_err(explain)).await?;
+            }
+        }
+        let publications = self.clone();
+        let saved = {
+            let _publishing = self.contents.publishing.read().await;
+            run_blocking(move || publications.save_previews(&folder, &index, body)).await?
+        };
+        let Some(previews) = saved else { return Ok(()) };
+        self.offers.previews.rows.lock().insert(previews.publication.row);
+        // The user may have unpublished the folder meanwhile, or forbidden copies.
+        if self
+            .node
+            .store()
+            .run(move |store| find_folder(store, &root))
+            .await?
+            .is_none_or(|folder| !is_for(&previews, &folder))
+        {
+            return self.remove_previews(root).await;
+        }
+        self.offer_if_due(previews.publication).await;
+        Ok(())
+    }
+
+    /// Returns the saved thumbnail of a photo, or makes it. Fails if the file is no longer the published one.
+    async fn read_thumbnail(&self, photo: &Entry) -> Result<Vec<u8>, NodeProblem> {
+        let (contents, Entry { path, root, fingerprint, .. }) = (self.contents.clone(), photo.clone());
+        let reading = self.node.run_at(&photo.path, move || {
+            let file = File::open(path).map_err(explain)?;
+            let is_same = Fingerprint::of(&file.metadata().map_err(explain)?) == fingerprint;
+            if let Some(saved) = contents.outboards.read_thumbnail(&root).filter(|_| is_same) {
+                return Ok(ControlFlow::Break(saved));
+            }
+            let mut bytes = Vec::new();
+            file.take(fingerprint.len).read_to_end(&mut bytes).map_err(explain)?;
+            if *blake3::hash(&bytes).as_bytes() == root {
+                Ok(ControlFlow::Continue(bytes))
+            } else {
+                Err(explain("a photo has changed"))
+            }
+        });
+        let bytes = match reading.await? {
+            ControlFlow::Break(saved) => return Ok(saved),
+            ControlFlow::Continue(bytes) => bytes,
+        };
+        let turn =
+            timeout(DECODE_WITHIN, self.offers.previews.decoder.clone().acquire_owned()).await.map_err(explain)?;
+        let (sender, made) = oneshot::channel();
+        // The runtime would wait for a thread of its own when the node stops.
+        let decode = move || drop((sender.send(make_thumbnail(&bytes)), turn));
+        std::thread::Builder::new().name("thumbnail".to_owned()).spawn(decode).map_err(explain)?;
+        let thumbnail = timeout(DECODE_WITHIN, made)
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .flatten()
+            .unwrap_or_else(|| NO_THUMBNAIL.to_vec());
+        let contents = self.contents.clone();
+        run_blocking(move || {
+            let _is_made_again = contents.outboards.save_thumbnail(&root, &thumbnail);
+            Ok(thumbnail)
+        })
+        .await
+    }
+
+    /// Writes the previews, and saves their publication. `None` if no photo has a thumbnail. Blocks on the disk.
+    fn save_previews(
+        &self,
+        folder: &Version,
+        index: &[(String, usize)],
+        mut body: File,
+    ) -> Result<Option<Version>, NodeProblem> {
+        let (store, Publication { row, metadata, allow_weak, .. }) = (self.node.store(), &folder.publication);
+        if index.is_empty() {
+            Upkeep { has_previews: false, ..Upkeep::read(store, *row) }.save(store, *row)?;
+            return Ok(None);
+        }
+        let (path, head) =
+            (self.contents.copies.locate_previews(&metadata.root), PreviewIndex::encode(index).map_err(explain)?);
+        let mut write = || {
+            fs::create_dir_all(path.parent().unwrap_or(&path))?;
+            let mut file = File::create(&path)?;
+            file.write_all(&head)?;
+            body.rewind()?;
+            io::copy(&mut body, &mut file)?;
+            sync(&file)
+        };
+        write().map_err(explain)?;
+        let hashed = hash_file(&path, &self.contents.outboards, &mut |_| ControlFlow::Continue(())).map_err(explain)?;
+        let mut publication = Publication {
+            row: 0,
+            metadata: Metadata::previews(&metadata.root, hashed.root, hashed.len),
+            path,
+            copy: None,
+            fingerprint: hashed.fingerprint,
+            secret_key: rand::random(),
+            expiry_day: self.choose_last_day(),
+            created: 0,
+            state: PublicationState::Published,
+            allow_weak: *allow_weak,
+        };
+        let upkeep = Upkeep { no_dates: true, declined: true, ..Upkeep::default() };
+        let lessor = folder.lessor.as_ref().map(|lessor| Lessor::issue(Some(lessor), self.node.today()));
+        let details =
+            Details { upkeep: Some(upkeep.encode()), lease: lessor.as_ref().map(Lessor::encode), ..Details::default() };
+        publication.row = store.put_with_details(&publication, &[], &details)?;
+        Ok(Some(Version { publication, upkeep, lessor, original: None, place: None }))
+    }
+}

@@ -1,0 +1,88 @@
+//! The settings that a user changes while the node runs.
+
+use std::path::PathBuf;
+
+use neblo_platform::rights::check_writable;
+
+use super::Service;
+use crate::{
+    api::Preferences,
+    config::{CONFIG_FILE, Overrides, Settings, settings},
+    node::run_blocking,
+    problem::{NextStep, NodeProblem},
+};
+
+/// The name of the folder for downloads in the database.
+const DOWNLOAD_FOLDER: &str = "download folder";
+/// At a lower rate, streams time out.
+const LEAST_RATE: u64 = 10_000;
+
+impl Service {
+    /// Returns the folder that the user has chosen for downloads.
+    pub(crate) async fn find_download_folder(&self) -> Result<Option<PathBuf>, NodeProblem> {
+        let saved = self.node.store().run(|store| store.setting(DOWNLOAD_FOLDER)).await?;
+        Ok(saved.filter(|path| !path.is_empty()).map(PathBuf::from))
+    }
+
+    pub(crate) async fn read_preferences(&self) -> Result<Preferences, NodeProblem> {
+        let data_dir = self.node.data.path().to_owned();
+        let saved = run_blocking(move || Ok(Settings::load(&data_dir, Overrides::default())?)).await?;
+        Ok(Preferences {
+            upload_rate: self.rates.upload.rate(),
+            download_rate: self.rates.download.rate(),
+            download_folder: self.find_download_folder().await?,
+            meet_through_ipfs: saved.ipfs.is_on(),
+        })
+    }
+
+    /// Saves those that differ. All but meeting through IPFS hold at once.
+    pub(crate) async fn save_preferences(&self, new: Preferences) -> Result<(), NodeProblem> {
+        let old = self.read_preferences().await?;
+        let rates = [
+            ("upload_rate", &self.rates.upload, new.upload_rate),
+            ("download_rate", &self.rates.download, new.download_rate),
+        ];
+        let rates: Vec<_> = rates
+            .into_iter()
+            .filter(|(_, limiter, rate)| limiter.rate() != *rate)
+            .map(|(key, limiter, rate)| (key, limiter.clone(), rate))
+            .collect();
+        if rates
+            .iter()
+            .any(|(.., rate)| rate.is_some_and(|rate| !(LEAST_RATE..=i64::MAX.cast_unsigned()).contains(&rate)))
+        {
+            return Err(
+                NodeProblem::usage("nothing would arrive at this speed").advise("allow at least 10 kB a second")
+            );
+        }
+        let mut config = self.node.config().clone();
+        config.ipfs.meet = Some(new.meet_through_ipfs);
+        config.check_meeting()?;
+        if new.download_folder != old.download_folder {
+            if let Some(folder) = new.download_folder.clone() {
+                let at = folder.clone();
+                let is_usable = self.node.run_at(&at, move || {
+                    Ok(folder.is_absolute() && folder.is_dir() && check_writable(&folder).is_ok())
+                });
+                if !is_usable.await? {
+                    return Err(NodeProblem::usage(format!("cannot write to the folder {}", at.display()))
+                        .next(NextStep::ChooseWritableFolder));
+                }
+            }
+            let path = new.download_folder.unwrap_or_default().display().to_string();
+            self.node.store().run(move |store| store.set_setting(DOWNLOAD_FOLDER, &path)).await?;
+        }
+        let file = self.node.data.path().join(CONFIG_FILE);
+        run_blocking(move || {
+            for (key, limiter, rate) in rates {
+                settings::save_limit(&file, key, rate)?;
+                limiter.set_rate(rate);
+            }
+            if new.meet_through_ipfs != old.meet_through_ipfs {
+                settings::save_meeting(&file, new.meet_through_ipfs)?;
+            }
+            Ok(())
+        })
+        .await
+    }
+}
