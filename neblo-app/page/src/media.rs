@@ -53,7 +53,6 @@ async fn check_key(State(site): State<Arc<MediaSite>>, request: Request, next: N
     let policy = [
         ("content-security-policy", &*format!("{limits}; frame-ancestors {page}")),
         ("access-control-allow-origin", &page),
-        ("cross-origin-resource-policy", "same-site"),
         ("x-content-type-options", "nosniff"),
         ("referrer-policy", "no-referrer"),
         ("cache-control", "no-store"),

@@ -59,7 +59,8 @@ function update(node, child, identity) {
   for (const name of Object.keys({ ...before, ...child.attributes })) {
     const value = child.attributes[name];
     if (name === 'onmount') last || queueMicrotask(() => value(node));
-    else if (name.startsWith('on')) node[name] = value ?? null;
+    // A listener that returns `false` would cancel its event.
+    else if (name.startsWith('on')) node[name] = value ? event => void value(event) : null;
     else if (child.name === 'input' && (name === 'value' || name === 'checked')) node[name] === value || (node[name] = value);
     else if (value === before[name]) continue;
     else if (value == null || value === false) node.removeAttribute(name);

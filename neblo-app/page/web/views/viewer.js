@@ -15,7 +15,7 @@ const SWIPE = 60;
 const MAX_TEXT = 256 * 1024;
 
 const words = texts.viewer;
-/** The file in the viewer: its `stage`, and its `text`. */
+/** The file in the viewer: its `stage`, its `text`, and the `step` to its neighbours. */
 let current = {};
 let touchedAt = null;
 let opener = null;
@@ -24,6 +24,13 @@ export function openViewer(item) {
   opener = document.activeElement;
   goTo({ ...findPlace(), viewed: item.target });
 }
+
+// The focus may be nowhere, because a button has gone.
+addEventListener('keydown', event => {
+  const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+  // A player uses these keys to jump.
+  if (by && current.step && document.querySelector('.viewer') && !event.altKey && !event.target.matches('video, audio')) event.preventDefault(), current.step(by);
+});
 
 async function readText(file, item) {
   const response = await fetch(locateFile(item.target), { credentials: 'omit', headers: item.size > MAX_TEXT ? { range: `bytes=0-${MAX_TEXT - 1}` } : {} });
@@ -70,18 +77,14 @@ export function viewerDialog(items) {
   const item = all[at];
   if (current.target !== item.target) current = { target: item.target, stage: 'loading' };
   const step = by => all[at + by] && replacePlace({ ...place, viewed: all[at + by].target });
-  const onkeydown = event => {
-    const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
-    // A player uses these keys to jump.
-    if (by && !event.altKey && !event.target.matches('video, audio')) event.preventDefault(), step(by);
-  };
+  current.step = step;
   const swiping = findViewer(item.name) === 'img' && {
     onpointerdown: event => (touchedAt = event.clientX),
     onpointerup: event => (Math.abs(event.clientX - (touchedAt ?? event.clientX)) > SWIPE && step(Math.sign(touchedAt - event.clientX)), (touchedAt = null)),
   };
   const arrow = (by, label, symbol) => iconButton(label, symbol, () => step(by), item.name, { class: symbol, 'aria-disabled': String(!all[at + by]) });
   const shown = describeItem(item);
-  return dialog('viewer', item.name, () => history.back(), { onkeydown },
+  return dialog('viewer', item.name, () => history.back(), {},
     h('header', {},
       iconButton(words.close, 'close', () => history.back(), item.name),
       h('div', {}, fileName(item.name), h('p.facts', {}, h('span', {}, words.position(at + 1, all.length)), h('span', {}, formatSize(item.size)), shown.facts?.filter(it => it?.name))),
