@@ -104,6 +104,7 @@ async function takeScreenshots(page, into) {
     for (const width of [1200, 768, 360]) {
       for (const colorScheme of ['light', 'dark']) {
         await page.setViewportSize({ width, height: 780 });
+        await page.mouse.move(0, 0);
         await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' });
         await page.screenshot({ path: `${into}/${name}-${width}-${colorScheme}.png` });
       }

@@ -87,8 +87,8 @@ export const texts = {
   },
 
   look: {
-    lead: 'Everything that your friends share. Each item comes while the computer that shares it is on.',
-    leadWithKeepers: 'Everything that your friends share. Items without “Always there” come while the computer that shares them is on.',
+    lead: 'Your friends’ files. Each comes while its computer is on.',
+    leadWithKeepers: 'Your friends’ files. Some are always there; the others need their computer to be on.',
     kept: 'Always there',
     kindWords: {
       photo: 'photo', photos: 'photo', pictures: 'photo', video: 'video', videos: 'video', film: 'video', films: 'video', music: 'music', songs: 'music',
@@ -195,7 +195,7 @@ export const texts = {
     keep: 'Keep copies for friends',
     keepNote: 'If this computer is always on, it can serve your friends’ files while they are away. It stores whatever they share, and everybody sees that it does.',
     keepStrangers: 'This network is no circle, so anybody can store files here.',
-    gigabytes: 'Gigabytes, such as 200',
+    gigabytes: 'Gigabytes',
     keepThem: 'Keep copies',
     change: 'Change size',
     used: (used, size, folder) => `${used} of ${size} are used, in ${folder}.`,
@@ -288,7 +288,7 @@ export const texts = {
     albumName: day => `Photos of ${day.toLocaleDateString('en-GB', { dateStyle: 'long' })}`,
     albumField: 'Name of the album',
     replaces: 'This replaces the one of this name that you share.',
-    removed: warning => `Without the first tick below, ${warning}.`,
+    removed: warning => `NEBLO removes this: ${warning.replace('others can see ', '')}.`,
     choices: { clean: 'Remove places and names', follow: 'Keep up with my changes', unlisted: 'Only for people with the link', copies: 'Let keepers hold a copy' },
     clean: 'Files that NEBLO cannot clean are left out.',
     cleanInPlace: size => `Your files stay as they are, so NEBLO needs ${size} for a copy. Files that it cannot clean are left out.`,
@@ -376,9 +376,9 @@ export const texts = {
   friends: {
     lead: network => `The computers in ${network} pass files on for each other.`,
     whoIsHere: 'Who is here',
-    people: (here, known) => `${here} of ${count(known, 'one person', 'people')}`,
+    people: (here, known) => (known === 1 ? 'Only you' : `${here} of ${known} people`),
     noNames: 'NEBLO knows no names, apart from those that you give your invitations.',
-    keepers: (here, all) => `${here} of ${count(all, 'one keeper', 'keepers')}`,
+    keepers: (here, all) => (all > 1 ? `${here} of ${all} keepers` : here ? 'A keeper' : 'The keeper is away'),
     youKeep: 'You keep copies',
     keepersNote: 'A keeper serves friends’ files while they are away.',
     noKeeper: 'Nobody keeps copies',

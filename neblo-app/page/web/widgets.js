@@ -60,7 +60,7 @@ export const facts = (...all) => h('p.facts', {}, all.flat().filter(Boolean).map
 /** A line of a list: a tile for its kind, words, buttons, and more below them. */
 export function row({ key, kind, tick, title, details, actions, below }) {
   return h('li.row', { key },
-    h(tick ? 'label.tile' : 'span.tile', { class: kind }, icon(kind), tick),
+    h(tick ? 'label.front' : 'span.front', {}, tick, h('span.tile', { class: kind }, icon(kind))),
     h('div.words', {}, title, details),
     h('div.actions', {}, actions),
     h('div.below', {}, below));

@@ -42,6 +42,8 @@ mod router;
 #[cfg(target_os = "linux")]
 mod runner;
 #[cfg(target_os = "linux")]
+mod soak;
+#[cfg(target_os = "linux")]
 mod space;
 #[cfg(target_os = "linux")]
 mod views;
@@ -98,6 +100,7 @@ fn main() -> std::process::ExitCode {
         ipfs::an_old_code_leads_to_a_friend: [Lab, KUBO, Request],
         places::a_full_relay_is_named: [Lab, Request],
         quick::released: [Lab, Request],
+        soak::a_week_in_an_hour: [Lab, Request],
         whole::whole: [Lab, Request],
     })
 }

@@ -46,7 +46,7 @@ export function chooserDialog() {
     h('div.title', {}, h('h2', {}, asking.title), iconButton(words.close, 'close', () => close(null), asking.title)),
     folder && [
       h('div.where', {},
-        folder.parent && iconButton(words.up, 'up', go(folder.parent), folder.path),
+        folder.parent && iconButton(words.up, 'back', go(folder.parent), folder.path),
         fieldForm('chooser path', { field: words.path, label: words.go, initial: folder.path, submit: show })),
       h('ul', { key: folder.path, tabindex: -1 }, folder.folders.map(entry(true)), asking.takesFiles && folder.files.map(entry(false))),
       folder.is_cut && h('p.note', {}, words.cut),

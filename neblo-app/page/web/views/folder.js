@@ -76,7 +76,7 @@ export function folderView(place) {
   const crumb = (label, depth) => [icon('chevron'), button(label, () => openFolder(folder, path.slice(0, depth)), { look: 'quiet' })];
   const oninput = event => ((open.typed = event.target.value), redraw());
   return [
-    h('div.crumbs', {}, button(texts.views.look, () => goTo({}), { look: 'quiet' }), [folder.name, ...path].slice(0, -1).map(crumb)),
+    h('div.crumbs', {}, button(texts.views.look, () => goTo({}), { look: 'quiet', symbol: 'back' }), [folder.name, ...path].slice(0, -1).map(crumb)),
     h('header.heading', {},
       h('div', {},
         h('h1', { tabindex: -1 }, h('bdi', {}, name)),

@@ -70,7 +70,7 @@ function itemRow(item, list) {
   return row({
     key: target,
     kind,
-    tick: !item.isOwn && tickBox(item, list),
+    tick: item.isOwn ? h('span.tick', {}) : tickBox(item, list),
     title: open ? h('button.opener', { type: 'button', onclick: open }, fileName(name), isFolder && icon('chevron')) : fileName(name),
     details: facts(newMark(item), describeKind(kind), !shown.hasAmount && [formatSize(size), ...(item.facts ?? [])].filter(Boolean).map(it => h('span', {}, it)), shown.facts),
     actions: shown.actions,

@@ -18,8 +18,10 @@ use crate::problem::{Code, Problem};
 pub(super) const DETACHED: &str = "NEBLO_DETACHED";
 /// The file in the data directory with the messages of such a node.
 pub(super) const LOG_FILE: &str = "neblo.log";
-/// A log of this size is put aside at the next start. A node writes a few lines a day, so this lasts for years.
+/// A log of this size is put aside, in place of the last one. A node writes a few lines a day, so this lasts for years.
 const MAX_LOG: u64 = 1 << 20;
+/// Interval at which a node looks at the size of its log.
+const CHECK_LOG_EVERY: Duration = Duration::from_secs(5);
 /// Time for a node to open its sockets. A slow disk with a large database may need most of it.
 const STARTS_WITHIN: Duration = Duration::from_secs(60);
 /// Bytes of the log that a failed start shows.
@@ -89,11 +91,28 @@ async fn wait_for_start(child: &mut Child, data_dir: &Path, log: &Path, begins: 
     Ok(())
 }
 
+/// Keeps the log of a running node short. It never returns.
+pub(super) async fn keep_log_short(data_dir: &Path) -> std::convert::Infallible {
+    loop {
+        sleep(CHECK_LOG_EVERY).await;
+        let path = data_dir.join(LOG_FILE);
+        let _is_tried_again = crate::tasks::spawn_blocking(move || limit_log(&path)).await;
+    }
+}
+
+/// Moves the lines of a long log into another file. The log itself stays, because the node's output is appended to it.
+fn limit_log(path: &Path) -> std::io::Result<()> {
+    if !path.metadata().is_ok_and(|log| log.len() > MAX_LOG) {
+        return Ok(());
+    }
+    // On a full disk, the lines are lost.
+    let _is_full = std::fs::copy(path, path.with_extension("log.old"));
+    File::options().write(true).open(path)?.set_len(0)
+}
+
 /// Opens the log for its owner alone. Also returns where the messages of this start begin.
 fn open_log(path: &Path) -> std::io::Result<(File, u64)> {
-    if path.metadata().is_ok_and(|log| log.len() > MAX_LOG) {
-        std::fs::rename(path, path.with_extension("log.old"))?;
-    }
+    limit_log(path)?;
     let log = create_private_options().append(true).open(path)?;
     let begins = log.metadata()?.len();
     Ok((log, begins))
@@ -145,5 +164,19 @@ mod tests {
         let (_, begins) = open_log(&path).unwrap();
         assert_eq!(begins, 0);
         assert_eq!(dir.path().join("neblo.log.old").metadata().unwrap().len(), MAX_LOG + 1);
+    }
+
+    #[test]
+    fn a_long_log_is_put_aside_while_its_node_writes_to_it() {
+        use std::io::Write;
+
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(LOG_FILE);
+        let (mut log, _) = open_log(&path).unwrap();
+        log.write_all(&vec![b'.'; MAX_LOG as usize + 1]).unwrap();
+        limit_log(&path).unwrap();
+        log.write_all(b"next").unwrap();
+        assert_eq!(std::fs::read(&path).unwrap(), b"next");
+        assert_eq!(path.with_extension("log.old").metadata().unwrap().len(), MAX_LOG + 1);
     }
 }

@@ -21,7 +21,7 @@ Examples:
   neblo keep 200GB
   neblo keep 2TB --dir /mnt/disk       on another disk
   neblo keep                           show what is kept
-  neblo keep --refuse film.mkv         delete one copy, and do not fetch it again
+  neblo keep --refuse film.mkv         delete one copy for good
   neblo keep off                       delete all copies
 The node leaves a twentieth of the disk free, or 4 GiB on a large one.")]
 pub(super) struct Keep {

@@ -13,7 +13,12 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use self::calls::{AfterStop, PageCalls};
-use super::{Env, background::LOG_FILE, join::accept, stop::wait_until_stopped};
+use super::{
+    Env,
+    background::{LOG_FILE, keep_log_short},
+    join::accept,
+    stop::wait_until_stopped,
+};
 use crate::{
     config::{Overrides, Settings},
     node,
@@ -31,7 +36,10 @@ pub(super) async fn run_node(
 ) -> Result<(), Problem> {
     let calls = Arc::new(PageCalls::new(data_dir));
     loop {
-        node::run_with_metrics(data_dir, config, env.out, metrics, calls.build_router()).await?;
+        tokio::select! {
+            ended = node::run_with_metrics(data_dir, config, env.out, metrics, calls.build_router()) => ended?,
+            never = keep_log_short(data_dir) => match never {},
+        }
         let Some(next) = calls.take_next_step() else { return Ok(()) };
         wait_until_stopped(data_dir).await?;
         match next {
