@@ -18,7 +18,7 @@ const tc = line => execFileSync('tc', line.split(' '));
 function limitLines() {
   tc('qdisc add dev lo root handle 1: htb');
   for (let nth = 1; nth <= NODES; nth++) {
-    tc(`class add dev lo parent 1: classid 1:${nth} htb rate 20mbit burst 64kb`);
+    tc(`class add dev lo parent 1: classid 1:${nth} htb rate 20mbit burst 64kb quantum 60000`);
     tc(`qdisc add dev lo parent 1:${nth} tbf rate 20mbit burst 64kb latency 60ms`);
     tc(`filter add dev lo parent 1: protocol ip u32 match ip protocol 17 0xff match ip sport ${FIRST_PORT + nth - 1} 0xffff flowid 1:${nth}`);
   }

@@ -36,7 +36,12 @@ async function renewKey(refused) {
 export const get = async path => (await send('GET', path)).json();
 export const post = async (path, request) => (await send('POST', path, JSON.stringify(request))).json();
 export const put = (path, file, signal) => send('PUT', path, file, signal);
-export const postForm = (path, form, signal) => send('POST', path, form, signal);
+
+/** Reads the files of a form first. Chromium sends thousands of small ones faster then. */
+export async function postForm(path, form, signal) {
+  const packed = new Response(form);
+  return send('POST', path, await packed.arrayBuffer(), signal, packed.headers.get('content-type'));
+}
 
 /** Yields the events of a long answer. Leaving the loop ends the request. */
 export async function* stream(path, request, signal) {
@@ -58,14 +63,14 @@ export async function* stream(path, request, signal) {
   }
 }
 
-async function send(method, path, body, signal) {
+async function send(method, path, body, signal, mediaType = typeof body === 'string' && 'application/json') {
   const headers = { [KEY]: localStorage.getItem(KEY) ?? '' };
-  if (typeof body === 'string') headers['content-type'] = 'application/json';
+  if (mediaType) headers['content-type'] = mediaType;
   // This request may be the last one of a closing page.
   const keepalive = path.endsWith('/discard');
   const response = await fetch(path, { method, headers, body, signal, keepalive, credentials: 'omit' }).catch(explain);
   if (response.ok) return response;
-  if (response.status === 401 && path !== '/session' && (await renewKey(headers[KEY]))) return send(method, path, body, signal);
+  if (response.status === 401 && path !== '/session' && (await renewKey(headers[KEY]))) return send(method, path, body, signal, mediaType);
   if (response.status === 401) throw new Problem({ code: 'locked' });
   const answer = await response.json().catch(() => null);
   throw new Problem(answer?.error ?? { code: 'failed', message: response.statusText });

@@ -101,7 +101,8 @@ function publish(draft) {
     await waitUntilReady(signal);
     await queue(async () => {
       for await (const { event, message, done, total } of stream(path ? '/v1/publish/discreetly' : `/v1/drafts/${draft.id}/publish`, options, signal)) {
-        if (event === 'hashing') Object.assign(draft, { done, total }), redraw();
+        // There is one for each file. The next poll draws it.
+        if (event === 'hashing') Object.assign(draft, { done, total });
         if (event === 'warning' && !preview.warnings.includes(message) && !message.startsWith('weak anonymity')) notes.push(message);
       }
     });

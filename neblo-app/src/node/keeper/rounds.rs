@@ -29,6 +29,8 @@ const LEAST_PAUSE: Duration = Duration::from_millis(100);
 const REVOCATIONS_ARRIVE_WITHIN: Duration = Duration::from_secs(6);
 /// Copies that a keeper works on at once. Some of their publishers may be away or slow.
 const MAX_JOBS: usize = 4;
+/// Most copies that a round queues. The next round queues further ones.
+const MAX_QUEUED: usize = 128;
 /// Most copies. Leaders and the protocol hold 100,000 rows of a node, and folders need several.
 const MAX_COPIES: usize = 50_000;
 /// Pauses after a failed try. A new row or member ends them, because the publisher may be back.
@@ -184,7 +186,7 @@ impl Keeper {
 
     /// Queues the copies that need work, previews and small ones first, and takes over newer leases.
     async fn plan_work(&self, rounds: &mut Rounds, refused: &Refused) {
-        let (today, mut renewals, mut work) = (self.node.today(), Vec::new(), Vec::new());
+        let (today, mut renewals, mut work) = (self.node.today(), Vec::new(), BTreeSet::new());
         {
             let (leases, mut state) = (self.node.catalogue.leases.read(), self.state());
             let (room, mut left_out) = (state.measure_room(today), BTreeSet::new());
@@ -208,6 +210,13 @@ impl Keeper {
                     |failure: &Failure| failure.retry_at <= Instant::now() || leases.rows(*id).count() > failure.rows;
                 rounds.failures.get(id).is_none_or(is_over)
             };
+            // Those whose publishers are away must not hold up the others.
+            let mut queue = |order: (bool, u64), id: LeaseId| {
+                work.insert((rounds.failures.get(&id).map_or(0, |failure| failure.count), order, id));
+                if work.len() > MAX_QUEUED {
+                    work.pop_last();
+                }
+            };
             for (id, row) in &wanted {
                 let space = match rounds.failures.get(id).map(|failure| &failure.error) {
                     Some(CopyError::NoRoom(space)) => *space,
@@ -216,16 +225,18 @@ impl Keeper {
                 if !room.can_admit(space) || state.copies.len() >= MAX_COPIES {
                     left_out.insert(*id);
                 } else if is_due(id) {
-                    work.push(((row.is_listed, space), *id, Some((*row).clone())));
+                    queue((row.is_listed, space), *id);
                 }
             }
             for copy in state.copies.values().filter(|copy| copy.state != CopyState::Replaced && is_due(&copy.id)) {
                 if copy.state != CopyState::Whole {
-                    work.push(((true, copy.space), copy.id, None));
+                    queue((true, copy.space), copy.id);
                 } else if today >= copy.checked_day.saturating_add(CHECK_AFTER_DAYS) {
-                    work.push(((true, u64::MAX), copy.id, None));
+                    queue((true, u64::MAX), copy.id);
                 }
             }
+            rounds.queue =
+                work.into_iter().rev().map(|(.., id)| (id, wanted.get(&id).map(|row| (*row).clone()))).collect();
             let find_trouble = |failure: &Failure| match &failure.error {
                 CopyError::DiskFull => Some(KeeperTrouble::DiskFull),
                 CopyError::Local(reason) => Some(KeeperTrouble::Failed { reason: reason.clone() }),
@@ -234,10 +245,6 @@ impl Keeper {
             state.trouble = rounds.failures.values().find_map(find_trouble);
             (state.waiting, state.left_out) = (wanted.len().saturating_sub(left_out.len()), left_out);
         }
-        // Those whose publishers are away must not hold up the others.
-        let count_failures = |id: &LeaseId| rounds.failures.get(id).map_or(0, |failure| failure.count);
-        work.sort_by_key(|(order, id, _)| std::cmp::Reverse((count_failures(id), *order)));
-        rounds.queue = work.into_iter().map(|(_, id, row)| (id, row)).collect();
         for lease in renewals {
             self.renew(lease.id, lease).await;
         }

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use axum::body::Bytes;
 use futures::Stream;
+use neblo_platform::durable::sync_all_below;
 use tokio::sync::mpsc;
 
 use super::{
@@ -19,7 +20,7 @@ use crate::{
     names::check_name,
     node::{contents::Copies, publications::Publications, run_blocking},
     problem::NodeProblem,
-    traces,
+    tasks, traces,
 };
 
 impl Publications {
@@ -115,8 +116,11 @@ impl Publications {
         options: PublishOptions,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
-        self.publish_copy(self.contents.copies.find_draft(draft)?, options, events).await?;
+        let path = self.contents.copies.find_draft(draft)?;
+        self.publish_copy(path.clone(), options, events).await?;
         self.discard_draft(draft).await;
+        // Nobody waits for this. After a power cut before it, the check of the source finds the damage.
+        tasks::spawn(tasks::spawn_blocking(move || sync_all_below(path.parent().unwrap_or(&path))));
         Ok(())
     }
 

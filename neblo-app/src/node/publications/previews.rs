@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{leases::Lessor, upkeep::Upkeep, versions::Version};
 use crate::{
@@ -69,11 +69,16 @@ impl Publications {
     /// Ends the previews of a folder. If it is still published, the node makes new ones.
     pub(super) async fn remove_previews(&self, folder: Root) -> Result<(), NodeProblem> {
         let path = self.contents.copies.locate_previews(&folder);
-        for Publication { row, .. } in self.node.store().run(move |store| store.publications_at(&path)).await? {
+        let read = move |store: &Store| Ok((store.publications_at(&path)?, find_folder(store, &folder)?.is_some()));
+        let (previews, is_wanted) = self.node.store().run(read).await?;
+        for Publication { row, .. } in previews {
             self.remove_publication(row, None).await?;
             self.offers.previews.rows.lock().remove(&row);
         }
-        self.offers.previews.wake.notify_one();
+        if is_wanted {
+            self.offers.previews.failed.lock().remove(&folder);
+            self.offers.previews.wake.notify_one();
+        }
         Ok(())
     }
 
@@ -82,7 +87,11 @@ impl Publications {
         let _is_tried_again = self.list_folders_without_previews().await;
         self.node.wait_after_start().await;
         loop {
-            for folder in self.list_folders_without_previews().await.unwrap_or_default() {
+            let began = Instant::now();
+            let folders = self.list_folders_without_previews().await.unwrap_or_default();
+            // Somebody may publish thousands of folders in a row.
+            sleep(began.elapsed().saturating_mul(10).min(RETRY_EVERY)).await;
+            for folder in folders {
                 let root = folder.publication.metadata.root;
                 if let Err(problem) = self.publish_previews(folder).await {
                     tracing::debug!(target: "neblo", %problem, "cannot make the previews of a folder");

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::Stream;
-use neblo_platform::{durable::sync_all_below, paths::is_process_path, rights::check_readable};
+use neblo_platform::{paths::is_process_path, rights::check_readable};
 use parking_lot::Mutex;
 use tokio::sync::{RwLockReadGuard, mpsc};
 
@@ -132,9 +132,6 @@ impl Publications {
                 let copy = CleanedCopy::new(&copies.choose_path(&name));
                 notes = copy.update(&Scan::take(&path, Extras::default())?, || sender.is_closed())?;
                 path = copy.path;
-            } else {
-                sync_all_below(path.parent().unwrap_or(&path))
-                    .map_err(|error| NodeProblem::failed(format!("cannot save the copy: {error}")))?;
             }
             let earlier =
                 (replace && is_folder).then(|| Versions::read_dropped(publications.node.store(), copies, &name));
