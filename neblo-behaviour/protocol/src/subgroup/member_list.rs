@@ -232,11 +232,11 @@ impl<P: Peer> Subgroups<P> {
     ///
     /// Also sends a statement again if an older one arrived last, and stands on the list.
     pub(super) fn renew_statements(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
-        // Compute the next week's proof of work a day early, so that it is ready.
-        ctx.keys.find_join_proof(&self.config.cost, week_at(ctx.unix.saturating_add(STATEMENT_LASTS)));
         let due = ctx.unix + STATEMENT_LASTS / 2;
         for place in Place::BOTH {
             let Some(membership) = &self.state(place).membership else { continue };
+            // Compute the next week's proof of work a day early, so that it is ready. A node without subgroups needs none.
+            ctx.keys.find_join_proof(&self.config.cost, week_at(ctx.unix.saturating_add(STATEMENT_LASTS)));
             let own = membership.list.member(self.me);
             let is_right = |own: &Statement<P>| {
                 let has_new_speed = self.config.resources.bandwidth.is_some_and(|speed| own.bandwidth != Some(speed));
