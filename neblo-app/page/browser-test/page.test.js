@@ -171,6 +171,10 @@ test('a service is offered on one page, and reached from the other', async () =>
   assert.equal(await site.evaluate(() => document.cookie), '');
   // It warns only once.
   assert.equal(await getting.getByRole('link', { name: 'Open as web site' }).getAttribute('href'), site.url());
+  // The node keeps the service, so it takes none of the page's connections.
+  await getting.reload();
+  await site.reload();
+  await see(site, 'the gallery');
   await site.close();
 });
 
@@ -180,6 +184,7 @@ test('a folder is shared in place, and a friend sees its photos without saving t
   const script = '<script>fetch("http://evil.test/");document.title=1</script>';
   const svg = `<svg xmlns="http://www.w3.org/2000/svg">${script}</svg>`;
   const files = { 'a.svg': svg, 'a.html': script, 'svg.jpg': svg, 'html.txt': script, 'list.mp4': '#EXTM3U\nhttp://evil.test/', 'map.pdf': PDF, 'song.wav': makeSong(600) };
+  founder.write('Pictures/Alps/clip.mp4', fs.readFileSync(new URL('../../traces/tests/files/place.mp4', import.meta.url)));
   Object.entries(files).forEach(([name, content]) => founder.write(`Pictures/Alps/${name}`, content));
   await click(sharing, 'Choose a folder');
   for (const name of [/^Pictures/, /^Alps/]) await click(sharing.getByRole('dialog'), name);
@@ -207,7 +212,7 @@ test('a folder is shared in place, and a friend sees its photos without saving t
   assert.deepEqual(fs.readdirSync(`${guest.home}/Downloads/NEBLO`), before);
 });
 
-test('a song plays and jumps while it loads; text and PDF open; nothing of a stranger runs', async () => {
+test('a song plays and jumps while it loads; a film, text and PDF open; nothing of a stranger runs', async () => {
   const view = async (name, check) => (await click(getting, name), await check(), await getting.goBack());
   // At the guest's rate, all of it would take 100 s.
   await view(/^song/, async () => {
@@ -215,6 +220,7 @@ test('a song plays and jumps while it loads; text and PDF open; nothing of a str
     await getting.locator('audio').evaluate(audio => (audio.currentTime = 550));
     await waitInPage(getting, () => document.querySelector('audio').currentTime > 550.1);
   });
+  await view(/^clip/, () => waitInPage(getting, () => document.querySelector('video')?.videoWidth > 0));
   await view(/^html/, () => see(getting.locator('pre'), '<script>'));
   let address;
   await view(/^map/, async () => (address = await getting.locator('iframe').getAttribute('src')));

@@ -3,6 +3,7 @@
 
 pub mod attributes;
 pub mod descriptors;
+#[cfg(feature = "desktop")]
 pub mod desktop;
 pub mod disks;
 pub mod durable;
@@ -10,9 +11,12 @@ pub mod file_id;
 pub mod paths;
 pub mod ports;
 pub mod positioned;
+#[cfg(feature = "desktop")]
 pub mod process;
 mod refusals;
+#[cfg(feature = "desktop")]
 pub mod rename;
+#[cfg(feature = "desktop")]
 pub mod rights;
 pub mod shell;
 pub mod signals;

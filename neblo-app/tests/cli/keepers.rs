@@ -235,6 +235,25 @@ fn a_damaged_copy_or_a_missing_disk_never_yields_wrong_bytes() {
 }
 
 #[test]
+fn a_download_goes_on_from_the_publisher_when_its_keeper_dies() {
+    let mut circle = Circle::start(4, "1GB");
+    circle.stop(FRIEND);
+    let settings = circle.nodes[FRIEND].data_dir.join("neblo.toml");
+    fs::write(&settings, fs::read_to_string(&settings).unwrap() + "\n[limits]\ndownload_rate = \"1 MiB/s\"\n").unwrap();
+    circle.restart(FRIEND);
+    circle.wait_for_members(&[0, 1, 2, 3]);
+    let (film, target) = (bytes(4 << 20, 1), circle.dir.path().join("film"));
+    let link = circle.publish_kept(&circle.write("film.mkv", &film));
+    let is_kept = || circle.nodes[FRIEND].run(&["search", "film", "--json"]).json().iter().any(|it| it["kept"] == true);
+    wait_until(SOON, "the friend knows the copy", || is_kept().then_some(()));
+    let mut download = Download::start(&circle.nodes[FRIEND], &link, &target);
+    download.wait_bytes(1 << 20, SOON);
+    circle.nodes[KEEPER].kill();
+    assert_eq!(download.wait_end(2 * SOON), Some(0), "{:?}", download.error);
+    assert_eq!(fs::read(target).unwrap(), film);
+}
+
+#[test]
 fn a_keeper_stays_within_its_size_and_its_users_choices() {
     let circle = Circle::start(3, "3MB");
     circle.run(KEEPER, &["keep", "200"]).expect(2);
