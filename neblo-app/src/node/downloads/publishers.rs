@@ -36,6 +36,10 @@ const PAUSE: Backoff = Backoff { first: Duration::from_millis(200), longest: Dur
 const MISSES_FOR_NEWER: u32 = 3;
 /// Time for a publisher to return after its keeper has failed. Lookups without a hit do not count until then.
 const PUBLISHER_RETURNS_WITHIN: Duration = Duration::from_secs(8);
+/// A keeper that has failed gets another try after this time, if nobody else offers the content. It may have repaired its copy, and its
+/// publisher has then left again.
+const KEEPER_REPAIRS_WITHIN: Duration = Duration::from_secs(4);
+const MAX_KEEPER_RETRIES: u32 = 3;
 /// Most downloads to disk at once. Further ones wait. Relays carry 32 streams of this node, and its publications and
 /// services need the others.
 const MAX_AT_ONCE: usize = 24;
@@ -84,6 +88,9 @@ pub(super) struct Publishers {
     is_from_keeper: bool,
     /// When a keeper has refused, or has sent wrong data.
     keeper_failed_at: Option<Instant>,
+    keeper_failures: u32,
+    /// Whether it has excluded a keeper that may get another try.
+    is_keeper_excluded: bool,
     /// The reason why no publishers are left.
     pub(super) problem: Option<NodeProblem>,
     /// Whether that is only because nobody offers the content now.
@@ -111,6 +118,8 @@ impl Publishers {
             absent: 0,
             is_from_keeper: false,
             keeper_failed_at: None,
+            keeper_failures: 0,
+            is_keeper_excluded: false,
             fault: None,
             turns,
             turn: None,
@@ -127,6 +136,12 @@ impl Publishers {
     /// An error means that another lookup would not help.
     async fn look_up(&mut self, early: &[u8]) -> Result<(), NodeProblem> {
         self.progress.send_modify(|progress| progress.record_step("looking for somebody who offers it"));
+        let may_be_repaired = self.keeper_failed_at.is_some_and(|at| at.elapsed() > KEEPER_REPAIRS_WITHIN);
+        if may_be_repaired && self.is_keeper_excluded && self.finder.found().hits.is_empty() {
+            self.is_keeper_excluded = false;
+            self.finder = self.downloads.create_finder(self.root);
+            self.finder.set_weak_anonymity(self.allows_weak());
+        }
         let window = if self.was_found { WINDOW_AGAIN } else { WINDOW };
         let asked = self.finder.look_up(window).await.map_err(explain_lookup);
         self.finder.connect_ahead(early);
@@ -238,7 +253,9 @@ impl Sources for Publishers {
         self.has_failed = true;
         let at_fault = end.is_publishers_fault();
         if at_fault && self.is_from_keeper {
-            self.keeper_failed_at = Some(Instant::now());
+            (self.keeper_failed_at, self.keeper_failures) =
+                (Some(Instant::now()), self.keeper_failures.saturating_add(1));
+            self.is_keeper_excluded = self.keeper_failures <= MAX_KEEPER_RETRIES;
         }
         self.progress.send_modify(|progress| {
             if at_fault { progress.record_wait(end.to_string()) } else { progress.record_break(end.to_string()) }
