@@ -42,6 +42,9 @@ export const findViewer = name => VIEWERS.get(name.match(/.\.([^.]+)$/s)?.[1].to
 /** Writes the node's query for a kind of files. */
 export const writeKindQuery = kind => `(${(ENDINGS[kind] ?? kind).split(' ').map(ending => `type:${ending}`).join(' OR ')})`;
 
+/** Writes the link to a path in a folder. The node would take some signs at its ends for punctuation. */
+export const joinLink = (link, path) => `${link}/${encodeURIComponent(path).replaceAll('%2F', '/').replace(/[!'*]/g, sign => `%${sign.charCodeAt(0).toString(16)}`)}`;
+
 export const byName = new Intl.Collator(texts.language, { numeric: true }).compare;
 
 export function formatSize(bytes) {

@@ -124,8 +124,16 @@ export function noticeOfArrivals() {
   return h('div.notices', { role: 'status' }, isRecent && h('a.notice', { href: '#downloads' }, icon('check'), h('bdi', {}, words.arrived(arrivals.names))));
 }
 
+function nameWish({ target }) {
+  try {
+    return decodeURIComponent(target.match(/\/([^/]+)\/?$/)[1]);
+  } catch {
+    return texts.look.fileLink;
+  }
+}
+
 function wishRow(wish) {
-  const name = wish.target.includes('/') ? wish.target.split('/').at(-1) : texts.look.fileLink;
+  const name = nameWish(wish);
   const shown = describeWish(wish, name);
   return row({ key: wish.target, kind: 'link', title: fileName(name), details: facts(shown.facts ?? []), actions: shown.actions, below: shown.below });
 }

@@ -2,7 +2,7 @@
 
 import { post } from '../api.js';
 import { h } from '../dom.js';
-import { fold, formatSize } from '../format.js';
+import { fold, formatSize, joinLink } from '../format.js';
 import { findPlace, goTo } from '../places.js';
 import { remember } from '../seen.js';
 import { listen, redraw, state } from '../state.js';
@@ -55,7 +55,7 @@ function listItems(place, kind) {
     if (!parts.every(part => fold(file.path).includes(part))) continue;
     const [inner, isFolder] = isFlat ? [file.path, false] : [prefix + names[0], names.length > 1];
     const item = items.get(inner) ?? {
-      name: isFlat ? names.at(-1) : names[0], path: inner, target: `${folder.link}/${inner}`, folderRoot: folder.root, isFolder, isOwn, size: 0,
+      name: isFlat ? names.at(-1) : names[0], path: inner, target: joinLink(folder.link, inner), folderRoot: folder.root, isFolder, isOwn, size: 0,
       facts: [isFlat && names.length > 1 && h('bdi', {}, texts.look.inside(names.slice(0, -1).join('/')))],
       open: () => openFolder(folder, inner.split('/')),
     };
@@ -71,7 +71,7 @@ export function folderView(place) {
   const [count, items] = showItems(list, listItems(place, list.kind), true);
   const name = path.at(-1) ?? folder.name;
   const inner = path.join('/');
-  const whole = inner ? { target: `${folder.link}/${inner}`, folderRoot: folder.root, path: inner } : { target: folder.link, root: folder.root };
+  const whole = inner ? { target: joinLink(folder.link, inner), folderRoot: folder.root, path: inner } : { target: folder.link, root: folder.root };
   const shown = describeItem({ ...whole, name, isFolder: true, isOwn: state.publications.some(it => it.root === folder.root) }, words.getAll);
   const crumb = (label, depth) => [icon('chevron'), button(label, () => openFolder(folder, path.slice(0, depth)), { look: 'quiet' })];
   const oninput = event => ((open.typed = event.target.value), redraw());

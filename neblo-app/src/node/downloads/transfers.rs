@@ -45,7 +45,7 @@ impl Downloads {
                 collection: matches!(download.target.parse(), Ok(Target::Link(link)) if link.kind == Kind::Collection),
                 follow: follower.is_some(),
                 follow_link: follow.as_ref().map(|follow| follow.link.clone()),
-                inside: inside.as_deref().and_then(Inside::read).map(|it| (hex::encode(it.folder.root), it.path)),
+                inside: inside.as_deref().and_then(Inside::read).map(describe_place),
                 note: follow.and_then(|follow| follow.note),
             })
         };
@@ -172,6 +172,11 @@ impl Downloads {
         }
         Ok(forgotten.iter().map(describe_download).collect())
     }
+}
+
+/// The database has the path percent-encoded.
+fn describe_place(inside: Inside) -> (String, String) {
+    (hex::encode(inside.folder.root), inside.readings().nth(1).unwrap_or(inside.path))
 }
 
 fn explain_missing(id: u64) -> NodeProblem {
