@@ -95,7 +95,9 @@ function publish(draft) {
   const { clean, follow, unlisted, copies } = readChoices(draft);
   const { path, name, request: { signal }, preview } = draft;
   const tags = unlisted ? [UNLISTED] : [];
-  const options = { path, name: name.trim(), tags, follow, clean, no_clean: !clean, listed: !unlisted, copies, no_copies: !copies && !unlisted, replace: true };
+  // Only a switch that the user has seen and changed ends an earlier choice for privacy.
+  const endings = findEarlier(draft) && { no_clean: draft.chosen.clean === false, listed: draft.chosen.unlisted === false, copies: draft.chosen.copies };
+  const options = { path, name: name.trim(), tags, follow, clean, no_copies: !copies && !unlisted, replace: true, ...endings };
   return act(draft.place, async () => {
     Object.assign(draft, { done: 0, total: 0 });
     await waitUntilReady(signal);

@@ -256,6 +256,6 @@ pub(crate) struct ListedWish {
     pub(crate) target: String,
     /// The reason why it waits or has failed.
     pub(crate) problem: Option<ApiProblem>,
-    /// Whether the node has given up.
+    /// Whether the node has stopped trying.
     pub(crate) has_failed: bool,
 }

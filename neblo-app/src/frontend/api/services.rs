@@ -22,7 +22,7 @@ pub struct NodeUse {
 pub(crate) struct NodeNeed {
     #[serde(flatten)]
     pub(crate) users: NodeUse,
-    /// The names of its publications of which no keeper has a copy.
+    /// The names of its publications that no keeper has.
     #[serde(default)]
     pub(crate) only_here: Vec<String>,
 }
@@ -102,7 +102,7 @@ pub(crate) struct KeptConnection {
     pub(crate) link: String,
     /// The address, once it takes connections.
     pub(crate) at: Option<String>,
-    /// The reason why the node has given up.
+    /// The reason why it has failed.
     pub(crate) problem: Option<super::hints::ApiProblem>,
 }
 

@@ -1,6 +1,6 @@
 //! Starts downloads for callers that do not wait. A *wish* lasts until its download is in the list of transfers.
 //!
-//! That takes long for a file in a folder whose publisher is away, because the node first needs the folder's list.
+//! A file in a folder may wait long for that, because the node first needs the folder's list from its publisher.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

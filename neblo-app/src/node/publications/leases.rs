@@ -14,7 +14,7 @@ use crate::{
     store::{PublicationRow, Store, StoreError},
 };
 
-/// Days after which a publisher renews a lease, drawn anew each time. Each renewal shows a keeper that the publisher is online, and
+/// Days after which a publisher renews a lease, drawn again each time. Each renewal shows a keeper that the publisher is online, and
 /// the rest of the lease is the longest holiday that a copy outlasts.
 const RENEW_AFTER_DAYS: std::ops::RangeInclusive<u32> = 7..=14;
 

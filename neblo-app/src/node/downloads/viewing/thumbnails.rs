@@ -63,7 +63,7 @@ fn explain_none() -> NodeProblem {
 }
 
 impl Downloads {
-    /// Returns the thumbnail of a photo in a folder. It is a stranger's word, and should be a JPEG.
+    /// Returns the thumbnail of a photo in a folder. A stranger has made it, so it may be no JPEG.
     pub(crate) async fn read_thumbnail(&self, target: &str) -> Result<Vec<u8>, NodeProblem> {
         let Wanted::Inside(inside) = self.node.parse_wanted(target)? else { return Err(explain_none()) };
         let (folder, found) = (inside.folder.root, self.viewing.previews.find(inside.folder.root));
