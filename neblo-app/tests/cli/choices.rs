@@ -78,12 +78,12 @@ fn a_cleaned_copy_knows_its_original() {
         assert!(neblo_traces::inspect(&fetched.join(name)).unwrap().is_empty(), "{name}");
     }
     let listed = list(node);
-    assert_eq!(
-        (listed.len(), listed[0]["original"].as_str(), fs::read_dir(&copies).unwrap().count()),
-        (1, Some(path), 1)
-    );
+    // The thumbnails are a file beside the copy.
+    let count_folders = fs::read_dir(&copies).unwrap().filter(|entry| entry.as_ref().unwrap().path().is_dir()).count();
+    assert_eq!((listed.len(), listed[0]["original"].as_str(), count_folders), (1, Some(path), 1));
     node.run(&["unpublish", path]).expect(0);
-    assert_eq!((list(node).len(), fs::read_dir(&copies).unwrap().count()), (0, 0));
+    assert_eq!(list(node).len(), 0);
+    wait_until(SOON, "copy and thumbnails are gone", || (fs::read_dir(&copies).unwrap().count() == 0).then_some(()));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tempfile::{TempDir, tempdir};
 
-use crate::harness::{Download, Finished, Node, bytes, run, wait_until};
+use crate::harness::{Download, Finished, Node, Signal, bytes, run, wait_until};
 
 const LISTEN: [&str; 2] = ["--listen", "/ip4/127.0.0.1/tcp/0"];
 const SOON: Duration = Duration::from_secs(60);
@@ -165,7 +165,10 @@ fn unpublish_reaches_a_keeper_also_if_it_was_off() {
     let (_, link) = (circle.publish_kept(&one), circle.publish_kept(&other));
     let kept = circle.find_kept_folder();
     circle.run(PUBLISHER, &["unpublish", one.to_str().unwrap()]).expect(0);
+    // Its user closes the laptop at once.
+    circle.nodes[PUBLISHER].signal(Signal::Stop);
     circle.wait_for_copies(Duration::from_secs(10), &["kept other.txt"]);
+    circle.nodes[PUBLISHER].signal(Signal::Continue);
     wait_until(SOON, "the file is gone", || find_content(&kept, b"the first").is_none().then_some(()));
 
     circle.stop(KEEPER);

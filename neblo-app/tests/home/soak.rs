@@ -46,7 +46,7 @@ struct Shared {
     is_kept: bool,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Absence {
     Asleep,
     Killed,
@@ -136,7 +136,9 @@ impl Soak {
 
     /// Lets members return whose time is over, and sends another one away.
     fn come_and_go(&mut self, round: u32, may_leave: bool) {
-        for (number, (absence, _)) in self.away.extract_if(.., |_, (_, until)| *until <= round).collect::<Vec<_>>() {
+        let (returning, away) = std::mem::take(&mut self.away).into_iter().partition(|(_, (_, until))| *until <= round);
+        self.away = away;
+        for (number, (absence, _)) in returning {
             match absence {
                 Absence::Asleep => self.nodes[number].signal(Signal::Continue),
                 Absence::Killed => self.nodes[number] = self.launch(number, &["up"]),
@@ -220,7 +222,11 @@ impl Soak {
         let recent: Vec<_> =
             self.withdrawn.iter().rev().filter(|(_, at)| at.elapsed() > WITHDRAWN_WITHIN).take(3).collect();
         let Some((link, _)) = recent.choose(&mut self.rng) else { return };
-        assert!(self.fetch(number, link, "3").is_none(), "{link} is served after its withdrawal");
+        assert!(
+            self.fetch(number, link, "3").is_none(),
+            "{number} fetches {link} after its withdrawal; away are {:?}",
+            self.away
+        );
         self.count("tries to fetch what is withdrawn");
     }
 

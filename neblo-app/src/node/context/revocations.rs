@@ -17,6 +17,9 @@ use crate::{
 const LISTED_FOR: Duration = Duration::from_secs(20);
 /// Longest pause before a member passes one on. It is random, so that usually one member does.
 const MOST_PAUSE: Duration = Duration::from_secs(1);
+/// Time that `unpublish` waits for a leader, and the interval at which it looks.
+const HELD_WITHIN: Duration = Duration::from_secs(8);
+const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Most revocations that a node announces at once. The others follow when keepers have obeyed these.
 const MAX_ANNOUNCED: usize = 1_024;
 /// Interval at which a node without work deletes expired revocations.
@@ -69,7 +72,21 @@ impl Context {
             }
             let is_idle = self.offered_revocations.lock().is_empty();
             let _is_late = timeout(if is_idle { CLEAN_EVERY } else { LISTED_FOR / 4 }, changes.changed()).await;
-            sleep(rand::random_range(Duration::ZERO..MOST_PAUSE)).await;
+            let has_own = !self.own_revocations.lock().is_empty();
+            sleep(if has_own { LOOK_EVERY } else { rand::random_range(Duration::ZERO..MOST_PAUSE) }).await;
+        }
+    }
+
+    /// Waits a while until a leader holds this node's revocations. Its user may close the computer next.
+    pub(in crate::node) async fn wait_until_revoked(&self) {
+        let deadline = Instant::now() + HELD_WITHIN;
+        let is_pending = || {
+            let has_own = !self.own_revocations.lock().is_empty();
+            let (offered, held) = self.count_revocations();
+            has_own || held < offered
+        };
+        while is_pending() && Instant::now() < deadline {
+            sleep(LOOK_EVERY).await;
         }
     }
 

@@ -22,6 +22,7 @@ mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use libp2p::identity::ed25519::Keypair;
 use parking_lot::Mutex;
@@ -36,6 +37,9 @@ use crate::{
     store::{KeptCopy, Store},
     transfer::RateLimiter,
 };
+
+/// Rounds come every three seconds, so a longer pause means that the computer has slept.
+const SLEPT_AFTER: Duration = Duration::from_secs(10);
 
 /// The keeper of one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -66,11 +70,20 @@ struct State {
     offered: OfferedCopies,
     /// False after a start, until members have had time to tell what was revoked meanwhile.
     may_serve: bool,
+    /// The time of the last round. It is on the wall clock, which also runs while the computer sleeps.
+    awake_at: Option<SystemTime>,
     trouble: Option<KeeperTrouble>,
     /// Publications that it has no room for.
     left_out: BTreeSet<LeaseId>,
     /// Number of those that it wants, but has not begun.
     waiting: usize,
+}
+
+impl State {
+    /// Returns whether the computer has slept since the last round. It may have missed revocations then.
+    fn has_slept(&self) -> bool {
+        self.awake_at.is_some_and(|at| at.elapsed().is_ok_and(|pause| pause > SLEPT_AFTER))
+    }
 }
 
 impl Keeper {

@@ -1,7 +1,7 @@
 //! Compares the copies with the catalogue after each change, and starts the work that follows.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use neblo_behaviour::{protocol::backoff::Backoff, swarm::CatalogueState};
 use tokio::task::JoinSet;
@@ -174,9 +174,13 @@ impl Keeper {
             let unavailable = rounds.failures.values_mut().filter(|failure| failure.error == CopyError::Unavailable);
             unavailable.for_each(|failure| (failure.count, failure.retry_at) = (0, failure.retry_at.min(soon)));
         }
+        let mut state = self.state();
+        if state.has_slept() {
+            (state.may_serve, rounds.connected_at) = (false, None);
+        }
+        state.awake_at = Some(SystemTime::now());
         rounds.connected_at = (members.len() > 1).then(|| rounds.connected_at.unwrap_or_else(Instant::now));
         rounds.members = members;
-        let mut state = self.state();
         match rounds.connected_at {
             Some(since) => state.may_serve |= state.copies.is_empty() || since.elapsed() >= REVOCATIONS_ARRIVE_WITHIN,
             // Its network may have been down.

@@ -25,7 +25,7 @@ impl Keeper {
         let Some((id, ended)) = self.state().offered.find(&stream.publication) else { return Some(stream) };
         let is_revoked = self.node.catalogue.leases.read().find_revocation(id).is_some();
         let copy = Some(self.state())
-            .filter(|state| state.may_serve && !is_revoked)
+            .filter(|state| state.may_serve && !state.has_slept() && !is_revoked)
             .and_then(|state| state.copies.get(&id).copied());
         let served = copy.zip(self.folder()).map(|(copy, folder)| ServedCopy {
             keeper: self.clone(),

@@ -2,7 +2,7 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | publishes a file or folder | `publish`, `scan`, `source`, `cleaned`; `drafts` takes those of the page |
+//! | publishes a file or folder | `publish`, `describing`, `scan`, `source`, `cleaned`; `drafts` takes those of the page |
 //! | applies the choices of earlier versions, and takes those back | `versions`, `upkeep` |
 //! | keeps publications announced | `offers`, `rows`, `announcements` |
 //! | withdraws rows that outlast their offers | `withdrawals` |
@@ -16,6 +16,7 @@
 
 mod announcements;
 mod cleaned;
+mod describing;
 mod drafts;
 mod endings;
 mod handover;

@@ -160,9 +160,11 @@ impl Publications {
         let publications = self.clone();
         let saved = {
             let _publishing = self.contents.publishing.read().await;
-            run_blocking(move || publications.save_previews(&folder, &index, body)).await?
+            run_blocking(move || publications.save_previews(&folder, &index, body)).await
         };
-        let Some(previews) = saved else { return Ok(()) };
+        // Others could delete nothing meanwhile.
+        self.contents.remove_unused().await;
+        let Some(previews) = saved? else { return Ok(()) };
         self.offers.previews.rows.lock().insert(previews.publication.row);
         // The user may have unpublished the folder meanwhile, or forbidden copies.
         if self
