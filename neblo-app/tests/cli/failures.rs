@@ -113,7 +113,7 @@ fn sixteen_nodes_form_a_network_and_survive_failures() {
     });
     let second = net.path("second.bin");
     fs::write(&second, "2").unwrap();
-    net.nodes[publisher].publish(&second, &[]);
+    let link = net.nodes[publisher].publish(&second, &[]);
     let requester = alive.into_iter().find(|number| ![leader, publisher].contains(number)).expect("another node");
     let since = Instant::now();
     net.nodes[leader].kill();
@@ -122,4 +122,7 @@ fn sixteen_nodes_form_a_network_and_survive_failures() {
         (found.code == Some(0)).then_some(())
     });
     println!("measured: kill -9 of the leader: found again after {:.1} s", since.elapsed().as_secs_f64());
+    let mut download = Download::start(&net.nodes[requester], &link, &net.path("fetched later"));
+    assert_eq!(download.wait_end(Duration::from_secs(90)), Some(0), "{:?}", download.error);
+    println!("measured: kill -9 of the leader: a new download arrives after {:.1} s", since.elapsed().as_secs_f64());
 }

@@ -1,15 +1,41 @@
 //! Tests that a download survives the loss of several processes at once, and the departure of another.
 
 use std::fs;
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::failures::{CONFIG, MIB, find_relay, wait_one_ring};
-use crate::harness::{Download, Net, Signal, bytes, is_member, subgroup, wait_until};
+use crate::harness::{Download, Net, Node, Signal, bytes, is_member, subgroup, wait_until};
 
 /// Large enough that a subgroup survives the loss of all relays of a path.
 const SUBGROUP: usize = 9;
+
+/// The download's rate while the test watches it. Three failures take at most 45 s, so the file outlasts them.
+const WATCHED_RATE: u64 = MIB;
+/// Its rate while the test waits for other things, which may take minutes.
+const WAITING_RATE: u64 = 64 << 10;
+
+/// Changes the limit of a running node, as its page does.
+fn limit_downloads(node: &Node, rate: Option<u64>) {
+    let body = json!({ "download_rate": rate, "meet_through_ipfs": false }).to_string();
+    let mut socket = UnixStream::connect(node.data_dir.join("neblo.sock")).unwrap();
+    let head = "POST /v1/preferences HTTP/1.1\r\nHost: neblo\r\nContent-Type: application/json\r\nConnection: close";
+    write!(socket, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+    let mut answer = String::new();
+    socket.read_to_string(&mut answer).unwrap();
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+}
+
+/// Starts nodes again, and waits for them. The download crawls meanwhile, so that it does not end before the next failure.
+fn restart(net: &mut Net, numbers: &[usize], requester: usize) {
+    limit_downloads(&net.nodes[requester], Some(WAITING_RATE));
+    numbers.iter().for_each(|number| net.restart(*number));
+    wait_one_ring(net, &[], Duration::from_secs(90));
+    limit_downloads(&net.nodes[requester], Some(WATCHED_RATE));
+}
 
 /// All nodes that relay the download.
 fn find_relays(net: &Net, except: &[usize]) -> Vec<usize> {
@@ -57,10 +83,11 @@ fn a_download_survives_the_loss_of_relays_and_leaders() {
     let ends = [publisher, requester];
 
     let source = net.path("holiday.bin");
-    let content = bytes(40 << 20, 7);
+    let content = bytes(64 << 20, 7);
     fs::write(&source, &content).unwrap();
     let link = net.nodes[publisher].publish(&source, &[]);
     let target = net.path("fetched");
+    limit_downloads(&net.nodes[requester], Some(WATCHED_RATE));
     let mut download = Download::start(&net.nodes[requester], &link, &target);
     download.wait_bytes(MIB, Duration::from_secs(60));
 
@@ -81,8 +108,7 @@ fn a_download_survives_the_loss_of_relays_and_leaders() {
     let took = since.elapsed().as_secs_f64();
     println!("measured: kill -9 of a leader and of who leads next: found again after {took:.1} s");
     download.wait_recovery(since, Duration::from_secs(60));
-    leaders.into_iter().for_each(|number| net.restart(number));
-    wait_one_ring(&net, &[], Duration::from_secs(90));
+    restart(&mut net, &leaders, requester);
 
     // One relay leaves the network properly.
     let left = find_relay(&net, &ends);
@@ -91,8 +117,7 @@ fn a_download_survives_the_loss_of_relays_and_leaders() {
     let gap = download.wait_recovery(since, Duration::from_secs(40)).silent.as_secs_f64();
     println!("measured: a relay leaves: no byte for {gap:.1} s, then the download goes on");
     assert_eq!(net.nodes[left].wait(Duration::from_secs(30)), Some(0), "{}", net.nodes[left].stderr());
-    net.restart(left);
-    wait_one_ring(&net, &[], Duration::from_secs(60));
+    restart(&mut net, &[left], requester);
 
     // Kill all relays at once.
     let reached = download.done + 2 * MIB;
@@ -105,10 +130,8 @@ fn a_download_survives_the_loss_of_relays_and_leaders() {
     }
     let gap = download.wait_recovery(since, Duration::from_secs(60)).silent.as_secs_f64();
     println!("measured: kill -9 of all {} relays: no byte for {gap:.1} s, then the download goes on", all.len());
-    for relay in &all {
-        net.restart(*relay);
-    }
-    wait_one_ring(&net, &[], Duration::from_secs(90));
+    restart(&mut net, &all, requester);
+    limit_downloads(&net.nodes[requester], None);
     assert_eq!(download.wait_end(Duration::from_secs(120)), Some(0), "{:?}", download.error);
     assert!(fs::read(&target).unwrap() == content, "the bytes differ");
 }
