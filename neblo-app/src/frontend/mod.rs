@@ -7,6 +7,7 @@ pub mod cli;
 pub mod demo;
 mod desktop;
 pub mod files;
+pub(crate) mod foreground;
 pub mod output;
 #[cfg(feature = "demo")]
 mod progress_bar;

@@ -56,7 +56,7 @@ impl DataDir {
     }
 
     /// Waits until the user deletes or replaces the directory or its database. A lost lock is renewed.
-    pub(super) async fn wait_until_lost(self: Arc<Self>) {
+    pub(crate) async fn wait_until_lost(self: Arc<Self>) {
         loop {
             sleep(POLL_EVERY).await;
             let data = self.clone();
@@ -94,7 +94,7 @@ impl DataDir {
 
     /// Returns whether the directory was copied or restored from a backup since the last call. The original may still be
     /// in use, with the same identity.
-    pub(super) fn detect_copy(&self) -> bool {
+    pub(crate) fn detect_copy(&self) -> bool {
         let path = self.path().join(IDENTITY_FILE);
         let (Ok((_, inode)), Ok((seconds, nanos))) = (identify(&path), read_own_time(&path)) else { return false };
         let (inode, changed) = (inode.to_string(), format!("{seconds}.{nanos:09}"));

@@ -11,8 +11,7 @@
 //! | shares host, settings and catalogue among these | `context` |
 //! | keeps hash trees and copies | `contents` |
 //! | runs its host, which is [`neblo_host`] | `net` |
-//! | starts and ends with `neblo up` | `run` |
-//! | joins the network, and tells its user about it | `join`, `ready`, `trouble`, `reachability`, `presence` |
+//! | finds out why it is alone, and who is here | `trouble`, `presence` |
 //! | keeps its identity and the peers that it knows | `datadir`, `memory`, `membership` |
 //! | explains failures of the protocol | `failure` |
 //! | recognises the drive of a download or publication | `mount` |
@@ -24,7 +23,6 @@ mod context;
 mod datadir;
 mod downloads;
 mod failure;
-mod join;
 mod keeper;
 pub(crate) mod membership;
 mod memory;
@@ -33,16 +31,12 @@ mod net;
 mod path_locks;
 mod presence;
 mod publications;
-mod reachability;
-mod ready;
-#[cfg(feature = "page")]
-mod run;
 mod search;
 mod served_streams;
 mod service;
 #[cfg(test)]
 mod tests;
-mod trouble;
+pub(crate) mod trouble;
 mod tunnels;
 mod uploads;
 
@@ -53,21 +47,19 @@ use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::{
     config::{Config, Settings},
+    frontend::foreground::joining::Joiner,
     output::Output,
     problem::{NodeProblem, Problem},
     store::StoreError,
     tasks,
 };
 
+#[cfg(feature = "page")]
+pub use crate::frontend::foreground::run::run;
 pub use datadir::DataDir;
 pub(crate) use datadir::IDENTITY_FILE;
 pub use memory::Remembered;
 pub use net::Net;
-pub(crate) use ready::{describe_circle, explain_wait};
-#[cfg(feature = "page")]
-pub use run::run;
-#[cfg(feature = "page")]
-pub(crate) use run::run_with_metrics;
 pub use service::Service;
 
 /// A running node.
@@ -101,12 +93,8 @@ impl Node {
 
     /// Starts a task that joins the ring and rejoins when needed. It ends only on failure.
     pub fn join(&mut self, out: Output) -> JoinHandle<Problem> {
-        let joiner = join::Joiner {
-            config: self.config.clone(),
-            net: self.net.clone(),
-            data: self.data.clone(),
-            out: out.for_node(),
-        };
+        let joiner =
+            Joiner { config: self.config.clone(), net: self.net.clone(), data: self.data.clone(), out: out.for_node() };
         let task = tasks::spawn(joiner.keep_joined());
         self.tasks.push(task.abort_handle());
         task
@@ -120,6 +108,10 @@ impl Node {
     /// Addresses, peers and reachability of the node.
     pub fn net(&self) -> &Arc<Net> {
         &self.net
+    }
+
+    pub(crate) fn data(&self) -> &Arc<DataDir> {
+        &self.data
     }
 
     /// The protocol's handle.

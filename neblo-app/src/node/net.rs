@@ -7,9 +7,9 @@ use neblo_behaviour::protocol::{interface::Purpose, subgroup::Resources};
 use neblo_host::{DialCause, Host};
 use tokio_util::sync::CancellationToken;
 
-use super::{datadir::DataDir, membership::open_host, reachability};
+use super::{datadir::DataDir, membership::open_host};
 use crate::{
-    api::{Direction, Peer, Reachability},
+    api::{Direction, Peer, Reachability, reachability},
     codes::address::Reach,
     config::Settings,
     problem::NodeProblem,

@@ -1,7 +1,7 @@
 //! Finds out what cuts a node off. Most often it is this computer or its network, and more nodes would not help then.
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
-use neblo_behaviour::protocol::{circle::CIRCLE_HASH, cost::MAX_JOIN_COST};
+use neblo_behaviour::protocol::{circle::CIRCLE_HASH, client::AnonymitySet, cost::MAX_JOIN_COST};
 use neblo_behaviour::swarm::address::{ip, is_circuit, is_loopback};
 use neblo_host::DialCause;
 
@@ -10,13 +10,14 @@ use super::{
     net::Net,
 };
 use crate::{
+    api::Computers,
     codes::address::Reach,
     config::{CONFIG_FILE, PathSettings, Policy, Settings, bootstrap_peer},
     problem::{Code, NextStep, NodeProblem, quote},
 };
 
 /// Explains what cuts this node off, if it knows that.
-pub(super) fn find_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
+pub(crate) fn find_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
     find_local_trouble(net, data, config).or_else(|| find_other_settings(net, data, config)).or_else(|| {
         if net.connected() > 0 {
             return None;
@@ -104,7 +105,7 @@ fn hash_network(config: &Settings, join_cost: u8, policy: Policy) -> String {
 }
 
 /// The same for causes on this computer alone.
-pub(super) fn find_local_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
+pub(crate) fn find_local_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
     find_twin(net, data).or_else(|| {
         (net.connected() == 0 && is_offline(&config.listen, &net.addresses())).then(|| {
             unreachable("this computer has no network connection")
@@ -114,7 +115,7 @@ pub(super) fn find_local_trouble(net: &Net, data: &DataDir, config: &Settings) -
 }
 
 /// Explains that another node runs with this identity.
-pub(super) fn find_twin(net: &Net, data: &DataDir) -> Option<NodeProblem> {
+pub(crate) fn find_twin(net: &Net, data: &DataDir) -> Option<NodeProblem> {
     net.host().has_twin().then(|| {
         let file = quote(&data.path().join(IDENTITY_FILE));
         unreachable("another node runs with the same identity, and the two cut each other off").advise(format!(
@@ -132,6 +133,17 @@ fn is_offline(wanted: &[Multiaddr], now: &[Multiaddr]) -> bool {
 
 fn unreachable(message: &str) -> NodeProblem {
     NodeProblem::new(Code::Unreachable, message)
+}
+
+/// Explains that too few computers are here to share anything.
+pub(crate) fn explain_few(computers: &Computers) -> NodeProblem {
+    let problem = |text: String| NodeProblem::new(Code::Unreachable, text);
+    match (computers.here, computers.away.is_empty()) {
+        (0 | 1, true) => problem(computers.to_string()).next(NextStep::Invite),
+        (0 | 1, false) => problem(computers.to_string()).advise("wait until a friend starts the computer again"),
+        _ => problem(format!("{computers}; with fewer than {}, the others can tell what you do", AnonymitySet::LEAST))
+            .next(NextStep::AllowWeak),
+    }
 }
 
 #[cfg(test)]

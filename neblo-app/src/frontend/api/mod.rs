@@ -25,6 +25,7 @@ mod openapi;
 mod page;
 mod preferences;
 mod publishing;
+pub(crate) mod reachability;
 mod responses;
 mod routes;
 mod searching;

@@ -24,7 +24,8 @@ use crate::{
     api::{self, Client},
     codes::invitation::parse_code,
     config::{Overrides, Settings},
-    node::{describe_circle, explain_wait, membership::prepare_to_accept},
+    frontend::foreground::readiness::{describe_circle, explain_wait},
+    node::membership::prepare_to_accept,
     output::Output,
     problem::{Code, NextStep, NodeProblem, Problem, quote},
 };

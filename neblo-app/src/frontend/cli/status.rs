@@ -10,7 +10,7 @@ use super::Env;
 use crate::{
     api::{self, Privacy, Reached, Role},
     codes::address::Reach,
-    node::{describe_circle, explain_wait},
+    frontend::foreground::readiness::{describe_circle, explain_wait},
     problem::{Code, Problem},
     units::{describe_time, human},
 };

@@ -136,11 +136,6 @@ impl Context {
         trouble::find_trouble(&self.net, &self.data, &self.config)
     }
 
-    /// Explains that another node runs with this identity.
-    pub(super) fn find_twin(&self) -> Option<NodeProblem> {
-        trouble::find_twin(&self.net, &self.data)
-    }
-
     /// Replaces a `problem` by its cause, if something cuts this node off. `what` is the command, as in "cannot search".
     pub(super) fn find_cause(&self, what: &str, problem: NodeProblem) -> NodeProblem {
         if problem.code != Code::Unreachable {

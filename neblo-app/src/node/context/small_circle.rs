@@ -10,7 +10,7 @@ use super::Context;
 use crate::{
     api::Privacy,
     config::{CONFIG_FILE, settings},
-    node::{failure, ready::explain_few, run_blocking},
+    node::{failure, run_blocking, trouble::explain_few},
     problem::NodeProblem,
 };
 

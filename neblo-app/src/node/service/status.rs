@@ -4,14 +4,14 @@ use neblo_behaviour::protocol::interface;
 
 use super::Service;
 use crate::{
-    api::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Subgroup},
+    api::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Subgroup, reachability},
     config::Policy,
     node::context::{
         peer_name,
         small_circle::{count_nodes, judge_privacy},
     },
     node::membership::explain_removal,
-    node::{net, reachability},
+    node::net,
     problem::NodeProblem,
 };
 

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     config::{Overrides, Settings},
-    node,
+    frontend::foreground::run::run_with_metrics,
     output::Output,
     problem::Problem,
 };
@@ -37,7 +37,7 @@ pub(super) async fn run_node(
     let calls = Arc::new(PageCalls::new(data_dir));
     loop {
         tokio::select! {
-            ended = node::run_with_metrics(data_dir, config, env.out, metrics, calls.build_router()) => ended?,
+            ended = run_with_metrics(data_dir, config, env.out, metrics, calls.build_router()) => ended?,
             never = keep_log_short(data_dir) => match never {},
         }
         let Some(next) = calls.take_next_step() else { return Ok(()) };

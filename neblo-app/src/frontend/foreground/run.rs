@@ -11,10 +11,11 @@ use neblo_platform::{descriptors, process, signals::Signals};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{DataDir, IDENTITY_FILE, Node, ready};
+use super::readiness::report_readiness;
 use crate::{
     api::{self, Listening},
     config::{CONFIG_FILE, Config, MIN_CONNECTIONS, Settings},
+    node::{DataDir, IDENTITY_FILE, Node},
     output::Output,
     problem::{Code, Problem},
     tasks,
@@ -47,7 +48,7 @@ pub(crate) async fn run_with_metrics(
         node = Node::start_with(data, config) => node?,
         () = signals.wait_for_signal() => return Err(Problem::new(Code::Interrupted, "interrupted")),
     };
-    if node.data.detect_copy() {
+    if node.data().detect_copy() {
         out.say(format_args!(
             "warning: this data directory was copied or restored; two nodes with one identity cut each other off\n  next: \
              if its node runs elsewhere too, stop one of them, or delete {} and start again",
@@ -56,9 +57,9 @@ pub(crate) async fn run_with_metrics(
     }
     let socket = api::bind(data_dir)?;
     let listening = Listening {
-        peer_id: node.net.peer_id().to_string(),
+        peer_id: node.net().peer_id().to_string(),
         network,
-        bootstrap: node.net.addresses().iter().map(ToString::to_string).collect(),
+        bootstrap: node.net().addresses().iter().map(ToString::to_string).collect(),
     };
     // An address lets nobody into a closed network. Scripts read it all the same.
     if is_closed && !out.json() && std::io::stdout().is_terminal() {
@@ -67,8 +68,8 @@ pub(crate) async fn run_with_metrics(
         out.say("others can join with a code from `neblo invite`, or through:");
         out.data(&listening, |listening| listening.bootstrap.join("\n"));
     }
-    let router = api::build_router(node.service.clone());
-    let page = Page::new(router.clone().merge(page_calls)).with_media(api::build_media_router(node.service.clone()));
+    let router = api::build_router(node.service().clone());
+    let page = Page::new(router.clone().merge(page_calls)).with_media(api::build_media_router(node.service().clone()));
     let page = Arc::new(page.with_memory(data_dir.join(PAGE_FILE)));
     page.resume().await;
     tell_page(&page, out).await;
@@ -77,17 +78,18 @@ pub(crate) async fn run_with_metrics(
     process::report_ready();
 
     let stop = CancellationToken::new();
-    let api = tasks::spawn(api::keep_serving(node.data.clone(), socket, api::add_opening(router, page), stop.clone()));
-    let metrics = metrics.map(|listener| tasks::spawn(api::metrics::serve(listener, node.service.clone())));
+    let api =
+        tasks::spawn(api::keep_serving(node.data().clone(), socket, api::add_opening(router, page), stop.clone()));
+    let metrics = metrics.map(|listener| tasks::spawn(api::metrics::serve(listener, node.service().clone())));
     let mut joining = node.join(out);
-    let ready = tasks::spawn(ready::report_readiness(node.service.clone(), out));
+    let ready = tasks::spawn(report_readiness(node.service().clone(), node.net().clone(), node.data().clone(), out));
     let ended = wait_for_end(&node, &mut joining, &mut signals, data_dir).await;
 
-    let is_held = node.data.is_held();
+    let is_held = node.data().is_held();
     ready.abort();
     joining.abort();
     out.say("leaving");
-    let users = node.service.describe_use().describe_end();
+    let users = node.service().describe_use().describe_end();
     if !users.is_empty() {
         out.say(users);
     }
@@ -144,16 +146,16 @@ async fn wait_for_end(
     signals: &mut Signals,
     data_dir: &Path,
 ) -> Result<(), Problem> {
-    let service = node.service.clone();
+    let service = node.service().clone();
     tokio::select! {
         () = signals.wait_for_signal() => Ok(()),
         () = service.wait_for_stop_request() => Ok(()),
         problem = joining => Err(problem.unwrap_or_else(|error| {
             Problem::failed(format!("the node stopped because of a bug: {error}"))
         })),
-        () = node.net.host().wait_until_stopped() => Err(Problem::failed("the node's network task stopped because of a bug")),
+        () = node.net().host().wait_until_stopped() => Err(Problem::failed("the node's network task stopped because of a bug")),
         // Commands could no longer reach this node, and another one could start in the same place.
-        () = node.data.clone().wait_until_lost() => {
+        () = node.data().clone().wait_until_lost() => {
             let dir = data_dir.display();
             Err(Problem::failed(format!("the data directory {dir} or its database was deleted or replaced"))
                 .hint("start the node again: neblo up"))

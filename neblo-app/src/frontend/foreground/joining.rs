@@ -7,13 +7,12 @@ use std::time::Duration;
 use neblo_host::Joined;
 use tokio::time::Instant;
 
-use super::{
-    datadir::DataDir,
-    net::Net,
-    trouble::{find_local_trouble, find_trouble},
-};
 use crate::{
     config::Settings,
+    node::{
+        DataDir, Net,
+        trouble::{find_local_trouble, find_trouble},
+    },
     output::Output,
     problem::{NodeProblem, Problem},
 };
@@ -29,16 +28,16 @@ const MAX_ERRORS: usize = 16;
 
 /// Joins the ring on behalf of a node.
 #[derive(Debug)]
-pub(super) struct Joiner {
-    pub(super) config: Settings,
-    pub(super) net: Arc<Net>,
-    pub(super) data: Arc<DataDir>,
-    pub(super) out: Output,
+pub(crate) struct Joiner {
+    pub(crate) config: Settings,
+    pub(crate) net: Arc<Net>,
+    pub(crate) data: Arc<DataDir>,
+    pub(crate) out: Output,
 }
 
 impl Joiner {
     /// Joins the ring, and returns only on failure. The protocol rejoins by itself when it loses all neighbours.
-    pub(super) async fn keep_joined(self) -> Problem {
+    pub(crate) async fn keep_joined(self) -> Problem {
         let mut messages = Messages::new(Instant::now());
         let joined = match self.net.host().join(|| self.report_trouble(&mut messages)).await {
             Ok(joined) => joined,

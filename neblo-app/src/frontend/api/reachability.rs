@@ -9,7 +9,7 @@ const MEET: &str =
     "let friends meet through IPFS, whose hosts then see your IP address: `neblo stop`, `neblo up --meet-through-ipfs`";
 
 /// Describes the reachability for `neblo status`. `could_meet` tells whether the user could turn on meeting through IPFS.
-pub(super) fn describe(facts: &Reachability, could_meet: bool) -> api::Reachability {
+pub(crate) fn describe(facts: &Reachability, could_meet: bool) -> api::Reachability {
     let offers_meeting = could_meet && matches!(facts.state, Reached::Unreachable | Reached::Local);
     api::Reachability {
         state: match facts.state {
@@ -69,7 +69,7 @@ fn list(ports: &[Port]) -> String {
 }
 
 /// Says what the router does, in words that follow "the router".
-pub(super) fn describe_router(facts: &Reachability) -> Option<String> {
+pub(crate) fn describe_router(facts: &Reachability) -> Option<String> {
     let v4 = match &facts.router_v4 {
         RouterAnswer::Awaited => Some("has not answered yet".to_owned()),
         RouterAnswer::Silent => Some("does not answer UPnP, NAT-PMP or PCP".to_owned()),
@@ -112,7 +112,7 @@ fn describe_lease(Lease { port, outside, .. }: &Lease) -> String {
 }
 
 /// Says why this node has no place at a relay, or that it has none left for others.
-pub(super) fn describe_shortage(facts: &Reachability) -> Option<String> {
+pub(crate) fn describe_shortage(facts: &Reachability) -> Option<String> {
     Some(match facts.shortage? {
         Shortage::OwnPlacesTaken(places) => {
             format!("all {places} places for friends behind routers are taken; raise limits.connections for more")
@@ -127,7 +127,7 @@ pub(super) fn describe_shortage(facts: &Reachability) -> Option<String> {
     })
 }
 
-pub(super) fn describe_ipfs(facts: &Reachability) -> Option<String> {
+pub(crate) fn describe_ipfs(facts: &Reachability) -> Option<String> {
     let state = match facts.ipfs? {
         IpfsState::Relayed(1) => "a public relay keeps a place for you".to_owned(),
         IpfsState::Relayed(relays) => format!("{relays} public relays keep a place for you"),

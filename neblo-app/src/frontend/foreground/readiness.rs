@@ -1,15 +1,19 @@
 //! Tells the user of `neblo up` when the node becomes ready, when it is not ready any more, and why it waits.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use neblo_behaviour::protocol::client::AnonymitySet;
 use tokio::time::sleep;
 
-use super::Service;
 use crate::{
     api::{CommandStatus, Computers},
+    node::{
+        DataDir, Net, Service,
+        trouble::{explain_few, find_twin},
+    },
     output::Output,
-    problem::{Code, NextStep, NodeProblem, Problem},
+    problem::{Code, Problem},
 };
 
 /// Seconds without paths before the node says so. Most paths are rebuilt sooner.
@@ -18,17 +22,6 @@ const REPORT_LOSS_AFTER: u64 = 5;
 const EXPLAIN_NODES_AFTER: u64 = 2;
 /// Seconds before the node explains that only its paths are missing.
 const EXPLAIN_PATHS_AFTER: u64 = 20;
-
-/// Explains that too few computers are here to share anything.
-pub(super) fn explain_few(computers: &Computers) -> NodeProblem {
-    let problem = |text: String| NodeProblem::new(Code::Unreachable, text);
-    match (computers.here, computers.away.is_empty()) {
-        (0 | 1, true) => problem(computers.to_string()).next(NextStep::Invite),
-        (0 | 1, false) => problem(computers.to_string()).advise("wait until a friend starts the computer again"),
-        _ => problem(format!("{computers}; with fewer than {}, the others can tell what you do", AnonymitySet::LEAST))
-            .next(NextStep::AllowWeak),
-    }
-}
 
 /// Explains that the computers of a circle belong to too few people.
 fn explain_few_people(people: usize) -> Problem {
@@ -44,7 +37,7 @@ fn explain_few_people(people: usize) -> Problem {
 }
 
 /// Reports changes until the node stops.
-pub(super) async fn report_readiness(service: Service, out: Output) {
+pub(super) async fn report_readiness(service: Service, net: Arc<Net>, data: Arc<DataDir>, out: Output) {
     let (mut was_ready, mut has_explained, mut seconds) = (false, false, 0_u64);
     let mut had_twin = false;
     loop {
@@ -55,7 +48,7 @@ pub(super) async fn report_readiness(service: Service, out: Output) {
             // The node was suspended for a minute.
             Err(_) => continue,
         };
-        let twin = service.node.find_twin().map(Problem::from);
+        let twin = find_twin(&net, &data).map(Problem::from);
         let has_twin = twin.is_some();
         if let Some(twin) = twin.filter(|_| !had_twin) {
             out.say(format_args!("warning: {twin}"));
