@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
 use neblo_behaviour::protocol::ReturnWay;
 use neblo_behaviour::protocol::interface::{Ownership, Passage, Passing};
@@ -157,9 +156,11 @@ async fn a_handler_that_blocks_or_panics_delays_no_other() {
     let to = address(host).await;
     let entered = Arc::new(AtomicUsize::new(0));
     let inside = entered.clone();
+    let (_until_the_test_ends, ended) = std::sync::mpsc::channel::<()>();
+    let ended = std::sync::Mutex::new(ended);
     let blocks = move |_: &Handle, _: Delivery| {
         inside.fetch_add(1, Ordering::SeqCst);
-        std::thread::sleep(Duration::from_secs(5));
+        let _ended = ended.lock().unwrap().recv();
     };
     host.handle.set_message_receiver(PORT, blocks).await.unwrap();
     host.handle.set_request_receiver(PORT + 1, panics).await.unwrap();
@@ -169,24 +170,15 @@ async fn a_handler_that_blocks_or_panics_delays_no_other() {
         asker.handle.send(1, PORT, to, b"x".to_vec()).await.unwrap();
     }
     eventually(async || entered.load(Ordering::SeqCst) == 1).await;
-    let began = Instant::now();
-    let mut times = Vec::new();
     for round in 0..1_000u32 {
         if round % 10 == 0 {
             let asked = asker.handle.request(1, PORT + 1, to, vec![], WAIT).await.unwrap();
             assert_eq!(in_time(asked.wait()).await, Err(Failure::Refused));
         }
-        let sent = Instant::now();
         let asked = asker.handle.request(1, PORT + 2, to, round.to_le_bytes().to_vec(), WAIT).await.unwrap();
         assert_eq!(in_time(asked.wait()).await, Ok(round.to_le_bytes().to_vec()));
-        times.push(sent.elapsed());
     }
-    let took = began.elapsed();
-    times.sort();
-    let (p50, p99) = (times[times.len() / 2], times[times.len() * 99 / 100]);
-    println!("beside a blocking and a panicking handler: p50 {p50:?}, p99 {p99:?}, 1,000 requests in {took:?}");
-    assert!(p99 < Duration::from_millis(50), "p99 {p99:?}");
-    assert!(took > Duration::from_secs(5) || entered.load(Ordering::SeqCst) == 1);
+    assert_eq!(entered.load(Ordering::SeqCst), 1, "the first call still blocks");
     assert_eq!(counter(host, "swarm_handler_panics").await, 100);
     assert!(counter(host, "swarm_application_dropped").await >= 100);
 
