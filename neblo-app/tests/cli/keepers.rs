@@ -283,3 +283,34 @@ fn a_keeper_stays_within_its_size_and_its_users_choices() {
     let sizes = list_files(&circle.find_kept_folder()).into_iter().filter_map(|path| fs::metadata(path).ok());
     assert!(sizes.map(|it| it.len()).sum::<u64>() < 1_000_000);
 }
+
+/// Prints the memory of the keeper and of a member that only has the catalogue, without the program's mapped file.
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "a measurement that takes minutes"]
+fn measure_memory() {
+    let print = |circle: &Circle, what: &str, copies: usize| {
+        let count = || circle.report()["copies"].as_array().unwrap().iter().filter(|it| it["state"] == "kept").count();
+        wait_until(20 * SOON, "all is kept", || (count() == copies).then_some(()));
+        let read = |number: usize| {
+            let status = fs::read_to_string(format!("/proc/{}/status", circle.nodes[number].process_id())).unwrap();
+            status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap().trim().to_owned()
+        };
+        println!("{what}: the keeper has {}, and a member {}", read(KEEPER), read(FRIEND));
+    };
+    let circle = Circle::start(5, "20GB");
+    print(&circle, "nothing", 0);
+    for number in 1..=10_000 {
+        let path = circle.write(&format!("photo-{number}.raw"), &bytes(2_000, number));
+        circle.nodes[PUBLISHER].publish(&path, &[]);
+        if [1_000, 10_000].contains(&number) {
+            print(&circle, &format!("{number} publications"), number as usize);
+        }
+    }
+    let circle = Circle::start(5, "20GB");
+    for number in 0..100_000 {
+        circle.write(&format!("{}/{number}.txt", number % 300), &bytes(100, number));
+    }
+    circle.nodes[PUBLISHER].publish(&circle.dir.path().join("shared"), &[]);
+    print(&circle, "a folder of 100,000 files", 1);
+}
