@@ -137,7 +137,7 @@ impl Node {
         stdout.read_line(&mut line).unwrap();
         let started: Value = serde_json::from_str(&line)
             .unwrap_or_else(|error| panic!("{error} in {line:?}; stderr: {}", node.stderr()));
-        let addresses = started["bootstrap"].as_array().unwrap();
+        let addresses = started["bootstrap"].as_array().unwrap_or_else(|| panic!("the node did not start: {line}"));
         node.bootstrap = addresses.iter().map(|it| it.as_str().unwrap().to_owned()).collect();
         node
     }

@@ -3,12 +3,13 @@
 use std::io::IsTerminal;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use futures::future::OptionFuture;
 use neblo_page::Page;
 use neblo_platform::{descriptors, process, signals::Signals};
-use tokio::task::JoinHandle;
+use tokio::{task::JoinHandle, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::readiness::report_readiness;
@@ -23,6 +24,9 @@ use crate::{
 
 /// The file in the data directory with the page's port and sessions.
 const PAGE_FILE: &str = "page.json";
+
+/// Time for answers that are on their way when the node has left. A node without peers leaves faster than it answers `neblo stop`.
+const LAST_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
 
 /// Runs a node until it is asked to stop.
 pub async fn run(data_dir: &Path, config: Config, out: Output) -> Result<(), Problem> {
@@ -78,7 +82,7 @@ pub(crate) async fn run_with_metrics(
     process::report_ready();
 
     let stop = CancellationToken::new();
-    let api =
+    let mut api =
         tasks::spawn(api::keep_serving(node.data().clone(), socket, api::add_opening(router, page), stop.clone()));
     let metrics = metrics.map(|listener| tasks::spawn(api::metrics::serve(listener, node.service().clone())));
     let mut joining = node.join(out);
@@ -99,6 +103,7 @@ pub(crate) async fn run_with_metrics(
         () = signals.wait_for_second_signal() => out.say("stopped without leaving"),
     }
     // Long answers are cut off. Without the socket, the next command reports that no node is running.
+    let _still_answers = timeout(LAST_ANSWERS_WITHIN, &mut api).await;
     api.abort();
     metrics.inspect(JoinHandle::abort);
     if is_held {
