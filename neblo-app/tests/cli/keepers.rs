@@ -70,6 +70,15 @@ impl Circle {
         self.nodes[number] = Node::start(&self.nodes[number].data_dir.clone(), &LISTEN);
     }
 
+    /// Starts a node whose earlier publications return within these seconds.
+    fn restart_with_delay(&mut self, number: usize, seconds: i64) {
+        let path = self.nodes[number].data_dir.join("neblo.toml");
+        let mut settings: toml_edit::DocumentMut = fs::read_to_string(&path).unwrap().parse().unwrap();
+        settings["paths"]["return_within"] = toml_edit::value(seconds);
+        fs::write(path, settings.to_string()).unwrap();
+        self.restart(number);
+    }
+
     fn stop(&mut self, number: usize) -> String {
         let said = self.run(number, &["stop"]).expect(0).stdout;
         self.nodes[number].wait(SOON);
@@ -151,7 +160,13 @@ fn friends_fetch_a_file_and_a_folder_while_their_publisher_is_off() {
     let kept = circle.find_kept_folder();
     circle.run(KEEPER, &["keep", "off"]).expect(0);
     assert!(!kept.exists());
-    circle.restart(PUBLISHER);
+    // Its rows wait for a random time first, because all see it join.
+    circle.restart_with_delay(PUBLISHER, 86_400);
+    let is_waiting =
+        |it: &Value| it["name"] == "film.mkv" && it["reason"].as_str().is_some_and(|it| it.contains("random time"));
+    wait_until(SOON, "the row waits", || circle.ask(PUBLISHER, &["list"]).iter().any(is_waiting).then_some(()));
+    circle.stop(PUBLISHER);
+    circle.restart_with_delay(PUBLISHER, 0);
     let is_own_row = |hit: &Value| hit["name"] == "film.mkv" && hit["kept"] == false;
     let has_returned = || circle.run(FRIEND, &["search", "film", "--json"]).json().iter().any(is_own_row);
     wait_until(SOON, "the publisher has returned", || has_returned().then_some(()));

@@ -79,8 +79,10 @@ impl Publications {
     /// Holds back the publications that keepers had in the last run. Call it before any is offered.
     pub(in crate::node) async fn resume_handover(&self) -> Result<(), NodeProblem> {
         let (lessors, today) = (self.node.store().run(read_lessors).await?, self.node.today());
-        let kept = lessors.into_iter().filter(|(_, lessor)| lessor.has_copies(today));
-        self.offers.handed_over.lock().extend(kept.map(|(row, _)| row));
+        let kept: Vec<_> = lessors.into_iter().filter(|(_, it)| it.has_copies(today)).map(|(row, _)| row).collect();
+        self.offers.handed_over.lock().extend(&kept);
+        // If their keeper is gone, they wait for their random time. Rows that return as the node joins would name their publisher.
+        self.offers.returning.lock().extend(kept);
         Ok(())
     }
 

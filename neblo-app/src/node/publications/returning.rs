@@ -13,13 +13,13 @@ use crate::{
 impl Publications {
     /// Waits until earlier publications may return. Returns those that must wait longer, with their times.
     pub(super) async fn hold_back_lost_rows(&self, earlier: Vec<Publication>) -> Vec<(Instant, PublicationRow)> {
-        if earlier.is_empty() {
-            return Vec::new();
+        let mut times = Vec::new();
+        if !earlier.is_empty() {
+            self.node.wait_after_start().await;
+            let key = |secret| Announcement { secret, payload: Vec::new(), expiry_day: 0 }.key();
+            times = self.node.draw_return_times(earlier.iter().map(|it| (it.row, key(it.secret_key))).collect()).await;
         }
-        self.node.wait_after_start().await;
-        let key = |secret| Announcement { secret, payload: Vec::new(), expiry_day: 0 }.key();
-        let times = self.node.draw_return_times(earlier.iter().map(|it| (it.row, key(it.secret_key))).collect()).await;
-        self.offers.returning.lock().extend(times.iter().map(|(_, row)| row));
+        *self.offers.returning.lock() = times.iter().map(|(_, row)| *row).collect();
         times
     }
 
