@@ -190,6 +190,8 @@ test('a folder is shared in place, and a friend sees its photos without saving t
   for (const name of [/^Pictures/, /^Alps/]) await click(sharing.getByRole('dialog'), name);
   await see(sharing.getByRole('dialog'), 'song');
   await click(sharing, 'Choose this folder');
+  // The film tells a place. Cleaning would make a copy, and leave out the files that only pretend to be photos.
+  await findRow(sharing, 'Alps').getByLabel('Remove places and names').uncheck();
   await findRow(sharing, 'Alps').getByLabel('Keep up with my changes').check();
   await click(sharing, 'Share: Alps');
   await see(findRow(sharing, 'Alps'), 'Keeps up with your changes');
