@@ -184,14 +184,13 @@ test('a folder is shared in place, and a friend sees its photos without saving t
   const script = '<script>fetch("http://evil.test/");document.title=1</script>';
   const svg = `<svg xmlns="http://www.w3.org/2000/svg">${script}</svg>`;
   const files = { 'a.svg': svg, 'a.html': script, 'svg.jpg': svg, 'html.txt': script, 'list.mp4': '#EXTM3U\nhttp://evil.test/', 'map.pdf': PDF, 'song.wav': makeSong(600) };
-  founder.write('Pictures/Alps/clip.mp4', fs.readFileSync(new URL('../../traces/tests/files/place.mp4', import.meta.url)));
+  // One second of ffmpeg's test pattern, in VP8, which every build of Chromium plays.
+  founder.write('Pictures/Alps/clip.webm', fs.readFileSync(new URL('clip.webm', import.meta.url)));
   Object.entries(files).forEach(([name, content]) => founder.write(`Pictures/Alps/${name}`, content));
   await click(sharing, 'Choose a folder');
   for (const name of [/^Pictures/, /^Alps/]) await click(sharing.getByRole('dialog'), name);
   await see(sharing.getByRole('dialog'), 'song');
   await click(sharing, 'Choose this folder');
-  // The film tells a place. Cleaning would make a copy, and leave out the files that only pretend to be photos.
-  await findRow(sharing, 'Alps').getByLabel('Remove places and names').uncheck();
   await findRow(sharing, 'Alps').getByLabel('Keep up with my changes').check();
   await click(sharing, 'Share: Alps');
   await see(findRow(sharing, 'Alps'), 'Keeps up with your changes');
