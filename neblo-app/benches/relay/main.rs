@@ -26,7 +26,7 @@
 //! ```
 //!
 //! The benchmark fails if the bytes differ or NEBLO reaches less than 0.6 of the chain's speed without delay. It also
-//! fails if any NEBLO process ever needs 48 MiB or more, besides the program's file.
+//! fails if any NEBLO process ever needs 64 MiB or more.
 
 mod chain;
 mod compare;

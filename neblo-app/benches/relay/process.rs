@@ -21,14 +21,10 @@ fn cpu_of(id: u32) -> anyhow::Result<f64> {
     Ok((ticks(11)? + ticks(12)?) / TICKS)
 }
 
-/// Returns the peak memory of a process. The kernel records it, so it includes peaks between two samples.
-///
-/// The program's mapped file does not count. All processes share it, and the page cache decides how much of it is mapped.
+/// Peak memory of a process. The kernel records it, so it includes peaks between two samples.
 pub(crate) fn peak(id: u32) -> anyhow::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{id}/status"))?;
-    let read_bytes = |key: &str| -> anyhow::Result<u64> {
-        let line = status.lines().find_map(|line| line.strip_prefix(key)).with_context(|| format!("no {key} in it"))?;
-        Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? << 10)
-    };
-    Ok(read_bytes("VmHWM:")?.saturating_sub(read_bytes("RssFile:")?))
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no peak of memory in it")?;
+    let kib: u64 = line.trim().trim_end_matches(" kB").parse()?;
+    Ok(kib << 10)
 }

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Memory limit of each process.
-const MEMORY: u64 = 48 << 20;
+const MEMORY: u64 = 64 << 20;
 /// Lowest allowed ratio of NEBLO's speed to the chain's, without delay.
 const RATIO: f64 = 0.6;
 

@@ -167,9 +167,8 @@ fn a_new_version_during_a_download_reuses_its_data() {
     share(&net.nodes[0], &album);
     // Without --follow, a command takes one version. The same command then takes the new one.
     let (once, into) = &mut downloads[0];
-    // It notices either the renamed file first, or the end of the old version. Both errors name the new one.
-    assert!(matches!(once.wait_end(SOON), Some(4 | 7)), "{:?}", once.error);
-    assert!(once.error.as_ref().unwrap().to_string().contains("the new version"), "{:?}", once.error);
+    assert_eq!(once.wait_end(SOON), Some(4), "{:?}", once.error);
+    assert!(once.error.as_ref().unwrap()["hint"].as_str().unwrap().contains("the new version"));
     *once = Download::start(&net.nodes[1], &link, into);
     for (mut download, into) in downloads {
         assert_eq!(download.wait_end(SOON), Some(0), "{:?}", download.error);

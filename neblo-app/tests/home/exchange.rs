@@ -11,8 +11,8 @@ use crate::router::Kind;
 const LEN: usize = 1 << 20;
 /// Number of concurrent commands.
 const AT_ONCE: usize = 6;
-/// Time limit of a command. Debug builds in several labs share the processors with other work.
-const LONGEST: Duration = Duration::from_secs(60);
+/// Time limit of a command.
+const LONGEST: Duration = Duration::from_secs(20);
 
 /// Results of an exchange. Nodes are identified by number.
 #[derive(Debug)]

@@ -21,7 +21,7 @@ fn pair_all(nodes: usize) -> Vec<(usize, usize)> {
 /// Every node downloads the file of every other node. The last one has joined with an invitation from a node at home.
 pub(crate) fn quick() {
     let lab = Lab::open();
-    let end = Instant::now() + Duration::from_secs(180);
+    let end = Instant::now() + Duration::from_secs(110);
     let [friend, others @ ..] = Kind::HOMES;
     let kinds: Vec<_> = [Kind::Open; 2].into_iter().chain(others).collect();
     let mut net = Net::start(lab, &kinds);
@@ -36,7 +36,7 @@ pub(crate) fn quick() {
 /// Nodes with both IP versions connect nodes with only one.
 pub(crate) fn families() {
     let mut lab = Lab::open();
-    let end = Instant::now() + Duration::from_secs(180);
+    let end = Instant::now() + Duration::from_secs(60);
     let families = [Families::Both, Families::Both, Families::V4, Families::V6, Families::V4, Families::V6];
     let hosts = families.map(|families| lab.public(families));
     let net = Net::start_on(lab, hosts.into());
@@ -52,7 +52,7 @@ pub(crate) fn families() {
 pub(crate) fn released() {
     let released = std::env::var_os("NEBLO_RELEASED").expect("NEBLO_RELEASED names the program of release 0.1");
     let mut lab = Lab::open();
-    let end = Instant::now() + Duration::from_secs(180);
+    let end = Instant::now() + Duration::from_secs(110);
     let hosts = (0..4).map(|_| lab.host(Kind::Open)).collect();
     let mut net = Net::start_mixed(lab, hosts, Some((released.into(), 2)));
     let ready = net.wait_ready(&net.all(), READY);

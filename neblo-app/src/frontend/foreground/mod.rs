@@ -1,4 +1,4 @@
-//! What a running node tells its terminal or log: `neblo up`.
+//! Runs a node in the foreground, as `neblo up` does, and prints its progress.
 
 pub(crate) mod joining;
 pub(crate) mod readiness;
