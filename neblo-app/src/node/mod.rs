@@ -35,7 +35,7 @@ mod search;
 mod served_streams;
 mod service;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod trouble;
 mod tunnels;
 mod uploads;

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Starts a node without background tasks, so that a test does each step itself.
-pub(super) async fn node(dir: &Path) -> Node {
+pub(crate) async fn node(dir: &Path) -> Node {
     node_with(dir, Config::default()).await
 }
 

@@ -1,10 +1,12 @@
 //! A choice for privacy belongs to the path, and holds after a restart.
 
 use std::fs;
+use std::io::Write;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::tempdir;
 
 use crate::harness::{Net, Node, Signal, run, wait_until};
@@ -121,4 +123,45 @@ fn unpublishing_right_after_a_start_takes_a_folder_out_of_the_circles_list() {
     assert_eq!(rows(), Some(2), "the circle still lists the folder and its files");
     let _publisher = Node::start(&ben, &listen);
     wait_until(SOON, "the rows are gone", || (rows() == Some(0)).then_some(()));
+}
+
+/// Calls the API, and returns the last line of the answer.
+fn call(node: &Node, head: &str, body: &str) -> Value {
+    let mut socket = UnixStream::connect(node.data_dir.join("neblo.sock")).unwrap();
+    let head = head.replacen('\n', " HTTP/1.0\r\n", 1);
+    write!(socket, "{head}content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
+    serde_json::from_str(std::io::read_to_string(socket).unwrap().lines().last().unwrap()).unwrap()
+}
+
+#[test]
+fn each_route_that_publishes_keeps_the_choices_for_privacy() {
+    let net = Net::with_config(3, 12, CONFIG);
+    net.wait_ready(SOON);
+    let node = &net.nodes[1];
+    let publish = |head: &str, body: &str| {
+        let answer = call(node, head, body);
+        assert_eq!(answer["event"], "published", "{head}: {answer}");
+        answer
+    };
+    for (name, route) in [("a.txt", "publish"), ("b.txt", "publish/discreetly")] {
+        fs::write(net.path(name), name).unwrap();
+        publish(&format!("POST /v1/{route}\n"), &json!({ "path": net.path(name), "unlisted": true }).to_string());
+    }
+    fs::write(net.path("c.txt"), "listed at first").unwrap();
+    node.publish(&net.path("c.txt"), &[]);
+    publish("POST /v1/publish\n", &json!({ "path": net.path("c.txt"), "again": true, "unlisted": true }).to_string());
+    let options = json!({ "name": "d.html", "unlisted": true, "clean": true });
+    let page = r#"<html><head><meta name="author" content="Ann Example"></head></html>"#;
+    let cleaned = publish(&format!("POST /v1/publish/bytes\nneblo-request: {options}\r\n"), page);
+    assert!(!fs::read_to_string(cleaned["path"].as_str().unwrap()).unwrap().contains("Ann"));
+    // The second version of the draft does not repeat the choice.
+    for options in [r#"{"unlisted": true}"#, r#"{"replace": true}"#] {
+        let draft = call(node, "POST /v1/drafts\n", r#"{"name": "album"}"#);
+        call(node, &format!("PUT /v1/drafts/{draft}?path=album/e.txt\n"), options);
+        publish(&format!("POST /v1/drafts/{draft}/publish\n"), options);
+    }
+    let followed = json!({ "path": net.path("a.txt"), "unlisted": true, "follow": true });
+    assert_eq!(call(node, "POST /v1/publish\n", &followed.to_string())["code"], "usage");
+    let listed = list(node);
+    assert!(listed.len() == 5 && listed.iter().all(|it| it["unlisted"] == true), "{listed:#?}");
 }

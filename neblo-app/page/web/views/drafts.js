@@ -14,9 +14,6 @@ const [BATCH_FILES, BATCH_BYTES] = [250, 4 << 20];
 /** Requests at once. The polls need the browser's other connections. */
 const AT_ONCE = 3;
 
-/** The tag that keeps a publication out of all lists. */
-const UNLISTED = ['neblo unlisted', 'yes'];
-
 const words = texts.drafts;
 let drafts = [];
 let count = 0;
@@ -94,10 +91,9 @@ function readChoices(draft) {
 function publish(draft) {
   const { clean, follow, unlisted, copies } = readChoices(draft);
   const { path, name, request: { signal }, preview } = draft;
-  const tags = unlisted ? [UNLISTED] : [];
   // Only a switch that the user has seen and changed ends an earlier choice for privacy.
   const endings = findEarlier(draft) && { no_clean: draft.chosen.clean === false, listed: draft.chosen.unlisted === false, copies: draft.chosen.copies };
-  const options = { path, name: name.trim(), tags, follow, clean, no_copies: !copies && !unlisted, replace: true, ...endings };
+  const options = { path, name: name.trim(), unlisted, follow, clean, no_copies: !copies && !unlisted, replace: true, ...endings };
   return act(draft.place, async () => {
     Object.assign(draft, { done: 0, total: 0 });
     await waitUntilReady(signal);

@@ -30,7 +30,7 @@ fn fuzz(run: Run) {
     let (tags, id) = (vec![("year".into(), "2026".into())], FileId { device: 1, inode: 2 });
     let publish = PublishOptions { path: name(), tags, file: Some(id), follow: true, ..Default::default() };
     fuzz_json(run, "request to publish", &[publish]);
-    let (folder, umask) = (Some(UserFolder { id, is_writable: true }), Some(0o22));
+    let (folder, umask) = (Some(UserFolder::new(id, true)), Some(0o22));
     let get =
         GetOptions { target: name(), output: "/a".into(), timeout_ms: Some(9), folder, umask, ..Default::default() };
     fuzz_json(run, "request to fetch", &[get]);

@@ -90,11 +90,22 @@ pub(crate) struct GetOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct UserFolder {
-    /// Identifies it.
-    #[serde(flatten)]
-    pub(crate) id: FileId,
+    /// Device number of the file system.
+    pub(crate) device: u64,
+    /// Inode number.
+    pub(crate) inode: u64,
     /// Whether the user can write to it.
     pub(crate) is_writable: bool,
+}
+
+impl UserFolder {
+    pub(crate) fn new(FileId { device, inode }: FileId, is_writable: bool) -> Self {
+        Self { device, inode, is_writable }
+    }
+
+    pub(crate) fn id(&self) -> FileId {
+        FileId { device: self.device, inode: self.inode }
+    }
 }
 
 /// `neblo get`: the answer, one event a line.

@@ -26,6 +26,7 @@ mod page;
 mod preferences;
 mod publishing;
 pub(crate) mod reachability;
+pub(crate) mod requests;
 mod responses;
 mod routes;
 mod searching;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{
     PublishOptions,
-    page::OptionalJson,
+    requests::OptionalJson,
     responses::{ErrorEvent, ErrorResponse, Events},
     routes::{REQUEST_HEADER, describe_routes},
     viewing::{Media, RequestedRange},
@@ -21,7 +21,7 @@ use super::{
 
 const DESCRIPTION: &str = "HTTP over the Unix socket `neblo.sock` in the node's data directory. Paths of files are absolute. Long answers \
                            are streams with one JSON object a line; their last line is a result or an error. Later releases may add \
-                           fields, events and steps.";
+                           fields, events and steps. The node refuses a request with a field that it does not know.";
 
 pub(super) struct Document {
     paths: Value,
@@ -33,6 +33,8 @@ impl Document {
         let name = path.trim_start_matches("/v1").replace(['/', '-'], "_").replace(['{', '}'], "");
         let mut operation = json!({ "operationId": format!("{method}{name}"), "summary": summary });
         H::describe(&mut operation, &mut self.schemas);
+        let content = describe_json::<ErrorResponse>(&mut self.schemas);
+        operation["responses"]["default"] = json!({ "description": "A failure", "content": content });
         self.paths[path][method] = operation;
     }
 }
@@ -137,8 +139,6 @@ impl<E: JsonSchema> Describe for Events<E> {
 impl<T: Describe> Describe for Result<T, ErrorResponse> {
     fn describe_output(operation: &mut Value, schemas: &mut SchemaGenerator) {
         T::describe_output(operation, schemas);
-        let content = describe_json::<ErrorResponse>(schemas);
-        operation["responses"]["default"] = json!({ "description": "A failure", "content": content });
     }
 }
 
@@ -162,7 +162,7 @@ impl_handler!(A B);
 impl_handler!(A B C);
 impl_handler!(A B C D);
 
-fn generate() -> Value {
+pub(super) fn generate() -> Value {
     let settings = SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
     let mut document = Document { paths: Value::Null, schemas: settings.into_generator() };
     describe_routes(&mut document);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use axum::{
     Json,
     body::Body,
-    extract::{FromRequest, Path, Query, Request, State},
+    extract::{Path, Query, Request, State},
     http::header::CONTENT_TYPE,
 };
 use multer::{Constraints, Multipart, SizeLimit};
@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     DraftFile, NewDraft, NodeNeed, Preview, PublishEvent, PublishOptions, TransferId, WishRequest,
-    responses::{Answer, ErrorResponse, Events, stream_events},
+    requests::{OptionalJson, read_query},
+    responses::{Answer, Events, stream_events},
 };
 use crate::{
     frontend::desktop,
@@ -50,23 +51,10 @@ pub(super) struct ShowRequest {
     folder: bool,
 }
 
-/// A body that earlier releases did not read. It may be empty or `null`.
-pub(super) struct OptionalJson<T>(T);
-
-impl<T: Default + serde::de::DeserializeOwned> FromRequest<Service> for OptionalJson<T> {
-    type Rejection = ErrorResponse;
-
-    async fn from_request(request: Request, service: &Service) -> Result<Self, ErrorResponse> {
-        let text = String::from_request(request, service).await.map_err(|error| Problem::usage(error.to_string()))?;
-        let read = serde_json::from_str::<Option<T>>(if text.is_empty() { "null" } else { &text });
-        Ok(Self(read.map_err(|error| Problem::usage(error.to_string()))?.unwrap_or_default()))
-    }
-}
-
 /// Adds the call that hands out addresses of the page. Only the socket has it.
 #[cfg(feature = "page")]
 pub(crate) fn add_opening(api: axum::Router, page: SharedPage) -> axum::Router {
-    api.route("/v1/page", axum::routing::post(open_page).with_state(page))
+    api.route("/v1/page", super::requests::post(open_page).with_state(page))
 }
 
 #[cfg(feature = "page")]
@@ -147,7 +135,7 @@ pub(super) async fn add_all_to_draft(
         (Multipart::with_constraints(request.into_body().into_data_stream(), boundary, limit), Vec::new());
     while let Some(part) = parts.next_field().await.map_err(|error| refuse(&error))? {
         let address = format!("/?{}", part.name().unwrap_or_default()).parse().map_err(|error| refuse(&error))?;
-        let Query(file) = Query::<DraftFile>::try_from_uri(&address).map_err(|error| refuse(&error))?;
+        let file: DraftFile = read_query(&address)?;
         files.push((file, part.bytes().await.map_err(|error| refuse(&error))?));
     }
     Ok(Json(service.publications.add_all_to_draft(draft, files).await?))

@@ -5,7 +5,11 @@ use std::{io, path::Path};
 use neblo_platform::file_id::identify;
 use serde::{Deserialize, Serialize};
 
-use crate::{codes::link::to_short, problem::Problem};
+use crate::{
+    codes::link::to_short,
+    metadata::unlisted::UNLISTED_TAG,
+    problem::{NodeProblem, Problem},
+};
 
 /// `neblo publish`: the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +53,7 @@ impl From<PublishRequest> for ExtendedPublishRequest {
 
 /// All options of publishing.
 ///
-/// A choice for privacy holds for later versions too. So each has a second option that ends it.
+/// A choice for privacy holds for later versions too. So each has a second option that ends it. `false` chooses nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct PublishOptions {
@@ -97,7 +101,10 @@ pub(crate) struct PublishOptions {
     /// Let them again, after `no_copies`.
     #[serde(default)]
     pub(crate) copies: bool,
-    /// List it, although the last version was unlisted. A tag makes it unlisted.
+    /// Let only those find it who have the link.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) unlisted: bool,
+    /// List it again, after `unlisted`.
     #[serde(default)]
     pub(crate) listed: bool,
     /// Take back the earlier version with this name. For a draft, that is the folder of this name that was dropped before.
@@ -109,6 +116,25 @@ pub(crate) struct PublishOptions {
     /// Whether the node publishes this version by itself. Nobody can answer a question then.
     #[serde(skip)]
     pub(crate) is_automatic: bool,
+}
+
+impl PublishOptions {
+    /// Whether it asks for an unlisted publication. Programs for earlier releases do that with a tag.
+    pub(crate) fn is_unlisted(&self) -> bool {
+        self.unlisted || self.tags.iter().any(|(key, _)| key == UNLISTED_TAG.0)
+    }
+
+    /// Lists the tags of the publication, with the one that makes it unlisted.
+    pub(crate) fn list_tags(&self) -> Vec<(String, String)> {
+        let unlisted = self.unlisted.then(|| (UNLISTED_TAG.0.to_owned(), UNLISTED_TAG.1.to_owned()));
+        self.tags.iter().cloned().chain(unlisted).collect()
+    }
+}
+
+/// Friends would ask leaders for the root of an unlisted publication, and those could then fetch it.
+pub(crate) fn explain_partial_catalogue() -> NodeProblem {
+    NodeProblem::failed("cannot publish it unlisted: in this network, computers must ask others for a link")
+        .advise("some run an older version of NEBLO, or too much is shared; ask your friends to update")
 }
 
 /// Identifies a file on a running system.

@@ -4,8 +4,7 @@ use axum::{
     Json, Router,
     body::Body,
     extract::{DefaultBodyLimit, State},
-    http::HeaderMap,
-    routing,
+    http::{HeaderMap, StatusCode},
 };
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +13,7 @@ use super::{
     FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, KeptConnection, KnownFiles,
     LatestRequest, ListedCode, ListedPublication, ListedTransfer, ListedWish, NodeNeed, Paths, Peer, Preferences,
     PublishEvent, PublishOptions, RefuseRequest, RemoveRequest, SearchOptions, Transfer, TransferId, UnexposeRequest,
-    UnpublishRequest, Unpublished, chooser, page,
+    UnpublishRequest, Unpublished, chooser, page, requests,
     responses::{Answer, ErrorResponse, Events, stream_events},
     viewing,
 };
@@ -35,8 +34,9 @@ macro_rules! routes {
     ($($method:ident $path:literal $handler:path: $summary:literal,)*) => {
         pub(crate) fn build_router(service: Service) -> Router {
             Router::new()
-                $(.route($path, routing::$method($handler)))*
+                $(.route($path, requests::$method($handler)))*
                 .fallback(async || ErrorResponse::from(Problem::new(Code::NotFound, NO_SUCH_CALL)))
+                .method_not_allowed_fallback(refuse_method)
                 .layer(DefaultBodyLimit::max(MAX_REQUEST))
                 .with_state(service)
         }
@@ -136,6 +136,10 @@ pub(crate) struct ForgetTransfers {
     pub(crate) id: Option<u64>,
 }
 
+async fn refuse_method() -> (StatusCode, ErrorResponse) {
+    (StatusCode::METHOD_NOT_ALLOWED, Problem::usage("this call needs another method").into())
+}
+
 async fn status(State(service): State<Service>) -> Answer<super::CommandStatus> {
     Ok(Json(service.report_status().await?))
 }
@@ -195,12 +199,8 @@ async fn publish_bytes(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Events<PublishEvent>, ErrorResponse> {
-    let request = headers.get(REQUEST_HEADER).map(|value| serde_json::from_slice::<PublishOptions>(value.as_bytes()));
-    let Some(Ok(request)) = request else {
-        return Err(ErrorResponse::from(Problem::usage(format!(
-            "the header {REQUEST_HEADER} needs a request as JSON"
-        ))));
-    };
+    let missing = || Problem::usage(format!("the header {REQUEST_HEADER} needs a request as JSON"));
+    let request: PublishOptions = requests::read_json(headers.get(REQUEST_HEADER).ok_or_else(missing)?.as_bytes())?;
     let bytes = body.into_data_stream();
     Ok(stream_events(|events| async move { service.publications.publish_bytes(request, bytes, events).await }))
 }

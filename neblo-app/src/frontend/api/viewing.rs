@@ -57,7 +57,7 @@ fn write_headers(media_type: &'static str) -> HeaderMap {
 /// The calls that the page serves at an origin of their own.
 #[cfg(feature = "page")]
 pub(crate) fn build_media_router(service: Service) -> axum::Router {
-    use axum::routing::get;
+    use super::requests::get;
     axum::Router::new().route("/v1/view", get(view)).route("/v1/thumbnail", get(thumbnail)).with_state(service)
 }
 

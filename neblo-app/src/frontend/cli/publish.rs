@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use clap::Args;
 use neblo_platform::paths::{is_pipe, is_process_path};
+use serde::de::DeserializeOwned;
 use tokio::io::AsyncRead;
 
 use self::traces::ask_about_traces;
@@ -22,7 +23,8 @@ use super::{
 };
 use crate::{
     api::{
-        Client, FileId, Lines, ListedPublication, Publication, PublicationState, PublishEvent, PublishOptions, cut_off,
+        Client, FileId, KeeperStatus, Lines, ListedPublication, Publication, PublicationState, PublishEvent,
+        PublishOptions, cut_off, explain_partial_catalogue,
     },
     codes::link::to_short,
     frontend::progress_bar::create_bar,
@@ -141,7 +143,12 @@ impl Publish {
         let client = env.client_to_share(self.allow_weak).await?;
         if self.unlisted {
             check_unlisted(&client).await?;
+            // A node of release 0.2.2 knows only this tag. It would ignore the field, and list the file.
             self.tags.push((UNLISTED_TAG.0.to_owned(), UNLISTED_TAG.1.to_owned()));
+        }
+        if self.no_copies {
+            // A node from before keepers would not remember this choice.
+            ask_for_option::<KeeperStatus>(&client, "/v1/keeper", "--no-copies").await?;
         }
         let mut links = Vec::new();
         let published = match self.changed {
@@ -239,8 +246,16 @@ impl Publish {
             Source::Stream(input) => {
                 let own_name = path.file_name().filter(|_| !is_stdin(path) && !is_process_path(path));
                 let name = name.or(own_name.map(|name| name.to_string_lossy().into_owned()));
-                let options =
-                    PublishOptions { name, tags, allow_weak, hidden, secrets, no_copies, ..PublishOptions::default() };
+                let options = PublishOptions {
+                    name,
+                    tags,
+                    allow_weak,
+                    hidden,
+                    secrets,
+                    no_copies,
+                    no_dates,
+                    ..PublishOptions::default()
+                };
                 client.publish_input(&options, input).await?
             }
         };
@@ -270,18 +285,19 @@ async fn start(
 
 /// Refuses an unlisted publication that the node would list, or that friends would ask leaders for.
 async fn check_unlisted(client: &Client) -> Result<(), Problem> {
-    match client.get("/v1/catalogue/whole").await {
-        Ok(true) => Ok(()),
-        Ok(false) => {
-            Err(Problem::failed("cannot publish it unlisted: in this network, computers must ask others for a link")
-                .hint("some run an older version of NEBLO, or too much is shared; ask your friends to update"))
-        }
-        Err(problem) if problem.code == Code::NotFound => {
-            Err(Problem::failed("the running node is too old for --unlisted")
-                .hint("restart it: neblo stop, then neblo up"))
-        }
-        Err(problem) => Err(problem),
+    match ask_for_option(client, "/v1/catalogue/whole", "--unlisted").await? {
+        true => Ok(()),
+        false => Err(explain_partial_catalogue().into()),
     }
+}
+
+/// Calls a route that came with an option. A node without that route would ignore the option.
+async fn ask_for_option<T: DeserializeOwned>(client: &Client, route: &str, option: &str) -> Result<T, Problem> {
+    client.get(route).await.map_err(|problem| match problem.code {
+        Code::NotFound => Problem::failed(format!("the running node is too old for {option}"))
+            .hint("restart it: neblo stop, then neblo up"),
+        _ => problem,
+    })
 }
 
 fn print(env: &Env, publication: &Publication) {

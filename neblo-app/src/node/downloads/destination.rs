@@ -63,7 +63,7 @@ pub(super) enum View {
 /// Compares the folder above `destination` with the one that the user sees there. Blocks on the disk.
 pub(super) fn compare_views(destination: &Path, seen: &UserFolder) -> View {
     let folder = destination.parent().unwrap_or(destination);
-    if FileId::of(folder).ok() != Some(seen.id) {
+    if FileId::of(folder).ok() != Some(seen.id()) {
         return View::Other;
     }
     if seen.is_writable && check_writable(folder).is_err() { View::ReadOnly } else { View::Shared }

@@ -9,9 +9,10 @@ use super::{
     source::{check_place, suggest_copy},
 };
 use crate::{
-    api::{FileId, PublishOptions},
+    api::{FileId, PublishOptions, explain_partial_catalogue},
     content::{MAX_CONTENT_LEN, Root, is_partial},
     metadata::Metadata,
+    node::context::Context,
     problem::{NextStep, NodeProblem},
 };
 
@@ -50,7 +51,18 @@ pub(super) fn create_metadata(options: &PublishOptions) -> Result<(Metadata, Fil
         Some(name) => name,
         None => choose_name(path)?,
     };
-    Ok((add_tags(describe_unread(name, found.is_dir()), options.tags.clone())?, seen))
+    Ok((add_tags(describe_unread(name, found.is_dir()), options.list_tags())?, seen))
+}
+
+/// Refuses an unlisted publication that cannot be one.
+pub(super) async fn check_unlisted(node: &Context, options: &PublishOptions) -> Result<(), NodeProblem> {
+    if options.unlisted && options.follow && !options.again {
+        return Err(NodeProblem::usage("only what is listed can be followed").next(NextStep::ListToFollow));
+    }
+    if options.unlisted && !node.has_whole_catalogue().await {
+        return Err(explain_partial_catalogue());
+    }
+    Ok(())
 }
 
 pub(super) fn describe_unread(name: String, is_folder: bool) -> Metadata {

@@ -10,7 +10,7 @@ use tokio::sync::{RwLockReadGuard, mpsc};
 
 use super::{
     cleaned::CleanedCopy,
-    describing::{add_tags, choose_name, create_metadata, describe_unread},
+    describing::{add_tags, check_unlisted, choose_name, create_metadata, describe_unread},
     leases::Lessor,
     listing::Look,
     new_versions::{describe_busy, withhold_traces},
@@ -84,7 +84,7 @@ impl Publications {
             }
         });
         let (job, kept) = checking.await?;
-        self.prepare_to_publish(job.options.allow_weak, &events).await?;
+        self.prepare_to_publish(&job.options, &events).await?;
         warn(&events, kept).await;
         let publishing = self.contents.publishing.read().await;
         self.publish_source(job, events, publishing).await
@@ -101,10 +101,10 @@ impl Publications {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
-        let options = PublishOptions { file: None, ..options };
+        let options = PublishOptions { file: None, no_dates: options.no_dates || options.clean, ..options };
         let name = options.name.clone().unwrap_or_else(|| UNNAMED.to_owned());
-        let metadata = add_tags(Metadata::file(name, Root::default(), MAX_CONTENT_LEN), options.tags.clone())?;
-        self.prepare_to_publish(options.allow_weak, &events).await?;
+        let metadata = add_tags(Metadata::file(name, Root::default(), MAX_CONTENT_LEN), options.list_tags())?;
+        self.prepare_to_publish(&options, &events).await?;
         let publishing = self.contents.publishing.read().await;
         let path = self.contents.copies.save(bytes).await?;
         self.publish_source(Job::for_copy(path, options, metadata), events, publishing).await?;
@@ -121,35 +121,41 @@ impl Publications {
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         let (name, is_folder) = (options.name.clone().map_or_else(|| choose_name(&path), Ok)?, path.is_dir());
-        let metadata = add_tags(describe_unread(name.clone(), is_folder), options.tags.clone())?;
-        self.prepare_to_publish(options.allow_weak, &events).await?;
+        let (publications, named) = (self.clone(), name.clone());
+        let mut options = PublishOptions { again: false, follow: false, ..options };
+        let choosing = run_blocking(move || {
+            let (store, copies) = (publications.node.store(), &publications.contents.copies);
+            let earlier = (options.replace && is_folder).then(|| Versions::read_dropped(store, copies, &named));
+            let earlier = earlier.transpose()?.unwrap_or_default();
+            Ok((earlier.apply_choices(&mut options)?, earlier, options))
+        });
+        let (mut notes, earlier, options) = choosing.await?;
+        let metadata = add_tags(describe_unread(name.clone(), is_folder), options.list_tags())?;
+        self.prepare_to_publish(&options, &events).await?;
         let publishing = self.contents.publishing.read().await;
         let (publications, sender) = (self.clone(), events.clone());
         let PublishOptions { clean, no_copies, no_dates, replace, allow_weak, .. } = options;
         let preparing = run_blocking(move || {
-            let (copies, mut notes) = (&publications.contents.copies, Vec::new());
             if clean {
-                let copy = CleanedCopy::new(&copies.choose_path(&name));
-                notes = copy.update(&Scan::take(&path, Extras::default())?, || sender.is_closed())?;
+                let copy = CleanedCopy::new(&publications.contents.copies.choose_path(&name));
+                notes.extend(copy.update(&Scan::take(&path, Extras::default())?, || sender.is_closed())?);
                 path = copy.path;
             }
-            let earlier =
-                (replace && is_folder).then(|| Versions::read_dropped(publications.node.store(), copies, &name));
-            Ok((path, earlier.transpose()?.unwrap_or_default(), notes))
+            Ok((path, notes))
         });
-        let (path, earlier, notes) = preparing.await?;
+        let (path, notes) = preparing.await?;
         warn(&events, notes).await;
-        let options =
-            PublishOptions { no_copies, no_dates: no_dates || clean, replace, allow_weak, ..PublishOptions::default() };
+        let options = PublishOptions { no_copies, no_dates, replace, allow_weak, ..PublishOptions::default() };
         self.publish_source(Job { earlier, ..Job::for_copy(path, options, metadata) }, events, publishing).await
     }
 
     async fn prepare_to_publish(
         &self,
-        allow_weak: bool,
+        options: &PublishOptions,
         events: &mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
-        self.node.check_nodes("publish", allow_weak).await?;
+        self.node.check_nodes("publish", options.allow_weak).await?;
+        check_unlisted(&self.node, options).await?;
         warn(events, self.node.check_anonymity().await?).await;
         Ok(())
     }

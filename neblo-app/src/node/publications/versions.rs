@@ -118,6 +118,7 @@ impl Versions {
         if options.again {
             let is_meant = |it: &&Version| options.name.as_deref().is_none_or(|name| it.name() == name);
             let Version { publication, upkeep, .. } = last.filter(is_meant).ok_or_else(explain_unpublished)?;
+            options.unlisted = options.is_unlisted();
             options.tags =
                 publication.metadata.tags.clone().into_iter().filter(|(key, _)| !is_version_tag(key)).collect();
             options.name = Some(publication.metadata.name.clone());
@@ -126,7 +127,7 @@ impl Versions {
         }
         let mut kept = Vec::new();
         if let Some(last) = last {
-            if last.is_unlisted() && !options.listed && options.tags.iter().all(|(key, _)| key != UNLISTED_TAG.0) {
+            if last.is_unlisted() && !options.listed && !options.is_unlisted() {
                 if options.follow {
                     return Err(NodeProblem::usage("it is unlisted, and only what is listed can be followed")
                         .next(NextStep::ListToFollow));

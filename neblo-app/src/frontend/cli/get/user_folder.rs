@@ -45,7 +45,7 @@ impl Destination {
         let open = open_folder(&folder).ok();
         let seen = match fs::metadata(&folder) {
             Ok(found) if found.is_dir() => {
-                FileId::of(&folder).ok().map(|id| UserFolder { id, is_writable: check_writable(&folder).is_ok() })
+                FileId::of(&folder).ok().map(|id| UserFolder::new(id, check_writable(&folder).is_ok()))
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Err(Problem::usage(format!("the folder {} does not exist", folder.display()))

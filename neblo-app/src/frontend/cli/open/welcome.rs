@@ -3,17 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::{
-    Json, Router,
-    extract::State,
-    routing::{get, post},
-};
+use axum::{Json, Router, extract::State};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    api::{ErrorResponse, PageAddress},
+    api::{
+        ErrorResponse, PageAddress,
+        requests::{get, post},
+    },
     cli::{data_dir::DataDirs, running::commands::Commands},
     problem::{Code, Problem},
 };

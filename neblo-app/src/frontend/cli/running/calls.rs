@@ -4,11 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::{
-    Json, Router,
-    extract::State,
-    routing::{get, post},
-};
+use axum::{Json, Router, extract::State};
 use neblo_host::JoinCode;
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -18,6 +14,7 @@ use crate::{
     api::{
         Client, CommandStatus, ErrorResponse, KeepRequest, KeeperStatus, ListedPublication, NodeNeed, PageAddress,
         UnpublishRequest, Unpublished,
+        requests::{get, post},
     },
     cli::{
         autostart::Autostart,

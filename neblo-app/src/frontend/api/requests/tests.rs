@@ -1,0 +1,111 @@
+//! Sends a wrong field to each place in `openapi.json` that takes fields.
+
+use axum::{Router, http::StatusCode};
+use serde_json::{Value, json};
+use tower::ServiceExt;
+
+use super::*;
+use crate::{
+    api::{
+        ExtendedGetRequest, ExtendedPublishRequest, FileId, GetOptions, GetRequest, PublishOptions, build_router,
+        openapi::generate, routes::REQUEST_HEADER,
+    },
+    node::tests::node,
+};
+
+const SLIP: &str = "misspelt";
+
+async fn send(router: &Router, method: &str, path: &str, header: &Value, body: &str) -> (StatusCode, Value) {
+    let request = Request::builder().method(method.to_uppercase().as_str()).uri(path);
+    let request = request.header("content-type", "application/json").header(REQUEST_HEADER, header.to_string());
+    let response = router.clone().oneshot(request.body(Body::from(body.to_owned())).unwrap()).await.unwrap();
+    let (status, bytes) = (response.status(), to_bytes(response.into_body(), 1 << 20).await.unwrap());
+    (status, serde_json::from_slice(&bytes).unwrap_or_else(|_| panic!("{path} answers {bytes:?}")))
+}
+
+/// Makes one value for each object that a schema describes. That object has the wrong field.
+fn list_slips(schema: &Value, document: &Value) -> Vec<Value> {
+    if let Some(name) = schema["$ref"].as_str() {
+        return list_slips(document.pointer(&name[1..]).unwrap(), document);
+    }
+    let variants = ["anyOf", "oneOf", "allOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten();
+    let mut slips: Vec<_> = variants.flat_map(|variant| list_slips(variant, document)).collect();
+    if let Some(items) = schema.get("items") {
+        slips.extend(list_slips(items, document).into_iter().map(|slip| json!([slip])));
+    }
+    if let Some(fields) = schema["properties"].as_object() {
+        slips.push(json!({ SLIP: true }));
+        for (name, field) in fields {
+            slips.extend(list_slips(field, document).into_iter().map(|slip| json!({ name: slip })));
+        }
+    }
+    slips
+}
+
+#[tokio::test]
+async fn each_route_refuses_an_unknown_field_by_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path()).await;
+    let (router, document) = (build_router(node.service().clone()), generate());
+    let mut nested = 0;
+    for (path, methods) in document["paths"].as_object().unwrap().iter().filter(|(path, _)| *path != "/v1/page") {
+        for (method, operation) in methods.as_object().unwrap() {
+            let parameters = operation["parameters"].as_array().cloned().unwrap_or_default();
+            let required = parameters.iter().filter(|it| it["in"] == "query" && it["required"] == true);
+            let query: String = required.map(|it| format!("{}=1&", it["name"].as_str().unwrap())).collect();
+            let path = format!("{}?{query}", path.replace("{draft}", "1"));
+            let mut requests = vec![(format!("{path}{SLIP}=1"), Value::Null, Value::Null)];
+            let bodies = match operation.get("requestBody") {
+                Some(body) => list_slips(&body["content"]["application/json"]["schema"], &document),
+                None => vec![json!({ SLIP: true })],
+            };
+            nested += bodies.len().saturating_sub(1);
+            requests.extend(bodies.into_iter().map(|body| (path.clone(), Value::Null, body)));
+            let headers = parameters.iter().map(|it| &it["content"]["application/json"]["schema"]);
+            let headers = headers.flat_map(|schema| list_slips(schema, &document));
+            requests.extend(headers.map(|header| (path.clone(), header, Value::Null)));
+            for (path, header, body) in requests {
+                let (status, answer) = send(&router, method, &path, &header, &body.to_string()).await;
+                let context = format!("{method} {path} with {body} or {header}: {answer}");
+                assert_eq!(status, StatusCode::BAD_REQUEST, "{context}");
+                assert_eq!(answer["error"]["code"], "usage", "{context}");
+                assert!(answer["error"]["message"].as_str().unwrap().contains(SLIP), "{context}");
+            }
+        }
+    }
+    assert!(nested >= 4, "only {nested} nested objects were tried");
+}
+
+#[tokio::test]
+async fn other_wrong_requests_get_the_promised_form_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path()).await;
+    let router = build_router(node.service().clone());
+    let long = json!("a".repeat(1 << 20)).to_string();
+    for (method, path, body, word) in [
+        ("post", "/v1/publish", r#"{"unlisted": "yes"}"#, "unlisted"),
+        ("post", "/v1/publish", r#"{"unlisted": true, "unlisted": false}"#, "duplicate"),
+        ("post", "/v1/publish", "{", "EOF"),
+        ("post", "/v1/cache/empty", "false", "no fields"),
+        ("post", "/v1/drafts/first/discard", "", "first"),
+        ("post", "/v1/wishes/remove", &long, "limit"),
+        ("put", "/v1/status", "", "method"),
+    ] {
+        let (status, answer) = send(&router, method, path, &Value::Null, body).await;
+        assert!(status.is_client_error() && answer["error"]["message"].as_str().unwrap().contains(word), "{answer}");
+    }
+    for body in ["", "null", "{}"] {
+        assert_eq!(send(&router, "post", "/v1/cache/empty", &Value::Null, body).await.0, StatusCode::OK);
+    }
+}
+
+#[test]
+fn the_requests_of_released_programs_have_only_known_fields() {
+    let file = Some(FileId { device: 1, inode: 2 });
+    let publish = serde_json::to_vec(&ExtendedPublishRequest { file, ..Default::default() }).unwrap();
+    assert_eq!(read_json::<PublishOptions>(&publish).unwrap().file, file);
+    let get = GetRequest { target: "a".into(), output: "/b".into(), overwrite: true, allow_weak: true };
+    let mut get = serde_json::to_value(ExtendedGetRequest { timeout_ms: Some(1), ..get.into() }).unwrap();
+    get["folder"] = json!({ "device": 1, "inode": 2, "is_writable": true });
+    assert!(read_json::<GetOptions>(get.to_string().as_bytes()).unwrap().folder.unwrap().is_writable);
+}
