@@ -4,6 +4,8 @@ pub(crate) mod inside;
 pub(crate) mod keeper;
 pub(crate) mod lease;
 pub(crate) mod previews;
+#[allow(dead_code)]
+pub(crate) mod revocation;
 pub(crate) mod signed;
 pub(crate) mod unlisted;
 pub(crate) mod versions;

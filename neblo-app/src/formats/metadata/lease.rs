@@ -8,10 +8,17 @@ use serde::{Deserialize, Serialize};
 use super::{MAX_ENCODED, Metadata};
 use crate::cbor::{self, byte_array};
 
-/// Days for which a lease lasts.
+/// Most days for which a lease lasts.
 pub(crate) const LEASE_DAYS: u32 = 30;
+/// The last day of a lease is a multiple of this. So it does not tell on which day of a week its publisher was online.
+pub(crate) const LEASE_GRID_DAYS: u32 = 7;
 /// Bytes that a row must have left for a lease and a keeper's mark.
 const LEASE_ROOM: usize = 320;
+
+/// Returns the last day of a lease that is issued today.
+pub(crate) fn choose_last_day(today: u32) -> u32 {
+    today.saturating_add(LEASE_DAYS) / LEASE_GRID_DAYS * LEASE_GRID_DAYS
+}
 
 /// The public key of a publication's leases.
 pub(crate) type LeaseKey = [u8; 32];
@@ -77,12 +84,12 @@ fn write_lease(id: LeaseId, last_day: u32, metadata: &Metadata) -> Option<Vec<u8
     Some([b"neblo 1 lease", &id.to_bytes()[..], &last_day.to_be_bytes(), &metadata].concat())
 }
 
-/// Ends a lease early. Any member may pass it on, as a row of its own.
+/// Ends a lease early. It travels in a [`RevocationRow`](super::revocation::RevocationRow).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Revocation {
     #[serde(rename = "w")]
     pub(crate) id: LeaseId,
-    /// The last day of the lease. Nobody needs the revocation afterwards.
+    /// No lease of the version lasts longer.
     #[serde(rename = "d")]
     pub(crate) last_day: u32,
     /// Whether no version follows. Otherwise, keepers stop serving, but may use the files for the next version.
@@ -103,15 +110,13 @@ impl Revocation {
         [b"neblo 1 revocation", &self.id.to_bytes()[..], &self.last_day.to_be_bytes(), &is_final].concat()
     }
 
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub(super) fn encode(&self) -> Vec<u8> {
         // It is far shorter than the limit.
         cbor::encode(self, MAX_ENCODED).unwrap_or_default()
     }
 
-    /// Decodes an untrusted revocation, if its signature is right.
-    pub(crate) fn decode(payload: &[u8]) -> Option<Self> {
-        let revocation: Self = cbor::decode(payload, MAX_ENCODED).ok()?;
-        verify(&revocation.id.key, &revocation.write_statement(), &revocation.signature).then_some(revocation)
+    pub(super) fn is_signed(&self) -> bool {
+        verify(&self.id.key, &self.write_statement(), &self.signature)
     }
 }
 
@@ -156,10 +161,15 @@ mod tests {
         assert!(!Lease { id: lease.id, ..Lease::sign([2; 32], 7, 100, &photo).unwrap() }.is_signed_for(&photo));
 
         let revocation = Revocation::sign([1; 32], 7, 100, false);
-        assert_eq!(Revocation::decode(&revocation.encode()).map(|it| it.id), Some(lease.id));
-        assert_eq!(Revocation::decode(&Revocation { is_final: true, ..revocation }.encode()), None);
-        let forged = Revocation { id: lease.id, ..Revocation::sign([2; 32], 7, 100, true) };
-        assert_eq!(Revocation::decode(&forged.encode()), None);
+        assert!(revocation.is_signed() && revocation.id == lease.id);
+        assert!(!Revocation { is_final: true, ..revocation }.is_signed());
+        assert!(!Revocation { id: lease.id, ..Revocation::sign([2; 32], 7, 100, true) }.is_signed());
+    }
+
+    #[test]
+    fn all_leases_of_a_week_end_on_one_day() {
+        let days: Vec<_> = (20_004..20_019).map(choose_last_day).collect();
+        assert_eq!(days, [[20_034; 7].as_slice(), &[20_041; 7], &[20_048]].concat());
     }
 
     fn fuzz(run: Run) {
@@ -167,14 +177,12 @@ mod tests {
         let lease = Lease::sign([1; 32], 7, 100, &photo).unwrap();
         let leased = lease.add_to(&photo.encode().unwrap()).unwrap();
         let copy = CopyMark::sign(&keeper, &[5; 32], lease.id, true).add_to(&leased).unwrap();
-        let samples = [copy, Revocation::sign([1; 32], 7, 100, true).encode(), KeeperMark::encode(&keeper, &[5; 32])];
+        let samples = [copy, KeeperMark::encode(&keeper, &[5; 32])];
         run.fuzz("rows of keepers", &samples, |bytes| {
             let read = Lease::read(bytes, &photo);
             assert!(read.is_none_or(|read| read == lease));
-            let revocation =
-                Revocation::decode(bytes).inspect(|it| assert_eq!(Revocation::decode(&it.encode()), Some(*it)));
             let is_marked = CopyMark::read(bytes, &[5; 32], lease.id).is_some();
-            read.is_some() || revocation.is_some() || is_marked || KeeperMark::read(bytes, &[5; 32]).is_some()
+            read.is_some() || is_marked || KeeperMark::read(bytes, &[5; 32]).is_some()
         });
     }
 

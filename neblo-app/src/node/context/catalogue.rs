@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::Context;
 use crate::{
     index::{KeepingRow, Leases, Listing},
-    metadata::lease::Revocation,
+    metadata::{lease::LeaseId, revocation::RevocationRow},
     node::run_blocking,
     problem::NodeProblem,
     tasks,
@@ -96,7 +96,7 @@ impl HomeCatalogue {
         events: Vec<CatalogueEvent>,
         arrival: u64,
         today: u32,
-    ) -> Result<Vec<Revocation>, NodeProblem> {
+    ) -> Result<Vec<RevocationRow>, NodeProblem> {
         let (listing, leases) = (self.listing.clone(), self.leases.clone());
         let applying = run_blocking(move || {
             let (mut state, mut revocations) = (None, Vec::new());
@@ -107,7 +107,7 @@ impl HomeCatalogue {
                         let (mut listing, mut leases) = (listing.write(), leases.write());
                         leases.remove(place);
                         let revocation = row.and_then(|row| leases.insert(place, row, today));
-                        revocation.iter().for_each(|revocation| hide_copies(&mut listing, &leases, revocation));
+                        revocation.iter().for_each(|row| update_copies(&mut listing, &leases, row.id));
                         revocations.extend(revocation);
                         if leases.is_revoked_copy(place) { listing.remove(place) } else { listing.insert(hit, arrival) }
                     }
@@ -127,18 +127,25 @@ impl HomeCatalogue {
         Ok(revocations)
     }
 
-    /// Adds a revocation of this node's own. Blocks until searches have ended.
-    pub(super) fn add_revocation(&self, revocation: Revocation) {
+    /// Adds revocations that have not come through the catalogue. Returns the new ones. Blocks until searches have ended.
+    pub(super) fn add_revocations(&self, mut rows: Vec<RevocationRow>) -> Vec<RevocationRow> {
         let (mut listing, mut leases) = (self.listing.write(), self.leases.write());
-        leases.add_revocation(revocation);
-        hide_copies(&mut listing, &leases, &revocation);
+        rows.retain(|row| leases.add_revocation(row));
+        rows.iter().for_each(|row| update_copies(&mut listing, &leases, row.id));
         self.progress.send_modify(|_| {});
+        rows
     }
 }
 
-/// Takes the copies of a revoked lease out of searches. Their keeper may be away for days.
-fn hide_copies(listing: &mut Listing, leases: &Leases, revocation: &Revocation) {
-    leases.holders(revocation.id).for_each(|(_, hit)| listing.remove((hit.subgroup, hit.registration)));
+/// Takes the copies of a revoked version out of searches, because their keeper may be away for days. They return if it turns out
+/// that only some files are withdrawn.
+fn update_copies(listing: &mut Listing, leases: &Leases, id: LeaseId) {
+    for (_, hit) in leases.holders(id) {
+        match leases.find_revocation(id) {
+            Some(_) => listing.remove((hit.subgroup, hit.registration)),
+            None => listing.insert(hit.clone(), 0),
+        }
+    }
 }
 
 impl Context {

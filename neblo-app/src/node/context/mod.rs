@@ -13,11 +13,11 @@ mod catalogue;
 mod clock;
 mod comeback;
 mod keepers;
+#[allow(dead_code)]
 mod revocations;
 pub(super) mod small_circle;
 pub(super) mod versions;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -27,14 +27,13 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::keepers::Keepers;
-use self::{catalogue::HomeCatalogue, revocations::OfferedRevocations};
+use self::{catalogue::HomeCatalogue, revocations::RevocationOffers};
 use super::{datadir::DataDir, failure, net::Net, trouble};
 use crate::{
     api,
     codes::link::{Inside, LinkError, Target, Wanted},
     config::Settings,
     disks::Disks,
-    metadata::lease::{LeaseId, Revocation},
     problem::{Code, NextStep, NodeProblem},
     store::Store,
 };
@@ -50,9 +49,7 @@ pub(crate) struct Context {
     allows_weak: watch::Sender<Option<bool>>,
     pub(super) catalogue: HomeCatalogue,
     pub(super) keepers: watch::Sender<Keepers>,
-    /// This node's revocations that it has not announced yet.
-    own_revocations: Mutex<BTreeMap<LeaseId, Revocation>>,
-    offered_revocations: Mutex<OfferedRevocations>,
+    revocations: Mutex<RevocationOffers>,
     pub(super) stopping: CancellationToken,
 }
 
@@ -65,8 +62,7 @@ impl Context {
             allows_weak: watch::Sender::new(config.paths.allow_weak),
             catalogue: HomeCatalogue::default(),
             keepers: watch::Sender::default(),
-            own_revocations: Mutex::default(),
-            offered_revocations: Mutex::default(),
+            revocations: Mutex::default(),
             stopping: CancellationToken::new(),
             net,
             data,

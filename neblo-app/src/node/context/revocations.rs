@@ -1,6 +1,6 @@
 //! Passes revocations on to keepers. Every member that knows one does that, so it reaches a keeper whose publisher is away.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +9,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Context;
 use crate::{
-    metadata::lease::{LeaseId, Revocation},
+    metadata::{
+        lease::{LeaseId, choose_last_day},
+        revocation::RevocationRow,
+    },
+    node::run_blocking,
     store::{Store, StoreError},
 };
 
@@ -20,105 +24,140 @@ const MOST_PAUSE: Duration = Duration::from_secs(1);
 /// Time that `unpublish` waits for a leader, and the interval at which it looks.
 const HELD_WITHIN: Duration = Duration::from_secs(8);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// Most revocations that a node announces at once. The others follow when keepers have obeyed these.
-const MAX_ANNOUNCED: usize = 1_024;
-/// Interval at which a node without work deletes expired revocations.
+/// Most revocations that a node announces at once. Those of others get half of that. The rest follow when keepers have obeyed these.
+const MAX_ANNOUNCED: usize = 2_048;
+/// Interval at which a node without work makes room for further revocations.
 const CLEAN_EVERY: Duration = Duration::from_secs(3_600);
+
+/// Names a row by its version and its digest.
+type RowId = (LeaseId, [u8; 32]);
+
+/// The revocations that this node announces.
+#[derive(Debug, Default)]
+pub(super) struct RevocationOffers {
+    /// Its own, until they have an offer.
+    queued: BTreeMap<RowId, RevocationRow>,
+    /// Each with the time since which a leader holds it.
+    offers: BTreeMap<RowId, (Offer, Instant)>,
+    /// Its own, until a leader has held them.
+    undelivered: BTreeSet<RowId>,
+}
+
+impl RevocationOffers {
+    fn list_undelivered(&mut self) -> BTreeSet<LeaseId> {
+        let is_held = |id: &RowId| self.offers.get(id).is_some_and(|(offer, _)| offer.state() == OfferState::Held);
+        self.undelivered.retain(|id| !is_held(id));
+        self.undelivered.iter().map(|(id, _)| *id).collect()
+    }
+}
 
 impl Context {
     /// Reads the revocations of earlier runs.
     pub(in crate::node) async fn load_revocations(&self) -> Result<(), StoreError> {
         let saved = self.store().run(Store::revocations).await?;
         let mut leases = self.catalogue.leases.write();
-        saved.into_iter().for_each(|revocation| _ = leases.add_revocation(revocation));
+        saved.iter().for_each(|row| _ = leases.add_revocation(row));
         Ok(())
     }
 
-    pub(super) async fn save_revocations(&self, revocations: Vec<Revocation>) {
-        if !revocations.is_empty()
-            && let Err(error) = self.store().run(move |store| store.add_revocations(&revocations)).await
+    /// Takes in encoded revocations that a folder of copies holds, if their signatures are right.
+    pub(in crate::node) async fn restore_revocations(self: &Arc<Self>, rows: Vec<Vec<u8>>) {
+        let node = self.clone();
+        let adding = run_blocking(move || {
+            Ok(node.catalogue.add_revocations(rows.iter().filter_map(|row| RevocationRow::decode(row)).collect()))
+        });
+        self.save_revocations(adding.await.unwrap_or_default()).await;
+    }
+
+    pub(super) async fn save_revocations(&self, rows: Vec<RevocationRow>) {
+        if !rows.is_empty()
+            && let Err(error) = self.store().run(move |store| store.add_revocations(&rows)).await
         {
             tracing::warn!(target: "neblo", %error, "cannot save a revocation");
         }
     }
 
-    /// Saves a revocation of this node's own, and tells the keepers. Blocks on the disk.
-    pub(in crate::node) fn revoke(&self, revocation: Revocation) {
+    /// Saves revocations of this node's own, and tells the keepers. `is_kept` says that one has a copy, even if the catalogue does not
+    /// list it now. Blocks on the disk.
+    pub(in crate::node) fn revoke(&self, rows: Vec<RevocationRow>, is_kept: bool) {
+        if is_kept || !self.keepers.borrow().listed.is_empty() {
+            let mut revocations = self.revocations.lock();
+            for row in &rows {
+                let id = (row.id, row.digest());
+                revocations.undelivered.insert(id);
+                revocations.queued.insert(id, row.clone());
+            }
+        }
         // A full disk must not keep the user from unpublishing.
-        if let Err(error) = self.store().add_revocations(&[revocation]) {
+        if let Err(error) = self.store().add_revocations(&self.catalogue.add_revocations(rows)) {
             tracing::warn!(target: "neblo", %error, "cannot save a revocation");
         }
-        if !self.keepers.borrow().listed.is_empty() {
-            self.own_revocations.lock().insert(revocation.id, revocation);
-        }
-        self.catalogue.add_revocation(revocation);
     }
 
     /// Counts the rows of revocations, and those of them that a leader holds.
     pub(in crate::node) fn count_revocations(&self) -> (usize, usize) {
-        let offers = self.offered_revocations.lock();
+        let offers = &self.revocations.lock().offers;
         (offers.len(), offers.values().filter(|(offer, _)| offer.state() == OfferState::Held).count())
     }
 
     /// Announces revocations until the node stops.
     pub(in crate::node) async fn keep_revoking(self: Arc<Self>) {
-        let (mut changes, mut cleaned_day) = (self.catalogue.watch(), 0);
+        let (mut changes, mut clean_at) = (self.catalogue.watch(), Instant::now());
         loop {
             self.announce_revocations();
-            let today = self.today();
-            if std::mem::replace(&mut cleaned_day, today) != today && self.has_whole_catalogue().await {
-                self.catalogue.leases.write().remove_expired_revocations(today);
-                let _is_full = self.store().run(move |store| store.remove_expired_revocations(today)).await;
+            if clean_at <= Instant::now() {
+                clean_at = Instant::now() + CLEAN_EVERY;
+                let evicted = self.catalogue.leases.write().evict_revocations(self.today());
+                if !evicted.is_empty() {
+                    let _is_full = self.store().run(move |store| store.remove_revocations(&evicted)).await;
+                }
             }
-            let is_idle = self.offered_revocations.lock().is_empty();
+            let is_idle = self.revocations.lock().offers.is_empty();
             let _is_late = timeout(if is_idle { CLEAN_EVERY } else { LISTED_FOR / 4 }, changes.changed()).await;
-            let has_own = !self.own_revocations.lock().is_empty();
+            let has_own = !self.revocations.lock().queued.is_empty();
             sleep(if has_own { LOOK_EVERY } else { rand::random_range(Duration::ZERO..MOST_PAUSE) }).await;
         }
     }
 
-    /// Waits a while until a leader holds this node's revocations. Its user may close the computer next.
-    pub(in crate::node) async fn wait_until_revoked(&self) {
+    /// Waits a while until a leader holds this node's revocations, because its user may close the computer next. Returns the versions
+    /// whose revocations have reached nobody.
+    pub(in crate::node) async fn wait_until_revoked(&self) -> BTreeSet<LeaseId> {
         let deadline = Instant::now() + HELD_WITHIN;
-        let is_pending = || {
-            let has_own = !self.own_revocations.lock().is_empty();
-            let (offered, held) = self.count_revocations();
-            has_own || held < offered
-        };
-        while is_pending() && Instant::now() < deadline {
+        loop {
+            let undelivered = self.revocations.lock().list_undelivered();
+            if undelivered.is_empty() || Instant::now() >= deadline {
+                return undelivered;
+            }
             sleep(LOOK_EVERY).await;
         }
     }
 
-    /// Announces this node's new revocations, and those that a listed copy contradicts, unless somebody else does.
+    /// Announces this node's new revocations, and those of listed copies, unless somebody else does.
     fn announce_revocations(&self) {
-        let (ignored, listed) = {
+        let (due, listed) = {
             let leases = self.catalogue.leases.read();
-            (leases.list_ignored_revocations(), leases.list_announced_revocations())
+            (leases.list_due_revocations(), leases.list_announced_revocations())
         };
-        let ignored: BTreeMap<_, _> = ignored.into_iter().map(|it| ((it.id, it.is_final), it)).collect();
-        let mut offers = self.offered_revocations.lock();
+        let due: BTreeMap<_, _> = due.into_iter().map(|row| ((row.id, row.digest()), row)).collect();
+        let mut revocations = self.revocations.lock();
+        revocations.list_undelivered();
+        let RevocationOffers { queued, offers, .. } = &mut *revocations;
         offers.retain(|id, (offer, held_since)| {
             if offer.state() != OfferState::Held {
                 *held_since = Instant::now();
             }
-            ignored.contains_key(id) || held_since.elapsed() < LISTED_FOR
+            due.contains_key(id) || held_since.elapsed() < LISTED_FOR
         });
-        let mut own = self.own_revocations.lock();
-        let mut wanted = ignored.into_iter().filter(|(id, _)| !listed.contains(id)).map(|(_, revocation)| revocation);
+        let mut unlisted = due.into_iter().filter(|((_, digest), _)| !listed.contains(digest));
         while offers.len() < MAX_ANNOUNCED
-            && let Some(revocation) = wanted.next().or_else(|| Some(own.pop_first()?.1))
+            && let Some((id, row)) =
+                queued.pop_first().or_else(|| unlisted.next().filter(|_| offers.len() < MAX_ANNOUNCED / 2))
         {
-            let announcement =
-                Announcement { secret: rand::random(), payload: revocation.encode(), expiry_day: revocation.last_day };
+            let expiry_day = choose_last_day(self.today());
+            let announcement = Announcement { secret: rand::random(), payload: row.encode(), expiry_day };
             // All members pass revocations on, so one says nothing about this node.
             let offer = || (self.handle().clone().with_weak_anonymity(true).offer(announcement), Instant::now());
-            if revocation.last_day >= self.today() {
-                offers.entry((revocation.id, revocation.is_final)).or_insert_with(offer);
-            }
+            offers.entry(id).or_insert_with(offer);
         }
     }
 }
-
-/// The revocations that this node announces, each with the time since which a leader holds it.
-pub(super) type OfferedRevocations = BTreeMap<(LeaseId, bool), (Offer, Instant)>;

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::{
     metadata::{
         Metadata,
-        lease::{LEASE_DAYS, Lease, LeaseId, LeaseKey, Revocation, derive_key},
+        lease::{Lease, LeaseId, LeaseKey, choose_last_day, derive_key},
+        revocation::RevocationRow,
     },
     node::{publications::Publications, run_blocking},
     store::{PublicationRow, Store, StoreError},
@@ -58,7 +59,7 @@ impl Lessor {
     }
 
     pub(super) fn renew(&mut self, today: u32) {
-        self.last_day = today.saturating_add(LEASE_DAYS);
+        self.last_day = choose_last_day(today);
         self.renewal_day = today.saturating_add(rand::random_range(RENEW_AFTER_DAYS));
     }
 
@@ -117,7 +118,7 @@ impl Publications {
     /// Tells keepers to stop serving a publication. Unless it `is_final`, they hold its files for the next version. Blocks on the disk.
     pub(super) fn revoke_lease(&self, row: PublicationRow, is_final: bool) {
         let Some(lessor) = Lessor::read(self.node.store(), row).filter(|it| is_final || !it.is_revoked) else { return };
-        self.node.revoke(Revocation::sign(lessor.secret, lessor.serial, lessor.last_day, is_final));
+        self.node.revoke(vec![RevocationRow::sign(lessor.secret, lessor.serial, lessor.last_day, is_final)], false);
         self.offers.handed_over.lock().remove(&row);
         if let Err(error) = Lessor::change(self.node.store(), row, |lessor| lessor.is_revoked = true) {
             tracing::warn!(target: "neblo", %error, "cannot save the state of a publication");

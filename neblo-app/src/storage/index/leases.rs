@@ -5,18 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use libp2p::PeerId;
 use neblo_behaviour::{OverlayAddr, swarm::Hit};
 
-use super::listing::Place;
+use super::{Changes, listing::Place, revocations::Revocations};
 use crate::{
     content::Root,
     metadata::{
         Metadata,
         keeper::{CopyMark, Holder, KeeperMark},
         lease::{LEASE_DAYS, Lease, LeaseId, Revocation},
+        revocation::RevocationRow,
     },
 };
-
-/// Most revocations that a node remembers. It then ignores further ones, except its own, and those whose row is listed.
-const MAX_REVOCATIONS: usize = 50_000;
 
 /// A row with a valid lease.
 #[derive(Clone, Debug)]
@@ -36,7 +34,7 @@ pub(crate) struct LeasedRow {
 #[derive(Debug)]
 pub(crate) enum KeepingRow {
     Leased(Box<LeasedRow>),
-    Revocation(Revocation),
+    Revocation(Box<RevocationRow>),
     Keeper(PeerId, Hit),
 }
 
@@ -45,7 +43,7 @@ impl KeepingRow {
     pub(crate) fn read(hit: &Hit) -> Option<Self> {
         let Ok(metadata) = Metadata::decode(&hit.payload) else {
             let keeper = || KeeperMark::read(&hit.payload, &hit.key).map(|keeper| Self::Keeper(keeper, hit.clone()));
-            return Revocation::decode(&hit.payload).map(Self::Revocation).or_else(keeper);
+            return RevocationRow::decode(&hit.payload).map(|row| Self::Revocation(Box::new(row))).or_else(keeper);
         };
         let lease = Lease::read(&hit.payload, &metadata)?;
         Some(Self::Leased(Box::new(LeasedRow {
@@ -64,25 +62,24 @@ pub(crate) struct Leases {
     leased: BTreeMap<(LeaseId, Place), LeasedRow>,
     ids: BTreeMap<Place, LeaseId>,
     keepers: BTreeMap<Place, (PeerId, Hit)>,
-    listed_revocations: BTreeMap<Place, Revocation>,
+    /// The digest of each.
+    listed_revocations: BTreeMap<Place, [u8; 32]>,
     /// All that this node has seen or made, also in earlier runs.
-    revocations: BTreeMap<LeaseId, Revocation>,
+    revocations: Revocations,
 }
 
 impl Leases {
     /// Adds a row. Returns its revocation if that is new.
-    pub(crate) fn insert(&mut self, place: Place, row: KeepingRow, today: u32) -> Option<Revocation> {
+    pub(crate) fn insert(&mut self, place: Place, row: KeepingRow, today: u32) -> Option<RevocationRow> {
         match row {
             KeepingRow::Leased(row) => {
                 self.ids.insert(place, row.lease.id);
                 self.leased.insert((row.lease.id, place), *row);
             }
             KeepingRow::Keeper(keeper, hit) => drop(self.keepers.insert(place, (keeper, hit))),
-            KeepingRow::Revocation(revocation) => {
-                self.listed_revocations.insert(place, revocation);
-                let is_current = (today..=today.saturating_add(LEASE_DAYS + 1)).contains(&revocation.last_day);
-                let has_room = self.revocations.len() < MAX_REVOCATIONS || self.rows(revocation.id).next().is_some();
-                return (is_current && has_room && self.add_revocation(revocation)).then_some(revocation);
+            KeepingRow::Revocation(row) => {
+                self.listed_revocations.insert(place, row.digest());
+                return self.add_untrusted_revocation(*row, today);
             }
         }
         None
@@ -96,31 +93,53 @@ impl Leases {
         self.listed_revocations.remove(&place);
     }
 
-    /// Remembers a revocation. Returns whether it says anything new.
-    pub(crate) fn add_revocation(&mut self, revocation: Revocation) -> bool {
-        let is_new = self.find_revocation(revocation.id).is_none_or(|known| revocation.is_final && !known.is_final);
-        if is_new {
-            self.revocations.insert(revocation.id, revocation);
-        }
-        is_new
+    /// Remembers a revocation that this node has made or saved. Returns whether it says anything new.
+    pub(crate) fn add_revocation(&mut self, row: &RevocationRow) -> bool {
+        self.revocations.add(row)
     }
 
-    pub(crate) fn remove_expired_revocations(&mut self, today: u32) {
-        self.revocations.retain(|_, revocation| revocation.last_day >= today);
+    /// Remembers another node's revocation, whose signatures are checked. Returns it if it is new.
+    pub(crate) fn add_untrusted_revocation(&mut self, row: RevocationRow, today: u32) -> Option<RevocationRow> {
+        let is_listed = self.is_listed(row.id);
+        // A day in the far future would protect it from eviction.
+        let is_plausible = is_listed || row.last_day <= today.saturating_add(LEASE_DAYS + 1);
+        is_plausible.then(|| self.revocations.add_untrusted(row, is_listed))?
     }
 
+    /// Makes room for further revocations. Returns the versions that it has forgotten.
+    pub(crate) fn evict_revocations(&mut self, today: u32) -> Vec<LeaseId> {
+        let listed: BTreeSet<_> = self.ids.values().copied().collect();
+        self.revocations.evict_oldest(today, |id| listed.contains(&id))
+    }
+
+    /// Returns the revocation of a version if nothing of it may be served.
     pub(crate) fn find_revocation(&self, id: LeaseId) -> Option<Revocation> {
-        self.revocations.get(&id).copied()
+        self.revocations.find_revocation(id)
     }
 
-    /// Lists the revocations that a copy in the catalogue contradicts.
-    pub(crate) fn list_ignored_revocations(&self) -> Vec<Revocation> {
-        self.revocations.values().filter(|it| self.holders(it.id).next().is_some()).copied().collect()
+    /// Returns the withdrawn files of a version that has changed, but is not revoked.
+    pub(crate) fn find_changes(&self, id: LeaseId) -> Option<&Changes> {
+        self.revocations.find_changes(id)
     }
 
-    /// Lists the revocations that have a row, each with whether it is final.
-    pub(crate) fn list_announced_revocations(&self) -> BTreeSet<(LeaseId, bool)> {
-        self.listed_revocations.values().map(|it| (it.id, it.is_final)).collect()
+    /// Encodes the rows behind the revocation or the changes of a version.
+    pub(crate) fn list_signed_revocations(&self, id: LeaseId) -> Vec<Vec<u8>> {
+        self.revocations.list_rows(id).iter().map(RevocationRow::encode).collect()
+    }
+
+    /// Lists the revocations of the copies in the catalogue. Their keepers may not know them.
+    pub(crate) fn list_due_revocations(&self) -> Vec<RevocationRow> {
+        let copies: BTreeSet<_> = self.iter().filter(|row| row.holder.is_some()).map(|row| row.lease.id).collect();
+        copies.into_iter().flat_map(|id| self.revocations.list_rows(id)).cloned().collect()
+    }
+
+    /// Lists the digests of the revocations that have a row.
+    pub(crate) fn list_announced_revocations(&self) -> BTreeSet<[u8; 32]> {
+        self.listed_revocations.values().copied().collect()
+    }
+
+    pub(crate) fn is_listed(&self, id: LeaseId) -> bool {
+        self.rows(id).next().is_some()
     }
 
     /// Returns all rows with a lease, sorted by it.
@@ -143,7 +162,7 @@ impl Leases {
 
     /// Returns whether this row is a copy that its publisher has taken back.
     pub(crate) fn is_revoked_copy(&self, place: Place) -> bool {
-        self.find_row(place).is_some_and(|row| row.holder.is_some() && self.revocations.contains_key(&row.lease.id))
+        self.find_row(place).is_some_and(|row| row.holder.is_some() && self.find_revocation(row.lease.id).is_some())
     }
 
     /// Returns the keepers with their rows. Some may be away.
@@ -155,7 +174,7 @@ impl Leases {
     pub(crate) fn list_kept(&self, keepers: &BTreeSet<PeerId>) -> BTreeSet<Root> {
         let is_kept = |row: &&LeasedRow| {
             let is_here = row.holder.is_some_and(|holder| holder.is_whole && keepers.contains(&holder.keeper));
-            is_here && !self.revocations.contains_key(&row.lease.id)
+            is_here && self.find_revocation(row.lease.id).is_none()
         };
         self.iter().filter(is_kept).map(|row| row.root).collect()
     }

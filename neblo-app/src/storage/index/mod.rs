@@ -5,12 +5,15 @@
 //! | a user, in the catalogue | `listing` |
 //! | another node, at this leader | [`Index`] |
 //!
-//! Both read every `entry` with one `matcher`. `leases` has the rows that concern keepers.
+//! Both read every `entry` with one `matcher`. `leases` has the rows that concern keepers, and `revocations` what publishers have taken back.
 
 mod entry;
+#[allow(dead_code)]
 mod leases;
 mod listing;
 mod matcher;
+#[allow(dead_code)]
+mod revocations;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -31,6 +34,7 @@ use crate::{
     tasks,
 };
 pub(crate) use listing::{Finding, Listing, Order};
+pub(crate) use revocations::Changes;
 
 /// Searches that may wait. Further ones are refused.
 const QUEUE: usize = 256;

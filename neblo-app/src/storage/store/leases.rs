@@ -3,10 +3,17 @@
 use rusqlite::params;
 
 use super::{PublicationRow, Store, StoreError};
-use crate::{
-    cbor,
-    metadata::{MAX_ENCODED, lease::Revocation},
+use crate::metadata::{
+    lease::LeaseId,
+    revocation::{RevocationRow, Scope},
 };
+
+/// Deletes all rows of one version. Each key begins with the version's id.
+const DELETE_VERSION: &str = "DELETE FROM revocations WHERE lease BETWEEN ? AND ?";
+
+fn find_key_range(id: LeaseId) -> [Vec<u8>; 2] {
+    [id.to_bytes(), [&id.to_bytes()[..], &[u8::MAX; 32]].concat()]
+}
 
 impl Store {
     pub(crate) fn publication_lease(&self, row: PublicationRow) -> Result<Option<String>, StoreError> {
@@ -32,22 +39,27 @@ impl Store {
         self.execute("UPDATE publications SET lease = ? WHERE id = ? AND lease IS ?", params![after, row, before])
     }
 
-    pub(crate) fn add_revocations(&self, revocations: &[Revocation]) -> Result<(), StoreError> {
+    /// Saves rows that say something new. One for a whole version replaces all others of that version.
+    pub(crate) fn add_revocations(&self, rows: &[RevocationRow]) -> Result<(), StoreError> {
         let sql = "INSERT OR REPLACE INTO revocations (lease, last_day, signed) VALUES (?, ?, ?)";
         self.write(|tx| {
-            revocations
-                .iter()
-                .try_for_each(|it| tx.execute(sql, params![it.id.to_bytes(), it.last_day, it.encode()]).map(drop))
+            for row in rows {
+                if !matches!(row.scope(), Scope::Files(_)) {
+                    tx.execute(DELETE_VERSION, find_key_range(row.id))?;
+                }
+                tx.execute(sql, params![[&row.id.to_bytes()[..], &row.digest()].concat(), row.last_day, row.encode()])?;
+            }
+            Ok(())
         })
     }
 
-    pub(crate) fn revocations(&self) -> Result<Vec<Revocation>, StoreError> {
+    pub(crate) fn revocations(&self) -> Result<Vec<RevocationRow>, StoreError> {
         let saved: Vec<Vec<u8>> =
             self.read(|db| db.prepare("SELECT signed FROM revocations")?.query_map([], |row| row.get(0))?.collect())?;
-        Ok(saved.iter().filter_map(|bytes| cbor::decode(bytes, MAX_ENCODED).ok()).collect())
+        Ok(saved.iter().filter_map(|bytes| RevocationRow::decode_unverified(bytes)).collect())
     }
 
-    pub(crate) fn remove_expired_revocations(&self, today: u32) -> Result<(), StoreError> {
-        self.execute("DELETE FROM revocations WHERE last_day < ?", [today]).map(drop)
+    pub(crate) fn remove_revocations(&self, ids: &[LeaseId]) -> Result<(), StoreError> {
+        self.write(|tx| ids.iter().try_for_each(|id| tx.execute(DELETE_VERSION, find_key_range(*id)).map(drop)))
     }
 }
