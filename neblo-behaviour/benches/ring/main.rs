@@ -16,6 +16,7 @@
 //! `hops`: how many hops the requests of `kad` take.
 //!
 //! The benchmark fails if a figure at 256 nodes is worse than its limit.
+#![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 
 mod exchange;
 mod figures;

@@ -116,11 +116,17 @@ pub(crate) struct Parts {
     pub(crate) config: libp2p::swarm::Config,
 }
 
-pub(crate) fn build_parts(builder: &Builder) -> Result<Parts, Error> {
+pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
+    let own = builder.transport.take().map(parking_lot::Mutex::into_inner);
+    let (own_transport, own_config) = own.map(|own| (own.transport, own.config)).unzip();
+    let clock = &builder.clock;
     let failed = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
     let (key, connections, meets) = (&builder.identity, builder.max_connections, builder.ipfs.is_some());
-    let relaying = SwarmConfig::default().with_relay_rate(builder.relay_rate);
-    let neblo = neblo_behaviour::Behaviour::with_swarm_config(key, builder.protocol.clone(), relaying);
+    let mut binding = SwarmConfig::default().with_relay_rate(builder.relay_rate).with_clock(clock.clone());
+    if let Some(seed) = builder.seed {
+        binding = binding.with_insecure_seed(seed);
+    }
+    let neblo = neblo_behaviour::Behaviour::with_swarm_config(key, builder.protocol.clone(), binding);
     // Incoming connections fill at most three quarters, so the node can always dial peers it needs.
     let incoming = connections - connections / 4;
     let limits = connection_limits::ConnectionLimits::default()
@@ -148,19 +154,22 @@ pub(crate) fn build_parts(builder: &Builder) -> Result<Parts, Error> {
         relay_client: RelayClient::new(relay_client),
         // Off until others can dial this node.
         relay: RelayServer::new(peer, relay_config(connections, builder.relay_rate)),
-        dcutr: PublicOnly::new(HolePunching::new(peer)),
-        autonat: DialTests::default(),
-        dial_back: DialBack::default(),
+        dcutr: PublicOnly::new(HolePunching::new(peer, clock.clone())),
+        autonat: DialTests::new(clock.clone()),
+        dial_back: DialBack::new(clock.clone()),
         dht: meets.then(|| PublicOnly::new(build_dht(peer))).into(),
         mdns: mdns.into(),
         identify: PublicOnly::new(identify::Behaviour::new(identify)),
         ping: ping::Behaviour::new(ping::Config::new().with_interval(ping_every)),
     };
-    let config = libp2p::swarm::Config::with_tokio_executor()
-        .with_idle_connection_timeout(IDLE)
-        // Saves a round trip on each substream.
-        .with_substream_upgrade_protocol_override(Version::V1Lazy);
-    Ok(Parts { transport: build_transport(builder, circuits).map_err(|error| failed(&error))?, behaviour, config })
+    let config = own_config.unwrap_or_else(|| {
+        libp2p::swarm::Config::with_tokio_executor()
+            .with_idle_connection_timeout(IDLE)
+            // Saves a round trip on each substream.
+            .with_substream_upgrade_protocol_override(Version::V1Lazy)
+    });
+    let transport = build_transport(builder, own_transport, circuits).map_err(|error| failed(&error))?;
+    Ok(Parts { transport, behaviour, config })
 }
 
 pub(crate) fn build_dht(peer: PeerId) -> Dht {

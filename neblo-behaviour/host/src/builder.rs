@@ -2,16 +2,21 @@
 
 use std::sync::Arc;
 
+use libp2p::core::{muxing::StreamMuxerBox, transport::Boxed};
 use libp2p::identity::Keypair;
 use libp2p::swarm::NetworkBehaviour;
-use libp2p::{Multiaddr, Swarm};
-use neblo_behaviour::Config;
+use libp2p::{Multiaddr, PeerId, Swarm};
 use neblo_behaviour::swarm::address::is_loopback;
+use neblo_behaviour::{Clock, Config};
+use parking_lot::Mutex;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 
 use crate::address::default_listen;
 use crate::behaviour::{Parts, build_parts};
 use crate::circle::{Consent, Membership, Network, NetworkSecret, is_network_name, is_title};
 use crate::own_behaviour::{Both, OwnBehaviour};
+use crate::transport::OwnTransport;
 use crate::{Error, Host, JoinCode, MemoryBudget, SavedState, Storage};
 
 /// Configures and starts a [`Host`].
@@ -33,6 +38,14 @@ pub struct Builder {
     pub(crate) max_connections: u32,
     pub(crate) relay_rate: Option<u64>,
     pub(crate) budget: MemoryBudget,
+    pub(crate) clock: Clock,
+    /// Makes the random choices of the host.
+    pub(crate) rng: StdRng,
+    /// The seed of the protocol, in a test.
+    pub(crate) seed: Option<u64>,
+    /// Replaces the sockets. The lock only keeps the builder `Sync`.
+    pub(crate) transport: Option<Mutex<OwnTransport>>,
+    pub(crate) uses_sockets: bool,
 }
 
 impl Builder {
@@ -52,6 +65,11 @@ impl Builder {
             max_connections: 256,
             relay_rate: None,
             budget: MemoryBudget::new(512 << 20),
+            clock: Clock::system(),
+            rng: rand::make_rng(),
+            seed: None,
+            transport: None,
+            uses_sockets: true,
         })
     }
 
@@ -79,15 +97,18 @@ impl Builder {
     /// # Errors
     ///
     /// Name or title are invalid, the node is in a network already, or the storage fails.
-    pub fn found_as(self, network: Network, title: &str) -> Result<Self, Error> {
+    pub fn found_as(mut self, network: Network, title: &str) -> Result<Self, Error> {
         if !is_network_name(&network.name) || !is_title(title) {
             return Err(Error::InvalidName);
         }
         if self.membership.as_ref().is_some_and(|before| before.circle.is_some()) || !self.saved.known.is_empty() {
             return Err(Error::OtherNetwork);
         }
-        let founded =
-            Membership::found(&self.identity, Network { secret: Some(NetworkSecret::draw()), ..network }, title);
+        let founded = Membership::found(
+            &self.identity,
+            Network { secret: Some(NetworkSecret(self.rng.random())), ..network },
+            title,
+        );
         self.save_membership(founded)
     }
 
@@ -185,6 +206,31 @@ impl Builder {
         self
     }
 
+    /// Sets the source of time, timers and the calendar. Default: the system's clock.
+    pub fn with_clock(mut self, clock: Clock) -> Self {
+        self.clock = clock;
+        self
+    }
+
+    /// Lets the random choices of host and protocol follow from `seed`. Give each start of a node another one.
+    ///
+    /// **Only for tests.** Whoever guesses the seed knows the node's relays, its codes, and the secret of a circle that it founds.
+    pub fn with_insecure_seed(mut self, seed: u64) -> Self {
+        self.rng = StdRng::seed_from_u64(seed);
+        self.seed = Some(self.rng.random());
+        self
+    }
+
+    /// Runs over your transport in place of TCP and QUIC, in a swarm with these settings. The crate `neblo-testing` does so.
+    ///
+    /// The transport must authenticate peers, and end slow dials. The host asks no router for ports. Its memory limit does not cover the
+    /// transport's buffers.
+    pub fn with_transport(mut self, transport: Boxed<(PeerId, StreamMuxerBox)>, config: libp2p::swarm::Config) -> Self {
+        self.transport = Some(OwnTransport { transport, config }.into());
+        self.uses_sockets = false;
+        self
+    }
+
     /// Whether this node listens only on its own machine.
     pub(crate) fn is_local(&self) -> bool {
         self.listen.iter().all(is_loopback)
@@ -205,7 +251,7 @@ impl Builder {
     /// The node is in no network, or the system refuses a transport or an address.
     pub async fn start(mut self) -> Result<Host, Error> {
         let membership = self.apply_membership()?;
-        let Parts { transport, behaviour, config } = build_parts(&self)?;
+        let Parts { transport, behaviour, config } = build_parts(&mut self)?;
         let swarm = Swarm::new(transport, behaviour, self.identity.public().to_peer_id(), config);
         Host::start(self, membership, Box::new(swarm)).await
     }
@@ -221,7 +267,7 @@ impl Builder {
     ) -> Result<(Host, OwnBehaviour<B>), Error> {
         let membership = self.apply_membership()?;
         let (handle, own) = OwnBehaviour::new(behaviour);
-        let Parts { transport, behaviour: host, config } = build_parts(&self)?;
+        let Parts { transport, behaviour: host, config } = build_parts(&mut self)?;
         let swarm = Swarm::new(transport, Both { host, own }, self.identity.public().to_peer_id(), config);
         Ok((Host::start(self, membership, Box::new(swarm)).await?, handle))
     }

@@ -18,11 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, PeerId, identity::Keypair, multiaddr::Protocol};
-use neblo_behaviour::Handle;
+use neblo_behaviour::{Clock, Handle};
 use parking_lot::Mutex;
+use rand::{RngExt, rngs::StdRng};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 pub use self::join::Joined;
@@ -63,6 +63,7 @@ struct Inner {
     membership: Mutex<Membership>,
     uses_mdns: bool,
     budget: MemoryBudget,
+    rng: Mutex<StdRng>,
     shared: Arc<Shared>,
     requests: mpsc::Sender<Request>,
     task: AbortHandle,
@@ -94,10 +95,12 @@ impl Host {
         mut swarm: Box<dyn AnySwarm>,
     ) -> Result<Self, Error> {
         // A node that listens only on loopback needs no port forwarding.
-        let router = (!builder.is_local()).then(|| Router::start(&builder.identity));
-        let Builder { identity, protocol, storage, saved, uses_mdns, budget, .. } = builder;
-        let meeting =
-            builder.ipfs.map(|ipfs| Meeting::new(&protocol.network, [ipfs, saved.ipfs_hosts.clone()].concat()));
+        let has_router = builder.uses_sockets && !builder.is_local();
+        let router = has_router.then(|| Router::start(&builder.identity, builder.clock.clone()));
+        let Builder { identity, protocol, storage, saved, uses_mdns, budget, clock, rng, .. } = builder;
+        let meeting = builder
+            .ipfs
+            .map(|ipfs| Meeting::new(&protocol.network, [ipfs, saved.ipfs_hosts.clone()].concat(), clock.clone()));
         let friends = membership.bootstrap.iter().chain(&saved.known).filter_map(find_dialable_peer);
         let state = SwarmState {
             networks: friends.map(|peer| (peer, None)).collect(),
@@ -109,10 +112,10 @@ impl Host {
             ..SwarmState::default()
         };
         let first_relays = saved.first_relays.clone();
-        let shared = Arc::new(Shared::new(state, saved, Arc::downgrade(&storage)));
-        let mut reach = AddressManager::new(builder.relays, router, meeting);
+        let shared = Arc::new(Shared::new(state, saved, Arc::downgrade(&storage), clock.clone()));
+        let mut reach = AddressManager::new(builder.relays, router, meeting, clock);
         for (before, address) in builder.listen.iter().enumerate() {
-            let listening = listen(&mut *swarm, &shared, &mut reach, address).await;
+            let listening = listen(&mut *swarm, &shared, &mut reach, address, builder.uses_sockets).await;
             // A host without IPv6 still works over IPv4.
             if !is_any_v6(address) || before == 0 {
                 listening?;
@@ -136,6 +139,7 @@ impl Host {
             membership: membership.into(),
             uses_mdns,
             budget,
+            rng: rng.into(),
             shared,
             requests,
             task,
@@ -149,6 +153,16 @@ impl Host {
     /// Returns the node's identity.
     pub fn peer_id(&self) -> PeerId {
         self.0.peer_id
+    }
+
+    /// Returns the host's clock. Code that takes its time from here also runs on the virtual clock of a test.
+    pub fn clock(&self) -> &Clock {
+        &self.0.shared.clock
+    }
+
+    /// Returns random bytes that are good for a secret.
+    pub(crate) fn random_bytes<const N: usize>(&self) -> [u8; N] {
+        self.0.rng.lock().random()
     }
 
     pub(crate) fn identity(&self) -> &Keypair {
@@ -236,12 +250,12 @@ impl Host {
     /// Returns whether a peer has answered within this time.
     pub fn was_connected(&self, within: Duration) -> bool {
         let state = self.0.shared.lock();
-        state.list_peers().next().is_some() || state.connected_at.is_some_and(|at| at.elapsed() < within)
+        state.list_peers().next().is_some() || state.connected_at.is_some_and(|at| self.clock().elapsed(at) < within)
     }
 
     /// Returns whether another node runs with this identity.
     pub fn has_twin(&self) -> bool {
-        self.0.shared.lock().twin_reported.is_some_and(|reported| reported.elapsed() < TWIN_LASTS)
+        self.0.shared.lock().twin_reported.is_some_and(|reported| self.clock().elapsed(reported) < TWIN_LASTS)
     }
 
     /// Returns what has failed in the last dial of `peer`, unless it has connected since.
@@ -267,8 +281,8 @@ impl Host {
     pub async fn unsubscribe(&self) {
         self.0.leaving.cancel();
         // Some routers would keep the ports for ever.
-        let closing = timeout(PORTS_CLOSED_WITHIN, self.request(Request::ClosePorts));
-        let (left, _late) = tokio::join!(timeout(LEAVE_WITHIN, self.handle().leave()), closing);
+        let closing = self.clock().timeout(PORTS_CLOSED_WITHIN, self.request(Request::ClosePorts));
+        let (left, _late) = tokio::join!(self.clock().timeout(LEAVE_WITHIN, self.handle().leave()), closing);
         if !matches!(left, Ok(Ok(()))) {
             tracing::debug!(target: "neblo", "could not leave in order");
         }
@@ -276,7 +290,7 @@ impl Host {
 
     /// Closes all connections and stops. Without that, peers would wait for seconds over QUIC.
     pub async fn close(&self) {
-        let _late = timeout(DISCONNECT_WITHIN, self.request(Request::Disconnect)).await;
+        let _late = self.clock().timeout(DISCONNECT_WITHIN, self.request(Request::Disconnect)).await;
         self.kill();
     }
 

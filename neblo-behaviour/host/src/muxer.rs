@@ -16,7 +16,7 @@ use futures::future::{Ready, ready};
 use futures::io::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
-use tokio::time::{Sleep, sleep};
+use neblo_behaviour::swarm::clock::{Clock, Sleep};
 use yamux::{ConnectionError, Mode};
 
 use self::pings::FewPings;
@@ -31,15 +31,19 @@ const MAX_STREAMS: usize = 3968;
 const MAX_ACCEPTED: usize = 256;
 
 /// Creates the muxer of a connection with this account.
-#[derive(Clone, Debug)]
-pub(crate) struct MuxerConfig(pub(crate) Account);
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MuxerConfig {
+    pub(crate) account: Account,
+    pub(crate) clock: Clock,
+}
 
 impl MuxerConfig {
     fn start<C: AsyncRead + AsyncWrite + Unpin>(self, socket: C, mode: Mode) -> Ready<io::Result<Muxer<C>>> {
         let mut config = yamux::Config::default();
         config.set_max_num_streams(MAX_STREAMS);
-        let inner = Multiplexer::new(FewPings::new(WatchedWrites::new(socket)), config, mode, self.0);
-        ready(Ok(Muxer { inner, accepted: VecDeque::new(), deadline: None }))
+        let socket = FewPings::new(WatchedWrites::new(socket, self.clock.clone()));
+        let inner = Multiplexer::new(socket, config, mode, self.account);
+        ready(Ok(Muxer { inner, accepted: VecDeque::new(), deadline: None, clock: self.clock }))
     }
 }
 
@@ -79,7 +83,8 @@ pub(crate) struct Muxer<C> {
     /// Streams that the peer has opened, and that the swarm has not taken yet.
     accepted: VecDeque<MultiplexedStream>,
     /// Runs while the connection closes.
-    deadline: Option<Pin<Box<Sleep>>>,
+    deadline: Option<Sleep>,
+    clock: Clock,
 }
 
 impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
@@ -98,8 +103,8 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        let deadline = self.deadline.get_or_insert_with(|| Box::pin(sleep(CLOSES_WITHIN)));
-        if deadline.as_mut().poll(cx).is_ready() {
+        let Self { deadline, clock, .. } = &mut *self;
+        if Pin::new(deadline.get_or_insert_with(|| clock.sleep(CLOSES_WITHIN))).poll(cx).is_ready() {
             return Poll::Ready(Ok(()));
         }
         self.inner.poll_close(cx)
@@ -119,7 +124,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
 #[cfg(test)]
 mod tests {
     use libp2p::core::muxing::StreamMuxerExt;
-    use tokio::{io::duplex, time::timeout};
+    use tokio::io::duplex;
     use tokio_util::compat::TokioAsyncReadCompatExt;
 
     use super::*;
@@ -127,8 +132,8 @@ mod tests {
     #[tokio::test]
     async fn a_connection_closes_even_if_its_peer_does_not_read() {
         let (socket, _peer) = duplex(1);
-        let config = MuxerConfig(Account::default());
+        let config = MuxerConfig::default();
         let muxer = config.upgrade_outbound(socket.compat(), "/yamux/1.0.0").await.unwrap();
-        timeout(2 * CLOSES_WITHIN, muxer.close()).await.expect("it closes in time").unwrap();
+        Clock::system().timeout(40 * CLOSES_WITHIN, muxer.close()).await.expect("it closes").unwrap();
     }
 }

@@ -8,10 +8,8 @@ use std::time::Duration;
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use hickory_resolver::{TokioResolver, proto::rr::RData};
 use libp2p::{Multiaddr, multiaddr::Protocol};
-use tokio::{
-    sync::Semaphore,
-    time::{Instant, timeout, timeout_at},
-};
+use neblo_behaviour::Clock;
+use tokio::sync::Semaphore;
 
 use crate::address::find_dialable_peer;
 
@@ -30,20 +28,20 @@ const MAX_LOOKUPS: usize = 32;
 const MAX_LISTED: usize = 16;
 
 /// Looks up the names in `addresses`, and returns the addresses that they stand for.
-pub(crate) async fn look_up_names(addresses: &[Multiaddr]) -> Vec<Multiaddr> {
+pub(crate) async fn look_up_names(clock: &Clock, addresses: &[Multiaddr]) -> Vec<Multiaddr> {
     // Only `/dnsaddr` needs the resolver. Host names work without it.
     let has_lists = addresses.iter().any(|address| matches!(address.iter().next(), Some(Protocol::Dnsaddr(_))));
     let resolver = has_lists.then(|| TokioResolver::builder_tokio().and_then(|builder| builder.build()).ok()).flatten();
-    join_all(addresses.iter().map(|address| look_up_all(address, resolver.as_ref()))).await.concat()
+    join_all(addresses.iter().map(|address| look_up_all(clock, address, resolver.as_ref()))).await.concat()
 }
 
 /// Looks up an address, and the names that it leads to.
-async fn look_up_all(address: &Multiaddr, resolver: Option<&TokioResolver>) -> Vec<Multiaddr> {
-    let until = Instant::now() + TOTAL_TIMEOUT;
+async fn look_up_all(clock: &Clock, address: &Multiaddr, resolver: Option<&TokioResolver>) -> Vec<Multiaddr> {
+    let until = clock.now() + TOTAL_TIMEOUT;
     let (mut names, mut found) = (vec![address.clone()], Vec::new());
     let mut lookups = FuturesUnordered::new();
-    lookups.push(look_up_once(address.clone(), resolver));
-    while let Ok(Some(answers)) = timeout_at(until, lookups.next()).await {
+    lookups.push(look_up_once(clock, address.clone(), resolver));
+    while let Ok(Some(answers)) = clock.timeout_at(until, lookups.next()).await {
         for answer in answers {
             let is_ip = matches!(answer.iter().next(), Some(Protocol::Ip4(_) | Protocol::Ip6(_)));
             let (seen, most) = if is_ip { (&mut found, MAX_LISTED) } else { (&mut names, MAX_LOOKUPS) };
@@ -53,7 +51,7 @@ async fn look_up_all(address: &Multiaddr, resolver: Option<&TokioResolver>) -> V
             }
             seen.push(answer.clone());
             if !is_ip {
-                lookups.push(look_up_once(answer, resolver));
+                lookups.push(look_up_once(clock, answer, resolver));
             }
         }
     }
@@ -61,9 +59,9 @@ async fn look_up_all(address: &Multiaddr, resolver: Option<&TokioResolver>) -> V
 }
 
 /// Looks up the name at the start of an address. A `/dnsaddr` names a list of addresses, which may start with names too.
-async fn look_up_once(address: Multiaddr, resolver: Option<&TokioResolver>) -> Vec<Multiaddr> {
+async fn look_up_once(clock: &Clock, address: Multiaddr, resolver: Option<&TokioResolver>) -> Vec<Multiaddr> {
     let (Some(Protocol::Dnsaddr(name)), Some(resolver)) = (address.iter().next(), resolver) else {
-        return look_up_host(&address).await;
+        return look_up_host(clock, &address).await;
     };
     let Ok(answer) = resolver.txt_lookup(format!("_dnsaddr.{name}")).await else { return Vec::new() };
     let records = answer.answers().iter().filter_map(|record| match &record.data {
@@ -85,7 +83,7 @@ fn read_list(address: &Multiaddr, records: impl Iterator<Item = String>) -> Vec<
     listed.take(MAX_LISTED).collect()
 }
 
-async fn look_up_host(address: &Multiaddr) -> Vec<Multiaddr> {
+async fn look_up_host(clock: &Clock, address: &Multiaddr) -> Vec<Multiaddr> {
     let (name, v4, v6) = match address.iter().next() {
         Some(Protocol::Dns(name)) => (name, true, true),
         Some(Protocol::Dns4(name)) => (name, true, false),
@@ -101,7 +99,7 @@ async fn look_up_host(address: &Multiaddr) -> Vec<Multiaddr> {
         };
         tokio::task::spawn_blocking(ask).await.ok()?.ok()
     };
-    let Ok(Some(found)) = timeout(LOOKUP_TIMEOUT, asking).await else { return Vec::new() };
+    let Ok(Some(found)) = clock.timeout(LOOKUP_TIMEOUT, asking).await else { return Vec::new() };
     let found = found.map(|at| at.ip()).filter(|ip| if ip.is_ipv4() { v4 } else { v6 });
     found.take(MAX_ADDRESSES).filter_map(|ip| address.replace(0, |_| Some(ip.into()))).collect()
 }
@@ -157,9 +155,9 @@ mod tests {
     async fn the_system_knows_the_addresses_behind_names() {
         let parse = |address: &str| address.parse::<Multiaddr>().unwrap();
         let addresses = ["/dns4/localhost/tcp/1", "/ip4/203.0.113.7/tcp/2"].map(parse);
-        assert_eq!(look_up_names(&addresses).await, [parse("/ip4/127.0.0.1/tcp/1")]);
+        assert_eq!(look_up_names(&Clock::system(), &addresses).await, [parse("/ip4/127.0.0.1/tcp/1")]);
         // Some machines have no IPv6 address for it.
-        let found = look_up_names(&[parse("/dns6/localhost/tcp/3")]).await;
+        let found = look_up_names(&Clock::system(), &[parse("/dns6/localhost/tcp/3")]).await;
         assert!(found.is_empty() || found == [parse("/ip6/::1/tcp/3")], "{found:?}");
     }
 
@@ -179,7 +177,7 @@ mod tests {
         let lists = vec![("_dnsaddr.home.example.org.", home), ("_dnsaddr.more.example.org.", more)];
         let resolver = serve_names(lists).await;
         let address = format!("/dnsaddr/home.example.org/p2p/{peer}").parse().unwrap();
-        let found = look_up_all(&address, Some(&resolver)).await;
+        let found = look_up_all(&Clock::system(), &address, Some(&resolver)).await;
         let expected = [1, 3].map(|port| format!("/ip4/127.0.0.1/tcp/{port}/p2p/{peer}").parse::<Multiaddr>().unwrap());
         assert_eq!(found, expected);
     }

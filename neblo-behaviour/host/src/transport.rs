@@ -25,16 +25,34 @@ const CONNECTS_WITHIN: Duration = Duration::from_secs(10);
 
 pub(crate) type BoxedTransport = Boxed<(PeerId, StreamMuxerBox)>;
 
+/// A program's transport, with the settings of its swarm.
+pub(crate) struct OwnTransport {
+    pub(crate) transport: BoxedTransport,
+    pub(crate) config: libp2p::swarm::Config,
+}
+
+impl std::fmt::Debug for OwnTransport {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("OwnTransport").finish_non_exhaustive()
+    }
+}
+
+/// Adds circuits to the program's `own` transport, or to sockets.
 pub(crate) fn build_transport(
     builder: &Builder,
+    own: Option<BoxedTransport>,
     circuits: relay::client::Transport,
 ) -> Result<BoxedTransport, noise::Error> {
+    let circuits = upgrade(CircuitQueue::new(circuits), builder)?;
+    if let Some(own) = own {
+        return Ok(join(circuits, own));
+    }
     let tcp = tcp::Config::default().nodelay(true);
     let by_name = join(upgrade(tcp::tokio::Transport::new(tcp.clone()), builder)?, build_quic(builder));
-    let by_name = HostNames::new(by_name, builder.is_local()).boxed();
+    let by_name = HostNames::new(by_name, builder.is_local(), builder.clock.clone()).boxed();
     let by_number = join(build_quic(builder), upgrade(SharedPort::new(tcp), builder)?);
     // TCP and QUIC leave circuits and names to the others.
-    let all = join(by_number, join(upgrade(CircuitQueue::new(circuits), builder)?, by_name));
+    let all = join(by_number, join(circuits, by_name));
     Ok(TransportTimeout::new(all, CONNECTS_WITHIN).boxed())
 }
 
@@ -50,8 +68,8 @@ where
     T::Output: AsyncRead + AsyncWrite + Send + Unpin,
 {
     let secure = transport.upgrade(Version::V1Lazy).authenticate(noise::Config::new(&builder.identity)?);
-    let budget = builder.budget.clone();
-    Ok(secure.multiplex_ext(move |peer, _| MuxerConfig(budget.open_for(*peer))).boxed())
+    let (budget, clock) = (builder.budget.clone(), builder.clock.clone());
+    Ok(secure.multiplex_ext(move |peer, _| MuxerConfig { account: budget.open_for(*peer), clock }).boxed())
 }
 
 fn build_quic(builder: &Builder) -> BoxedTransport {

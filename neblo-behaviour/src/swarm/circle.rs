@@ -36,8 +36,12 @@ pub fn found(identity: &Keypair) -> Chain {
 /// The founder says for how many `people` it is, or 0 for a further computer of its own. Nodes that others invite count as part of
 /// their inviter.
 pub fn invite(identity: &Keypair, chain: &Chain, people: u8) -> Option<Invite> {
-    let seed = rand::random();
-    chain.invite(&SwarmKeys::new(identity.clone()), &derive_code_keys(seed)?, seed, people)
+    invite_with_secret(identity, chain, people, rand::random())
+}
+
+/// Makes an invitation like [`invite`], from 16 random bytes of yours. Whoever knows them can enter the circle.
+pub fn invite_with_secret(identity: &Keypair, chain: &Chain, people: u8, secret: [u8; 16]) -> Option<Invite> {
+    chain.invite(&SwarmKeys::new(identity.clone()), &derive_code_keys(secret)?, secret, people)
 }
 
 /// Returns the chain with which this identity enters the circle, or `None` if the invitation is forged.

@@ -12,6 +12,7 @@ use snow::Builder;
 use snow::params::DHChoice;
 use snow::resolvers::{CryptoResolver, DefaultResolver};
 
+use super::clock::Clock;
 use super::proof_of_work::JoinProofs;
 use crate::protocol::cost::JoinCost;
 use crate::protocol::seal::{Keys, LAYER, LAYER_PLAIN, SEAL_OVERHEAD};
@@ -32,6 +33,11 @@ impl SwarmKeys {
     /// Creates the keys of the node with this identity.
     pub fn new(keypair: Keypair) -> Self {
         Self { keypair, proofs: JoinProofs::default() }
+    }
+
+    /// Creates keys that hold `clock` while they compute a proof of work.
+    pub(crate) fn with_clock(keypair: Keypair, clock: Clock) -> Self {
+        Self { keypair, proofs: JoinProofs::new(clock) }
     }
 
     /// Returns the seed for the keys of this node's services. It derives from the identity and the network's name, so it stays the same

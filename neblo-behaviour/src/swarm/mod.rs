@@ -21,6 +21,7 @@
 //! | `connection` | reads and writes frames on one connection, and starts its streams |
 //! | `stream` | encrypts, relays and decrypts the bytes of streams |
 //! | `address` | says what a transport address is |
+//! | `clock` | is the only source of time and timers |
 //! | `multicast` | connects leaders by gossipsub |
 //!
 //! Code that cannot wait, such as `drop`, leaves a note for the behaviour in `shared`.
@@ -30,6 +31,7 @@ mod behaviour;
 mod callbacks;
 mod catalogue;
 pub mod circle;
+pub mod clock;
 mod connection;
 mod counters;
 mod event;
@@ -44,7 +46,6 @@ mod shared;
 mod stream;
 #[cfg(test)]
 mod tests;
-mod timeout;
 
 pub use crate::protocol::interface::{
     Announcement, CatalogueState, Details, Hit, Migration, Ownership, Passage, Passing, PublicationId, Purpose,
@@ -56,6 +57,7 @@ pub use callbacks::{
     Transit,
 };
 pub use catalogue::CatalogueEvent;
+pub use clock::Clock;
 pub use event::{Event, LookupEvent};
 pub use handle::{
     Catalogue, Directory, DirectoryEvent, ExactIndex, Finder, Found, Handle, Incoming, IncomingStream, Lookup,

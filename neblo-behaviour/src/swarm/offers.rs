@@ -7,11 +7,11 @@ use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use futures_timer::Delay;
 use libp2p_identity::PeerId;
 
 use crate::protocol::backoff::Backoff;
 use crate::protocol::interface::{Announcement, Answer, Command, Failure, PublicationId, Token};
+use crate::swarm::clock::{Clock, Sleep};
 
 /// Pauses after a failure inside this node. A subgroup is often too small only for a moment, and another try sends nothing.
 const PAUSE: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(2) };
@@ -68,8 +68,10 @@ pub(super) struct Wish {
 
 impl Wish {
     /// Whether no leader has stored it within this time.
-    pub(super) fn is_late(&self, deadline: Duration) -> bool {
-        self.state == OfferState::Announcing && self.announcement.is_some() && self.since.elapsed() > deadline
+    pub(super) fn is_late(&self, now: Instant, deadline: Duration) -> bool {
+        self.state == OfferState::Announcing
+            && self.announcement.is_some()
+            && now.saturating_duration_since(self.since) > deadline
     }
 
     /// Wakes a task after the next try.
@@ -92,17 +94,22 @@ impl Wish {
 /// All offered publications. Each list grows only with the offers that the program holds.
 #[derive(Debug, Default)]
 pub(super) struct Offers {
+    clock: Clock,
     wishes: HashMap<PublicationId, Wish>,
     tokens: HashMap<Token, PublicationId>,
     retries: BTreeSet<(Instant, PublicationId)>,
     /// Runs until the first retry.
-    timer: Option<(Instant, Delay)>,
+    timer: Option<(Instant, Sleep)>,
     /// Commands that the behaviour has not taken yet.
     commands: Vec<Command<PeerId>>,
     is_closed: bool,
 }
 
 impl Offers {
+    pub(super) fn new(clock: Clock) -> Self {
+        Self { clock, ..Self::default() }
+    }
+
     /// Adds an offer. Several offers of one publication share a wish. It accepts weak anonymity if one of them has. The first decides whether it hides at all.
     pub(super) fn add(&mut self, id: PublicationId, announcement: Announcement, anonymity: Anonymity, token: Token) {
         if self.is_closed {
@@ -114,7 +121,7 @@ impl Offers {
             anonymity,
             offers: 0,
             token,
-            since: Instant::now(),
+            since: self.clock.now(),
             failures: 0,
             retry_at: None,
             wakers: Vec::new(),
@@ -158,10 +165,10 @@ impl Offers {
     /// Takes the commands for the node, also those of retries that are due.
     pub(super) fn take_commands(&mut self, cx: &mut Context<'_>) -> Vec<Command<PeerId>> {
         while let Some(&(at, id)) = self.retries.first() {
-            let pause = at.saturating_duration_since(Instant::now());
+            let pause = at.saturating_duration_since(self.clock.now());
             if !pause.is_zero() {
                 self.timer.take_if(|(until, _)| *until != at);
-                let (_, timer) = self.timer.get_or_insert_with(|| (at, Delay::new(pause)));
+                let (_, timer) = self.timer.get_or_insert_with(|| (at, self.clock.sleep(pause)));
                 if timer.poll_unpin(cx).is_pending() {
                     break;
                 }
@@ -186,7 +193,7 @@ impl Offers {
         match answer {
             Answer::Failed(failure) if wish.announcement.is_some() => {
                 let pause = if failure == Failure::Refused { PAUSE_IF_REFUSED } else { PAUSE };
-                let at = Instant::now() + pause.after(wish.failures);
+                let at = self.clock.now() + pause.after(wish.failures);
                 (wish.retry_at, wish.failures) = (Some(at), wish.failures.saturating_add(1));
                 wish.set_state(OfferState::Failed(failure));
                 return self.retries.insert((at, id));

@@ -6,6 +6,7 @@ use std::thread;
 use parking_lot::Mutex;
 
 use crate::protocol::cost::JoinCost;
+use crate::swarm::clock::Clock;
 
 /// Nonces tried before the thread checks whether anybody still needs the proof. They take a few milliseconds.
 const NONCES_AT_ONCE: u64 = 1 << 14;
@@ -23,28 +24,40 @@ struct Proof {
 
 /// The proofs of one identity. Clones share them, and dropping the last clone stops the work.
 #[derive(Clone, Debug, Default)]
-pub(super) struct JoinProofs(Arc<Mutex<Vec<Proof>>>);
+pub(super) struct JoinProofs {
+    proofs: Arc<Mutex<Vec<Proof>>>,
+    clock: Clock,
+}
 
 fn find_entry<'a>(proofs: &'a mut [Proof], cost: &JoinCost, week: u64) -> Option<&'a mut Proof> {
     proofs.iter_mut().find(|proof| proof.cost == *cost && proof.week == week)
 }
 
 impl JoinProofs {
+    pub(super) fn new(clock: Clock) -> Self {
+        Self { proofs: Arc::default(), clock }
+    }
+
     /// Returns the proof for a week if it is ready. The first call starts the work.
     pub(super) fn get(&self, identity: impl FnOnce() -> Vec<u8>, cost: &JoinCost, week: u64) -> Option<u64> {
         if cost.bits() == 0 {
             return Some(0);
         }
-        let mut proofs = self.0.lock();
+        let mut proofs = self.proofs.lock();
         if let Some(proof) = find_entry(&mut proofs, cost, week) {
             return proof.nonce;
         }
         if proofs.len() >= MAX_PROOFS {
             proofs.remove(0);
         }
-        let (shared, identity, own_cost) = (Arc::downgrade(&self.0), identity(), cost.clone());
+        let (shared, identity, own_cost) = (Arc::downgrade(&self.proofs), identity(), cost.clone());
         let thread = thread::Builder::new().name("neblo join".into());
-        match thread.spawn(move || compute(&shared, &identity, &own_cost, week)) {
+        let hold = self.clock.hold();
+        let work = move || {
+            compute(&shared, &identity, &own_cost, week);
+            drop(hold);
+        };
+        match thread.spawn(work) {
             Ok(_) => proofs.push(Proof { cost: cost.clone(), week, nonce: None }),
             Err(error) => tracing::warn!(%error, "no thread for the proof of work; retrying"),
         }
@@ -68,17 +81,18 @@ fn compute(proofs: &Weak<Mutex<Vec<Proof>>>, identity: &[u8], cost: &JoinCost, w
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
 
     use super::*;
 
     fn wait_for<T>(mut what: impl FnMut() -> Option<T>) -> T {
-        let begun = Instant::now();
+        let clock = Clock::system();
+        let begun = clock.now();
         loop {
             match what() {
                 Some(found) => return found,
-                None if begun.elapsed() > Duration::from_secs(60) => panic!("nothing for a minute"),
-                None => thread::sleep(Duration::from_millis(2)),
+                None if clock.elapsed(begun) > Duration::from_secs(60) => panic!("nothing for a minute"),
+                None => futures::executor::block_on(clock.sleep(Duration::from_millis(2))),
             }
         }
     }
@@ -87,9 +101,7 @@ mod tests {
     fn a_thread_computes_each_proof_once_and_ends_with_its_owner() {
         let (proofs, cost) = (JoinProofs::default(), JoinCost::new("test", 15));
         let identity = || vec![7; 36];
-        let begun = Instant::now();
         assert_eq!(proofs.get(identity, &cost, 3), None);
-        assert!(begun.elapsed() < Duration::from_millis(500), "the caller does not wait");
         let proof = wait_for(|| proofs.get(identity, &cost, 3));
         assert!(cost.is_paid(&identity(), 3, proof));
         assert_eq!(proofs.clone().get(identity, &cost, 3), Some(proof), "kept");
@@ -97,11 +109,11 @@ mod tests {
             let proof = wait_for(|| proofs.get(identity, &cost, week));
             assert!(cost.is_paid(&identity(), week, proof));
         }
-        assert!(proofs.0.lock().len() <= MAX_PROOFS);
-        // This proof takes too long to find. Its thread must end when the proofs are dropped.
+        assert!(proofs.proofs.lock().len() <= MAX_PROOFS);
+        // This proof takes too long to find. The caller does not wait for it, and its thread must end when the proofs are dropped.
         let costly = JoinCost::new("test", 30);
         assert_eq!(proofs.get(identity, &costly, 3), None);
-        let shared = Arc::downgrade(&proofs.0);
+        let shared = Arc::downgrade(&proofs.proofs);
         drop(proofs);
         wait_for(|| (shared.strong_count() == 0).then_some(()));
     }

@@ -1,11 +1,9 @@
 //! Limits how many bytes a second this node relays.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use super::timeout::time_since;
 use crate::protocol::context::Time;
 use crate::protocol::rate::{Bucket, Limit};
 
@@ -22,7 +20,6 @@ pub(crate) struct RateLimiter {
     /// The limit in force. The node's line may call for a lower one.
     rate: AtomicU64,
     bucket: Mutex<Bucket>,
-    start: Instant,
 }
 
 fn limit_to(rate: u64) -> Limit {
@@ -33,7 +30,7 @@ impl RateLimiter {
     pub(super) fn new(fixed: Option<u64>) -> Self {
         let fixed = fixed.unwrap_or(UNLIMITED);
         let bucket = Mutex::new(Bucket::new(limit_to(fixed), Time::default()));
-        Self { fixed, rate: AtomicU64::new(fixed), bucket, start: Instant::now() }
+        Self { fixed, rate: AtomicU64::new(fixed), bucket }
     }
 
     /// Sets the limit that the line calls for.
@@ -47,10 +44,10 @@ impl RateLimiter {
     }
 
     /// Takes tokens for at most `wanted` bytes. Returns 0 if the bucket is nearly empty. Then wait a little and try again.
-    pub(crate) fn take(&self, wanted: usize) -> usize {
+    pub(crate) fn take(&self, wanted: usize, now: impl FnOnce() -> Time) -> usize {
         let Some(limit) = self.rate().map(limit_to) else { return wanted };
         let mut bucket = self.bucket.lock();
-        let taken = bucket.take_some(time_since(self.start), limit, wanted as u64);
+        let taken = bucket.take_some(now(), limit, wanted as u64);
         if taken < LEAST_TAKEN.min(wanted as u64).min(limit.burst / 4) {
             bucket.give_back(taken);
             return 0;

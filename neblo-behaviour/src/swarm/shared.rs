@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
+use rand::rngs::StdRng;
 
 use crate::address::OverlayAddr;
 use crate::protocol::context::Time;
@@ -15,7 +16,7 @@ use crate::swarm::counters::Counters;
 use crate::swarm::offers::Offers;
 use crate::swarm::rate_limit::RateLimiter;
 use crate::swarm::stream::OpenStream;
-use crate::swarm::timeout::time_since;
+use crate::swarm::{Clock, SwarmConfig};
 
 /// Notes for the behaviour from code that cannot wait, such as `drop`. A list holds at most one for each live stream, command, request or
 /// receiver.
@@ -51,8 +52,11 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) limiter: RateLimiter,
     pub(crate) catalogue: Mutex<CatalogueCopy>,
-    /// When the node's clock read 0.
-    pub(crate) start: Instant,
+    pub(crate) clock: Clock,
+    /// When the node's time was 0.
+    start: Instant,
+    /// Makes the random choices of handles.
+    pub(crate) rng: Mutex<StdRng>,
     /// Seconds that the network is ahead of this computer's clock.
     pub(crate) clock_ahead: AtomicI64,
     pub(super) offers: Mutex<Offers>,
@@ -65,15 +69,24 @@ pub(crate) struct Shared {
     permits: AtomicUsize,
 }
 
+#[cfg(test)]
+impl Default for Shared {
+    fn default() -> Self {
+        Self::new(&SwarmConfig::default())
+    }
+}
+
 impl Shared {
-    pub(crate) fn new(relay_rate: Option<u64>) -> Self {
+    pub(crate) fn new(config: &SwarmConfig) -> Self {
         Self {
             counters: Counters::default(),
-            limiter: RateLimiter::new(relay_rate),
+            limiter: RateLimiter::new(config.relay_rate),
             catalogue: Mutex::default(),
-            start: Instant::now(),
+            clock: config.clock.clone(),
+            start: config.clock.now(),
+            rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),
-            offers: Mutex::default(),
+            offers: Offers::new(config.clock.clone()).into(),
             waker: AtomicWaker::new(),
             notes: Mutex::new(Some(Notes::default())),
             last_number: AtomicU64::new(0),
@@ -81,8 +94,9 @@ impl Shared {
         }
     }
 
+    /// Returns the node's time.
     pub(crate) fn now(&self) -> Time {
-        time_since(self.start)
+        Time(u64::try_from(self.clock.elapsed(self.start).as_micros()).unwrap_or(u64::MAX))
     }
 
     /// Returns a number that was not used before.

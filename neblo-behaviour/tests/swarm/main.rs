@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm, SwarmBuilder, noise, tcp, yamux};
-use neblo_behaviour::{Behaviour, Config, Failure, Handle, OverlayAddr};
+use neblo_behaviour::{Behaviour, Clock, Config, Failure, Handle, OverlayAddr};
 use tokio::task::JoinHandle;
 
 /// Join cost in networks of many nodes. By default, each proof takes 0.3 s of processor time.
@@ -113,13 +113,13 @@ async fn network_of(n: usize, mut start: impl AsyncFnMut() -> Host) -> Vec<Host>
 }
 
 async fn in_time<T>(work: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(60), work).await.expect("in time")
+    Clock::system().timeout(Duration::from_secs(60), work).await.expect("in time")
 }
 
 async fn eventually(mut done: impl AsyncFnMut() -> bool) {
     in_time(async {
         while !done().await {
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            Clock::system().sleep(Duration::from_millis(100)).await;
         }
     })
     .await;

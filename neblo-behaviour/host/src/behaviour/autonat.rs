@@ -10,6 +10,7 @@ use libp2p::autonat::v2::client;
 use libp2p::swarm::behaviour::NewExternalAddrCandidate;
 use libp2p::swarm::{ConnectionId, FromSwarm, NetworkBehaviour, THandlerInEvent, THandlerOutEvent, ToSwarm};
 use libp2p::{Multiaddr, PeerId};
+use neblo_behaviour::Clock;
 
 /// Interval at which the client starts tests of new addresses.
 const PROBE_EVERY: Duration = Duration::from_secs(2);
@@ -28,20 +29,19 @@ pub(crate) struct DialTests {
     /// Tests in the hour that began at `since`.
     tests: usize,
     since: Instant,
-}
-
-impl Default for DialTests {
-    fn default() -> Self {
-        let config = client::Config::default().with_probe_interval(PROBE_EVERY);
-        let client = Inner::new(rand::make_rng(), config);
-        Self { client, connections: BTreeSet::new(), tests: 0, since: Instant::now() }
-    }
+    clock: Clock,
 }
 
 impl DialTests {
+    pub(crate) fn new(clock: Clock) -> Self {
+        let config = client::Config::default().with_probe_interval(PROBE_EVERY);
+        let client = Inner::new(rand::make_rng(), config);
+        Self { client, connections: BTreeSet::new(), tests: 0, since: clock.now(), clock }
+    }
+
     /// Starts a new client that tests these addresses. It asks only peers that this node dials from now on.
     pub(crate) fn restart<'a>(&mut self, addresses: impl Iterator<Item = &'a Multiaddr>) {
-        *self = Self::default();
+        *self = Self::new(self.clock.clone());
         for addr in addresses {
             self.client.on_swarm_event(FromSwarm::NewExternalAddrCandidate(NewExternalAddrCandidate { addr }));
         }
@@ -82,7 +82,7 @@ impl NetworkBehaviour for DialTests {
         loop {
             match self.client.poll(cx) {
                 // The client waits for the result, so it does not test this address again.
-                Poll::Ready(ToSwarm::NotifyHandler { .. }) if !self.count_test(Instant::now()) => {}
+                Poll::Ready(ToSwarm::NotifyHandler { .. }) if !self.count_test(self.clock.now()) => {}
                 polled => return polled,
             }
         }
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn a_test_that_always_breaks_is_not_repeated_for_ever() {
-        let mut tests = DialTests::default();
+        let mut tests = DialTests::new(Clock::system());
         let now = tests.since;
         assert_eq!((0..1_000).filter(|_| tests.count_test(now)).count(), MAX_TESTS);
         assert!(tests.count_test(now + HOUR));
@@ -112,7 +112,7 @@ mod tests {
             role_override: Endpoint::Dialer,
             port_use: PortUse::Reuse,
         };
-        let (peer_id, mut tests) = (PeerId::random(), DialTests::default());
+        let (peer_id, mut tests) = (PeerId::random(), DialTests::new(Clock::system()));
         let [old, new] = [0, 1].map(ConnectionId::new_unchecked);
         let open = |tests: &mut DialTests, connection_id| {
             tests.on_swarm_event(FromSwarm::ConnectionEstablished(ConnectionEstablished {

@@ -86,7 +86,8 @@ mod tests {
     use futures::{FutureExt, future::join_all};
     use libp2p::core::{Endpoint, transport::PortUse};
     use libp2p::relay;
-    use tokio::time::timeout;
+
+    use neblo_behaviour::Clock;
 
     use super::*;
 
@@ -103,7 +104,7 @@ mod tests {
         };
         let mut dials: Vec<_> = (0..AT_ONCE + 1).map(|_| dial(busy)).collect();
         let free = dial(other);
-        assert!(timeout(Duration::from_millis(50), join_all(dials.iter_mut())).await.is_err());
+        assert!(Clock::system().timeout(Duration::from_millis(50), join_all(dials.iter_mut())).await.is_err());
         assert_eq!(queue.relays[&busy].available_permits(), 0);
         assert!(free.now_or_never().is_none());
         // One fails, and the next one starts.

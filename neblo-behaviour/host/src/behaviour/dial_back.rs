@@ -17,6 +17,7 @@ use libp2p::swarm::{
     ToSwarm, dummy,
 };
 use libp2p::{Multiaddr, PeerId};
+use neblo_behaviour::Clock;
 use neblo_behaviour::swarm::address::is_public;
 
 /// Time for a client's address to answer. Libp2p's client waits for less than 10 s.
@@ -33,11 +34,16 @@ pub(crate) struct DialBack {
     pub(crate) serves: bool,
     /// Dials of clients' addresses, with their start.
     dials: BTreeMap<ConnectionId, Instant>,
+    clock: Clock,
 }
 
 type Inner = server::Behaviour;
 
 impl DialBack {
+    pub(crate) fn new(clock: Clock) -> Self {
+        Self { clock, ..Self::default() }
+    }
+
     /// Fails slow dials, so that their clients get an answer.
     fn fail_slow_dials(&mut self, now: Instant) {
         let slow = self.dials.iter().filter(|(_, since)| now > **since + ANSWERS_WITHIN);
@@ -102,7 +108,7 @@ impl NetworkBehaviour for DialBack {
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
         // The node polls its swarm twice a second, so this needs no timer.
-        let now = Instant::now();
+        let now = self.clock.now();
         self.fail_slow_dials(now);
         let polled = self.server.poll(cx);
         if let Poll::Ready(ToSwarm::Dial { opts }) = &polled {
@@ -118,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_client_need_not_wait_for_a_dial_that_nobody_answers() {
-        let (mut server, start) = (DialBack::default(), Instant::now());
+        let (mut server, start) = (DialBack::default(), Clock::system().now());
         let dials = [0, 1].map(ConnectionId::new_unchecked);
         server.dials = [(dials[0], start), (dials[1], start + ANSWERS_WITHIN)].into();
         server.fail_slow_dials(start + ANSWERS_WITHIN);

@@ -20,6 +20,7 @@ use libp2p::swarm::{
     NotifyHandler, SubstreamProtocol, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm, dummy,
 };
 use libp2p::{Multiaddr, PeerId, dcutr};
+use neblo_behaviour::Clock;
 use neblo_behaviour::protocol::backoff::Backoff;
 use neblo_behaviour::swarm::address::is_tcp;
 
@@ -63,6 +64,7 @@ impl Circuit {
 /// Replaces circuits by direct connections; see the module.
 pub(crate) struct HolePunching {
     me: PeerId,
+    clock: Clock,
     circuits: BTreeMap<ConnectionId, Circuit>,
     direct: BTreeMap<ConnectionId, PeerId>,
     /// Dials in progress.
@@ -75,9 +77,9 @@ pub(crate) struct HolePunching {
 pub(crate) struct AddressesNeeded;
 
 impl HolePunching {
-    pub(crate) fn new(me: PeerId) -> Self {
+    pub(crate) fn new(me: PeerId, clock: Clock) -> Self {
         let (circuits, direct, dials) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Self { me, circuits, direct, dials, queue: VecDeque::new() }
+        Self { me, clock, circuits, direct, dials, queue: VecDeque::new() }
     }
 
     /// Whether a try waits for this node's addresses.
@@ -205,10 +207,10 @@ impl NetworkBehaviour for HolePunching {
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         match event {
             FromSwarm::ConnectionEstablished(new) => {
-                self.on_connected(new.peer_id, new.connection_id, new.endpoint, Instant::now());
+                self.on_connected(new.peer_id, new.connection_id, new.endpoint, self.clock.now());
             }
             FromSwarm::ConnectionClosed(closed) => {
-                self.on_disconnected(closed.peer_id, closed.connection_id, Instant::now());
+                self.on_disconnected(closed.peer_id, closed.connection_id, self.clock.now());
             }
             FromSwarm::DialFailure(failure) => _ = self.dials.remove(&failure.connection_id),
             _ => {}
@@ -342,9 +344,10 @@ mod tests {
 
     #[test]
     fn tries_go_on_with_longer_pauses_until_there_is_a_direct_connection() {
-        let (mut node, peer, [direct, circuit]) = (HolePunching::new(PeerId::random()), PeerId::random(), endpoints());
+        let (mut node, peer, [direct, circuit]) =
+            (HolePunching::new(PeerId::random(), Clock::system()), PeerId::random(), endpoints());
         connect(&mut node, peer, 1, &circuit);
-        let mut now = Instant::now();
+        let mut now = Clock::system().now();
         let mut pauses = Vec::new();
         for _ in 0..10 {
             assert!(node.needs_addresses(now));
@@ -365,27 +368,28 @@ mod tests {
             cause: None,
             remaining_established: 1,
         }));
-        assert!(node.needs_addresses(Instant::now()));
+        assert!(node.needs_addresses(Clock::system().now()));
     }
 
     #[test]
     fn one_of_two_peers_begins_if_their_circuits_cross() {
         let (one, other, [_, circuit]) = (PeerId::random(), PeerId::random(), endpoints());
         let begins_at_once = [(one, other), (other, one)].map(|(me, peer)| {
-            let mut node = HolePunching::new(me);
+            let mut node = HolePunching::new(me, Clock::system());
             let dial = ConnectionId::new_unchecked(1);
             node.handle_pending_outbound_connection(dial, Some(peer), &[], Endpoint::Dialer).unwrap();
             connect(&mut node, peer, 2, &circuit);
-            node.needs_addresses(Instant::now())
+            node.needs_addresses(Clock::system().now())
         });
         assert_eq!(begins_at_once.iter().filter(|begins| **begins).count(), 1);
     }
 
     #[test]
     fn a_peer_cannot_make_this_node_dial_without_end() {
-        let (mut node, peer, [_, circuit]) = (HolePunching::new(PeerId::random()), PeerId::random(), endpoints());
+        let (mut node, peer, [_, circuit]) =
+            (HolePunching::new(PeerId::random(), Clock::system()), PeerId::random(), endpoints());
         connect(&mut node, peer, 1, &circuit);
-        let now = Instant::now();
+        let now = Clock::system().now();
         node.punch(&[], now);
         let ask = |node: &mut HolePunching| {
             node.on_connection_handler_event(peer, ConnectionId::new_unchecked(1), FromHandler::Asked);

@@ -15,6 +15,7 @@ use futures::future::select_ok;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::{Boxed, DialOpts, ListenerId, Transport, TransportError, TransportEvent};
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
+use neblo_behaviour::Clock;
 use neblo_behaviour::swarm::address::{has_later_host, ip, is_circuit, is_link_local, is_public_ip};
 use parking_lot::Mutex;
 
@@ -28,12 +29,13 @@ pub(crate) struct HostNames {
     inner: Arc<Mutex<Inner>>,
     /// Whether this node and its peers are all on this machine.
     is_local: bool,
+    clock: Clock,
 }
 
 impl HostNames {
     /// Creates a transport that dials over `inner`. A node that listens only on its own machine sets `is_local`.
-    pub(crate) fn new(inner: Inner, is_local: bool) -> Self {
-        Self { inner: Arc::new(Mutex::new(inner)), is_local }
+    pub(crate) fn new(inner: Inner, is_local: bool, clock: Clock) -> Self {
+        Self { inner: Arc::new(Mutex::new(inner)), is_local, clock }
     }
 }
 
@@ -67,9 +69,9 @@ impl Transport for HostNames {
         if !matches!(address.iter().next(), Some(Dns(_) | Dns4(_) | Dns6(_) | Dnsaddr(_))) || is_circuit(&address) {
             return Err(TransportError::MultiaddrNotSupported(address));
         }
-        let (inner, is_local) = (self.inner.clone(), self.is_local);
+        let (inner, is_local, clock) = (self.inner.clone(), self.is_local, self.clock.clone());
         Ok(Box::pin(async move {
-            let mut found = look_up_names(&[address]).await;
+            let mut found = look_up_names(&clock, &[address]).await;
             if found.is_empty() {
                 return Err(io::Error::other("the name has no address"));
             }
@@ -96,7 +98,7 @@ mod tests {
 
     use libp2p::core::{Endpoint, transport::PortUse, upgrade::Version};
     use libp2p::{identity::Keypair, noise, tcp, yamux};
-    use tokio::{net::TcpListener, time::timeout};
+    use tokio::net::TcpListener;
 
     use super::*;
 
@@ -106,7 +108,7 @@ mod tests {
         let tcp = tcp::tokio::Transport::new(tcp::Config::default());
         let security = noise::Config::new(&Keypair::generate_ed25519()).unwrap();
         let inner = tcp.upgrade(Version::V1Lazy).authenticate(security).multiplex(yamux::Config::default());
-        HostNames::new(inner.boxed(), is_local)
+        HostNames::new(inner.boxed(), is_local, Clock::system())
     }
 
     #[test]
@@ -136,7 +138,7 @@ mod tests {
                     accepted = server.accept() => accepted.is_ok(),
                 }
             };
-            assert_eq!(timeout(Duration::from_secs(20), is_connected).await, Ok(is_local));
+            assert_eq!(Clock::system().timeout(Duration::from_secs(20), is_connected).await, Ok(is_local));
         }
         assert!(!may_dial(&"/ip4/203.0.113.7/ip4/127.0.0.1/tcp/1".parse().unwrap(), true));
     }

@@ -54,16 +54,18 @@ impl NetworkBehaviour for RelayClient {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, SystemTime, UNIX_EPOCH};
+    use std::time::Duration;
 
     use futures::{AsyncWriteExt, StreamExt};
     use libp2p::{SwarmBuilder, noise, swarm::SwarmEvent, tcp, yamux};
+
+    use neblo_behaviour::Clock;
 
     use super::*;
 
     /// Encodes the answer of a relay that grants a reservation for two seconds.
     fn encode_grant(relay: &Multiaddr) -> Vec<u8> {
-        let expires = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() + 2;
+        let expires = Clock::system().unix_seconds() + 2;
         let expires = (0..5).map(|at| ((expires >> (7 * at)) & 0x7f) as u8 | if at < 4 { 0x80 } else { 0 });
         let address = relay.to_vec();
         let mut reservation = vec![0x08];
@@ -132,7 +134,7 @@ mod tests {
                 }
             }
         };
-        tokio::time::timeout(Duration::from_secs(30), ends).await.expect("the node goes on");
+        Clock::system().timeout(Duration::from_secs(30), ends).await.expect("the node goes on");
         assert_eq!(streams.len(), 2);
     }
 }

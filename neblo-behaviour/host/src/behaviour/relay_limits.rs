@@ -36,8 +36,12 @@ fn time_for_one(rate: u64) -> Duration {
 /// Admits circuits at the rate at which their bytes fit the limit on relayed traffic.
 fn admit_within(rate: u64) -> impl FnMut(PeerId, &Multiaddr, Instant) -> bool + Send {
     let limit = Limit { per_second: rate.max(1), burst: BURST * CIRCUIT_BYTES };
-    let (start, mut bucket) = (Instant::now(), Bucket::new(limit, Time::default()));
-    move |_, _, now| bucket.take(Time::default() + now.saturating_duration_since(start), limit, CIRCUIT_BYTES)
+    let (mut start, mut bucket) = (None, Bucket::new(limit, Time::default()));
+    // libp2p passes the time of the system's clock.
+    move |_, _, now| {
+        let passed = now.saturating_duration_since(*start.get_or_insert(now));
+        bucket.take(Time::default() + passed, limit, CIRCUIT_BYTES)
+    }
 }
 
 /// Returns the settings of a relay with these limits.
@@ -69,6 +73,8 @@ pub(super) fn relay_config(connections: u32, relay_rate: Option<u64>) -> relay::
 
 #[cfg(test)]
 mod tests {
+    use neblo_behaviour::Clock;
+
     use super::*;
 
     /// libp2p's client renews after three quarters of the time that its own clock shows.
@@ -83,7 +89,7 @@ mod tests {
     #[test]
     fn circuits_are_admitted_as_fast_as_their_bytes_fit_the_limit() {
         let mut admits = admit_within(1 << 20);
-        let (peer, address, start) = (PeerId::random(), Multiaddr::empty(), Instant::now());
+        let (peer, address, start) = (PeerId::random(), Multiaddr::empty(), Clock::system().now());
         let mut admitted = |at: u64, tries: usize| {
             (0..tries).filter(|_| admits(peer, &address, start + Duration::from_secs(at))).count()
         };

@@ -272,6 +272,8 @@ mod tests {
     use tokio::sync::mpsc;
     use tokio_util::compat::TokioAsyncReadCompatExt;
 
+    use neblo_behaviour::Clock;
+
     use super::*;
     use crate::MemoryBudget;
 
@@ -297,10 +299,10 @@ mod tests {
     async fn wait_until(is_done: impl Fn() -> bool) {
         let waiting = async {
             while !is_done() {
-                tokio::time::sleep(Duration::from_millis(1)).await;
+                Clock::system().sleep(Duration::from_millis(1)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(20), waiting).await.expect("in time");
+        Clock::system().timeout(Duration::from_secs(20), waiting).await.expect("in time");
     }
 
     #[tokio::test]

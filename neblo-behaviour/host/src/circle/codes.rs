@@ -1,7 +1,7 @@
 //! Makes codes, lists them, and takes them back.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use neblo_behaviour::swarm::circle::{self, CodeKey};
 
@@ -71,10 +71,6 @@ pub struct CircleStatus {
     pub is_removed: bool,
 }
 
-fn read_clock() -> u64 {
-    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs())
-}
-
 impl Host {
     /// Makes a code with which others join. In a circle, it signs the code, and blocks until the storage has saved it.
     ///
@@ -103,8 +99,9 @@ impl Host {
         if own.codes.len() >= MAX_CODES {
             return Err(Error::TooManyCodes);
         }
-        let invite = circle::invite(self.identity(), &chain, people.unwrap_or(1)).ok_or(Error::ChainTooLong)?;
-        let mut saved = SavedCode::new(&circle::name_code(&invite), read_clock());
+        let invite = circle::invite_with_secret(self.identity(), &chain, people.unwrap_or(1), self.random_bytes());
+        let invite = invite.ok_or(Error::ChainTooLong)?;
+        let mut saved = SavedCode::new(&circle::name_code(&invite), self.clock().unix_seconds());
         (saved.name, saved.people) = (name, invite.people);
         own.codes.push(saved);
         Ok(Pass { title: own.title.clone(), invite })
@@ -159,11 +156,12 @@ impl Host {
         if lost.is_empty() {
             return Ok((own, status));
         }
+        let now = self.clock().unix_seconds();
         let add = move |own: &mut Circle| {
             // Another call may have added them meanwhile.
             own.codes.iter().for_each(|code| _ = lost.remove(&code.read_key()));
             for key in lost {
-                let mut code = SavedCode::new(&key, read_clock());
+                let mut code = SavedCode::new(&key, now);
                 code.is_recovered = true;
                 own.codes.push(code);
             }
@@ -184,7 +182,7 @@ impl Host {
             IssuedCode {
                 number,
                 people: code.people,
-                age: Duration::from_secs(read_clock().saturating_sub(code.made)),
+                age: Duration::from_secs(self.clock().unix_seconds().saturating_sub(code.made)),
                 computers: came().count(),
                 here: came().filter(|node| node.is_here).count(),
                 is_removed: code.is_removed,

@@ -1,7 +1,5 @@
 //! Records the events of the swarm for other tasks.
 
-use std::time::Instant;
-
 use libp2p::{core::ConnectedPoint, identify, mdns, swarm::SwarmEvent};
 use neblo_behaviour::swarm::Event;
 use neblo_behaviour::swarm::address::is_circuit;
@@ -36,7 +34,7 @@ pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
         SwarmEvent::ConnectionEstablished { peer_id, endpoint, num_established, .. } => {
             state.dial_failures.remove(&peer_id);
             if !state.meets {
-                state.connected_at = Some(Instant::now());
+                state.connected_at = Some(shared.clock.now());
             }
             let is_relayed = endpoint.is_relayed();
             let (address, is_outbound) = match endpoint {
@@ -50,7 +48,7 @@ pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
                 is_outbound,
                 is_relayed,
                 connections: 0,
-                since: Instant::now(),
+                since: shared.clock.now(),
                 network: None,
             });
             connected.connections = num_established.get();
@@ -81,7 +79,7 @@ pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
         SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. })) => {
             let hash = info.protocols.iter().find_map(|name| read_network_hash(name.as_ref())).map(str::to_owned);
             if hash.is_some() {
-                state.connected_at = Some(Instant::now());
+                state.connected_at = Some(shared.clock.now());
             }
             if let Some(connected) = state.peers.get_mut(&peer_id) {
                 connected.network.clone_from(&hash);
@@ -104,7 +102,7 @@ fn record_protocol_event(shared: &Shared, state: &mut SwarmState, event: Event) 
     match event {
         Event::PathLost(_) => state.paths_lost = state.paths_lost.saturating_add(1),
         Event::FasterPaths => std::mem::take(&mut state.faster_paths).cancel(),
-        Event::Twin => state.twin_reported = Some(Instant::now()),
+        Event::Twin => state.twin_reported = Some(shared.clock.now()),
         Event::FirstRelays(relays) => shared.save(|saved| saved.first_relays = relays),
         Event::CircleMemory(memory) => shared.save(|saved| saved.circle = memory),
         Event::Known { peer, addresses } => shared.save(|saved| {

@@ -7,7 +7,6 @@ use std::time::Duration;
 use libp2p::Multiaddr;
 use neblo_behaviour::swarm::address::is_circuit;
 use neblo_behaviour::{Handle, protocol::interface::Failure};
-use tokio::time::{Instant, sleep};
 
 use super::{Host, Request, Shared};
 use crate::Error;
@@ -52,7 +51,7 @@ impl Host {
         loop {
             let mut targets = self.wait_for_targets().await;
             let knows_nobody = targets.is_empty();
-            targets.extend(look_up_names(bootstrap).await);
+            targets.extend(look_up_names(self.clock(), bootstrap).await);
             if !knows_nobody {
                 // Members dial a newcomer as soon as it joins.
                 self.request(|reply| Request::MakeReachable(targets.clone(), reply)).await;
@@ -67,8 +66,9 @@ impl Host {
             });
             let result = loop {
                 tokio::select! {
+                    biased;
                     result = &mut joining => break result,
-                    () = sleep(POLL_EVERY) => on_wait(),
+                    () = self.clock().sleep(POLL_EVERY) => on_wait(),
                 }
             };
             match result {
@@ -115,9 +115,9 @@ impl Host {
             let state = self.0.shared.lock();
             (state.list_addresses(), state.list_found())
         };
-        let (until, before) = (Instant::now() + pause, list());
-        while Instant::now() < until {
-            sleep(POLL_EVERY).await;
+        let (until, before) = (self.clock().now() + pause, list());
+        while self.clock().now() < until {
+            self.clock().sleep(POLL_EVERY).await;
             if list() != before {
                 return true;
             }
@@ -127,13 +127,13 @@ impl Host {
 
     /// Returns the peers to join through. If mDNS is on, it gives nodes on the home network a moment to answer.
     async fn wait_for_targets(&self) -> Vec<Multiaddr> {
-        let until = Instant::now() + NEIGHBOURS_WITHIN;
+        let until = self.clock().now() + NEIGHBOURS_WITHIN;
         loop {
             let targets = self.list_targets();
-            if !targets.is_empty() || !self.0.uses_mdns || Instant::now() >= until {
+            if !targets.is_empty() || !self.0.uses_mdns || self.clock().now() >= until {
                 return targets;
             }
-            sleep(POLL_EVERY / 10).await;
+            self.clock().sleep(POLL_EVERY / 10).await;
         }
     }
 
@@ -152,13 +152,16 @@ impl Host {
 ///
 /// Nodes on the home network or in the DHT may have a ring of their own, and bootstrap peers may have moved.
 async fn name_new_peers(handle: Handle, shared: Arc<Shared>, bootstrap: Vec<Multiaddr>) {
-    let (mut named, mut looked_up) = (Vec::new(), Instant::now());
+    let clock = &shared.clock;
+    let mut checks = clock.interval(POLL_EVERY);
+    checks.tick().await;
+    let (mut named, mut looked_up) = (Vec::new(), clock.now());
     loop {
-        sleep(POLL_EVERY).await;
+        checks.tick().await;
         let mut found = shared.lock().list_found();
-        if shared.lock().list_peers().next().is_none() && looked_up.elapsed() > LONGEST_PAUSE {
-            found.extend(look_up_names(&bootstrap).await);
-            looked_up = Instant::now();
+        if shared.lock().list_peers().next().is_none() && clock.elapsed(looked_up) > LONGEST_PAUSE {
+            found.extend(look_up_names(clock, &bootstrap).await);
+            looked_up = clock.now();
         }
         if found.iter().all(|address| named.contains(address)) {
             continue;

@@ -35,6 +35,7 @@ pub(super) async fn listen(
     shared: &Shared,
     reach: &mut AddressManager,
     configured: &Multiaddr,
+    uses_sockets: bool,
 ) -> Result<(), Error> {
     let failed = |cause: String| Error::Listen { address: configured.clone(), kind: find_error_kind(&cause), cause };
     let remembered = match find_port(configured) {
@@ -42,7 +43,7 @@ pub(super) async fn listen(
         _ => None,
     };
     if let Some(port) = remembered {
-        match listen_on(swarm, shared, reach, set_port(configured, port)).await {
+        match listen_on(swarm, shared, reach, set_port(configured, port), uses_sockets).await {
             Ok(_) => return Ok(()),
             Err(error) if is_taken(&error) => {
                 tracing::warn!(target: "neblo", "port {port} of the last run is taken ({error}), so the node uses another; invitations that you sent may no longer work");
@@ -51,7 +52,7 @@ pub(super) async fn listen(
             Err(error) => return Err(failed(error)),
         }
     }
-    match listen_on(swarm, shared, reach, configured.clone()).await {
+    match listen_on(swarm, shared, reach, configured.clone(), uses_sockets).await {
         Ok(chosen) => {
             if find_port(configured) == Some(0)
                 && let Some(port) = chosen
@@ -75,18 +76,19 @@ async fn listen_on(
     shared: &Shared,
     reach: &mut AddressManager,
     address: Multiaddr,
+    uses_sockets: bool,
 ) -> Result<Option<u16>, String> {
     // Two addresses of this node may share a port.
-    if !shared.lock().listen.iter().any(|own| find_port(own) == find_port(&address)) {
+    if uses_sockets && !shared.lock().listen.iter().any(|own| find_port(own) == find_port(&address)) {
         check_free(&address).map_err(|error| error.to_string())?;
     }
     let within = if is_any_v6(&address) { LISTEN_V6_WITHIN } else { LISTEN_WITHIN };
     let is_any = is_any(&address);
     let listener: ListenerId = swarm.listen_on(address).map_err(|error| find_cause(&error))?;
-    let deadline = tokio::time::sleep(within);
-    tokio::pin!(deadline);
+    let mut deadline = shared.clock.sleep(within);
     loop {
         let event = tokio::select! {
+            biased;
             event = poll_fn(|cx| swarm.poll_event(cx)) => event,
             // A wildcard listener stays open, and reports the addresses of a network that comes later.
             () = &mut deadline => {

@@ -6,6 +6,7 @@ use std::sync::Weak;
 use std::time::Instant;
 
 use libp2p::{Multiaddr, PeerId};
+use neblo_behaviour::Clock;
 use neblo_behaviour::swarm::address::{ip, is_at, is_link_local, is_loopback};
 use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
@@ -27,7 +28,7 @@ pub struct Peer {
     pub is_relayed: bool,
     /// Number of connections to it.
     pub connections: u32,
-    /// When the first of them opened.
+    /// When the first of them opened, on the [host's clock](crate::Host::clock).
     pub since: Instant,
     /// The hash of its network, once it has told it.
     pub(super) network: Option<String>,
@@ -93,11 +94,12 @@ pub(super) struct Shared {
     saved: Mutex<SavedState>,
     /// The swarm's task owns it. So a host that has stopped holds no lock on a folder.
     storage: Weak<dyn Storage>,
+    pub(super) clock: Clock,
 }
 
 impl Shared {
-    pub(super) fn new(state: SwarmState, saved: SavedState, storage: Weak<dyn Storage>) -> Self {
-        Self { state: state.into(), saved: saved.into(), storage }
+    pub(super) fn new(state: SwarmState, saved: SavedState, storage: Weak<dyn Storage>, clock: Clock) -> Self {
+        Self { state: state.into(), saved: saved.into(), storage, clock }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, SwarmState> {

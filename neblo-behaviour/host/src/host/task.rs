@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use libp2p::Multiaddr;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::MissedTickBehavior;
 
 use super::events::record_event;
 use super::state::Shared;
@@ -37,20 +36,14 @@ pub(super) async fn run_swarm(
     mut requests: mpsc::Receiver<Request>,
 ) {
     let swarm = &mut *swarm;
-    let mut timer = tokio::time::interval(POLL_EVERY);
-    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut timer = shared.clock.interval(POLL_EVERY);
     let mut sleeps = 0;
     let mut disconnecting = None;
     loop {
         drop(disconnecting.take_if(|_| swarm.list_connected().is_empty()));
         tokio::select! {
-            event = poll_fn(|cx| swarm.poll_event(cx)) => {
-                let changes = reach.on_swarm_event(swarm, &event);
-                record_event(&shared, event);
-                if !changes {
-                    continue;
-                }
-            }
+            // A random order would keep a seed from repeating a test. The swarm comes last, because it may always have an event.
+            biased;
             Some(request) = requests.recv() => match request {
                 Request::MakeReachable(peers, reply) => reach.make_reachable(swarm, peers, reply),
                 Request::ClosePorts(reply) => reach.close_ports(reply),
@@ -59,7 +52,14 @@ pub(super) async fn run_swarm(
                     disconnecting = Some(reply);
                 }
             },
-            _ = timer.tick() => {}
+            () = timer.tick() => {}
+            event = poll_fn(|cx| swarm.poll_event(cx)) => {
+                let changes = reach.on_swarm_event(swarm, &event);
+                record_event(&shared, event);
+                if !changes {
+                    continue;
+                }
+            }
         }
         if swarm.behaviour().neblo.count_sleeps() != sleeps {
             sleeps = swarm.behaviour().neblo.count_sleeps();

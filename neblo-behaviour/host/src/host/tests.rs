@@ -38,7 +38,7 @@ async fn stop(host: Host, dir: &TempDir) {
 
 async fn wait_until(holds: impl Fn() -> bool) {
     while !holds() {
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        Clock::system().sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -72,7 +72,7 @@ async fn own_behaviours_talk_in_the_swarms_of_hosts() {
         second.leave().await;
         while reader.next().await.is_some() {}
     };
-    timeout(SOON, test).await.expect("in time");
+    Clock::system().timeout(SOON, test).await.expect("in time");
 }
 
 #[tokio::test]
@@ -87,7 +87,7 @@ async fn a_host_returns_to_its_friends_without_an_address() {
         stop(second, &two).await;
         assert_eq!(start(configure(&two).with_open_network(name_network(), [])).await.1, Joined::Others);
     };
-    timeout(SOON, test).await.expect("in time");
+    Clock::system().timeout(SOON, test).await.expect("in time");
 }
 
 #[tokio::test]
@@ -113,7 +113,7 @@ async fn a_friend_joins_a_circle_resumes_and_is_removed() {
         assert!(founder.list_codes().await.unwrap()[0].is_removed);
         wait_until(|| friend.is_removed()).await;
     };
-    timeout(SOON, test).await.expect("in time");
+    Clock::system().timeout(SOON, test).await.expect("in time");
 }
 
 #[test]

@@ -6,10 +6,10 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::io::{AsyncRead, AsyncWrite};
-use tokio::time::{Sleep, sleep};
+use neblo_behaviour::swarm::clock::{Clock, Sleep};
 
 /// Time in which the other side must read something, if this side has anything to send.
 ///
@@ -25,8 +25,11 @@ const MAX_READ_AHEAD: usize = 16 << 20;
 pub(super) struct WatchedWrites<C> {
     connection: C,
     within: Duration,
-    /// Runs while a write waits.
-    deadline: Option<Pin<Box<Sleep>>>,
+    clock: Clock,
+    /// Since when a write waits.
+    blocked_since: Option<Instant>,
+    /// Expires at that write's deadline, or before. Writes block often, so they share one timer.
+    timer: Option<Sleep>,
     /// Bytes read since that write began to wait.
     read_ahead: usize,
     /// A reader that waits for it too.
@@ -34,20 +37,26 @@ pub(super) struct WatchedWrites<C> {
 }
 
 impl<C> WatchedWrites<C> {
-    pub(super) fn new(connection: C) -> Self {
-        Self { connection, within: READS_WITHIN, deadline: None, read_ahead: 0, reader: None }
+    pub(super) fn new(connection: C, clock: Clock) -> Self {
+        Self { connection, within: READS_WITHIN, clock, blocked_since: None, timer: None, read_ahead: 0, reader: None }
     }
 
     /// Passes the result of a write on, unless it has waited for too long.
     fn watch<T>(&mut self, cx: &mut Context<'_>, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if result.is_ready() {
-            (self.deadline, self.read_ahead) = (None, 0);
+            (self.blocked_since, self.read_ahead) = (None, 0);
             self.reader.take().into_iter().for_each(Waker::wake);
             return result;
         }
-        let within = self.within;
-        let deadline = self.deadline.get_or_insert_with(|| Box::pin(sleep(within)));
-        deadline.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
+        let since = *self.blocked_since.get_or_insert_with(|| self.clock.now());
+        let timer = self.timer.get_or_insert_with(|| self.clock.sleep(self.within));
+        loop {
+            ready!(Pin::new(&mut *timer).poll(cx));
+            match self.within.saturating_sub(self.clock.elapsed(since)) {
+                Duration::ZERO => return Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
+                left => timer.reset(left),
+            }
+        }
     }
 }
 
@@ -58,7 +67,7 @@ impl<C: AsyncRead + Unpin> AsyncRead for WatchedWrites<C> {
             return Poll::Pending;
         }
         let read = ready!(Pin::new(&mut self.connection).poll_read(cx, bytes))?;
-        if self.deadline.is_some() {
+        if self.blocked_since.is_some() {
             self.read_ahead += read;
         }
         Poll::Ready(Ok(read))
@@ -86,7 +95,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for WatchedWrites<C> {
 #[cfg(test)]
 mod tests {
     use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
-    use tokio::{io::duplex, task::unconstrained, time::Instant};
+    use tokio::{io::duplex, task::unconstrained};
     use tokio_util::compat::TokioAsyncReadCompatExt;
 
     use super::*;
@@ -95,18 +104,18 @@ mod tests {
     async fn a_peer_that_stops_reading_is_cut_off() {
         let (socket, _peer) = duplex(8);
         let within = Duration::from_millis(20);
-        let mut connection = WatchedWrites { within, ..WatchedWrites::new(socket.compat()) };
-        let begun = Instant::now();
+        let mut connection = WatchedWrites { within, ..WatchedWrites::new(socket.compat(), Clock::system()) };
+        let begun = Clock::system().now();
         let written = connection.write_all(&[0; 99]).await;
         assert_eq!(written.unwrap_err().kind(), io::ErrorKind::TimedOut);
-        assert!(begun.elapsed() >= within);
+        assert!(Clock::system().elapsed(begun) >= within);
     }
 
     #[tokio::test]
     async fn a_peer_that_stops_reading_can_send_only_so_much() {
         const PIECE: usize = 1 << 16;
         let (socket, peer) = duplex(PIECE);
-        let (mut connection, mut peer) = (WatchedWrites::new(socket.compat()), peer.compat());
+        let (mut connection, mut peer) = (WatchedWrites::new(socket.compat(), Clock::system()), peer.compat());
         let mut piece = vec![0; PIECE];
         let test = async {
             connection.write_all(&piece).await.unwrap();

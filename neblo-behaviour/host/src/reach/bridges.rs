@@ -97,13 +97,15 @@ impl Bridges {
 
 #[cfg(test)]
 mod tests {
+    use neblo_behaviour::Clock;
+
     use super::*;
 
     #[test]
     fn a_friend_is_dialled_ever_less_often_while_it_is_stuck() {
         let (one, other) = (PeerId::random(), PeerId::random());
         let (me, stuck) = (one.min(other), BTreeSet::from([one.max(other)]));
-        let (mut bridges, start) = (Bridges::default(), Instant::now());
+        let (mut bridges, start) = (Bridges::default(), Clock::system().now());
         let at = |second| start + Duration::from_secs(second);
         let dials: Vec<_> = (0..200).filter(|second| !bridges.take_due(me, &stuck, at(*second)).is_empty()).collect();
         assert_eq!(dials, [2, 4, 8, 16, 32, 64, 124, 184]);

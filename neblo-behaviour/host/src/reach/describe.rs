@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
-use std::time::Instant;
 
 use neblo_behaviour::swarm::address::{ip, is_public, is_tcp, is_v6, port};
 
@@ -34,7 +33,7 @@ impl AddressManager {
         let observed = dialled.filter_map(|it| it.observed.as_ref());
         let over_udp = observed.filter(|address| !is_v6(address) && !is_tcp(address));
         let ports: BTreeSet<_> = over_udp.filter_map(port).map(|port| port.to_string()).collect();
-        let (ipfs, cut_off) = (self.describe_meeting(), self.bridges.count_cut_off(Instant::now()));
+        let (ipfs, cut_off) = (self.describe_meeting(), self.bridges.count_cut_off(self.clock.now()));
         let awaits_place =
             self.needs_public_relays() && matches!(ipfs, Some(IpfsState::Searching | IpfsState::NoPlace));
         Reachability {
@@ -136,6 +135,8 @@ impl AddressManager {
 mod tests {
     use super::super::Report;
     use super::super::observed::tests::connect;
+    use neblo_behaviour::Clock;
+
     use super::*;
     use crate::reachability::Port;
 
@@ -167,7 +168,7 @@ mod tests {
         let listening = ["/ip4/172.17.0.1/tcp/1", "/ip4/203.0.113.7/tcp/1", "/ip4/203.0.113.7/udp/2/quic-v1"];
         let listening = listening.iter().map(|address| address.parse().unwrap()).collect();
         let mut reach = AddressManager { listening, ..AddressManager::default() };
-        (0..2).for_each(|_| reach.firewall.record_test(false, Instant::now()));
+        (0..2).for_each(|_| reach.firewall.record_test(false, Clock::system().now()));
         for advice in [reach.advise(), reach.advise_first_node()] {
             assert_eq!(advice, Some(Advice::OpenFirewall(list_both("203.0.113.7"))));
         }

@@ -51,11 +51,13 @@ impl Firewall {
 
 #[cfg(test)]
 mod tests {
+    use neblo_behaviour::Clock;
+
     use super::*;
 
     #[test]
     fn two_failed_tests_prove_a_firewall_until_something_comes_through() {
-        let (mut firewall, start) = (Firewall::default(), Instant::now());
+        let (mut firewall, start) = (Firewall::default(), Clock::system().now());
         assert!(!firewall.is_closed() && !firewall.take_due_test(start));
         firewall.record_test(false, start);
         assert!(!firewall.is_closed() && firewall.take_due_test(start));
@@ -82,7 +84,7 @@ mod tests {
 
     #[test]
     fn a_host_with_one_dead_address_is_not_tested_again_and_again() {
-        let (mut firewall, now) = (Firewall::default(), Instant::now());
+        let (mut firewall, now) = (Firewall::default(), Clock::system().now());
         for succeeded in [false, true, false, false] {
             firewall.record_test(succeeded, now);
         }

@@ -99,11 +99,13 @@ impl Guests {
 
 #[cfg(test)]
 mod tests {
+    use neblo_behaviour::Clock;
+
     use super::*;
 
     #[test]
     fn a_stranger_loses_its_place() {
-        let (mut guests, start) = (Guests::default(), Instant::now());
+        let (mut guests, start) = (Guests::default(), Clock::system().now());
         let [member, stranger, gone] = [0; 3].map(|_| PeerId::random());
         [member, stranger, gone].iter().for_each(|peer| guests.add(*peer, start));
         guests.record_protocols(member, true);
@@ -121,7 +123,7 @@ mod tests {
         let [house, elsewhere] = [1, 2].map(|number| Some(Prefix::V4([203, 0, number])));
         let mut connected: Vec<_> = (0..MAX_PER_NETWORK).map(|_| (PeerId::random(), house)).collect();
         for (peer, _) in &connected {
-            guests.add(*peer, Instant::now());
+            guests.add(*peer, Clock::system().now());
             guests.record_served(*peer, true);
         }
         let [fifth, served, needy] = [0; 3].map(|_| PeerId::random());

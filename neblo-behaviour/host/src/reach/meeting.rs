@@ -6,12 +6,13 @@
 mod note;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use libp2p::kad::{self, GetProvidersOk, QueryId, QueryResult, RecordKey};
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, PeerId};
+use neblo_behaviour::Clock;
 use neblo_behaviour::protocol::backoff::Backoff;
 use neblo_behaviour::swarm::address::{has_public_host, is_public, is_tcp};
 
@@ -62,20 +63,18 @@ pub(crate) struct Meeting {
     /// Those that speak NEBLO and are still connected, with the addresses that they state.
     found: BTreeMap<PeerId, Vec<Multiaddr>>,
     had_company: bool,
-}
-
-fn read_clock() -> u64 {
-    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs())
+    clock: Clock,
 }
 
 impl Meeting {
     /// Prepares to meet the members of a network. Its full name contains its secret.
-    pub(crate) fn new(full_network: &str, entries: Vec<Multiaddr>) -> Self {
+    pub(crate) fn new(full_network: &str, entries: Vec<Multiaddr>, clock: Clock) -> Self {
         Self {
             secret: blake3::derive_key("neblo 1 meeting", full_network.as_bytes()),
             entries,
             places: Reservations::among_strangers(),
-            note: Note::new(Instant::now()),
+            note: Note::new(clock.now()),
+            clock,
             check_due: None,
             has_found_note: None,
             answered: Vec::new(),
@@ -110,7 +109,7 @@ impl Meeting {
         if std::mem::replace(&mut self.had_company, has_company) && !has_company {
             self.searched = self.searched.map(|(at, _)| (at, 0));
         }
-        let (unix, addresses) = (read_clock(), swarm.external_addresses().cloned().collect());
+        let (unix, addresses) = (self.clock.unix_seconds(), swarm.external_addresses().cloned().collect());
         let Some(dht) = swarm.behaviour_mut().dht.as_mut().map(|dht| &mut dht.inner) else { return };
         let longest = if needs_relay { SEARCH_FOR_RELAYS } else { SEARCH.longest };
         let is_due = self.searched.is_none_or(|(at, before)| now >= at + SEARCH.after(before).min(longest));
@@ -229,7 +228,8 @@ mod tests {
 
     #[test]
     fn the_key_changes_with_day_and_secret() {
-        let [one, same, other] = ["a/secret", "a/secret", "a/another"].map(|name| Meeting::new(name, Vec::new()));
+        let [one, same, other] =
+            ["a/secret", "a/secret", "a/another"].map(|name| Meeting::new(name, Vec::new(), Clock::system()));
         assert_eq!(one.derive_key(7), same.derive_key(7));
         assert!(one.derive_key(7) != one.derive_key(8) && one.derive_key(7) != other.derive_key(7));
         assert_eq!(one.list_keys(7 * DAY + DAY / 2), [one.derive_key(7)]);
@@ -241,10 +241,11 @@ mod tests {
     #[tokio::test]
     async fn a_writer_is_dialled_once_a_host_names_its_addresses() {
         let (builder, _dir) = crate::host::tests::open_builder();
-        let builder = builder.with_ipfs([]);
-        let crate::behaviour::Parts { transport, behaviour, config } = crate::behaviour::build_parts(&builder).unwrap();
+        let mut builder = builder.with_ipfs([]);
+        let crate::behaviour::Parts { transport, behaviour, config } =
+            crate::behaviour::build_parts(&mut builder).unwrap();
         let mut swarm = libp2p::Swarm::new(transport, behaviour, builder.identity.public().to_peer_id(), config);
-        let (mut meeting, writer) = (Meeting::new("a/secret", Vec::new()), PeerId::random());
+        let (mut meeting, writer) = (Meeting::new("a/secret", Vec::new(), Clock::system()), PeerId::random());
         meeting.dial(&mut swarm, writer);
         assert!(meeting.dialled.is_empty());
         // No transport supports it, so nothing leaves this machine.
@@ -255,7 +256,7 @@ mod tests {
 
     #[test]
     fn only_writers_of_notes_are_passed_on_with_their_public_addresses() {
-        let (mut meeting, writer) = (Meeting::new("a/secret", Vec::new()), PeerId::random());
+        let (mut meeting, writer) = (Meeting::new("a/secret", Vec::new(), Clock::system()), PeerId::random());
         let stated = ["/ip4/127.0.0.1/tcp/80", "/ip4/203.0.113.7/tcp/1"].map(|address| address.parse().unwrap());
         meeting.dialled.insert(writer);
         [writer, PeerId::random()].into_iter().for_each(|peer| meeting.record_member(peer, &stated));

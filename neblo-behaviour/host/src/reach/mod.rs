@@ -38,7 +38,7 @@ use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, autonat, identify, ping, relay};
 use neblo_behaviour::swarm::address::{ip, is_circuit, is_public, is_tcp, is_v6, prefix};
-use neblo_behaviour::{protocol::prefix::Prefix, swarm::Event};
+use neblo_behaviour::{Clock, protocol::prefix::Prefix, swarm::Event};
 use rand::seq::IndexedRandom;
 use tokio::sync::oneshot;
 
@@ -113,11 +113,12 @@ pub(crate) struct AddressManager {
     /// Since when this node asks relays where they see it.
     learns_since: Option<Instant>,
     callers: Callers,
+    clock: Clock,
 }
 
 impl AddressManager {
-    pub(crate) fn new(relays: bool, router: Option<Router>, meeting: Option<Meeting>) -> Self {
-        Self { relays, router, meeting, ..Self::default() }
+    pub(crate) fn new(relays: bool, router: Option<Router>, meeting: Option<Meeting>, clock: Clock) -> Self {
+        Self { relays, router, meeting, clock, ..Self::default() }
     }
 
     /// Asks the router and the DHT again, because this machine has been away.
@@ -160,7 +161,7 @@ impl AddressManager {
                 dialled.entry(peer).or_default().push(address);
             }
         }
-        self.callers.add(dialled.keys().copied().collect(), reply, Instant::now());
+        self.callers.add(dialled.keys().copied().collect(), reply, self.clock.now());
         for (peer, addresses) in dialled {
             if !swarm.is_connected(&peer) {
                 // A failure arrives as an event, if there is anything to dial.
@@ -184,6 +185,7 @@ impl AddressManager {
 
     /// Handles a swarm event. Returns whether it changed anything here.
     pub(crate) fn on_swarm_event(&mut self, swarm: &mut dyn AnySwarm, event: &SwarmEvent<BehaviourEvent>) -> bool {
+        let now = self.clock.now();
         match event {
             SwarmEvent::NewListenAddr { listener_id, address } => {
                 if !self.list_reservations().any(|all| all.grant(*listener_id)) && !is_circuit(address) {
@@ -201,8 +203,8 @@ impl AddressManager {
             SwarmEvent::ListenerClosed { listener_id, reason, .. } => {
                 // The transports wrap the relay's answer in types that nobody can name.
                 let is_full = format!("{reason:?}").contains("ResourceLimitExceeded");
-                self.list_reservations().for_each(|all| all.on_closed(*listener_id, is_full, Instant::now()));
-                self.bridges.on_closed(*listener_id, Instant::now());
+                self.list_reservations().for_each(|all| all.on_closed(*listener_id, is_full, now));
+                self.bridges.on_closed(*listener_id, now);
             }
             SwarmEvent::ExternalAddrConfirmed { address } if !is_circuit(address) => {
                 // The swarm advertises it from now on.
@@ -214,7 +216,7 @@ impl AddressManager {
             })) => {
                 self.was_reached |= result.is_ok();
                 if is_public_tcp_v4(tested_addr) && self.listening.contains(tested_addr) {
-                    self.firewall.record_test(result.is_ok(), Instant::now());
+                    self.firewall.record_test(result.is_ok(), now);
                 }
             }
             SwarmEvent::IncomingConnection { local_addr, send_back_addr, .. }
@@ -226,7 +228,7 @@ impl AddressManager {
                 }
             }
             SwarmEvent::Behaviour(BehaviourEvent::Dht(event)) => {
-                self.meeting.iter_mut().for_each(|meeting| meeting.on_dht_event(swarm, event, Instant::now()));
+                self.meeting.iter_mut().for_each(|meeting| meeting.on_dht_event(swarm, event, now));
             }
             SwarmEvent::ExternalAddrExpired { address } => {
                 self.public_addresses.remove(address);
@@ -253,7 +255,7 @@ impl AddressManager {
             }
             SwarmEvent::Behaviour(BehaviourEvent::Relay(relay::Event::ReservationReqAccepted {
                 src_peer_id, ..
-            })) => self.guests.add(*src_peer_id, Instant::now()),
+            })) => self.guests.add(*src_peer_id, now),
             SwarmEvent::Behaviour(BehaviourEvent::Ping(ping::Event {
                 connection,
                 result: Err(ping::Failure::Timeout),
@@ -304,7 +306,7 @@ impl AddressManager {
         if is_outbound && network.is_some() {
             self.on_internet_reached(swarm);
         }
-        let (is_narrow, since) = (self.is_narrow(endpoint), Instant::now());
+        let (is_narrow, since) = (self.is_narrow(endpoint), self.clock.now());
         if is_narrow {
             swarm.behaviour_mut().neblo.spare_circuit(&peer, connection);
         }
@@ -349,7 +351,8 @@ impl AddressManager {
         if !is_back {
             return;
         }
-        self.list_reservations().for_each(|all| all.end_backoffs(Instant::now()));
+        let now = self.clock.now();
+        self.list_reservations().for_each(|all| all.end_backoffs(now));
         self.router.iter().for_each(Router::ask_again);
     }
 
@@ -374,7 +377,7 @@ impl AddressManager {
         } else {
             reservations.remove_offer(&peer);
         }
-        self.callers.record_answer(&peer, Instant::now());
+        self.callers.record_answer(&peer, self.clock.now());
     }
 
     fn has_direct(&self, peer: &PeerId) -> bool {
@@ -383,7 +386,7 @@ impl AddressManager {
 
     /// Turns this node's relay on or off, reserves places at others, closes unused circuits, and answers callers.
     pub(crate) fn maintain(&mut self, swarm: &mut dyn AnySwarm) {
-        let now = Instant::now();
+        let now = self.clock.now();
         self.read_router();
         if self.firewall.take_due_test(now) {
             self.test_firewall(swarm);

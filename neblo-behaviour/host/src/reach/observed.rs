@@ -92,6 +92,8 @@ impl AddressManager {
 pub(super) mod tests {
     use libp2p::{PeerId, swarm::ConnectionId};
 
+    use neblo_behaviour::Clock;
+
     use super::*;
     use neblo_behaviour::swarm::address::prefix;
 
@@ -104,7 +106,7 @@ pub(super) mod tests {
             is_outbound: true,
             network: prefix(&"/ip4/198.51.100.7/tcp/1".parse().unwrap()),
             observed: Some(observed.parse().unwrap()),
-            since: Instant::now(),
+            since: Clock::system().now(),
         };
         reach.connections.insert(ConnectionId::new_unchecked(id), connection);
     }

@@ -307,6 +307,8 @@ impl Reservations {
 
 #[cfg(test)]
 mod tests {
+    use neblo_behaviour::Clock;
+
     use super::*;
 
     const V4: &str = "/ip4/203.0.113.7/tcp/1";
@@ -327,7 +329,7 @@ mod tests {
 
     #[test]
     fn others_can_dial_the_address_of_a_relay() {
-        let (mut reservations, now) = (Reservations::default(), Instant::now());
+        let (mut reservations, now) = (Reservations::default(), Clock::system().now());
         let both = add_offer(&mut reservations, &[V6, "/ip4/203.0.113.7/udp/1/quic-v1", V4]);
         let choose = |reservations: &Reservations, over| {
             reservations.choose(over, now).map(|(relay, address)| (relay, address.to_string()))
@@ -346,7 +348,7 @@ mod tests {
 
     #[test]
     fn a_reservation_over_the_wrong_ip_version_ends() {
-        let (mut reservations, now) = (Reservations::default(), Instant::now());
+        let (mut reservations, now) = (Reservations::default(), Clock::system().now());
         let listeners = [false, true, true].map(|v6| add(&mut reservations, v6, now));
         // Others can dial this node over IPv4 now.
         let useless = reservations.remove_useless(Need { relays: 1, over: Over::V6 }, now);
@@ -357,7 +359,7 @@ mod tests {
 
     #[test]
     fn a_relay_that_does_not_answer_is_left_alone_for_a_while() {
-        let (mut reservations, start) = (Reservations::default(), Instant::now());
+        let (mut reservations, start) = (Reservations::default(), Clock::system().now());
         let need = Need { relays: 2, over: Over::Any };
         let listener = add(&mut reservations, false, start);
         let relay = reservations.all[0].relay;
@@ -373,7 +375,7 @@ mod tests {
 
     #[test]
     fn the_listener_of_a_slow_relay_closes_after_its_answer() {
-        let (mut reservations, now) = (Reservations::default(), Instant::now());
+        let (mut reservations, now) = (Reservations::default(), Clock::system().now());
         let [granted, refused] = [(); 2].map(|()| add(&mut reservations, false, now));
         reservations.pending = vec![granted, refused];
         reservations.useless = reservations.remove_useless(Need { relays: 0, over: Over::Any }, now);
@@ -386,7 +388,7 @@ mod tests {
 
     #[test]
     fn a_reservation_ends_when_its_relay_stops_relaying() {
-        let (mut reservations, now) = (Reservations::default(), Instant::now());
+        let (mut reservations, now) = (Reservations::default(), Clock::system().now());
         let need = Need { relays: 1, over: Over::Any };
         let listener = add(&mut reservations, false, now);
         let relay = reservations.all[0].relay;
@@ -400,7 +402,7 @@ mod tests {
 
     #[test]
     fn a_reservation_ends_when_its_relay_loses_the_address() {
-        let (mut reservations, now) = (Reservations::default(), Instant::now());
+        let (mut reservations, now) = (Reservations::default(), Clock::system().now());
         let need = Need { relays: 1, over: Over::Any };
         let listener = add(&mut reservations, false, now);
         let relay = reservations.all[0].relay;
@@ -414,7 +416,7 @@ mod tests {
 
     #[test]
     fn a_relay_that_has_served_this_node_is_asked_again_after_a_second() {
-        let (mut reservations, start) = (Reservations::default(), Instant::now());
+        let (mut reservations, start) = (Reservations::default(), Clock::system().now());
         for (served, wait) in
             [(Duration::from_secs(60), BACKOFF_AFTER_SERVICE), (Duration::from_secs(1), FIRST_BACKOFF)]
         {
@@ -432,7 +434,7 @@ mod tests {
 
     #[test]
     fn a_public_relay_that_has_kept_a_place_for_long_is_asked_first() {
-        let (mut reservations, start) = (Reservations::among_strangers(), Instant::now());
+        let (mut reservations, start) = (Reservations::among_strangers(), Clock::system().now());
         let other = add_offer(&mut reservations, &[V4]);
         let choose = |reservations: &Reservations, at| reservations.choose(Over::Any, at).map(|(relay, _)| relay);
         let listener = add(&mut reservations, false, start);
@@ -449,7 +451,7 @@ mod tests {
 
     #[test]
     fn without_a_connected_relay_a_former_one_is_asked() {
-        let (mut reservations, now) = (Reservations::default(), Instant::now());
+        let (mut reservations, now) = (Reservations::default(), Clock::system().now());
         let [lost, other, connected] = [V4; 3].map(|address| add_offer(&mut reservations, &[address]));
         let choose = |reservations: &Reservations, at| reservations.choose(Over::Any, at).map(|(relay, _)| relay);
         [lost, other].iter().for_each(|relay| reservations.on_disconnected(relay));
@@ -471,7 +473,7 @@ mod tests {
 
     #[test]
     fn relays_are_asked_again_as_soon_as_this_node_is_back_online() {
-        let (mut reservations, now) = (Reservations::default(), Instant::now());
+        let (mut reservations, now) = (Reservations::default(), Clock::system().now());
         let relay = add_offer(&mut reservations, &[V4]);
         reservations.on_disconnected(&relay);
         reservations.backoffs.insert(relay, Backoff { until: now + LONGEST_BACKOFF, wait: LONGEST_BACKOFF });

@@ -6,8 +6,8 @@ use crate::behaviour::{Parts, build_parts};
 
 #[tokio::test]
 async fn a_relay_is_known_by_its_own_information_and_not_by_ours() {
-    let (builder, _dir) = crate::host::tests::open_builder();
-    let Parts { transport, behaviour, config } = build_parts(&builder).unwrap();
+    let (mut builder, _dir) = crate::host::tests::open_builder();
+    let Parts { transport, behaviour, config } = build_parts(&mut builder).unwrap();
     let mut swarm = libp2p::Swarm::new(transport, behaviour, builder.identity.public().to_peer_id(), config);
     let (peer_id, connection_id) = (PeerId::random(), ConnectionId::new_unchecked(1));
     let address: Multiaddr = "/ip4/203.0.113.7/tcp/1".parse().unwrap();
@@ -41,7 +41,7 @@ fn a_host_with_a_public_ipv4_address_counts_as_dialable_unless_tests_fail() {
     let listening = vec![home, v4.clone(), v6.clone()];
     let mut reach = AddressManager { listening, ..AddressManager::default() };
     assert_eq!(reach.list_presumed(), BTreeSet::from([v4.clone(), v6]));
-    (0..2).for_each(|_| reach.firewall.record_test(false, Instant::now()));
+    (0..2).for_each(|_| reach.firewall.record_test(false, Clock::system().now()));
     assert!(reach.list_presumed().is_empty());
     reach.remove_address(&v4);
     assert!(!reach.firewall.is_closed(), "the machine has moved");

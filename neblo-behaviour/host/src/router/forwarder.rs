@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures::future::{join_all, maybe_done};
 use libp2p::{Multiaddr, multiaddr::Protocol};
+use neblo_behaviour::Clock;
 use neblo_behaviour::protocol::backoff::Backoff;
 use neblo_behaviour::swarm::address::{ip, is_link_local, is_public, is_public_ip, is_tcp, is_v6, port};
 use route_manager::RouteManager;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
 
 use super::{Failure, Lease, PATIENT_TRIES, Port, Refusal, Report, RouterAnswer, TRIES, Wish, nat_pmp, pcp, upnp};
 use crate::name_lookup::find_source;
@@ -48,19 +48,26 @@ impl Way {
     }
 
     /// Asks for a port. `outside` is the number that the node would like.
-    async fn forward(&self, port: Port, outside: u16, secret: &[u8; 32], tries: u8) -> Result<Lease, Failure> {
+    async fn forward(
+        &self,
+        clock: &Clock,
+        port: Port,
+        outside: u16,
+        secret: &[u8; 32],
+        tries: u8,
+    ) -> Result<Lease, Failure> {
         match self {
-            Self::Pcp(router) => pcp::forward(*router, port, outside, secret, tries).await,
+            Self::Pcp(router) => pcp::forward(clock, *router, port, outside, secret, tries).await,
             Self::NatPmp(router) => nat_pmp::forward(*router, port, outside, tries).await,
-            Self::Upnp(router) => upnp::forward(router, port, outside, secret).await,
+            Self::Upnp(router) => upnp::forward(clock, router, port, outside, secret).await,
         }
     }
 
-    async fn close(&self, lease: Lease, secret: &[u8; 32]) {
+    async fn close(&self, clock: &Clock, lease: Lease, secret: &[u8; 32]) {
         match self {
-            Self::Pcp(router) => pcp::close(*router, lease.port, secret).await,
+            Self::Pcp(router) => pcp::close(clock, *router, lease.port, secret).await,
             Self::NatPmp(router) => nat_pmp::close(*router, lease.port).await,
-            Self::Upnp(router) => upnp::close(router, lease).await,
+            Self::Upnp(router) => upnp::close(clock, router, lease).await,
         }
     }
 }
@@ -70,13 +77,14 @@ impl Way {
 pub(super) struct Forwarder {
     is_v6: bool,
     secret: [u8; 32],
+    clock: Clock,
     /// Ports that the router may still forward. The node closes them when it stops or moves.
     held: Vec<(Way, Lease)>,
 }
 
 impl Forwarder {
-    pub(super) fn new(is_v6: bool, secret: [u8; 32]) -> Self {
-        Self { is_v6, secret, held: Vec::new() }
+    pub(super) fn new(is_v6: bool, secret: [u8; 32], clock: Clock) -> Self {
+        Self { is_v6, secret, clock, held: Vec::new() }
     }
 
     /// Asks for the ports whenever that is due. Returns when nobody wishes for any.
@@ -84,7 +92,7 @@ impl Forwarder {
         if wishes.wait_for(|wish| !wish.listening.is_empty()).await.is_err() {
             return;
         }
-        let (mut asked, mut asked_round, mut due, mut failures) = (None, 0, Instant::now(), 0);
+        let (mut asked, mut asked_round, mut due, mut failures) = (None, 0, self.clock.now(), 0);
         loop {
             let Wish { listening, round } = wishes.borrow_and_update().clone();
             let host = self.find_host(&listening);
@@ -96,20 +104,20 @@ impl Forwarder {
                 self.close_all_but(&ports).await;
             }
             if has_moved || asked_round != round {
-                (asked, asked_round, due, failures) = (Some(ports.clone()), round, Instant::now(), 0);
+                (asked, asked_round, due, failures) = (Some(ports.clone()), round, self.clock.now(), 0);
             }
-            if let Some(host) = host.filter(|_| !ports.is_empty() && Instant::now() >= due) {
+            if let Some(host) = host.filter(|_| !ports.is_empty() && self.clock.now() >= due) {
                 let answer = self.ask(host, &ports).await;
                 let leases = answer.list_leases();
                 let is_complete = leases.len() == ports.len();
                 let retry = (!is_complete).then(|| RETRY.after(failures));
                 let renewals = leases.iter().filter_map(|lease| lease.lasts).map(|lasts| lasts / 2);
-                due = Instant::now() + renewals.chain(retry).fold(RENEWED_WITHIN, Duration::min);
+                due = self.clock.now() + renewals.chain(retry).fold(RENEWED_WITHIN, Duration::min);
                 failures = if is_complete { 0 } else { failures.saturating_add(1) };
                 self.tell(report, Some(host), answer);
-                sleep(SHORTEST_PAUSE).await;
+                self.clock.sleep(SHORTEST_PAUSE).await;
             }
-            if let Ok(Err(_closed)) = timeout(CHECK_EVERY, wishes.changed()).await {
+            if let Ok(Err(_closed)) = self.clock.timeout(CHECK_EVERY, wishes.changed()).await {
                 return;
             }
         }
@@ -136,7 +144,7 @@ impl Forwarder {
     async fn ask(&mut self, host: IpAddr, ports: &[Port]) -> RouterAnswer {
         let ways = list_ways(host, find_gateway(host).await);
         // The search for UPnP takes seconds if nobody answers, so it runs meanwhile.
-        let mut search = pin!(maybe_done(upnp::search(host, (ROUTERS, SSDP_PORT).into())));
+        let mut search = pin!(maybe_done(upnp::search(self.clock.clone(), host, (ROUTERS, SSDP_PORT).into())));
         let first = {
             let mut asking = pin!(self.ask_in_turn(ways, ports));
             tokio::select! {
@@ -174,7 +182,7 @@ impl Forwarder {
             let before = self.held.iter().find(|(_, lease)| lease.port == *port);
             let outside = before.map_or(port.inside, |(_, lease)| lease.outside).port();
             let tries = if leases.is_empty() { TRIES } else { PATIENT_TRIES };
-            match way.forward(*port, outside, &self.secret, tries).await {
+            match way.forward(&self.clock, *port, outside, &self.secret, tries).await {
                 Ok(lease) => {
                     self.held.retain(|(_, old)| old.port != *port);
                     self.held.push((way.clone(), lease));
@@ -196,7 +204,7 @@ impl Forwarder {
         let old: Vec<_> = self.held.extract_if(.., |(_, lease)| !ports.contains(&lease.port)).collect();
         let mut closing = Vec::new();
         for (way, lease) in &old {
-            closing.push(way.close(*lease, &self.secret));
+            closing.push(way.close(&self.clock, *lease, &self.secret));
         }
         join_all(closing).await;
     }

@@ -17,6 +17,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, identity::Keypair};
+use neblo_behaviour::Clock;
 use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 
@@ -69,7 +70,7 @@ pub(crate) struct Router {
 
 impl Router {
     /// Starts the task. It sends nothing until the node listens in a home network.
-    pub(crate) fn start(identity: &Keypair) -> Self {
+    pub(crate) fn start(identity: &Keypair, clock: Clock) -> Self {
         // After a crash, the node must ask for the same ports in the same name.
         let secret = blake3::derive_key("neblo 1 router", &identity.to_protobuf_encoding().unwrap_or_default());
         let (wish, wished) = watch::channel(Wish::default());
@@ -77,7 +78,7 @@ impl Router {
         report.mark_changed();
         let (closing, closed) = oneshot::channel();
         let task = tokio::spawn(async move {
-            let [mut v4, mut v6] = [false, true].map(|is_v6| Forwarder::new(is_v6, secret));
+            let [mut v4, mut v6] = [false, true].map(|is_v6| Forwarder::new(is_v6, secret, clock.clone()));
             let forwarding = async {
                 tokio::join!(v4.keep_forwarded(wished.clone(), &reports), v6.keep_forwarded(wished.clone(), &reports))
             };

@@ -6,8 +6,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use neblo_behaviour::Clock;
 use tokio::net::UdpSocket;
-use tokio::time::timeout;
 
 use super::{FIRST_TIMEOUT, Failure, LEASE_SECONDS, Lease, Port, Refusal, TRIES};
 
@@ -79,7 +79,7 @@ fn read_answer(packet: &[u8], request: &Message, port: Port) -> Option<Result<Le
     Some(Err(Failure::Refused(refusal)))
 }
 
-async fn ask(router: SocketAddr, port: Port, request: &Message, tries: u8) -> Result<Lease, Failure> {
+async fn ask(clock: &Clock, router: SocketAddr, port: Port, request: &Message, tries: u8) -> Result<Lease, Failure> {
     let socket = UdpSocket::bind((port.inside.ip(), 0)).await.map_err(|_| Failure::Silent)?;
     // A connected socket learns at once that nobody listens. But over IPv6, the answer may come from another address of the router.
     if router.is_ipv4() {
@@ -96,7 +96,7 @@ async fn ask(router: SocketAddr, port: Port, request: &Message, tries: u8) -> Re
                 }
             }
         };
-        if let Ok(answer) = timeout(FIRST_TIMEOUT * (1 << before), exchange).await {
+        if let Ok(answer) = clock.timeout(FIRST_TIMEOUT * (1 << before), exchange).await {
             return answer.unwrap_or(Err(Failure::Silent));
         }
     }
@@ -105,17 +105,18 @@ async fn ask(router: SocketAddr, port: Port, request: &Message, tries: u8) -> Re
 
 /// Asks for a port. The router itself takes another number if `outside` is in use.
 pub(super) async fn forward(
+    clock: &Clock,
     router: SocketAddr,
     port: Port,
     outside: u16,
     secret: &[u8; 32],
     tries: u8,
 ) -> Result<Lease, Failure> {
-    ask(router, port, &write_request(router.ip(), port, outside, LEASE_SECONDS, secret), tries).await
+    ask(clock, router, port, &write_request(router.ip(), port, outside, LEASE_SECONDS, secret), tries).await
 }
 
-pub(super) async fn close(router: SocketAddr, port: Port, secret: &[u8; 32]) {
-    let _ends_by_itself = ask(router, port, &write_request(router.ip(), port, 0, 0, secret), TRIES).await;
+pub(super) async fn close(clock: &Clock, router: SocketAddr, port: Port, secret: &[u8; 32]) {
+    let _ends_by_itself = ask(clock, router, port, &write_request(router.ip(), port, 0, 0, secret), TRIES).await;
 }
 
 #[cfg(test)]

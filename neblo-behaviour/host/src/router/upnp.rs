@@ -9,7 +9,7 @@ mod tests;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use tokio::time::timeout;
+use neblo_behaviour::Clock;
 
 pub(super) use self::{search::search, soap::Service};
 use super::{Failure, LEASE_SECONDS, Lease, Port, Refusal};
@@ -64,7 +64,13 @@ async fn add_mapping(router: &Service, port: Port, outside: u16, seconds: u32) -
 }
 
 /// Asks for a port, at `outside` if that is free.
-pub(super) async fn forward(router: &Service, port: Port, outside: u16, secret: &[u8; 32]) -> Result<Lease, Failure> {
+pub(super) async fn forward(
+    clock: &Clock,
+    router: &Service,
+    port: Port,
+    outside: u16,
+    secret: &[u8; 32],
+) -> Result<Lease, Failure> {
     let asking = async {
         let host = ask_address(router).await?;
         let mut others = derive_other_ports(port, secret).into_iter();
@@ -80,7 +86,7 @@ pub(super) async fn forward(router: &Service, port: Port, outside: u16, secret: 
         let lasts = (seconds > 0).then(|| Duration::from_secs(seconds.into()));
         Ok(Lease { port, outside: SocketAddr::new(host, outside), lasts })
     };
-    timeout(ANSWERS_WITHIN, asking).await.unwrap_or(Err(Refusal::NoAnswer)).map_err(|refusal| {
+    clock.timeout(ANSWERS_WITHIN, asking).await.unwrap_or(Err(Refusal::NoAnswer)).map_err(|refusal| {
         Failure::Refused(match refusal {
             Refusal::Code(NOT_AUTHORIZED) => Refusal::NotAllowed,
             Refusal::Code(SAME_PORTS_REQUIRED) => Refusal::PortTaken,
@@ -90,7 +96,7 @@ pub(super) async fn forward(router: &Service, port: Port, outside: u16, secret: 
     })
 }
 
-pub(super) async fn close(router: &Service, lease: Lease) {
+pub(super) async fn close(clock: &Clock, router: &Service, lease: Lease) {
     let mapping = name_mapping(lease.port, lease.outside.port());
-    let _stays_open = timeout(CLOSED_WITHIN, router.call("DeletePortMapping", &mapping)).await;
+    let _stays_open = clock.timeout(CLOSED_WITHIN, router.call("DeletePortMapping", &mapping)).await;
 }

@@ -1,11 +1,18 @@
 //! Settings of the libp2p binding.
 
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+use crate::swarm::clock::Clock;
+
 /// Settings of the libp2p binding. Pass them to [`Behaviour::with_swarm_config`](super::Behaviour::with_swarm_config).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SwarmConfig {
     /// Bytes a second that this node relays for others, over all streams and both directions. Default: no limit.
     pub relay_rate: Option<u64>,
+    pub(crate) clock: Clock,
+    seed: Option<u64>,
 }
 
 impl SwarmConfig {
@@ -13,5 +20,23 @@ impl SwarmConfig {
     pub fn with_relay_rate(mut self, bytes_per_second: Option<u64>) -> Self {
         self.relay_rate = bytes_per_second;
         self
+    }
+
+    /// Returns settings with this source of time, timers and the calendar. Default: the system's clock.
+    pub fn with_clock(mut self, clock: Clock) -> Self {
+        self.clock = clock;
+        self
+    }
+
+    /// Returns settings in which the node's random choices follow from `seed`. Give each start of a node another one.
+    ///
+    /// **Only for tests.** Whoever guesses the seed knows the node's relays and the keys of its paths.
+    pub fn with_insecure_seed(mut self, seed: u64) -> Self {
+        self.seed = Some(seed);
+        self
+    }
+
+    pub(crate) fn create_rng(&self) -> StdRng {
+        self.seed.map_or_else(rand::make_rng, StdRng::seed_from_u64)
     }
 }

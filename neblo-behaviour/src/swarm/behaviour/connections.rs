@@ -8,7 +8,6 @@ use libp2p_swarm::ConnectionId;
 use rand::Rng;
 
 use super::Behaviour;
-use super::clock::Clock;
 use super::peer::{Link, PeerKind, PeerState, Probe};
 use crate::protocol::codec::Pieces;
 use crate::protocol::context::{Contact, Time};
@@ -53,7 +52,7 @@ impl Behaviour {
             return;
         }
         self.shared.counters.count_sent(kind, bytes.len());
-        let now = self.clock.now();
+        let now = self.timers.now();
         let Some(state) = self.peers.get_mut(&to.peer) else { return };
         state.sent = now;
         let cap = match lane {
@@ -72,7 +71,7 @@ impl Behaviour {
         let held = self.held.contains(&peer);
         let state = self.peers.entry(peer).or_insert_with(|| PeerState::new(held));
         if state.connections.is_empty() && relayed && !self.indirect.contains(&peer) {
-            state.direct_by = self.clock.now() + DIRECT_WITHIN;
+            state.direct_by = self.timers.now() + DIRECT_WITHIN;
         }
         state.connections.insert(connection, relayed);
         state.dial = None;
@@ -111,7 +110,7 @@ impl Behaviour {
 
     /// Schedules the move of frames from a relayed connection to a direct one, if there is one.
     fn schedule_move(&mut self, peer: PeerId) {
-        let now = self.clock.now();
+        let now = self.timers.now();
         if let Some(state) = self.peers.get_mut(&peer).filter(|state| state.takes_detour()) {
             state.detour.get_or_insert(now);
             self.with_deadlines.insert(peer);
@@ -124,7 +123,7 @@ impl Behaviour {
         if let Some(clock) = hello.clock
             && link.is_none_or(|link| link.incarnation.is_none())
         {
-            self.time.record_clock(peer, Clock::unix(), clock);
+            self.time.record_clock(peer, self.shared.clock.unix_seconds(), clock);
         }
     }
 
@@ -141,7 +140,7 @@ impl Behaviour {
             // The old process sent this Hello before it ended.
             return self.abandon_connections(peer, [connection]);
         }
-        self.twins.record(self.clock.now(), peer, incarnation);
+        self.twins.record(self.timers.now(), peer, incarnation);
         if let Some(link) = state.links.get_mut(&connection) {
             link.incarnation = Some(incarnation);
         }
@@ -155,7 +154,7 @@ impl Behaviour {
         state.pick_frame_connection();
         // The node forgets the connections of a peer that has restarted.
         state.was_direct.take_if(|_| other);
-        let probe = Probe { nonce: self.rng.next_u64(), sent: self.clock.now() };
+        let probe = Probe { nonce: self.rng.next_u64(), sent: self.timers.now() };
         if state.follow(connection, probe) {
             self.with_deadlines.insert(peer);
         }
@@ -262,7 +261,7 @@ impl Behaviour {
             return self.report_route(peer);
         }
         let Some(state) = self.peers.remove(&peer) else { return };
-        if circuit && self.clock.now() >= state.direct_by && self.indirect.len() < MAX_INDIRECT {
+        if circuit && self.timers.now() >= state.direct_by && self.indirect.len() < MAX_INDIRECT {
             // A relay may end a connection after some bytes. The next one is relayed too.
             self.indirect.insert(peer);
         }
@@ -339,7 +338,7 @@ impl Behaviour {
 
     /// Passes the request to a connection, or lets it wait for a direct one.
     fn route_stream_request(&mut self, peer: PeerId, request: StreamRequest) {
-        let now = self.clock.now();
+        let now = self.timers.now();
         let Some(state) = self.peers.get_mut(&peer) else { return self.fail_request(request, Refusal::Unreachable) };
         let link = state.stream_connection();
         let deadline = if link.is_some() { state.direct_by } else { now + ANSWER_TIMEOUT };
@@ -375,7 +374,8 @@ impl Behaviour {
 
     /// Times out dials and waiting streams.
     pub(super) fn check_deadlines(&mut self) {
-        let (now, probe_within) = (self.clock.now(), self.probe_within);
+        let now = self.timers.now();
+        let grace = self.timers.grace(now);
         let mut lost = Vec::new();
         let mut late = Vec::new();
         let mut unanswered = Vec::new();
@@ -383,7 +383,7 @@ impl Behaviour {
         self.with_deadlines.retain(|peer| peers.get(peer).is_some_and(|state| state.has_deadline()));
         for peer in &self.with_deadlines {
             let Some(state) = self.peers.get_mut(peer) else { continue };
-            if state.dial.as_ref().is_some_and(|dial| now.since(dial.since) > DIAL_TIMEOUT) {
+            if state.dial.as_ref().is_some_and(|dial| now.since(dial.since) > DIAL_TIMEOUT + grace) {
                 lost.push(*peer);
             }
             let (gone, waiting): (Vec<_>, _) =
@@ -395,7 +395,7 @@ impl Behaviour {
                 state.move_to_direct();
             }
             for (connection, link) in &mut state.links {
-                if let Some(probe) = link.probe.take_if(|probe| now.since(probe.sent) > probe_within) {
+                if let Some(probe) = link.probe.take_if(|probe| now.since(probe.sent) > self.probe_within + grace) {
                     let is_used =
                         link.mailbox.last_activity() >= Some(probe.sent) || state.frame_connection == Some(*connection);
                     unanswered.push((*peer, *connection, is_used));

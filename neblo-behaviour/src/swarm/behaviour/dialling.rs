@@ -58,7 +58,7 @@ impl Behaviour {
         if self.with_deadlines.len() >= MAX_DIALLING && !self.with_deadlines.contains(&peer) {
             return false;
         }
-        let since = self.clock.now();
+        let since = self.timers.now();
         // Dial even while an old connection is closing. Closing takes forever if the peer does not read.
         let is_closing = self.closing.values().any(|closing| *closing == peer);
         let Some(state) = self.peers.get_mut(&peer) else { return false };
@@ -85,7 +85,7 @@ impl Behaviour {
     }
 
     pub(super) fn on_dial_failed(&mut self, peer: PeerId, connection: ConnectionId, error: &DialError) {
-        let now = self.clock.now();
+        let now = self.timers.now();
         let Some(state) = self.peers.get_mut(&peer) else { return };
         if state.is_connected() {
             state.dial = None;

@@ -8,22 +8,24 @@
 //! | dials peers, and picks a connection for frames and one for streams | `dialling`, `connections`, `peer`, `addresses` |
 //! | opens, accepts and refuses streams | `streams` |
 //! | finds nodes with the same identity | `twins` |
-//! | runs timers, and estimates the network's time | `clock`, `network_time` |
+//! | runs timers, and estimates the network's time | `timers`, `network_time` |
+//! | notices that it is slow itself, or has slept | `local_health`, `sleep_detector` |
 //!
 //! A *relayed* connection runs through a circuit relay of libp2p, not through the relays of a path.
 
 mod addresses;
-mod clock;
 mod commands;
 mod config;
 mod connections;
 mod dialling;
+mod local_health;
 mod network_behaviour;
 mod network_time;
 mod outputs;
 mod peer;
 mod sleep_detector;
 mod streams;
+mod timers;
 mod twins;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
@@ -36,18 +38,18 @@ use bytes::Bytes;
 use futures::channel::mpsc;
 use libp2p_identity::{Keypair, PeerId};
 use libp2p_swarm::{ConnectionId, StreamProtocol, THandlerInEvent, ToSwarm};
-use rand::Rng;
 use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 
 pub use self::config::SwarmConfig;
 
 use self::addresses::OwnAddresses;
-use self::clock::Clock;
 use self::connections::PROBE_TIMEOUT;
 use self::network_time::NetworkTime;
 use self::peer::PeerState;
 use self::sleep_detector::SleepDetector;
 use self::streams::Streams;
+use self::timers::Timers;
 use self::twins::Twins;
 use super::callbacks::Callbacks;
 use super::connection::upgrade::{ProtocolNames, SubstreamKind};
@@ -99,7 +101,7 @@ pub struct Behaviour {
     node: Node<PeerId>,
     me: PeerId,
     rng: StdRng,
-    clock: Clock,
+    timers: Timers,
     pub(super) sleep: SleepDetector,
     /// How often the machine has slept.
     sleeps: u64,
@@ -173,33 +175,36 @@ impl Behaviour {
     pub fn with_swarm_config(keypair: &Keypair, config: Config, swarm: SwarmConfig) -> Self {
         let network = config.network_hash();
         let me = keypair.public().to_peer_id();
-        let mut rng: StdRng = rand::make_rng();
+        let shared = Arc::new(Shared::new(&swarm));
+        let mut rng = StdRng::from_rng(&mut *shared.rng.lock());
         let (incarnation, max_frame) = (rng.next_u64(), MAX_FRAME as u32);
         let greeting =
             Hello { versions: Hello::VERSION_1, features: 0, incarnation, max_frame, addresses: None, clock: None };
-        let shared = Arc::new(Shared::new(swarm.relay_rate));
         let directory = Arc::<DirectoryQueue>::default();
         let incoming = Arc::<IncomingQueues>::default();
         let (sender, commands) = mpsc::channel(MAX_COMMANDS);
-        let keys = SwarmKeys::new(keypair.clone());
+        let keys = SwarmKeys::with_clock(keypair.clone(), swarm.clock.clone());
         let seed = keys.service_seed(&network);
         let handle = Handle::new(sender, shared.clone(), directory.clone(), incoming.clone(), seed);
         let callbacks = Callbacks::new(handle.clone(), shared.clone());
         // Only subgroups have leaders.
-        let multicast = config.subgroups.then(|| Multicast::new(&network)).and_then(|multicast| {
+        let multicast = config.subgroups.then(|| Multicast::new(&network, &swarm.clock)).and_then(|multicast| {
             multicast.inspect_err(|error| tracing::error!(%error, "the leaders' multicast cannot be set up")).ok()
         });
         let streams = Streams::new(&config);
         let idle_timeouts = IdleTimeouts::new(config.probe_after);
         if config.subgroups {
             // Start the proof of work now, so that it is ready when the node has joined a ring.
-            keys.find_join_proof(&JoinCost::new(config.network.clone(), config.join_cost), week_at(Clock::unix()));
+            keys.find_join_proof(
+                &JoinCost::new(config.network.clone(), config.join_cost),
+                week_at(swarm.clock.unix_seconds()),
+            );
         }
         let node = Node::new(me, config, Box::new(keys), &mut rng);
         Self {
             me,
-            clock: Clock::new(shared.start),
-            sleep: SleepDetector::new(),
+            timers: Timers::new(shared.clone()),
+            sleep: SleepDetector::new(&swarm.clock),
             sleeps: 0,
             names: ProtocolNames::new(&network),
             greeting,

@@ -15,11 +15,10 @@ use libp2p_swarm::{
 };
 
 use super::Behaviour;
-use super::clock::Clock;
 use super::connections::CHECK_EVERY;
 use super::sleep_detector::LOOK_EVERY;
 use crate::protocol::Timer;
-use crate::protocol::context::Contact;
+use crate::protocol::context::{Contact, Time};
 use crate::protocol::interface::Command;
 use crate::protocol::node::{Frame, Hello, Input};
 use crate::protocol::prefix::Prefix;
@@ -100,7 +99,7 @@ impl NetworkBehaviour for Behaviour {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Event, THandlerInEvent<Self>>> {
-        if let Some(slept) = self.sleep.check() {
+        if let Some(slept) = self.sleep.check(&self.shared.clock) {
             self.on_woken(slept);
         }
         loop {
@@ -113,8 +112,9 @@ impl NetworkBehaviour for Behaviour {
                 self.watch_circuit_relays();
             }
             more |= self.poll_multicast(cx);
-            self.queue_expired_timers();
-            if self.clock.take_due_check() {
+            let now = self.timers.now();
+            self.queue_expired_timers(now);
+            if self.timers.take_due_check(now) {
                 self.check_deadlines();
             }
             more |= !self.drive();
@@ -129,7 +129,7 @@ impl NetworkBehaviour for Behaviour {
             let is_connected = !self.peers.is_empty();
             self.sleep.set_watching(is_connected);
             let every = has_deadlines.then_some(CHECK_EVERY).or(is_connected.then_some(LOOK_EVERY));
-            if self.clock.poll(cx, every).is_pending() {
+            if self.timers.poll(cx, every).is_pending() {
                 return Poll::Pending;
             }
         }
@@ -162,8 +162,8 @@ impl Behaviour {
             return;
         }
         let mut outputs = std::mem::take(&mut self.outputs);
-        let now = self.clock.now();
-        let unix = self.time.unix(now, Clock::unix(), &self.held);
+        let now = self.timers.now();
+        let unix = self.time.unix(now, self.shared.clock.unix_seconds(), &self.held);
         self.shared.clock_ahead.store(self.time.ahead(), Ordering::Relaxed);
         self.node.process(now, unix, &mut self.rng, input, &mut outputs);
         for output in outputs.drain(..) {
@@ -173,12 +173,12 @@ impl Behaviour {
     }
 
     /// Turns expired timers into inputs of the node.
-    fn queue_expired_timers(&mut self) {
-        if let Some(late) = self.clock.lateness() {
+    fn queue_expired_timers(&mut self, now: Time) {
+        if let Some(late) = self.timers.measure_lateness(now) {
             // Before all inputs that arrived while the process was suspended.
             self.inputs.push_front(Input::Late(late));
         }
-        while let Some(timer) = self.clock.pop_expired() {
+        while let Some(timer) = self.timers.pop_expired(now) {
             if let Timer::Link(link) = &timer
                 && let Some(at) = self.last_stream_activity(link.peer())
             {
@@ -205,13 +205,14 @@ impl Behaviour {
     /// Creates the handler of a connection. Over a relay, its Hello also says where the peer may dial us directly.
     fn create_handler(&self, peer: PeerId, relayed: bool) -> ConnectionHandlerSelect<Handler, Gate> {
         let addresses = relayed.then(|| Contact::new(self.me, self.addresses.direct()).addresses).flatten();
-        let features = if self.twins.has_twin(self.clock.now(), &peer) { Hello::TWIN } else { 0 };
-        let hello = Hello { features, addresses, clock: Some(Clock::unix()), ..self.greeting.clone() };
+        let features = if self.twins.has_twin(self.timers.now(), &peer) { Hello::TWIN } else { 0 };
+        let hello =
+            Hello { features, addresses, clock: Some(self.shared.clock.unix_seconds()), ..self.greeting.clone() };
         let hello: Bytes = Frame::<PeerId>::Hello(hello).to_bytes().into();
         #[cfg(test)]
         let hello = self.first_frame.clone().unwrap_or(hello);
         let handler = Handler::new(self.names.clone(), self.shared.clone(), hello, self.idle_timeouts);
-        handler.select(Gate::default())
+        handler.select(Gate::new(self.shared.clock.clone()))
     }
 
     fn on_handler_event(&mut self, peer: PeerId, connection: ConnectionId, event: ToBehaviour) {
@@ -257,7 +258,7 @@ impl Behaviour {
     /// Handles a peer's report that another node runs with our identity.
     fn on_twin_reported(&mut self, from: PeerId) {
         let connected = self.peers.values().filter(|state| state.is_connected()).count();
-        if self.twins.record_report(self.clock.now(), from, connected) {
+        if self.twins.record_report(self.timers.now(), from, connected) {
             tracing::debug!("another node runs with this identity");
             self.events.push_back(ToSwarm::GenerateEvent(Event::Twin));
         }

@@ -11,7 +11,7 @@ impl Behaviour {
         match output {
             Output::Send { to, lane, frame } => self.send(&to, lane, frame.kind(), frame.to_pieces()),
             Output::Event(Event::SendFrame { to, lane, frame }) => self.send(&to, lane, "private", frame.into()),
-            Output::Arm { after, timer } => self.clock.arm(after, timer),
+            Output::Arm { after, timer } => self.timers.arm(after, timer),
             Output::Hold(contact) => self.hold(&contact),
             Output::Release(peer) => self.release(peer),
             Output::Disconnect(peer) => self.disconnect(peer),

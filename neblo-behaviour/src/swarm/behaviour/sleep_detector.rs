@@ -5,6 +5,8 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::swarm::clock::Clock;
+
 /// Pause after which other nodes have declared this one dead. Tuned by hand: they do so within about ten seconds.
 /// Setting the clock forward looks the same, and costs only new connections.
 const ASLEEP: Duration = Duration::from_secs(20);
@@ -22,8 +24,8 @@ pub(in crate::swarm) struct SleepDetector {
 
 impl SleepDetector {
     /// Reads both clocks.
-    pub(super) fn new() -> Self {
-        Self { awake: Instant::now(), wall: SystemTime::now(), is_watching: false }
+    pub(super) fn new(clock: &Clock) -> Self {
+        Self { awake: clock.now(), wall: clock.system_time(), is_watching: false }
     }
 
     pub(super) fn set_watching(&mut self, is_watching: bool) {
@@ -37,8 +39,8 @@ impl SleepDetector {
     }
 
     /// Returns the time since the last call if the node has not run meanwhile.
-    pub(super) fn check(&mut self) -> Option<Duration> {
-        self.check_at(Instant::now(), SystemTime::now())
+    pub(super) fn check(&mut self, clock: &Clock) -> Option<Duration> {
+        self.check_at(clock.now(), clock.system_time())
     }
 
     fn check_at(&mut self, awake: Instant, wall: SystemTime) -> Option<Duration> {
@@ -59,7 +61,7 @@ mod tests {
     #[test]
     fn a_pause_is_noticed_by_either_clock_and_once() {
         let (second, hour) = (Duration::from_secs(1), Duration::from_secs(3600));
-        let mut detector = SleepDetector::new();
+        let mut detector = SleepDetector::new(&Clock::system());
         detector.set_watching(true);
         let (awake, wall) = (detector.awake, detector.wall);
         assert_eq!(detector.check_at(awake + second, wall + second), None);
@@ -74,7 +76,7 @@ mod tests {
     #[test]
     fn a_node_with_nothing_to_do_has_not_slept() {
         let hour = Duration::from_secs(3600);
-        let mut detector = SleepDetector::new();
+        let mut detector = SleepDetector::new(&Clock::system());
         let (awake, wall) = (detector.awake, detector.wall);
         assert_eq!(detector.check_at(awake + hour, wall + hour), None);
         assert_eq!(detector.check_at(awake + hour, wall + 2 * hour), Some(hour));

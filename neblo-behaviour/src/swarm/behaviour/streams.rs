@@ -71,7 +71,7 @@ impl Behaviour {
         // The node numbers its own streams from 2^63 on.
         let id = self.streams.next;
         self.streams.next += 1;
-        let since = self.clock.now();
+        let since = self.timers.now();
         self.streams.undecided.insert(id, InboundStream { stream, from, connection, ticket: header.ticket, since });
         self.streams.requesters.insert(id, from);
         self.inputs.push_back(Input::StreamAsked { stream: id, from, header });

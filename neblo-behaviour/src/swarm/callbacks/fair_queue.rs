@@ -7,6 +7,7 @@ use libp2p_identity::PeerId;
 use parking_lot::{Condvar, Mutex};
 
 use crate::protocol::shares::Shares;
+use crate::swarm::clock::{Clock, Hold};
 
 /// Items that wait in one lane: messages, requests, or traffic to forward.
 ///
@@ -40,6 +41,8 @@ struct State<T> {
     interrupted: bool,
     closed: bool,
     waker: Option<Waker>,
+    /// Lasts while a thread has items or works on one.
+    hold: Option<Hold>,
 }
 
 /// A bounded queue that one thread or one task reads.
@@ -49,6 +52,8 @@ pub(crate) struct FairQueue<T> {
     ready: Condvar,
     /// Items that may wait in each lane.
     cap: usize,
+    /// The clock to hold, if a thread reads the queue.
+    clock: Option<Clock>,
 }
 
 /// The result of [`FairQueue::wait`].
@@ -61,7 +66,7 @@ pub(super) enum Next<T> {
 
 impl<T> Default for FairQueue<T> {
     fn default() -> Self {
-        Self::with_cap(MAX_QUEUED)
+        Self::new(MAX_QUEUED, None)
     }
 }
 
@@ -78,10 +83,21 @@ impl<T> State<T> {
 }
 
 impl<T> FairQueue<T> {
-    pub(super) fn with_cap(cap: usize) -> Self {
-        let state =
-            State { queue: VecDeque::new(), lanes: Default::default(), interrupted: false, closed: false, waker: None };
-        Self { state: Mutex::new(state), ready: Condvar::new(), cap }
+    /// Creates a queue that a thread reads. It holds `clock` while that thread is busy.
+    pub(super) fn for_thread(cap: usize, clock: Clock) -> Self {
+        Self::new(cap, Some(clock))
+    }
+
+    fn new(cap: usize, clock: Option<Clock>) -> Self {
+        let state = State {
+            queue: VecDeque::new(),
+            lanes: Default::default(),
+            interrupted: false,
+            closed: false,
+            waker: None,
+            hold: None,
+        };
+        Self { state: Mutex::new(state), ready: Condvar::new(), cap, clock }
     }
 
     /// Appends an item. Returns an item that had to make room, possibly this one.
@@ -102,6 +118,9 @@ impl<T> FairQueue<T> {
             lane.len += 1;
         }
         state.queue.push_back(Queued { lane, from, item });
+        if state.hold.is_none() {
+            state.hold = self.clock.as_ref().map(Clock::hold);
+        }
         self.wake(&mut state);
         replaced
     }
@@ -136,6 +155,7 @@ impl<T> FairQueue<T> {
         let mut state = self.state.lock();
         loop {
             if state.closed {
+                state.hold = None;
                 return Next::Closed;
             }
             if std::mem::take(&mut state.interrupted) {
@@ -144,6 +164,7 @@ impl<T> FairQueue<T> {
             if let Some(item) = state.remove(0) {
                 return Next::Item(item);
             }
+            state.hold = None;
             self.ready.wait(&mut state);
         }
     }

@@ -36,7 +36,8 @@ impl Worker {
             Some(port) => (format!("neblo-port-{port}"), MAX_QUEUED),
             None => ("neblo-ranges".to_owned(), MAX_RANGE_WORK),
         };
-        let worker = Self { queue: Arc::new(FairQueue::with_cap(cap)), changes: Arc::default() };
+        let worker =
+            Self { queue: Arc::new(FairQueue::for_thread(cap, shared.clock.clone())), changes: Arc::default() };
         let (queue, changes) = (worker.queue.clone(), worker.changes.clone());
         let spawned = thread::Builder::new().name(name).spawn(move || run(&queue, &changes, &handle, &shared));
         spawned.inspect_err(|error| tracing::error!(%error, "no thread for a handler")).ok().map(|_| worker)

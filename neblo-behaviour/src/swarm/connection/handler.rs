@@ -11,7 +11,6 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use futures_timer::Delay;
 use libp2p_identity::PeerId;
 use libp2p_swarm::handler::{
     ConnectionEvent, ConnectionHandler, ConnectionHandlerEvent, DialUpgradeError, FullyNegotiatedInbound,
@@ -29,6 +28,7 @@ use crate::protocol::WireError;
 use crate::protocol::interface::{Lane, MAX_FRAME, Refusal, StreamHeader};
 use crate::protocol::link::LinkMessage;
 use crate::protocol::node::{Frame, Hello};
+use crate::swarm::clock::Sleep;
 use crate::swarm::counters::{add, count};
 use crate::swarm::shared::Shared;
 use crate::swarm::stream::header::{self, HeaderError};
@@ -83,7 +83,7 @@ pub struct Handler {
     has_hello: bool,
     has_violation: bool,
     /// Runs until the remote has answered our Hello.
-    hello_timeout: Option<Delay>,
+    hello_timeout: Option<Sleep>,
     idle_timeout: IdleTimeout,
 
     tasks: FuturesUnordered<BoxFuture<'static, TaskResult>>,
@@ -120,6 +120,7 @@ impl Handler {
         let mailbox = Arc::<Mailbox>::default();
         Self {
             substreams: Substreams::new(mailbox.activity.clone(), shared.clone()),
+            idle_timeout: IdleTimeout::new(idle_timeouts, shared.clock.clone()),
             names,
             shared,
             hello,
@@ -135,7 +136,6 @@ impl Handler {
             has_hello: false,
             has_violation: false,
             hello_timeout: None,
-            idle_timeout: IdleTimeout::new(idle_timeouts),
             tasks: FuturesUnordered::new(),
             handshakes: 0,
         }
@@ -162,7 +162,7 @@ impl Handler {
     }
 
     fn on_lane_failed(&mut self, lane: Lane) {
-        if let Err(Broken) = self.outbound[lane_index(lane)].record_failure() {
+        if let Err(Broken) = self.outbound[lane_index(lane)].record_failure(self.shared.clock.now()) {
             if self.has_hello {
                 self.detach();
                 self.events.push_back(ToBehaviour::Broken);
@@ -216,9 +216,9 @@ impl Handler {
                 if self.lanes.is_none() {
                     return;
                 }
-                self.outbound[lane_index(lane)].start(stream, self.hello.clone());
+                self.outbound[lane_index(lane)].start(stream, self.hello.clone(), self.shared.clock.now());
                 if !self.has_hello && self.hello_timeout.is_none() {
-                    self.hello_timeout = Some(Delay::new(HELLO_TIMEOUT));
+                    self.hello_timeout = Some(self.shared.clock.sleep(HELLO_TIMEOUT));
                 }
             }
             Opening::Stream(request) => {

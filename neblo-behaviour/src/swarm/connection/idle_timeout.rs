@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use futures_timer::Delay;
+use crate::swarm::clock::{Clock, Sleep};
 
 /// Longest wait. Adding more to the system's clock could overflow.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
@@ -37,15 +37,16 @@ impl IdleTimeouts {
 
 /// Tracks when a connection was last used.
 pub(super) struct IdleTimeout {
+    clock: Clock,
     times: IdleTimeouts,
     time: Duration,
     used: Instant,
-    delay: Option<Delay>,
+    delay: Option<Sleep>,
 }
 
 impl IdleTimeout {
-    pub(super) fn new(times: IdleTimeouts) -> Self {
-        Self { times, time: times.usual, used: Instant::now(), delay: None }
+    pub(super) fn new(times: IdleTimeouts, clock: Clock) -> Self {
+        Self { times, time: times.usual, used: clock.now(), delay: None, clock }
     }
 
     /// Keeps the connection longer, because the peer holds it.
@@ -55,7 +56,7 @@ impl IdleTimeout {
 
     /// Records that a frame was sent or received.
     pub(super) fn record_use(&mut self) {
-        self.used = Instant::now();
+        self.used = self.clock.now();
     }
 
     /// Whether the time was not over at the last poll.
@@ -65,14 +66,14 @@ impl IdleTimeout {
 
     /// Wakes the task when the time is over.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) {
-        if self.delay.is_none() && self.used.elapsed() < self.time {
-            self.delay = Some(Delay::new(self.time));
+        if self.delay.is_none() && self.clock.elapsed(self.used) < self.time {
+            self.delay = Some(self.clock.sleep(self.time));
         }
         while let Some(delay) = &mut self.delay {
             if Pin::new(&mut *delay).poll(cx) == Poll::Pending {
                 return;
             }
-            match self.time.checked_sub(self.used.elapsed()) {
+            match self.time.checked_sub(self.clock.elapsed(self.used)) {
                 Some(rest) if !rest.is_zero() => delay.reset(rest),
                 _ => self.delay = None,
             }

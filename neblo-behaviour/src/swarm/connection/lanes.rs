@@ -60,16 +60,16 @@ impl LaneWriter {
         wanted
     }
 
-    pub(super) fn start(&mut self, mut stream: Stream, hello: Bytes) {
+    pub(super) fn start(&mut self, mut stream: Stream, hello: Bytes, now: Instant) {
         stream.ignore_for_keep_alive();
         let mut frames = Box::new(FrameWriter::new(stream));
         frames.push(Vec::from(hello).into());
-        self.state = State::Open { frames, since: Instant::now() };
+        self.state = State::Open { frames, since: now };
     }
 
     /// Records a failed substream. An error means that the handler must not retry.
-    pub(super) fn record_failure(&mut self) -> Result<(), Broken> {
-        if matches!(&self.state, State::Open { since, .. } if since.elapsed() > STABLE) {
+    pub(super) fn record_failure(&mut self, now: Instant) -> Result<(), Broken> {
+        if matches!(&self.state, State::Open { since, .. } if now.saturating_duration_since(*since) > STABLE) {
             self.attempts = 0;
         }
         self.state = State::Closed;

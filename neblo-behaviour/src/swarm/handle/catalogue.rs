@@ -3,10 +3,9 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::Stream;
-use futures_timer::Delay;
 
 use super::Handle;
 use crate::protocol::catalogue_rpc::SavedCatalogue;
@@ -68,7 +67,7 @@ impl Handle {
     ///
     /// A node that keeps no catalogue finds nothing at once.
     pub(super) async fn search_catalogue(&self, filter: &RowFilter, window: Duration) -> (Vec<Hit>, CatalogueState) {
-        let (began, mut searched) = (Instant::now(), None);
+        let (began, mut searched) = (self.clock().now(), None);
         loop {
             let (hits, state) = {
                 let copy = self.shared.catalogue.lock();
@@ -82,10 +81,10 @@ impl Handle {
                 CatalogueState::Whole => NEWS_ARRIVE_WITHIN.min(window),
                 _ => Duration::ZERO,
             };
-            if !hits.is_empty() || began.elapsed() >= patience {
+            if !hits.is_empty() || self.clock().elapsed(began) >= patience {
                 return (hits, state);
             }
-            Delay::new(LOOK_EVERY).await;
+            self.clock().sleep(LOOK_EVERY).await;
         }
     }
 }

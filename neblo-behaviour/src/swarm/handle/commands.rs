@@ -10,10 +10,10 @@ use libp2p_identity::PeerId;
 use super::Handle;
 use crate::protocol::interface::{Answer, Command, Failure, Token};
 use crate::swarm::callbacks::{Reader, Slot};
+use crate::swarm::clock::Clock;
 use crate::swarm::event::LookupEvent;
 use crate::swarm::shared::{Permit, Shared};
 use crate::swarm::stream::ConnectCall;
-use crate::swarm::timeout::timeout;
 
 /// Commands that wait for the behaviour. When the queue is full, callers wait, and calls that never wait fail.
 pub(crate) const MAX_COMMANDS: usize = 256;
@@ -48,6 +48,10 @@ pub(super) struct CancelGuard {
 }
 
 impl CancelGuard {
+    pub(super) fn clock(&self) -> &Clock {
+        &self.shared.clock
+    }
+
     pub(super) fn disarm(&mut self) {
         self.armed = false;
     }
@@ -70,9 +74,9 @@ impl Handle {
 
     /// Sends a request to the behaviour. Waits while the queue is full.
     pub(super) async fn submit(&self, request: Request) -> Result<(), Failure> {
-        match timeout(self.polled_within, self.commands.clone().send(request)).await {
-            Some(sent) => sent.map_err(|_| Failure::Closed),
-            None => Err(Failure::NotPolled),
+        match self.clock().timeout(self.polled_within, self.commands.clone().send(request)).await {
+            Ok(sent) => sent.map_err(|_| Failure::Closed),
+            Err(_) => Err(Failure::NotPolled),
         }
     }
 
@@ -85,21 +89,21 @@ impl Handle {
 
     /// Waits for an answer that a polled swarm gives at once.
     pub(super) async fn wait_briefly(&self, answer: oneshot::Receiver<Result<(), Failure>>) -> Result<(), Failure> {
-        match timeout(self.polled_within, answer).await {
-            Some(answer) => answer.unwrap_or(Err(Failure::Closed)),
-            None => Err(Failure::NotPolled),
+        match self.clock().timeout(self.polled_within, answer).await {
+            Ok(answer) => answer.unwrap_or(Err(Failure::Closed)),
+            Err(_) => Err(Failure::NotPolled),
         }
     }
 
     /// Runs a command that a polled swarm answers at once.
     pub(super) async fn run_briefly(&self, command: impl FnOnce(Token) -> Command<PeerId>) -> Result<Answer, Failure> {
-        timeout(self.polled_within, self.run(command)).await.unwrap_or(Err(Failure::NotPolled))
+        self.clock().timeout(self.polled_within, self.run(command)).await.unwrap_or(Err(Failure::NotPolled))
     }
 
     /// Runs a command that may take long. Fails if nobody polls the swarm.
     pub(super) async fn run_long(&self, command: impl FnOnce(Token) -> Command<PeerId>) -> Result<Answer, Failure> {
         let mut running = pin!(self.run(command));
-        if let Some(answer) = timeout(self.polled_within, &mut running).await {
+        if let Ok(answer) = self.clock().timeout(self.polled_within, &mut running).await {
             return answer;
         }
         // A polled swarm returns its status at once.

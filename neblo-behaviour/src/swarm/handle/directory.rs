@@ -225,7 +225,7 @@ mod tests {
     fn changes_of_a_row_are_merged_and_none_is_lost() {
         use DirectoryEvent::*;
         let queue = Arc::<DirectoryQueue>::default();
-        let shared = Arc::new(Shared::new(None));
+        let shared = Arc::<Shared>::default();
         assert_eq!(queue.push(RowsCleared), None);
         let mut directory = queue.listen(shared.clone());
         assert!(shared.take_notes().replay_rows);

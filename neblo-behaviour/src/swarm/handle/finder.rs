@@ -16,7 +16,6 @@ use crate::address::OverlayAddr;
 use crate::protocol::interface::{Failure, Hit, PublicationId, ShelfRow, in_turn};
 use crate::swarm::event::LookupEvent;
 use crate::swarm::stream::AnonymousStream;
-use crate::swarm::timeout::timeout;
 
 /// Time to collect more hits after the first. Leaders answer within tens of milliseconds.
 const COLLECT: Duration = Duration::from_millis(300);
@@ -37,7 +36,7 @@ impl Handle {
         let (queries, fits, excluded) = (vec![(query, None)], Box::new(fits), BTreeSet::new());
         let (find_server, round) = (Arc::new(|_: &Hit| None), Round::default());
         let search = Search { handle: self.clone(), queries, limit, fits, find_server, excluded, round };
-        Finder { search, race: Race::default(), again: None, last: None, ahead: None, misses: 0 }
+        Finder { search, race: Race::with_clock(self.clock().clone()), again: None, last: None, ahead: None, misses: 0 }
     }
 }
 
@@ -169,6 +168,7 @@ impl Finder {
 
     /// Waits a moment for the hits of slower leaders, so that the fastest one does not decide alone.
     pub async fn collect(&mut self) {
+        let clock = self.search.handle.clock().clone();
         let collecting = async { while let Ok(true) = self.search.read_event().await {} };
         let opening = async {
             if let Some((_, stream)) = &mut self.ahead {
@@ -177,7 +177,7 @@ impl Finder {
             pending::<()>().await;
         };
         // One hit is enough, so late leaders do not matter.
-        timeout(COLLECT, select(std::pin::pin!(collecting), std::pin::pin!(opening))).await;
+        let _late = clock.timeout(COLLECT, select(std::pin::pin!(collecting), std::pin::pin!(opening))).await;
     }
 
     /// Returns the result of the last lookup.
@@ -214,7 +214,8 @@ impl Finder {
         }
         if opened.is_ok() {
             // Nobody reads the lookup while the stream lasts.
-            (self.last, self.race, self.search.round.lookup) = (Some(hit.clone()), Race::default(), None);
+            (self.last, self.race, self.search.round.lookup) =
+                (Some(hit.clone()), Race::with_clock(self.search.handle.clock().clone()), None);
         }
         Some((hit, opened))
     }
@@ -311,7 +312,7 @@ impl Search {
             return None;
         }
         let Round { found, tried, .. } = &mut self.round;
-        found.hits = in_turn(&mut rand::rng(), std::mem::take(&mut found.hits), |hit| hit.subgroup);
+        found.hits = in_turn(&mut *self.handle.shared.rng.lock(), std::mem::take(&mut found.hits), |hit| hit.subgroup);
         let count_tries = |at: &usize| tried.iter().filter(|tried| **tried == found.hits[*at].subgroup).count();
         let at =
             (0..found.hits.len()).min_by_key(|at| (count_tries(at), (self.find_server)(&found.hits[*at]).is_none()))?;

@@ -66,7 +66,8 @@ impl IncomingStream {
     async fn respond(self, accepts_early: bool) -> io::Result<(AnonymousStream, Vec<u8>)> {
         let Self { publication, secret, ticket, mut stream } = self;
         stream.grant().await?;
-        let (session, early) = session::respond(stream, publication, &secret, ticket, accepts_early).await?;
+        let (session, early) =
+            session::respond(stream.clock(), stream, publication, &secret, ticket, accepts_early).await?;
         Ok((AnonymousStream::new(session), early))
     }
 

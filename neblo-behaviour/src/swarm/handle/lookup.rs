@@ -8,16 +8,15 @@ use std::time::Duration;
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, StreamExt};
-use futures_timer::Delay;
 
 use super::Handle;
 use super::catalogue::RowFilter;
 use super::commands::{CancelGuard, Pending, Request};
 use crate::protocol::interface::{CatalogueState, Command, Failure, ShelfRow};
 use crate::protocol::leader_rpc::LONGEST_WINDOW;
+use crate::swarm::clock::Sleep;
 use crate::swarm::counters::count;
 use crate::swarm::event::LookupEvent;
-use crate::swarm::timeout::create_delay;
 
 /// Events of a lookup that wait for the application. Further hits are dropped.
 const MAX_EVENTS: usize = 64;
@@ -101,7 +100,7 @@ pub struct Lookup {
     /// A polled swarm ends the lookup within this time.
     within: Duration,
     /// Runs from the first poll on.
-    time_limit: Option<Delay>,
+    time_limit: Option<Sleep>,
     ended: bool,
 }
 
@@ -129,8 +128,8 @@ impl Stream for Lookup {
         let event = match self.events.poll_next_unpin(cx) {
             Poll::Ready(event) => event.unwrap_or(LookupEvent::Failed(Failure::Closed)),
             Poll::Pending => {
-                let within = self.within;
-                ready!(self.time_limit.get_or_insert_with(|| create_delay(within)).poll_unpin(cx));
+                let Self { time_limit, guard, within, .. } = &mut *self;
+                ready!(time_limit.get_or_insert_with(|| guard.clock().sleep(*within)).poll_unpin(cx));
                 LookupEvent::Failed(Failure::NotPolled)
             }
         };

@@ -8,7 +8,6 @@ use super::Handle;
 use crate::address::OverlayAddr;
 use crate::protocol::context::Contact;
 use crate::protocol::interface::{Answer, Command, Failure, Token};
-use crate::swarm::timeout::timeout;
 
 /// # Join a network
 ///
@@ -65,7 +64,7 @@ impl Handle {
     ) -> Result<OverlayAddr, Failure> {
         let peers = group_by_peer(known_peers)?;
         let joining = self.run_long(|token| command(token, peers));
-        match timeout(self.joined_within, joining).await.unwrap_or(Err(Failure::NoBootstrap))? {
+        match self.clock().timeout(self.joined_within, joining).await.unwrap_or(Err(Failure::NoBootstrap))? {
             Answer::Subscribed { address } => Ok(address),
             _ => Err(Failure::Closed),
         }

@@ -3,12 +3,11 @@
 use std::fmt;
 use std::future::poll_fn;
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::Handle;
 use crate::protocol::interface::{Announcement, Failure, PublicationId};
 use crate::swarm::offers::OfferState;
-use crate::swarm::timeout::timeout;
 
 impl Handle {
     /// Keeps a publication announced until you drop the returned [`Offer`].
@@ -47,7 +46,9 @@ impl Offer {
     /// [`NoPath`](Failure::NoPath).
     pub fn state(&self) -> OfferState {
         match self.handle.shared.offers.lock().find(self.id) {
-            Some(wish) if wish.is_late(self.handle.deadline) => OfferState::Failed(Failure::NoPath),
+            Some(wish) if wish.is_late(self.handle.clock().now(), self.handle.deadline) => {
+                OfferState::Failed(Failure::NoPath)
+            }
             Some(wish) => wish.state.clone(),
             None => OfferState::Failed(Failure::Closed),
         }
@@ -62,22 +63,22 @@ impl Offer {
     ///
     /// The same as for [`Handle::announce`].
     pub async fn wait_until_held(&self, patience: Duration) -> Result<(), Failure> {
-        let began = Instant::now();
+        let began = self.handle.clock().now();
         let held = poll_fn(|cx| {
             let mut offers = self.handle.shared.offers.lock();
             let Some(wish) = offers.find(self.id) else { return Poll::Ready(Err(Failure::Closed)) };
             match &wish.state {
                 OfferState::Held => return Poll::Ready(Ok(())),
-                OfferState::Failed(Failure::TooWeak { .. }) if began.elapsed() < patience => {}
+                OfferState::Failed(Failure::TooWeak { .. }) if self.handle.clock().elapsed(began) < patience => {}
                 OfferState::Failed(failure) => return Poll::Ready(Err(failure.clone())),
                 OfferState::Announcing => {}
             }
             wish.register(cx.waker());
             Poll::Pending
         });
-        match timeout(self.handle.deadline, held).await {
-            Some(held) => held,
-            None => Err(self.handle.explain_timeout(self.handle.allow_weak).await),
+        match self.handle.clock().timeout(self.handle.deadline, held).await {
+            Ok(held) => held,
+            Err(_) => Err(self.handle.explain_timeout(self.handle.allow_weak).await),
         }
     }
 }

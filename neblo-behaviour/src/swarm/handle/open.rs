@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use futures_timer::Delay;
-
 use super::service_link::Target;
 use super::{Finder, Handle, RETRY_AFTER};
 use crate::protocol::interface::{Failure, Hit, key_query};
 use crate::swarm::stream::AnonymousStream;
-use crate::swarm::timeout::timeout;
 
 /// Time limit for the leaders' answers.
 const WINDOW: Duration = Duration::from_secs(3);
@@ -63,9 +60,9 @@ impl Handle {
 
     async fn open_target(&self, target: &Target, early: &[u8]) -> Result<(AnonymousStream, bool, Hit), Failure> {
         let mut last = None;
-        match timeout(self.deadline, self.keep_opening(target, early, &mut last)).await {
-            Some(opened) => opened,
-            None => Err(match last {
+        match self.clock().timeout(self.deadline, self.keep_opening(target, early, &mut last)).await {
+            Ok(opened) => opened,
+            Err(_) => Err(match last {
                 Some(failure) if failure != Failure::TimedOut => failure,
                 _ => self.explain_timeout(self.allow_weak).await,
             }),
@@ -100,7 +97,7 @@ impl Handle {
                 None => {}
             }
             if !finder.has_next() || matches!(last, Some(Failure::NoPath | Failure::NoRoute)) {
-                Delay::new(RETRY_AFTER).await;
+                self.clock().sleep(RETRY_AFTER).await;
             }
         }
     }

@@ -9,7 +9,6 @@ use libp2p_identity::PeerId;
 use super::{Directory, Handle, Incoming, Pending, Request};
 use crate::protocol::interface::{Announcement, Answer, Command, Failure, Hit, PublicationId, Refusal};
 use crate::swarm::stream::{AnonymousStream, ConnectCall, MAX_EARLY_DATA};
-use crate::swarm::timeout::timeout;
 
 /// Time limit for a stream, from the command to the end of the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -95,11 +94,11 @@ impl Handle {
     /// - All failures of [`ready`](Self::ready), if no leader stores the publication before the deadline.
     pub async fn announce(&self, announcement: Announcement, allow_weak: bool) -> Result<PublicationId, Failure> {
         let announcing = self.run(|token| self.choose_anonymity(allow_weak).to_announce(token, announcement));
-        match timeout(self.deadline, announcing).await {
-            Some(Ok(Answer::Announced(publication))) => Ok(publication),
-            Some(Ok(_)) => Err(Failure::Closed),
-            Some(Err(failure)) => Err(failure),
-            None => Err(self.explain_timeout(allow_weak).await),
+        match self.clock().timeout(self.deadline, announcing).await {
+            Ok(Ok(Answer::Announced(publication))) => Ok(publication),
+            Ok(Ok(_)) => Err(Failure::Closed),
+            Ok(Err(failure)) => Err(failure),
+            Err(_) => Err(self.explain_timeout(allow_weak).await),
         }
     }
 
@@ -158,7 +157,7 @@ impl Handle {
         data: &[u8],
     ) -> Result<(AnonymousStream, bool), Failure> {
         let opened = self.open_session(hit, None, allow_weak, data.to_vec());
-        timeout(CONNECT_TIMEOUT, opened).await.unwrap_or(Err(Failure::TimedOut))
+        self.clock().timeout(CONNECT_TIMEOUT, opened).await.unwrap_or(Err(Failure::TimedOut))
     }
 
     /// Opens a stream, without a time limit. `server` is the member that serves the hit in the open.

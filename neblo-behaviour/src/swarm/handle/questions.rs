@@ -4,13 +4,11 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
-use futures_timer::Delay;
 
 use super::{Handle, RETRY_AFTER};
 use crate::address::OverlayAddr;
 use crate::protocol::interface::Failure;
 use crate::swarm::callbacks::{Ask, Responder};
-use crate::swarm::timeout::timeout;
 
 /// Time limit for one answer. Then the question is sent again.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
@@ -79,9 +77,9 @@ impl Handle {
         question: impl Into<Vec<u8>>,
     ) -> Result<Vec<u8>, Failure> {
         let (to, question, mut last) = (to.into(), question.into(), None);
-        match timeout(self.deadline, self.keep_asking(to, port, question, &mut last)).await {
-            Some(answer) => answer,
-            None => Err(match last {
+        match self.clock().timeout(self.deadline, self.keep_asking(to, port, question, &mut last)).await {
+            Ok(answer) => answer,
+            Err(_) => Err(match last {
                 Some(failure) => failure,
                 None => self.explain_timeout(true).await,
             }),
@@ -104,7 +102,7 @@ impl Handle {
                 }
                 answer => return answer,
             }
-            Delay::new(RETRY_AFTER).await;
+            self.clock().sleep(RETRY_AFTER).await;
         }
     }
 }

@@ -6,7 +6,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
 use crate::protocol::interface::{Failure, Hit};
-use crate::swarm::timeout::timeout;
+use crate::swarm::clock::Clock;
 
 /// Time limit of the first race. It grows by half after each failure. Tuned by hand: a stream opens within a second, and a publisher that
 /// has moved is found again only by another lookup.
@@ -21,16 +21,22 @@ const HEAD_START: Duration = Duration::from_secs(1);
 /// A publisher that has moved or restarted may still be listed under its former path, which never answers.
 #[derive(Debug)]
 pub struct Race {
+    clock: Clock,
     time_limit: Duration,
 }
 
 impl Default for Race {
     fn default() -> Self {
-        Self { time_limit: FIRST_TIME_LIMIT }
+        Self::with_clock(Clock::system())
     }
 }
 
 impl Race {
+    /// Creates a race on this clock, such as that of a [`Handle`](super::Handle::clock). The default runs on the system's clock.
+    pub fn with_clock(clock: Clock) -> Self {
+        Self { clock, time_limit: FIRST_TIME_LIMIT }
+    }
+
     /// Connects to the publisher of `first`. After each second without a stream, it also tries the hit that `next` returns.
     ///
     /// `connect` opens a stream, for example with [`Handle::connect`](super::Handle::connect). The result is the first stream with its
@@ -52,7 +58,7 @@ impl Race {
         let mut running = FuturesUnordered::from_iter([start(first.clone())]);
         let race = async {
             loop {
-                if let Some(Some((hit, connected))) = timeout(HEAD_START, running.next()).await
+                if let Ok(Some((hit, connected))) = self.clock.timeout(HEAD_START, running.next()).await
                     && (connected.is_ok() || running.is_empty())
                 {
                     return (hit, connected);
@@ -60,7 +66,8 @@ impl Race {
                 running.extend(next().map(&mut start));
             }
         };
-        let (hit, connected) = timeout(self.time_limit, race).await.unwrap_or((first, Err(Failure::TimedOut)));
+        let (hit, connected) =
+            self.clock.timeout(self.time_limit, race).await.unwrap_or((first, Err(Failure::TimedOut)));
         if connected.is_err() {
             self.time_limit = self.time_limit.saturating_add(self.time_limit / 2).min(LONGEST_TIME_LIMIT);
         }

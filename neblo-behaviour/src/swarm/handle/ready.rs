@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use futures_timer::Delay;
-
 use super::{Handle, Request};
 use crate::protocol::client::AnonymitySet;
 use crate::protocol::interface::{Command, Failure, Purpose, Status};
-use crate::swarm::timeout::timeout;
 
 /// Interval between checks.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -64,22 +61,22 @@ impl Handle {
     pub async fn ready(&self) -> Result<(), Failure> {
         let waiting = async {
             while find_missing(&self.status().await?, self.allow_weak).is_some() {
-                Delay::new(CHECK_EVERY).await;
+                self.clock().sleep(CHECK_EVERY).await;
             }
             Ok(())
         };
-        match timeout(self.deadline, waiting).await {
-            Some(ready) => ready,
-            None => Err(self.explain_timeout(self.allow_weak).await),
+        match self.clock().timeout(self.deadline, waiting).await {
+            Ok(ready) => ready,
+            Err(_) => Err(self.explain_timeout(self.allow_weak).await),
         }
     }
 
     /// Returns the reason why a call did not succeed before its deadline.
     pub(super) async fn explain_timeout(&self, allow_weak: bool) -> Failure {
-        match timeout(STATUS_WITHIN, self.status()).await {
-            Some(Ok(status)) => find_missing(&status, allow_weak).unwrap_or(Failure::TimedOut),
-            Some(Err(failure)) => failure,
-            None => Failure::NotPolled,
+        match self.clock().timeout(STATUS_WITHIN, self.status()).await {
+            Ok(Ok(status)) => find_missing(&status, allow_weak).unwrap_or(Failure::TimedOut),
+            Ok(Err(failure)) => failure,
+            Err(_) => Failure::NotPolled,
         }
     }
 }

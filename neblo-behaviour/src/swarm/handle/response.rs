@@ -6,7 +6,6 @@ use futures::channel::oneshot;
 
 use super::commands::CancelGuard;
 use crate::protocol::interface::{Answer, Failure};
-use crate::swarm::timeout::timeout;
 
 /// A request that waits for its response (`RES_wait` and `RES_test` in the paper). Dropping it cancels the request.
 ///
@@ -35,7 +34,9 @@ impl ResponseHandle {
     /// The reason why there is no response. It comes within the time-out of the request, or a minute later as
     /// [`NotPolled`](Failure::NotPolled) if no task polls the swarm.
     pub async fn wait(mut self) -> Result<Vec<u8>, Failure> {
-        let Some(answer) = timeout(self.within, &mut self.answer).await else { return Err(Failure::NotPolled) };
+        let Ok(answer) = self.guard.clock().timeout(self.within, &mut self.answer).await else {
+            return Err(Failure::NotPolled);
+        };
         self.guard.disarm();
         to_response(answer.unwrap_or(Err(Failure::Closed)))
     }

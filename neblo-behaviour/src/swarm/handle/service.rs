@@ -11,7 +11,6 @@ use super::service_link::{check_name, write_link};
 use super::{Handle, Incoming, Offer};
 use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::stream::AnonymousStream;
-use crate::swarm::timeout::timeout;
 
 /// Streams that one service handles at once. Up to 32 more wait, and further ones are refused.
 const MAX_HANDLED: usize = 256;
@@ -86,9 +85,9 @@ impl Handle {
             let offer = self.offer(announcement);
             offer.wait_until_held(self.deadline).await.map(|()| offer)
         };
-        match timeout(self.deadline, offering).await {
-            Some(offer) => Ok(Service { link, run: Box::pin(run(incoming, handler, offer?)) }),
-            None => Err(self.explain_timeout(self.allow_weak).await),
+        match self.clock().timeout(self.deadline, offering).await {
+            Ok(offer) => Ok(Service { link, run: Box::pin(run(incoming, handler, offer?)) }),
+            Err(_) => Err(self.explain_timeout(self.allow_weak).await),
         }
     }
 }

@@ -7,6 +7,7 @@ use libp2p_identity::PeerId;
 use super::{Handle, Request};
 use crate::address::OverlayAddr;
 use crate::protocol::interface::{Answer, Command, Details, Failure, Ownership, Status};
+use crate::swarm::clock::Clock;
 
 /// # State of the node
 impl Handle {
@@ -66,6 +67,11 @@ impl Handle {
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
     pub async fn prefer_relays(&self, relays: Vec<(OverlayAddr, PeerId)>) -> Result<(), Failure> {
         self.submit(Request::Notify(Command::PreferRelays { relays })).await
+    }
+
+    /// Returns the node's clock. Code that takes its time from here also runs on the virtual clock of a test.
+    pub fn clock(&self) -> &Clock {
+        &self.shared.clock
     }
 
     /// Returns how many seconds the network's clock is ahead of this computer's, or a negative number if it is behind.

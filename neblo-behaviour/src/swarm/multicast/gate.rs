@@ -6,7 +6,6 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use futures_timer::Delay;
 use libp2p_core::upgrade::{DeniedUpgrade, OutboundUpgrade, UpgradeInfo};
 use libp2p_gossipsub as gossipsub;
 use libp2p_swarm::derive_prelude::Either;
@@ -15,6 +14,8 @@ use libp2p_swarm::handler::{
     FullyNegotiatedOutbound, StreamUpgradeError,
 };
 use libp2p_swarm::{NetworkBehaviour, Stream, StreamProtocol, SubstreamProtocol};
+
+use crate::swarm::clock::{Clock, Sleep};
 
 type Inner = <gossipsub::Behaviour as NetworkBehaviour>::ConnectionHandler;
 type InnerIn = <Inner as ConnectionHandler>::FromBehaviour;
@@ -88,12 +89,12 @@ impl std::fmt::Debug for GateIn {
 }
 
 /// A connection handler that runs gossipsub's handler while it is open and does nothing while closed.
-#[derive(Default)]
 pub struct Gate {
+    clock: Clock,
     inner: Option<Box<Inner>>,
     /// Counts openings, so that substreams of an earlier handler never reach a later one.
     generation: u32,
-    retry: Option<(Delay, EagerUpgrade)>,
+    retry: Option<(Sleep, EagerUpgrade)>,
     retries: u8,
 }
 
@@ -104,6 +105,10 @@ impl std::fmt::Debug for Gate {
 }
 
 impl Gate {
+    pub(crate) fn new(clock: Clock) -> Self {
+        Self { clock, inner: None, generation: 0, retry: None, retries: 0 }
+    }
+
     fn set(&mut self, inner: Option<Box<Inner>>) {
         self.inner = inner;
         self.generation = self.generation.wrapping_add(1);
@@ -207,7 +212,7 @@ impl ConnectionHandler for Gate {
                         let quick = self.retries < QUICK_RETRIES;
                         self.retries = self.retries.saturating_add(1);
                         let after = if quick { RETRY_AFTER } else { RETRY_RARELY_AFTER };
-                        self.retry = Some((Delay::new(after), upgrade));
+                        self.retry = Some((self.clock.sleep(after), upgrade));
                         return;
                     }
                 };

@@ -2,11 +2,13 @@
 //!
 //! On other connections gossipsub would keep the connection open and reveal who leads. Each connection therefore has a [`Gate`], which
 //! refuses gossipsub until the node names the neighbour as a leader.
+//!
+//! gossipsub's timers follow only the system's clock. On any other, leaders flood their messages, which needs no timer.
 
 mod gate;
 mod scores;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -18,6 +20,7 @@ use libp2p_swarm::{ConnectionId, FromSwarm, NetworkBehaviour, NotifyHandler, THa
 
 use self::gate::InnerOut;
 pub(crate) use self::gate::{Gate, GateIn};
+use super::clock::Clock;
 use super::counters::count;
 use super::shared::Shared;
 use crate::protocol::catalogue_rpc::is_catalogue_news;
@@ -29,6 +32,10 @@ const MAX_MESSAGE: usize = 32 * 1024;
 const MAX_UNDECIDED: usize = 1024;
 /// Shorter than gossipsub's default of 1 s, because lookups wait for leaders that have just joined the mesh.
 const HEARTBEAT: Duration = Duration::from_millis(700);
+/// Replaces gossipsub's times when leaders flood. No test runs that long.
+const OUT_OF_REACH: Duration = Duration::from_secs(24 * 3600);
+/// Seconds for which gossipsub drops a repeated message.
+const DUPLICATE_SECONDS: u64 = 60;
 
 struct GateState {
     endpoint: ConnectedPoint,
@@ -43,12 +50,14 @@ pub(crate) struct Multicast {
     /// Carries the news of the catalogue. Leaders of earlier releases do not subscribe to it.
     news: gossipsub::IdentTopic,
     gates: HashMap<PeerId, BTreeMap<ConnectionId, GateState>>,
-    leaders: HashSet<PeerId>,
+    leaders: BTreeSet<PeerId>,
     /// Messages that wait for the node's verdict.
     undecided: BTreeMap<u64, (gossipsub::MessageId, PeerId)>,
     /// Number of the last message.
     last_message: u64,
     requests: Vec<MulticastRequest>,
+    /// Whether all leaders get each message, and not only those in the mesh.
+    floods: bool,
 }
 
 /// A request from the multicast to the behaviour.
@@ -58,8 +67,9 @@ pub(crate) enum MulticastRequest {
 }
 
 /// gossipsub's settings. The simulator floods messages instead.
-pub(super) fn settings(network_hash: &str) -> Result<gossipsub::Config, String> {
-    gossipsub::ConfigBuilder::default()
+fn settings(network_hash: &str, clock: &Clock) -> Result<gossipsub::Config, String> {
+    let mut config = gossipsub::ConfigBuilder::default();
+    config
         .protocol_id_prefix(format!("/neblo/1/{network_hash}/meshsub"))
         .validation_mode(gossipsub::ValidationMode::Anonymous)
         .message_id_fn(|message| gossipsub::MessageId::from(blake3::hash(&message.data).as_bytes().to_vec()))
@@ -67,26 +77,43 @@ pub(super) fn settings(network_hash: &str) -> Result<gossipsub::Config, String> 
         .max_transmit_size(MAX_MESSAGE)
         .flood_publish(true)
         .heartbeat_initial_delay(HEARTBEAT)
-        .heartbeat_interval(HEARTBEAT)
-        .build()
-        .map_err(|error| error.to_string())
+        .heartbeat_interval(HEARTBEAT);
+    if !clock.is_system() {
+        let clock = clock.clone();
+        // The cache of duplicates would not forget a message for days of this clock.
+        let identify = move |message: &gossipsub::Message| {
+            let period = (clock.unix_seconds() / DUPLICATE_SECONDS).to_be_bytes();
+            gossipsub::MessageId::from([&blake3::hash(&message.data).as_bytes()[..], &period].concat())
+        };
+        config
+            .message_id_fn(identify)
+            .heartbeat_interval(OUT_OF_REACH)
+            .publish_queue_duration(OUT_OF_REACH)
+            .forward_queue_duration(OUT_OF_REACH);
+    }
+    config.build().map_err(|error| error.to_string())
 }
 
 impl Multicast {
-    pub(crate) fn new(network_hash: &str) -> Result<Self, String> {
-        let config = settings(network_hash)?;
+    pub(crate) fn new(network_hash: &str, clock: &Clock) -> Result<Self, String> {
+        let (config, floods) = (settings(network_hash, clock)?, !clock.is_system());
         let (topic, news) = (gossipsub::IdentTopic::new("leaders"), gossipsub::IdentTopic::new("shelves"));
         let mut inner = gossipsub::Behaviour::new(gossipsub::MessageAuthenticity::Anonymous, config)?;
-        inner.with_peer_score(scores::params([&topic, &news]), scores::thresholds())?;
+        let mut params = scores::params([&topic, &news]);
+        if floods {
+            params.decay_interval = OUT_OF_REACH;
+        }
+        inner.with_peer_score(params, scores::thresholds())?;
         Ok(Self {
             inner,
             topic,
             news,
             gates: HashMap::new(),
-            leaders: HashSet::new(),
+            leaders: BTreeSet::new(),
             undecided: BTreeMap::new(),
             last_message: 0,
             requests: Vec::new(),
+            floods,
         })
     }
 
@@ -200,6 +227,9 @@ impl Multicast {
             failed_addresses: &[],
             other_established,
         }));
+        if self.floods {
+            self.inner.add_explicit_peer(&peer);
+        }
     }
 
     /// Reports a connection to gossipsub as closed. False if gossipsub does not know it.
@@ -215,6 +245,9 @@ impl Multicast {
             cause: None,
             remaining_established: established - 1,
         }));
+        if self.floods && established == 1 {
+            self.inner.remove_explicit_peer(&peer);
+        }
         true
     }
 

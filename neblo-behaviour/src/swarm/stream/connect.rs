@@ -90,7 +90,7 @@ impl OpenStream {
             stream.write_all(handshake.first_message()).await?;
             stream.flush().await?;
         }
-        let (session, is_accepted) = handshake.finish(stream).await?;
+        let (session, is_accepted) = handshake.finish(stream.clock(), stream).await?;
         Ok((AnonymousStream::new(session), is_accepted))
     }
 }

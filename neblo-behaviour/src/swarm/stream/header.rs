@@ -10,7 +10,6 @@ use futures::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 
 use super::substream::Substream;
 use crate::protocol::interface::{Refusal, StreamHeader};
-use crate::swarm::timeout::timeout;
 
 /// How long a peer may take to send its header or answer ours.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,23 +26,24 @@ pub(super) async fn request(
     first: &[u8],
     within: Duration,
 ) -> Result<(), Refusal> {
+    let clock = stream.clock();
     let exchange = async {
         send(stream, header, first).await?;
         let mut status = [0; 1];
         stream.read_exact(&mut status).await?;
         Ok::<_, io::Error>(status[0])
     };
-    match timeout(within, exchange).await {
-        Some(Ok(GRANTED)) => Ok(()),
-        Some(Ok(code)) => Err(Refusal::from_code(code)),
-        Some(Err(_)) | None => Err(Refusal::Unreachable),
+    match clock.timeout(within, exchange).await {
+        Ok(Ok(GRANTED)) => Ok(()),
+        Ok(Ok(code)) => Err(Refusal::from_code(code)),
+        Ok(Err(_)) | Err(_) => Err(Refusal::Unreachable),
     }
 }
 
 /// Requests a stream for a neighbour, who waits for the answer itself.
 pub(super) async fn forward(stream: &mut Substream, header: &StreamHeader) -> Result<(), Refusal> {
-    let sent = timeout(ANSWER_TIMEOUT, send(stream, header, &[])).await;
-    sent.and_then(Result::ok).ok_or(Refusal::Unreachable)
+    let sent = stream.clock().timeout(ANSWER_TIMEOUT, send(stream, header, &[])).await;
+    sent.ok().and_then(Result::ok).ok_or(Refusal::Unreachable)
 }
 
 /// Writes the header after its length, then the stream's first bytes.
@@ -68,7 +68,7 @@ pub(crate) enum HeaderError {
 
 /// Reads the header of a stream that a peer requests.
 pub(crate) async fn read_header(mut stream: Substream) -> Result<(StreamHeader, Substream), HeaderError> {
-    let header = timeout(ANSWER_TIMEOUT, parse(&mut stream)).await.unwrap_or(Err(HeaderError::Cut))?;
+    let header = stream.clock().timeout(ANSWER_TIMEOUT, parse(&mut stream)).await.unwrap_or(Err(HeaderError::Cut))?;
     Ok((header, stream))
 }
 
@@ -89,18 +89,20 @@ async fn parse(stream: &mut (impl AsyncRead + Unpin)) -> Result<StreamHeader, He
 
 /// Grants a stream to the peer that requested it.
 pub(super) async fn grant(stream: &mut Substream) -> io::Result<()> {
+    let clock = stream.clock();
     let granted = async {
         stream.write_all(&[GRANTED]).await?;
         stream.flush().await
     };
-    timeout(ANSWER_TIMEOUT, granted).await.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into()))
+    clock.timeout(ANSWER_TIMEOUT, granted).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
 /// Refuses a stream to the peer that requested it.
 pub(crate) async fn refuse(mut stream: Substream, reason: Refusal) {
+    let clock = stream.clock();
     let refused = async {
         stream.write_all(&[reason.code()]).await?;
         stream.close().await
     };
-    let _ = timeout(REFUSE_TIMEOUT, refused).await;
+    let _ = clock.timeout(REFUSE_TIMEOUT, refused).await;
 }

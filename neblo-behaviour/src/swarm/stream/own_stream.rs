@@ -11,6 +11,7 @@ use futures::{AsyncRead, AsyncWrite};
 use super::header;
 use super::substream::Substream;
 use crate::protocol::interface::Refusal;
+use crate::swarm::clock::Clock;
 use crate::swarm::counters::add;
 use crate::swarm::shared::Shared;
 
@@ -58,6 +59,11 @@ impl OwnStream {
     /// Wraps a stream that a peer has granted us.
     pub(super) fn outbound(io: Substream, guard: EndGuard) -> Self {
         Self { io, guard, needs_grant: false }
+    }
+
+    /// Returns the clock of its node.
+    pub(crate) fn clock(&self) -> Clock {
+        self.io.clock()
     }
 
     /// Returns the substream and reports the stream as ended.

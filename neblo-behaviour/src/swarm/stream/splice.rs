@@ -8,8 +8,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncWrite};
-use futures_timer::Delay;
 
+use crate::swarm::clock::Sleep;
 use crate::swarm::counters::add;
 use crate::swarm::shared::Shared;
 
@@ -34,8 +34,8 @@ pub(crate) struct Splice<A, B> {
     b: B,
     forth: Direction,
     back: Direction,
-    linger: Option<Delay>,
-    pause: Option<Delay>,
+    linger: Option<Sleep>,
+    pause: Option<Sleep>,
     shared: Arc<Shared>,
 }
 
@@ -105,7 +105,7 @@ impl Direction {
                 self.buffer.resize((self.end * 4).min(BUFFER), 0);
             }
             let wanted = self.buffer.len();
-            let granted = shared.limiter.take(wanted);
+            let granted = shared.limiter.take(wanted, || shared.now());
             if granted == 0 {
                 return Ok(Step::Limited);
             }
@@ -164,7 +164,7 @@ where
             }
         }
         if self.forth.ended || self.back.ended {
-            let linger = self.linger.get_or_insert_with(|| Delay::new(LINGER));
+            let linger = self.linger.get_or_insert_with(|| self.shared.clock.sleep(LINGER));
             return Pin::new(linger).poll(cx);
         }
         Poll::Pending
@@ -177,7 +177,7 @@ where
             Ok(Step::Waiting) => {}
             Ok(Step::Yield) => cx.waker().wake_by_ref(),
             Ok(Step::Limited) => {
-                let pause = self.pause.get_or_insert_with(|| Delay::new(PAUSE));
+                let pause = self.pause.get_or_insert_with(|| self.shared.clock.sleep(PAUSE));
                 if Pin::new(pause).poll(cx).is_ready() {
                     cx.waker().wake_by_ref();
                 }
@@ -196,6 +196,7 @@ mod tests {
 
     use super::*;
     use crate::swarm::stream::session::testing::duplex;
+    use crate::swarm::{Clock, SwarmConfig};
 
     fn run<A, B>(a: A, b: B, rate: Option<u64>) -> u64
     where
@@ -203,7 +204,7 @@ mod tests {
         B: AsyncRead + AsyncWrite + Unpin,
     {
         let carried = AtomicU64::new(0);
-        let mut splice = Splice::new(a, b, Arc::new(Shared::new(rate)));
+        let mut splice = Splice::new(a, b, Arc::new(Shared::new(&SwarmConfig::default().with_relay_rate(rate))));
         block_on(poll_fn(|cx| splice.poll(cx, &carried)));
         carried.into_inner()
     }
@@ -239,10 +240,11 @@ mod tests {
         let (right, b) = duplex(1 << 20);
         block_on(a.write_all(&vec![1; 60_000])).unwrap();
         a.end_writing();
-        let start = std::time::Instant::now();
+        let start = Clock::system().now();
         assert_eq!(run(left, right, Some(100_000)), 60_000);
         // The bucket starts with a quarter of a second's worth.
-        assert!(start.elapsed() > Duration::from_millis(200), "{:?}", start.elapsed());
+        let took = Clock::system().elapsed(start);
+        assert!(took > Duration::from_millis(200), "{took:?}");
         drop(b);
     }
 

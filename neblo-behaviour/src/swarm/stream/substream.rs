@@ -16,6 +16,7 @@ use libp2p_swarm::Stream;
 use void::Void;
 
 use crate::protocol::context::Time;
+use crate::swarm::clock::Clock;
 use crate::swarm::shared::Shared;
 
 /// When a stream last showed that its connection is alive, in microseconds of the node's time; 0: never.
@@ -43,6 +44,13 @@ pub struct Substream<S = Stream> {
     full: bool,
     activity: Arc<LastActivity>,
     shared: Arc<Shared>,
+}
+
+impl<S> Substream<S> {
+    /// Returns the clock of its node.
+    pub(super) fn clock(&self) -> Clock {
+        self.shared.clock.clone()
+    }
 }
 
 /// Resolves when the handler has ended. Reader and writer have a receiver each, since they may be separate tasks and a receiver wakes
@@ -133,7 +141,7 @@ mod tests {
     fn a_peer_that_reads_after_a_blocked_write_is_alive() {
         let activity = Arc::<LastActivity>::default();
         let (here, mut there) = duplex(100);
-        let mut substreams = Substreams::new(activity.clone(), Arc::new(Shared::new(None)));
+        let mut substreams = Substreams::new(activity.clone(), Arc::default());
         let mut stream = substreams.add(here);
         // These bytes may still be in our own buffers.
         assert!(matches!(stream.write(&[7; 100]).now_or_never(), Some(Ok(100))));

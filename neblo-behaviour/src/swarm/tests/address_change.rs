@@ -1,7 +1,5 @@
 //! A peer that leaves a connection for a newer one. The old connection may be dead.
 
-use std::time::Instant;
-
 use libp2p_core::multiaddr::Protocol;
 use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
 use tokio::io::copy_bidirectional;
@@ -63,12 +61,12 @@ async fn a_peer_with_a_new_address_gets_frames_at_once_and_its_dead_connection_c
     nodes[0].behaviour_mut().execute(Output::Disconnect(peers[1].peer));
     send(&mut nodes[0], &peers[1], Lane::Urgent, probe(3));
     run(&mut nodes, |nodes| nonces(&mut nodes[1], peers[0].peer) == [1, 3]).await;
-    let begun = Instant::now();
+    let begun = Clock::system().now();
     for (nonce, lane) in [(4, Lane::Urgent), (5, Lane::App)] {
         send(&mut nodes[1], &Contact::bare(peers[0].peer), lane, probe(nonce));
         run(&mut nodes, |nodes| nonces(&mut nodes[0], peers[1].peer).last() == Some(&nonce)).await;
     }
-    assert!(begun.elapsed() < Duration::from_secs(3), "{:?}", begun.elapsed());
+    assert!(Clock::system().elapsed(begun) < Duration::from_secs(3), "{:?}", Clock::system().elapsed(begun));
 
     assert_eq!(nodes[1].behaviour().any_connection(peers[0].peer), Some(old));
     nodes[1].behaviour_mut().probe_within = Duration::ZERO;

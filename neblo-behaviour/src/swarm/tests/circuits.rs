@@ -1,7 +1,5 @@
 //! Peers that reach each other through a relay (libp2p circuits).
 
-use std::time::Instant;
-
 use futures::StreamExt;
 use libp2p::{identity::Keypair, noise, relay, tcp, yamux};
 use libp2p_core::{Multiaddr, multiaddr::Protocol};
@@ -51,7 +49,7 @@ async fn start_apart(listen_too: bool) -> (Swarm<relay::Behaviour>, Swarm<Home>,
     {
         let reserved = std::pin::pin!(listen(&mut other, circuit.clone()));
         let relaying = std::pin::pin!(async { while relay.next().await.is_some() {} });
-        tokio::time::timeout(PATIENCE, select(reserved, relaying)).await.expect("in time");
+        Clock::system().timeout(PATIENCE, select(reserved, relaying)).await.expect("in time");
     }
     let contact = Contact::new(*other.local_peer_id(), vec![circuit.to_vec()]);
     (relay, one, other, contact)
@@ -134,10 +132,10 @@ async fn streams_wait_for_a_direct_connection_only_once() {
     };
     let mut took = Vec::new();
     for requests in 1..=2 {
-        let began = Instant::now();
+        let began = Clock::system().now();
         let _opened = open_early(&mut one.behaviour_mut().neblo, &contact, [9; 32], b"");
         run_apart((&mut relay, &mut one, &mut other), |_, other| count_requests(other) == requests).await;
-        took.push(began.elapsed());
+        took.push(Clock::system().elapsed(began));
         one.disconnect_peer_id(contact.peer).unwrap();
         run_apart((&mut relay, &mut one, &mut other), |one, _| !one.is_connected(&contact.peer)).await;
     }

@@ -197,7 +197,7 @@ async fn a_connection_that_one_side_holds_is_kept_until_it_is_released() {
     run(&mut nodes, |nodes| has_connected(&mut nodes[0], peers[1].peer)).await;
     // Longer than the other side keeps an idle connection.
     for nonce in 0..5 {
-        while_running(&mut nodes, tokio::time::sleep(Duration::from_millis(500))).await;
+        while_running(&mut nodes, Clock::system().sleep(Duration::from_millis(500))).await;
         send(&mut nodes[0], &peers[1], Lane::Urgent, probe(nonce));
     }
     run(&mut nodes, |nodes| nonces(&mut nodes[1], peers[0].peer) == [0, 1, 2, 3, 4]).await;
@@ -229,7 +229,7 @@ async fn a_peer_is_dialled_while_its_old_connection_still_closes() {
     // The frame takes a new connection. The end of the old one does not count as a disconnect.
     send(&mut nodes[0], &peers[1], Lane::Urgent, probe(2));
     run(&mut nodes, |nodes| nonces(&mut nodes[1], peers[0].peer) == [1, 2]).await;
-    while_running(&mut nodes, tokio::time::sleep(Duration::from_millis(500))).await;
+    while_running(&mut nodes, Clock::system().sleep(Duration::from_millis(500))).await;
     send(&mut nodes[0], &peers[1], Lane::Urgent, probe(3));
     run(&mut nodes, |nodes| nonces(&mut nodes[1], peers[0].peer) == [1, 2, 3]).await;
     assert!(!has_disconnected(&mut nodes[0], peers[1].peer) && !is_unreachable(&mut nodes[0], peers[1].peer));

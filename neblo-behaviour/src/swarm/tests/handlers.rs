@@ -93,9 +93,11 @@ async fn traffic_passes_unchanged_without_a_forwarder_and_fails_when_the_queue_i
     let mut nodes = [memory().await];
     let handle = nodes[0].behaviour().handle();
     let (go, wait) = mpsc::channel::<()>();
+    let (enter, entered) = mpsc::channel();
     let from = PeerId::random();
     while_running(&mut nodes, async {
         let forward = move |_: &Handle, transit: Transit| {
+            enter.send(()).unwrap();
             wait.recv().unwrap();
             Passage::Answer(transit.payload)
         };
@@ -103,8 +105,7 @@ async fn traffic_passes_unchanged_without_a_forwarder_and_fails_when_the_queue_i
     })
     .await;
     passing(&mut nodes[0], 0, from);
-    // Wait until the port's thread has taken the first.
-    std::thread::sleep(Duration::from_millis(200));
+    entered.recv_timeout(PATIENCE).expect("the port's thread takes the first");
     for pass in 1..=65 {
         passing(&mut nodes[0], pass, from);
     }
@@ -156,7 +157,7 @@ async fn joining_ends_although_a_known_peer_answers() {
     // This peer is online, but on no ring. Without the time limit, the joiner would ask it for some 20 s.
     tokio::spawn(known.loop_on_next());
     tokio::spawn(joiner.loop_on_next());
-    let joined = tokio::time::timeout(PATIENCE / 2, handle.subscribe(vec![address])).await;
+    let joined = Clock::system().timeout(PATIENCE / 2, handle.subscribe(vec![address])).await;
     assert_eq!(joined.expect("in time"), Err(Failure::NoBootstrap));
 }
 

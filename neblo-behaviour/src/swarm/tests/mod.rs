@@ -24,7 +24,7 @@ use libp2p_identity::{Keypair, PeerId};
 use libp2p_swarm::{NetworkBehaviour, Swarm};
 use libp2p_swarm_test::SwarmExt;
 
-use super::{Behaviour, QuicWindows, SwarmConfig};
+use super::{Behaviour, Clock, QuicWindows, SwarmConfig};
 use crate::protocol::Config;
 use crate::protocol::context::Contact;
 use crate::protocol::interface::Lane;
@@ -150,7 +150,7 @@ async fn until<T>(
             }
         }
     });
-    tokio::time::timeout(PATIENCE, work).await.expect("in time");
+    Clock::system().timeout(PATIENCE, work).await.expect("in time");
 }
 
 /// Polls all nodes until `done`.
@@ -172,7 +172,7 @@ async fn while_running<T>(nodes: &mut [Swarm<Behaviour>], work: impl Future<Outp
         while nodes.iter_mut().fold(false, |progress, node| node.turn(cx) | progress) {}
         Poll::<()>::Pending
     }));
-    match tokio::time::timeout(PATIENCE, select(work, nodes)).await.expect("in time") {
+    match Clock::system().timeout(PATIENCE, select(work, nodes)).await.expect("in time") {
         futures::future::Either::Left((done, _)) => done,
         futures::future::Either::Right(((), _)) => unreachable!(),
     }

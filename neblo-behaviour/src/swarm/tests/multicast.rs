@@ -16,7 +16,7 @@ async fn set_link(nodes: &mut [Swarm<Behaviour>], [a, b]: [usize; 2], on: bool) 
     for (node, peer) in [(a, peers[1]), (b, peers[0])] {
         nodes[node].behaviour_mut().execute(Output::MulticastLink { peer, on });
         // In practice the two ends never act at the same moment.
-        while_running(nodes, tokio::time::sleep(Duration::from_millis(100))).await;
+        while_running(nodes, Clock::system().sleep(Duration::from_millis(100))).await;
     }
 }
 
@@ -111,7 +111,7 @@ async fn a_neighbour_that_sends_rejected_messages_is_silenced_alone() {
         if nth < 2 {
             run(&mut nodes, |nodes| find_message(&mut nodes[1], &bad).is_some()).await;
         } else {
-            while_running(&mut nodes, tokio::time::sleep(Duration::from_millis(100))).await;
+            while_running(&mut nodes, Clock::system().sleep(Duration::from_millis(100))).await;
         }
         if let Some((_, from)) = find_message(&mut nodes[1], &bad) {
             assert_eq!(from, *nodes[0].local_peer_id());

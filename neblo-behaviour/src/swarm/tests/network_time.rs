@@ -1,7 +1,5 @@
 //! A node learns the network's time from its peers.
 
-use std::time::SystemTime;
-
 use super::*;
 use crate::protocol::interface::MAX_FRAME;
 use crate::protocol::node::Hello;
@@ -9,7 +7,7 @@ use crate::protocol::node::Hello;
 #[tokio::test]
 async fn a_node_notices_that_its_clock_is_an_hour_behind() {
     let mut nodes = vec![memory().await, memory().await, memory().await];
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
+    let now = Clock::system().unix_seconds();
     for node in &mut nodes[1..] {
         let (versions, max_frame) = (Hello::VERSION_1, MAX_FRAME as u32);
         let hello = Hello { versions, max_frame, clock: Some(now + 3_600), ..Hello::default() };
@@ -24,7 +22,7 @@ async fn a_node_notices_that_its_clock_is_an_hour_behind() {
         while handle.clock_ahead() == 0 {
             // The node compares clocks when it has something to do, and once a second at most.
             handle.status().await.unwrap();
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            Clock::system().sleep(Duration::from_millis(50)).await;
         }
         handle.clock_ahead()
     })

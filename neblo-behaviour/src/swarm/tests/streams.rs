@@ -1,7 +1,6 @@
 //! Streams over one and several connections, with their early data, limits and ends.
 
 use std::io::ErrorKind;
-use std::time::Instant;
 
 use futures::channel::oneshot;
 use futures::{AsyncReadExt, AsyncWriteExt};
@@ -191,14 +190,14 @@ async fn a_disconnect_ends_all_streams_at_once() {
     for neighbour in &mut nodes[..2] {
         neighbour.behaviour_mut().execute(Output::Disconnect(peer));
     }
-    let begun = Instant::now();
+    let begun = Clock::system().now();
     let (one, other) = while_running(&mut nodes, async {
         let (mut x, mut y) = ([0; 1], [0; 1]);
         futures::future::join(a.read(&mut x), b.read(&mut y)).await
     })
     .await;
     assert!(one.is_err() && other.is_err(), "{one:?} {other:?}");
-    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
+    assert!(Clock::system().elapsed(begun) < Duration::from_secs(2), "{:?}", Clock::system().elapsed(begun));
     drop((a, b));
     run(&mut nodes, |nodes| nodes.iter_mut().all(|node| list_ended(node).len() == 1)).await;
 }
@@ -231,7 +230,8 @@ async fn a_disconnect_is_an_error_for_a_side_that_only_writes() {
     let (mut a, _unread) = chain(&mut nodes, &mut incoming).await;
     let chunk = vec![7; 1 << 16];
     // Write until the stream blocks.
-    let full = async { while tokio::time::timeout(Duration::from_millis(300), a.write_all(&chunk)).await.is_ok() {} };
+    let full =
+        async { while Clock::system().timeout(Duration::from_millis(300), a.write_all(&chunk)).await.is_ok() {} };
     while_running(&mut nodes, full).await;
     let writes = tokio::spawn(async move { a.write_all(&chunk).await });
     // Let the write block.
@@ -379,7 +379,7 @@ async fn an_invalid_header_closes_the_connection_and_is_counted() {
     }
     // A cut stream is no violation, because any node on the way may have cut it.
     let (mut nodes, _) = send_first_bytes(b"\x05he").await;
-    while_running(&mut nodes, tokio::time::sleep(Duration::from_millis(300))).await;
+    while_running(&mut nodes, Clock::system().sleep(Duration::from_millis(300))).await;
     assert_eq!(counter(&nodes[0], "violations"), 0);
 }
 
@@ -399,10 +399,10 @@ async fn urgent_frames_pass_a_saturated_stream() {
     });
     let mut slowest = Duration::ZERO;
     for nonce in 0..50 {
-        let start = Instant::now();
+        let start = Clock::system().now();
         send(&mut nodes[1], &peers[2], Lane::Urgent, probe(nonce));
         run(&mut nodes, |nodes| nonces(&mut nodes[2], peers[1].peer).last() == Some(&nonce)).await;
-        slowest = slowest.max(start.elapsed());
+        slowest = slowest.max(Clock::system().elapsed(start));
     }
     assert!(nodes[1].behaviour().handle().relayed_bytes() > 0);
     assert!(slowest < Duration::from_secs(2), "{slowest:?}");
@@ -482,7 +482,7 @@ async fn a_stream_that_is_refused_after_its_connection_ended_keeps_nothing() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, gone).await.expect("a stream keeps the mailbox");
+    Clock::system().timeout(PATIENCE, gone).await.expect("a stream keeps the mailbox");
     nodes[1].behaviour_mut().execute(Output::StreamRefused { stream, reason: Refusal::Unknown });
     run(&mut nodes, |nodes| !nodes[1].is_connected(&peers[0].peer)).await;
     assert_eq!(mailbox.strong_count(), 0);

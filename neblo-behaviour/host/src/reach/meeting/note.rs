@@ -152,6 +152,8 @@ fn add_to_table(dht: &mut Dht, key: &RecordKey, hosts: &[PeerInfo]) {
 mod tests {
     use libp2p::kad::{AddProviderError, AddProviderOk};
 
+    use neblo_behaviour::Clock;
+
     use super::*;
     use crate::behaviour::build_dht;
 
@@ -181,7 +183,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_note_counts_only_once_a_search_has_found_it() {
-        let mut writer = Writer(Note::new(Instant::now()), build_dht(PeerId::random()), Instant::now());
+        let mut writer = Writer(Note::new(Clock::system().now()), build_dht(PeerId::random()), Clock::system().now());
         assert_eq!(writer.wait(Duration::ZERO), Step::Unwritten);
         writer.wait(SETTLED_AFTER);
         writer.write(false);

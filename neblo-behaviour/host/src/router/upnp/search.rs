@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures::{StreamExt, stream::FuturesUnordered};
+use neblo_behaviour::Clock;
 use tokio::net::UdpSocket;
-use tokio::time::{interval, timeout};
 use url::Url;
 
 use super::soap::{Service, list_services};
@@ -24,14 +24,14 @@ const REQUEST: &str = "M-SEARCH * HTTP/1.1\r\nHOST: 239.255.255.250:1900\r\n\
     ST: urn:schemas-upnp-org:device:InternetGatewayDevice:1\r\nMAN: \"ssdp:discover\"\r\nMX: 2\r\n\r\n";
 
 /// Searches for the router from the address `host`, and sends the packets to `routers`. UPnP knows only IPv4 here.
-pub(crate) async fn search(host: IpAddr, routers: SocketAddr) -> Option<Service> {
+pub(crate) async fn search(clock: Clock, host: IpAddr, routers: SocketAddr) -> Option<Service> {
     let socket = UdpSocket::bind(host.is_ipv4().then_some((host, 0))?).await.ok()?;
-    let (mut timer, mut sent, mut packet) = (interval(PACKET_EVERY), 0, [0; 1500]);
+    let (mut timer, mut sent, mut packet) = (clock.interval(PACKET_EVERY), 0, [0; 1500]);
     let (mut seen, mut reading) = (BTreeSet::new(), FuturesUnordered::new());
     let searching = async {
         loop {
             tokio::select! {
-                _ = timer.tick(), if sent < PACKETS => {
+                () = timer.tick(), if sent < PACKETS => {
                     sent += 1;
                     let _lost = socket.send_to(REQUEST.as_bytes(), routers).await;
                 }
@@ -49,7 +49,7 @@ pub(crate) async fn search(host: IpAddr, routers: SocketAddr) -> Option<Service>
             }
         }
     };
-    timeout(FOUND_WITHIN, searching).await.ok()
+    clock.timeout(FOUND_WITHIN, searching).await.ok()
 }
 
 /// Reads where the sender of an answer has its description. It cannot send this node to another host.

@@ -80,18 +80,24 @@ async fn a_dsl_router_is_found_although_two_packets_are_lost() {
         std::future::pending().await
     };
     let found = tokio::select! {
-        found = search(HOST, ssdp.local_addr().unwrap()) => found,
+        found = search(Clock::system(), HOST, ssdp.local_addr().unwrap()) => found,
         never = answering => never,
     };
     assert_eq!(found.as_ref(), Some(&online));
-    assert_eq!(forward(&online, PORT, 4001, &[7; 32]).await.unwrap().outside.to_string(), "203.0.113.7:4001");
+    assert_eq!(
+        forward(&Clock::system(), &online, PORT, 4001, &[7; 32]).await.unwrap().outside.to_string(),
+        "203.0.113.7:4001"
+    );
 }
 
 #[tokio::test]
 async fn a_router_without_an_address_says_so() {
     let (online, _) = start_router(|_| None).await;
     let offline = Service { kind: IP, control: online.control.join("/ip").unwrap() };
-    assert_eq!(forward(&offline, PORT, 4001, &[7; 32]).await, Err(Failure::Refused(Refusal::NoAddress)));
+    assert_eq!(
+        forward(&Clock::system(), &offline, PORT, 4001, &[7; 32]).await,
+        Err(Failure::Refused(Refusal::NoAddress))
+    );
 }
 
 #[tokio::test]
@@ -101,11 +107,11 @@ async fn a_router_with_permanent_leases_and_a_taken_port_forwards_another() {
         is_timed.then_some(725).or(request.contains("<NewExternalPort>4001<").then_some(718))
     })
     .await;
-    let lease = forward(&router, PORT, 4001, &[7; 32]).await.unwrap();
+    let lease = forward(&Clock::system(), &router, PORT, 4001, &[7; 32]).await.unwrap();
     assert!(lease.lasts.is_none() && lease.outside.port() >= FIRST_FREE_PORT, "{lease:?}");
     assert!(requests.lock()[1].contains("<NewLeaseDuration>3600<"), "a timed lease comes first");
-    assert_eq!(forward(&router, PORT, 4001, &[7; 32]).await, Ok(lease), "after a restart");
-    close(&router, lease).await;
+    assert_eq!(forward(&Clock::system(), &router, PORT, 4001, &[7; 32]).await, Ok(lease), "after a restart");
+    close(&Clock::system(), &router, lease).await;
     let last = requests.lock().pop().unwrap();
     assert!(last.contains("DeletePortMapping") && last.contains(&format!(">{}<", lease.outside.port())));
 }
@@ -120,7 +126,7 @@ async fn refusals_end_the_requests_and_are_named() {
     ];
     for (refuse, why) in refusals {
         let (router, _) = start_router(refuse).await;
-        assert_eq!(forward(&router, PORT, 4001, &[7; 32]).await, Err(Failure::Refused(why)));
+        assert_eq!(forward(&Clock::system(), &router, PORT, 4001, &[7; 32]).await, Err(Failure::Refused(why)));
     }
 }
 
@@ -128,7 +134,7 @@ async fn refusals_end_the_requests_and_are_named() {
 async fn a_router_that_hangs_is_given_up() {
     let listener = TcpListener::bind((HOST, 0)).await.unwrap();
     let control = Url::parse(&format!("http://{}/", listener.local_addr().unwrap())).unwrap();
-    let answer = forward(&Service { kind: IP, control }, PORT, 4001, &[7; 32]).await;
+    let answer = forward(&Clock::system(), &Service { kind: IP, control }, PORT, 4001, &[7; 32]).await;
     assert_eq!(answer, Err(Failure::Refused(Refusal::NoAnswer)));
 }
 

@@ -6,7 +6,6 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncWrite};
-use futures_timer::Delay;
 
 use super::Session;
 use super::record::{ACK, FIN};
@@ -22,7 +21,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         if let Poll::Ready(ended) = self.poll_fins() {
             return Poll::Ready(ended.or_else(|error| self.finish(error)));
         }
-        let delay = self.close_by.get_or_insert_with(|| Delay::new(CLOSE_TIMEOUT));
+        let delay = self.close_by.get_or_insert_with(|| self.clock.sleep(CLOSE_TIMEOUT));
         ready!(Pin::new(delay).poll(cx));
         Poll::Ready(self.finish(io::Error::new(ErrorKind::TimedOut, "the end was not acknowledged in time")))
     }

@@ -12,7 +12,7 @@ use snow::{Builder, HandshakeState};
 
 use super::{HANDSHAKE_TIMEOUT, Session, VERSION};
 use crate::protocol::interface::PublicationId;
-use crate::swarm::timeout::timeout;
+use crate::swarm::clock::Clock;
 
 const PATTERN: &str = "Noise_NK_25519_ChaChaPoly_BLAKE2s";
 
@@ -72,11 +72,11 @@ impl Initiator {
     }
 
     /// Reads the publisher's answer. Returns the session, and whether the publisher has accepted the early data.
-    pub(crate) async fn finish<S: AsyncRead + Unpin>(self, mut io: S) -> io::Result<(Session<S>, bool)> {
+    pub(crate) async fn finish<S: AsyncRead + Unpin>(self, clock: Clock, mut io: S) -> io::Result<(Session<S>, bool)> {
         let mut noise = *self.noise;
-        limit_time(async move {
+        limit_time(clock.clone(), async move {
             let answer = read_message(&mut io, &mut noise).await?;
-            let session = Session::new(io, noise.into_transport_mode().map_err(invalid)?);
+            let session = Session::new(clock, io, noise.into_transport_mode().map_err(invalid)?);
             Ok((session, answer.first() == Some(&1)))
         })
         .await
@@ -95,6 +95,7 @@ impl std::fmt::Debug for Initiator {
 ///
 /// `accepts` says whether the program reads early data. If it does not, the requester sends the data again.
 pub(crate) async fn respond<S>(
+    clock: Clock,
     io: S,
     publication: PublicationId,
     secret: &[u8; 32],
@@ -107,7 +108,7 @@ where
     let prologue = prologue(publication);
     let noise =
         create_builder(&prologue)?.local_private_key(secret).map_err(invalid)?.build_responder().map_err(invalid)?;
-    limit_time(async move {
+    limit_time(clock.clone(), async move {
         let (mut io, mut noise) = (io, noise);
         let payload = read_message(&mut io, &mut noise).await?;
         let (named, early) = parse_payload(&payload);
@@ -118,7 +119,7 @@ where
         let answer = create_message(&mut noise, &[u8::from(!early.is_empty())])?;
         io.write_all(&answer).await?;
         io.flush().await?;
-        Ok((Session::new(io, noise.into_transport_mode().map_err(invalid)?), early))
+        Ok((Session::new(clock, io, noise.into_transport_mode().map_err(invalid)?), early))
     })
     .await
 }
@@ -140,9 +141,9 @@ fn parse_payload(payload: &[u8]) -> ([u8; TICKET_PART], &[u8]) {
     (*ticket, early.unwrap_or_default())
 }
 
-async fn limit_time<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let late = || Err(io::Error::new(io::ErrorKind::TimedOut, "no answer to the handshake in time"));
-    timeout(HANDSHAKE_TIMEOUT, work).await.unwrap_or_else(late)
+async fn limit_time<T>(clock: Clock, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let late = |_| Err(io::Error::new(io::ErrorKind::TimedOut, "no answer to the handshake in time"));
+    clock.timeout(HANDSHAKE_TIMEOUT, work).await.unwrap_or_else(late)
 }
 
 /// Creates a handshake message, with its length in front (2 bytes, big-endian).

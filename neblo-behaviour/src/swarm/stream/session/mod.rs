@@ -25,12 +25,12 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::task::Waker;
 
-use futures_timer::Delay;
 use snow::TransportState;
 
 use self::buffer::Buffer;
 use self::record::LARGE;
 use self::wakers::SessionWakers;
+use crate::swarm::clock::{Clock, Sleep};
 
 pub use self::handshake::MAX_EARLY_DATA;
 pub(crate) use self::handshake::{Initiator, Ticket, respond};
@@ -74,7 +74,8 @@ pub(crate) struct Session<S> {
     /// We sent data after the peer's FIN, so that FIN does not confirm it.
     sent_after_fin: bool,
     failed: Option<ErrorKind>,
-    close_by: Option<Delay>,
+    clock: Clock,
+    close_by: Option<Sleep>,
     wakers: Arc<SessionWakers>,
     /// Wakes all waiting tasks. `io` is polled with it.
     waker: Waker,
@@ -87,7 +88,7 @@ impl<S> std::fmt::Debug for Session<S> {
 }
 
 impl<S> Session<S> {
-    pub(crate) fn new(io: S, noise: TransportState) -> Self {
+    pub(crate) fn new(clock: Clock, io: S, noise: TransportState) -> Self {
         let wakers = Arc::<SessionWakers>::default();
         Self {
             io,
@@ -106,6 +107,7 @@ impl<S> Session<S> {
             must_acknowledge: false,
             sent_after_fin: false,
             failed: None,
+            clock,
             close_by: None,
             waker: wakers.clone().into(),
             wakers,

@@ -10,6 +10,7 @@ use futures::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 use super::{Initiator, Session};
 use crate::protocol::interface::PublicationId;
+use crate::swarm::clock::Clock;
 
 /// One direction: the bytes in transit, and all bytes that ever passed.
 #[derive(Default)]
@@ -106,10 +107,10 @@ impl Drop for End {
 pub(crate) async fn initiate(mut io: End, publication: PublicationId, key: &[u8; 32]) -> io::Result<Session<End>> {
     let handshake = Initiator::new(publication, key, None, &[])?;
     io.write_all(handshake.first_message()).await?;
-    handshake.finish(io).await.map(|(session, _)| session)
+    handshake.finish(Clock::system(), io).await.map(|(session, _)| session)
 }
 
 /// Runs the publisher's side.
 pub(crate) async fn respond(io: End, publication: PublicationId, secret: &[u8; 32]) -> io::Result<Session<End>> {
-    super::respond(io, publication, secret, None, false).await.map(|(session, _)| session)
+    super::respond(Clock::system(), io, publication, secret, None, false).await.map(|(session, _)| session)
 }

@@ -258,8 +258,10 @@ fn early_data_arrives_once_accepted_and_is_hidden_in_one_length() {
         let handshake = Initiator::new(ID, &public, None, &early).unwrap();
         assert_eq!(handshake.first_message().len(), 2 + 96);
         block_on(a.write_all(handshake.first_message())).unwrap();
-        let (asked, answered) =
-            block_on(join(handshake.finish(a), super::respond(b, ID, &secret, Some([7; 16]), accepts)));
+        let (asked, answered) = block_on(join(
+            handshake.finish(Clock::system(), a),
+            super::respond(Clock::system(), b, ID, &secret, Some([7; 16]), accepts),
+        ));
         let (is_accepted, got) = (asked.unwrap().1, answered.unwrap().1);
         assert_eq!(is_accepted, accepts && !early.is_empty());
         assert_eq!(got, if accepts { early } else { Vec::new() });
@@ -275,7 +277,10 @@ fn a_first_message_is_worth_nothing_on_another_stream() {
         let (mut a, b) = duplex(1 << 10);
         let handshake = Initiator::new(ID, &public, Some([7; 16]), b"early").unwrap();
         block_on(a.write_all(handshake.first_message())).unwrap();
-        let (asked, answered) = block_on(join(handshake.finish(a), super::respond(b, ID, &secret, Some(ticket), true)));
+        let (asked, answered) = block_on(join(
+            handshake.finish(Clock::system(), a),
+            super::respond(Clock::system(), b, ID, &secret, Some(ticket), true),
+        ));
         assert_eq!((asked.is_ok(), answered.is_ok()), (is_accepted, is_accepted));
     }
 }
@@ -302,7 +307,7 @@ fn a_handshake_without_payload_is_accepted() {
             a.read_exact(&mut answer).await?;
             Ok::<_, io::Error>(answer)
         },
-        super::respond(b, ID, &secret, Some([7; 16]), true),
+        super::respond(Clock::system(), b, ID, &secret, Some([7; 16]), true),
     ));
     assert!(answered.unwrap().1.is_empty());
     let answer = answer.unwrap();
@@ -333,7 +338,7 @@ fn hostile_bytes_never_panic() {
 fn speed_in_memory() {
     let (mut a, mut b) = sessions(1 << 20);
     let chunk = bytes(1 << 20);
-    let start = std::time::Instant::now();
+    let start = Clock::system().now();
     let total = 512;
     block_on(join(
         async {
@@ -347,5 +352,5 @@ fn speed_in_memory() {
             while b.read(&mut buf).await.unwrap() > 0 {}
         },
     ));
-    println!("{:.0} MiB/s, both ends on one core", f64::from(total) / start.elapsed().as_secs_f64());
+    println!("{:.0} MiB/s, both ends on one core", f64::from(total) / Clock::system().elapsed(start).as_secs_f64());
 }
