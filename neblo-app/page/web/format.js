@@ -63,8 +63,10 @@ export function formatDuration(seconds) {
 export function formatDay(day) {
   const days = Math.min(0, day - Math.floor(Date.now() / DAY));
   if (days > -14) return new Intl.RelativeTimeFormat(texts.language, { numeric: 'auto' }).format(days, 'day');
-  return new Date(day * DAY).toLocaleDateString(texts.language, { dateStyle: 'medium', timeZone: 'UTC' });
+  return formatDate(day);
 }
+
+export const formatDate = day => new Date(day * DAY).toLocaleDateString(texts.language, { dateStyle: 'medium', timeZone: 'UTC' });
 
 /** Turns a message of the node into a sentence. */
 export const formatSentence = text => text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? '' : '.');

@@ -4,7 +4,6 @@ pub(crate) mod inside;
 pub(crate) mod keeper;
 pub(crate) mod lease;
 pub(crate) mod previews;
-#[allow(dead_code)]
 pub(crate) mod revocation;
 pub(crate) mod signed;
 pub(crate) mod unlisted;

@@ -98,6 +98,12 @@ pub(crate) fn describe_time(seconds: u64) -> String {
     format!("{count} {unit}{}", if count == 1 { "" } else { "s" })
 }
 
+/// Describes a day, given in days since 1970: `2027-01-31`.
+pub(crate) fn describe_day(day: u32) -> String {
+    let date = time::OffsetDateTime::from_unix_timestamp(i64::from(day) * 86_400);
+    date.map_or(time::Date::MAX, time::OffsetDateTime::date).to_string()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

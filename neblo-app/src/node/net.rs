@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::protocol::{interface::Purpose, subgroup::Resources};
-use neblo_host::{DialCause, Host};
+use neblo_host::{DialCause, Host, OwnBehaviour};
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::{datadir::DataDir, membership::open_host};
@@ -13,12 +14,15 @@ use crate::{
     codes::address::Reach,
     config::Settings,
     problem::NodeProblem,
+    streams::parting,
 };
 
 /// A snapshot of the swarm, readable without waiting for its task.
 #[derive(Debug)]
 pub struct Net {
     host: Host,
+    /// Waits here for the task that runs it.
+    parting: Mutex<Option<OwnBehaviour<parting::Behaviour>>>,
     /// Whether this node meets its friends through IPFS.
     meets: bool,
     /// Whether it could, because its network has a secret.
@@ -42,11 +46,21 @@ impl Net {
         if config.ipfs.is_on() {
             builder = builder.with_ipfs(config.ipfs.bootstrap.clone());
         }
-        Ok(Self { host: builder.start().await?, meets: config.ipfs.is_on(), has_secret: config.secret.is_some() })
+        let (host, parting) = builder.start_with(parting::create_behaviour()).await?;
+        Ok(Self {
+            host,
+            parting: Mutex::new(Some(parting)),
+            meets: config.ipfs.is_on(),
+            has_secret: config.secret.is_some(),
+        })
     }
 
     pub(crate) fn host(&self) -> &Host {
         &self.host
+    }
+
+    pub(super) fn take_parting(&self) -> Option<OwnBehaviour<parting::Behaviour>> {
+        self.parting.lock().take()
     }
 
     /// The node's identity.

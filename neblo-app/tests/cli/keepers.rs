@@ -1,5 +1,7 @@
 //! Tests keepers: a circle of a publisher, a keeper and friends who download.
 
+mod publisher;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

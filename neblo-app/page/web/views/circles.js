@@ -2,7 +2,7 @@
 
 import { post } from '../api.js';
 import { h } from '../dom.js';
-import { act, nameNetwork, state } from '../state.js';
+import { act, findProblem, nameNetwork, state } from '../state.js';
 import { texts } from '../texts.js';
 import { askFirst, button, facts, fieldForm, problemAt, row, showProblem } from '../widgets.js';
 
@@ -44,13 +44,15 @@ function otherRow([network, isRunning]) {
 
 export function circlesSection(program) {
   const work = () => act('leave', () => endNode('left', '/v1/leave'));
+  const force = () => act('leave', () => endNode('left', '/v1/leave/anyway'));
+  const anyway = findProblem('leave')?.code === 'partial' && h('div.buttons', {}, button(words.leaveAnyway, force, { look: 'danger' }));
   const question = [words.leaveQuestion, ' ', state.status.circle?.is_founder && words.leaveAsFounder];
   const leave = askFirst('leave', { label: words.leave, question, work, keep: words.stay, hasText: true });
   return h('section.circles', {},
     h('h2', {}, words.title),
     showProblem(program.problem),
     h('ul.list', {},
-      row({ kind: 'friends', title: h('span.name', {}, h('bdi.stem', {}, nameNetwork())), details: facts(words.current), actions: leave.button, below: [leave.panel, problemAt('leave')] }),
+      row({ kind: 'friends', title: h('span.name', {}, h('bdi.stem', {}, nameNetwork())), details: facts(words.current), actions: leave.button, below: [leave.panel, problemAt('leave'), anyway] }),
       program.others.map(otherRow)),
     h('p.note', {}, words.lead),
     joinForm(),

@@ -3,7 +3,7 @@
 import { post, stream } from '../api.js';
 import { h } from '../dom.js';
 import { readChosen } from '../dropping.js';
-import { findKind, formatSentence, formatSize } from '../format.js';
+import { findKind, formatDate, formatSentence, formatSize } from '../format.js';
 import { act, state } from '../state.js';
 import { texts } from '../texts.js';
 import { askFirst, button, facts, fileName, heading, icon, linkTools, problemAt, row } from '../widgets.js';
@@ -13,6 +13,22 @@ import { addDrafts, draftsSection } from './drafts.js';
 
 const words = texts.share;
 const MOODS = { offered: 'good', changed: 'warn', missing: 'danger' };
+/** The page warns this many milliseconds before keepers stop serving something. */
+const WARN_BEFORE = 7 * 86_400_000;
+
+/** Copies that keepers serve although the user has stopped sharing them. */
+let stillKept = [];
+
+async function unpublish(link) {
+  stillKept = stillKept.concat((await post('/v1/unpublish', { target: link })).still_kept ?? []);
+}
+
+function stillKeptNotice() {
+  const dismiss = () => act('still kept', async () => (stillKept = []));
+  return stillKept.length > 0 && h('div.question', { role: 'alert' },
+    stillKept.map(({ name, last_day: day, cause }) => h('p', {}, words.stillKept(name, formatDate(day)), ' ', words.keptCauses[cause])),
+    h('div.buttons', {}, button(words.dismiss, dismiss)));
+}
 
 function choosers() {
   const inPlace = async () => addDrafts([await choosePath(words.chooseTitle, true)].filter(Boolean));
@@ -24,23 +40,24 @@ function choosers() {
 }
 
 function publicationRow(publication) {
-  const { link, name, reason, copies, state: stage } = publication;
+  const { link, name, reason, copies, kept_until: keptUntil, state: stage } = publication;
   const path = publication.original ?? publication.path;
   const [kind, place] = [findKind(name, publication.collection), `publication ${link}`];
   const tools = linkTools(publication.share_link, name);
-  const work = () => act(place, () => post('/v1/unpublish', { target: link }));
+  const work = () => act(place, () => unpublish(link));
   const stop = askFirst(place, { label: words.stop, about: name, question: publication.is_dropped ? words.stopDropped : words.stopQuestion, work });
   const renew = () => act(place, async () => { for await (const _ of stream('/v1/publish', { path, name, again: true })); });
   const isPartly = stage === 'offered' && reason;
   const why = isPartly ? words.partly : (words.why[stage]?.(path) ?? (reason && formatSentence(reason)));
+  const endsSoon = keptUntil * 86_400_000 < Date.now() + WARN_BEFORE;
   return row({
     key: link,
     kind,
     title: fileName(name),
     details: facts(texts.kinds[kind], formatSize(publication.size), h('span', { class: MOODS[stage] }, words.stages[stage]), publication.follow && words.follows,
-      publication.unlisted && words.unlisted, publication.original && words.cleaned, state.status.keepers > 0 && words.copies(copies)),
+      publication.unlisted && words.unlisted, publication.original && words.cleaned, state.status.keepers > 0 && words.copies(copies), keptUntil && words.keptUntil(formatDate(keptUntil))),
     actions: [(stage === 'changed' || isPartly) && !publication.follow ? button(words.renew, renew, { look: 'main', place, about: name }) : stage !== 'missing' && tools.buttons, stop.button],
-    below: [why && h('p.note', {}, why), publication.note && h('p.note', {}, formatSentence(publication.note)), tools.panel, stop.panel, problemAt(place)],
+    below: [why && h('p.note', {}, why), endsSoon && h('p.note', {}, words.endsSoon(formatDate(keptUntil))), publication.note && h('p.note', {}, formatSentence(publication.note)), tools.panel, stop.panel, problemAt(place)],
   });
 }
 
@@ -53,6 +70,7 @@ export function shareView() {
       h('p.note', {}, words.dropNote),
       h('div.buttons', {}, choosers())),
     draftsSection(),
+    stillKeptNotice(),
     state.publications.length > 0 && h('section.shared', {},
       h('div.title', {}, h('h2', {}, words.shared), state.use.uploads > 0 && h('span.badge', {}, words.fetching)),
       h('ul.list', {}, state.publications.toReversed().map(publicationRow))),

@@ -116,6 +116,10 @@ impl RevocationRow {
         }
     }
 
+    pub(crate) fn is_for_whole_version(&self) -> bool {
+        !matches!(self.scope(), Scope::Files(_))
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         let encoded = match (&self.revocation, &self.change) {
             (Some(revocation), Some(change)) => cbor::add_key(&revocation.encode(), "c", change, MAX_ENCODED),

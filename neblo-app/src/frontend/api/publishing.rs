@@ -235,6 +235,9 @@ pub(crate) struct ListedPublication {
     /// Other computers that keep a checked copy. Missing if keepers must not hold one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) copies: Option<usize>,
+    /// The last day on which keepers serve it unless this node is online before, counted from 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kept_until: Option<u32>,
     /// Whether the node has only a copy that it got from the page or from standard input. Unpublishing deletes that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_dropped: bool,
@@ -292,4 +295,39 @@ pub struct UnpublishRequest {
 pub struct Unpublished {
     /// The publications withdrawn.
     pub unpublished: Vec<Publication>,
+}
+
+/// [`Unpublished`], with what keepers still serve. All are fields of one JSON object.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct UnpublishResult {
+    /// The publications withdrawn.
+    #[serde(flatten)]
+    pub(crate) unpublished: Unpublished,
+    /// Copies of the same content that friends can still fetch.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) still_kept: Vec<StillKept>,
+}
+
+/// A copy that a keeper still serves.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct StillKept {
+    /// The name of the file or folder.
+    pub(crate) name: String,
+    /// The last day on which the keeper serves it without a renewal, counted from 1970.
+    pub(crate) last_day: u32,
+    /// Why this node has not ended it.
+    pub(crate) cause: KeptCause,
+}
+
+/// Why a keeper still serves a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum KeptCause {
+    /// This node has reached nobody. It tells the circle as soon as it can.
+    NotTold,
+    /// Another node has published the same content, or this one before it lost its data directory.
+    OtherPublisher,
 }

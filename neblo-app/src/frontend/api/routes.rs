@@ -13,7 +13,7 @@ use super::{
     FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, KeptConnection, KnownFiles,
     LatestRequest, ListedCode, ListedPublication, ListedTransfer, ListedWish, NodeNeed, Paths, Peer, Preferences,
     PublishEvent, PublishOptions, RefuseRequest, RemoveRequest, SearchOptions, Transfer, TransferId, UnexposeRequest,
-    UnpublishRequest, Unpublished, chooser, page, requests,
+    UnpublishRequest, chooser, page, requests,
     responses::{Answer, ErrorResponse, Events, stream_events},
     viewing,
 };
@@ -205,7 +205,10 @@ async fn publish_bytes(
     Ok(stream_events(|events| async move { service.publications.publish_bytes(request, bytes, events).await }))
 }
 
-async fn unpublish(State(service): State<Service>, Json(request): Json<UnpublishRequest>) -> Answer<Unpublished> {
+async fn unpublish(
+    State(service): State<Service>,
+    Json(request): Json<UnpublishRequest>,
+) -> Answer<super::UnpublishResult> {
     Ok(Json(service.publications.unpublish(request).await?))
 }
 

@@ -9,14 +9,18 @@ use super::{
     Env, expose,
     input::explain_target,
     publish::has_changed,
+    search::find_today,
     wanted::{read_wanted, split_number},
 };
 use crate::{
     api::{CommandStatus, Exposed, FolderListing, FolderRequest, ListedPublication, PublicationState},
     codes::link::{Inside, Kind, Link, Target},
     problem::{Code, Problem, quote},
-    units::human,
+    units::{describe_day, human},
 };
+
+/// The list warns this many days before keepers stop serving a publication.
+const WARN_DAYS: u32 = 7;
 
 /// List the files and ports that you share, or the files in a shared folder
 #[derive(Debug, Args)]
@@ -32,7 +36,8 @@ States:
   announcing           a leader has not confirmed it yet
   changed              share the new version: neblo publish --changed
   missing              the source is gone
-If your circle has keepers, each line says how many have a copy.")]
+If your circle has keepers, each line says how many have a copy, and until when.
+Your node renews that by itself while it runs.")]
 pub(super) struct List {
     /// A folder that somebody shares: its link, or its number from `neblo search`
     #[arg(value_name = "LINK|NUMBER")]
@@ -112,11 +117,12 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
     }
     exposed.iter().for_each(|exposed| env.out.data(exposed, expose::describe));
     let has_keepers = client.get::<CommandStatus>("/v1/status").await?.keepers > 0;
+    let today = find_today();
     let changed = publications.iter().filter(|it| has_changed(it) && !it.follow).count();
     for publication in &publications {
         env.out.data(
             publication,
-            |ListedPublication { publication: it, follow, unlisted, original, note, copies, .. }| {
+            |ListedPublication { publication: it, follow, unlisted, original, note, copies, kept_until, .. }| {
                 let state = match it.state {
                     PublicationState::Offered => "offered",
                     PublicationState::Announcing => "announcing",
@@ -129,14 +135,26 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                     }
                     _ => it.reason.as_deref(),
                 };
-                let reasons: String =
-                    reason.into_iter().chain(note.as_deref()).map(|line| format!("\n  {line}")).collect();
+                let ending = kept_until.filter(|day| *day < today.saturating_add(WARN_DAYS)).map(|day| {
+                    format!(
+                        "keepers stop serving it after {}; stay online for two hours to renew it",
+                        describe_day(day)
+                    )
+                });
+                let reasons: String = reason
+                    .into_iter()
+                    .chain(note.as_deref())
+                    .chain(ending.as_deref())
+                    .map(|line| format!("\n  {line}"))
+                    .collect();
                 let copies = match copies {
                     None => "no copies allowed".to_owned(),
                     Some(0) => "no copy yet".to_owned(),
                     Some(1) => "1 copy".to_owned(),
                     Some(count) => format!("{count} copies"),
                 };
+                let copies =
+                    kept_until.map_or(copies.clone(), |day| format!("{copies}, kept until {}", describe_day(day)));
                 let marks = [
                     (*follow, "new versions too"),
                     (*unlisted, "unlisted"),

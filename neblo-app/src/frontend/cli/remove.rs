@@ -48,6 +48,11 @@ impl Remove {
             });
         }
         let status: api::CommandStatus = client.get("/v1/status").await?;
+        if status.keepers > 0 && removed.iter().any(|code| code.computers > 0) {
+            env.out.say(
+                "note: keepers serve their files until their computers hear of this, or for up to 30 days; `neblo keep --refuse` ends that at once",
+            );
+        }
         if status.circle.is_some_and(|circle| circle.people_here < 2) {
             env.out.say("note: your friends learn of it once one of them meets this computer");
         }

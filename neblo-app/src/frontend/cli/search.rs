@@ -219,7 +219,7 @@ fn describe_contents(folder: &ShownHit<'_>, files: usize, indent: &str, more: &s
 }
 
 /// Days since 1970.
-fn find_today() -> u32 {
+pub(super) fn find_today() -> u32 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     u32::try_from(since.as_secs() / 86_400).unwrap_or(u32::MAX)
 }

@@ -13,7 +13,7 @@ use super::{
     input::{parse_target, read_input},
 };
 use crate::{
-    api::{ListedPublication, Publication, UnpublishRequest, Unpublished},
+    api::{KeptCause, ListedPublication, Publication, StillKept, UnpublishRequest, UnpublishResult, Unpublished},
     codes::{
         connect::ConnectLink,
         follow::FollowLink,
@@ -21,6 +21,7 @@ use crate::{
     },
     problem::{Code, Problem},
     spelling::compose,
+    units::describe_day,
 };
 
 /// Stop sharing files, folders or ports
@@ -93,19 +94,31 @@ async fn withdraw(env: &Env, text: &str, published: &mut Option<Vec<Publication>
             }
         }
     };
-    let mut unpublished = Vec::new();
+    let (mut unpublished, mut still_kept) = (Vec::new(), Vec::new());
     for target in targets {
-        let mut withdrawn: Unpublished = client.post("/v1/unpublish", &UnpublishRequest { target }).await?;
-        unpublished.append(&mut withdrawn.unpublished);
+        let result: UnpublishResult = client.post("/v1/unpublish", &UnpublishRequest { target }).await?;
+        unpublished.extend(result.unpublished.unpublished);
+        still_kept.extend(result.still_kept);
     }
     if let Some(published) = published {
         published.retain(|it| unpublished.iter().all(|gone| gone.link != it.link));
     }
-    env.out.data(&Unpublished { unpublished }, |all| {
-        let names = all.unpublished.iter().map(|it| format!("no longer offered: {}", it.name));
-        names.collect::<Vec<_>>().join("\n")
+    env.out.data(&UnpublishResult { unpublished: Unpublished { unpublished }, still_kept }, |result| {
+        let by_whom = if result.still_kept.is_empty() { "" } else { " by this computer" };
+        let names = result.unpublished.unpublished.iter().map(|it| format!("no longer offered{by_whom}: {}", it.name));
+        names.chain(result.still_kept.iter().map(describe_kept)).collect::<Vec<_>>().join("\n")
     });
     Ok(())
+}
+
+fn describe_kept(StillKept { name, last_day, cause }: &StillKept) -> String {
+    let why = match cause {
+        KeptCause::NotTold => "your node has reached nobody; leave it running, and it tells the keeper when it can",
+        KeptCause::OtherPublisher => {
+            "somebody else has shared it too, or you did before NEBLO was set up again; the keeper can end that with `neblo keep --refuse`"
+        }
+    };
+    format!("a keeper still serves {name} until {}: {why}", describe_day(*last_day))
 }
 
 /// Finds the plain link of the version that this node shares under a `neblo-follow:` link.

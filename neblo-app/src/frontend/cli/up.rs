@@ -58,9 +58,9 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
                                  # replaced; 0 starts them now and keeps them
   return_within = 5              # after a restart and joining, publications,
                                  # downloads and services return within so many
-                                 # seconds; more hide you better. If a circle
-                                 # no longer lists them, they take up to two
-                                 # minutes, unless this is 0
+                                 # seconds; more hide you better. In a circle,
+                                 # whatever all would see appear waits for up
+                                 # to two hours, unless this is 0
   allow_weak = false             # share even while fewer than 4 computers are
                                  # here; the others can then tell what you do
   [ipfs]

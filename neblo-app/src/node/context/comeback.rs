@@ -1,16 +1,48 @@
-//! After a start, earlier publications, downloads and exposed ports come back at random times.
+//! Hides when publications, downloads and exposed ports come back (design D31).
+//!
+//! Every member sees who joins. So a row that appears at that moment names its owner.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
+use neblo_behaviour::protocol::client::AnonymitySet;
 use tokio::time::{Instant, sleep};
 
-use super::Context;
+use super::{Context, session::Session};
+use crate::store::Store;
 
 /// They wait for the node to join, but no longer than this.
 const JOINS_WITHIN: Duration = Duration::from_secs(10);
-/// Rows that a circle has lost return within this time, each at its own moment (design D31).
-const LOST_ROWS_RETURN_WITHIN: Duration = Duration::from_secs(120);
+/// Interval at which a node looks at the member list, and at the times of waiting rows.
+pub(in crate::node) const MEMBER_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A session ends after this time alone or asleep. A change of leader hides all members for a shorter time.
+const AWAY_AFTER: Duration = Duration::from_secs(20);
+/// Time in which a node that has slept finds out that its member list is stale.
+const WAKE_UP_ALLOWANCE: Duration = Duration::from_secs(4);
+/// Days for which a leader lists a row at least after its publisher has left.
+const ROWS_OUTLAST_DAYS: u32 = 7;
+/// After this time away, a leader has probably dropped the rows. It does so after 7 to 14 days.
+const ROWS_LOST_AFTER: Duration = Duration::from_secs(10 * 86_400);
+/// Database setting with the last day on which the node has met its circle.
+const LAST_SESSION_DAY: &str = "last session day";
+
+/// Whether a node is with its circle.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::node) enum Attendance {
+    #[default]
+    Away,
+    /// It has run, or slept, for so long without the others that they no longer list its rows.
+    LongAway,
+    Removed,
+    Here(Session),
+}
+
+impl Attendance {
+    pub(in crate::node) fn session(&self) -> Option<&Session> {
+        if let Self::Here(session) = self { Some(session) } else { None }
+    }
+}
 
 impl Context {
     /// Waits after the node's start. Its leader sees who joins, and must not see at once what they offer and fetch.
@@ -23,36 +55,89 @@ impl Context {
         sleep(rand::random_range(Duration::ZERO..=longest)).await;
     }
 
-    /// Draws a time for each row that the circle no longer lists, because everybody sees when it returns. Rows are given with their public
-    /// keys. The earliest comes first.
-    pub(in crate::node) async fn draw_return_times<T>(&self, rows: Vec<(T, [u8; 32])>) -> Vec<(Instant, T)> {
-        if !self.is_in_circle() || self.config().paths.return_within == 0 || self.allows_weak() == Some(true) {
-            return Vec::new();
-        }
-        self.catalogue.wait_until_loaded(Instant::now() + JOINS_WITHIN).await;
-        let listed = self.handle().catalogue().list().into_iter().map(|hit| hit.key).collect();
-        spread_lost(rows, &listed, Instant::now())
+    /// Returns whether rows wait for a random time before they come back. In an open network, they come and go with their node anyway.
+    pub(in crate::node) fn delays_returns(&self) -> bool {
+        self.config().paths.return_within > 0 && self.is_in_circle()
     }
-}
 
-fn spread_lost<T>(rows: Vec<(T, [u8; 32])>, listed: &BTreeSet<[u8; 32]>, now: Instant) -> Vec<(Instant, T)> {
-    let lost = rows.into_iter().filter(|(_, key)| !listed.contains(key));
-    let draw = || now + rand::random_range(Duration::ZERO..LOST_ROWS_RETURN_WITHIN);
-    let mut times: Vec<_> = lost.map(|(row, _)| (draw(), row)).collect();
-    times.sort_unstable_by_key(|(at, _)| *at);
-    times
-}
+    /// Returns whether something that has waited since this session began may appear now.
+    ///
+    /// `subject` fixes its random time. `is_lost_row` says that it is only a row that the circle has lost, and nothing new.
+    pub(in crate::node) fn may_appear(&self, subject: &[u8; 32], is_lost_row: bool, allow_weak: bool) -> bool {
+        let is_trusting = allow_weak || self.allows_weak() == Some(true);
+        self.attendance.borrow().session().is_some_and(|session| {
+            // Among so few, the user has agreed that the others can tell.
+            is_trusting && (2..AnonymitySet::LEAST).contains(&session.count_members())
+                || session.choose_time(subject, is_lost_row) <= Instant::now()
+        })
+    }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+    /// Returns whether the node has lost its circle. A row that it offered now would appear when it is back.
+    pub(in crate::node) fn is_cut_off(&self) -> bool {
+        self.delays_returns() && self.attendance.borrow().session().is_none_or(|session| session.count_members() < 2)
+    }
 
-    #[test]
-    fn only_lost_rows_wait_and_each_has_its_own_time() {
-        let (rows, now) = ((0..=200u8).map(|row| (row, [row; 32])).collect(), Instant::now());
-        let times = spread_lost(rows, &BTreeSet::from([[0; 32]]), now);
-        assert!(times.len() == 200 && times.iter().all(|(_, row)| *row != 0));
-        let (first, last) = (times[0].0 - now, times[199].0 - now);
-        assert!(last - first > LOST_ROWS_RETURN_WITHIN / 2 && last < LOST_ROWS_RETURN_WITHIN);
+    /// Lists the keys of all rows, once the catalogue has loaded. A listed row can be taken over at once, because nobody sees that.
+    pub(in crate::node) async fn list_row_keys(&self) -> BTreeSet<[u8; 32]> {
+        self.catalogue.wait_until_loaded(Instant::now() + JOINS_WITHIN).await;
+        self.catalogue.wait_until_calm().await;
+        self.handle().catalogue().list().into_iter().map(|hit| hit.key).collect()
+    }
+
+    /// Waits after a start until the row with this key may come back.
+    pub(in crate::node) async fn wait_for_return(&self, key: [u8; 32], allow_weak: bool) {
+        self.wait_after_start().await;
+        if !self.delays_returns() {
+            return;
+        }
+        let _is_stopping = self.attendance.subscribe().wait_for(|now| now.session().is_some()).await.is_err();
+        if !self.list_row_keys().await.contains(&key) {
+            while !self.may_appear(&key, true, allow_weak) {
+                sleep(MEMBER_POLL_INTERVAL).await;
+            }
+        }
+    }
+
+    /// Follows the members of the circle until the node stops.
+    pub(in crate::node) async fn keep_attendance(self: Arc<Self>) {
+        if !self.is_in_circle() {
+            return;
+        }
+        let saved = self.store().run(|store| store.setting(LAST_SESSION_DAY)).await.ok().flatten();
+        let mut last_day: Option<u32> = saved.and_then(|day| day.parse().ok());
+        // Only the wall clock runs while the computer sleeps.
+        let (mut polled_at, mut met_at) = (SystemTime::now(), SystemTime::now());
+        loop {
+            let has_slept = polled_at.elapsed().is_ok_and(|pause| pause > AWAY_AFTER);
+            let details = if has_slept { None } else { self.handle().details().await.ok() };
+            let members: BTreeSet<_> = details.unwrap_or_default().members.into_iter().collect();
+            polled_at = SystemTime::now();
+            let before = self.attendance.borrow().clone();
+            let now = if self.net.host().describe_circle().await.is_ok_and(|circle| circle.is_removed) {
+                Attendance::Removed
+            } else if members.len() > 1 {
+                met_at = polled_at;
+                let today = self.today();
+                let was_here_lately = last_day.is_none_or(|day| today < day.saturating_add(ROWS_OUTLAST_DAYS));
+                if last_day.replace(today) != Some(today) {
+                    let save = move |store: &Store| store.set_setting(LAST_SESSION_DAY, &today.to_string());
+                    let _is_full = self.store().run(save).await;
+                }
+                let begin = || Session::begin(rand::random(), Instant::now(), was_here_lately);
+                let mut session = before.session().cloned().unwrap_or_else(begin);
+                session.update_members(members, Instant::now());
+                Attendance::Here(session)
+            } else {
+                match met_at.elapsed().unwrap_or_default() {
+                    away if away > ROWS_LOST_AFTER => Attendance::LongAway,
+                    away if away > AWAY_AFTER => Attendance::Away,
+                    _ => before.session().cloned().map_or(before.clone(), |it| Attendance::Here(it.without_members())),
+                }
+            };
+            if now != before {
+                self.attendance.send_replace(now);
+            }
+            sleep(if has_slept { WAKE_UP_ALLOWANCE } else { MEMBER_POLL_INTERVAL }).await;
+        }
     }
 }

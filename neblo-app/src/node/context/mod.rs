@@ -4,17 +4,19 @@
 //! |---|---|
 //! | keeps its copy of all that is shared | `catalogue` |
 //! | finds versions in it | `versions` |
-//! | knows which keepers are here, and tells them what is taken back | `keepers`, `revocations` |
+//! | knows which keepers are here, and tells them what is taken back | `keepers`, `revocations`, `parting` |
 //! | knows the network's date | `clock` |
-//! | hides when its publications, downloads and ports return after a start | `comeback` |
+//! | hides when its publications, downloads and ports return after it has joined | `comeback`, `session` |
 //! | asks whether a small circle may share | `small_circle` |
 
 mod catalogue;
 mod clock;
-mod comeback;
+pub(super) mod comeback;
 mod keepers;
+mod parting;
 #[allow(dead_code)]
 mod revocations;
+mod session;
 pub(super) mod small_circle;
 pub(super) mod versions;
 
@@ -27,7 +29,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::keepers::Keepers;
-use self::{catalogue::HomeCatalogue, revocations::RevocationOffers};
+use self::{catalogue::HomeCatalogue, comeback::Attendance, revocations::RevocationOffers};
 use super::{datadir::DataDir, failure, net::Net, trouble};
 use crate::{
     api,
@@ -49,6 +51,7 @@ pub(crate) struct Context {
     allows_weak: watch::Sender<Option<bool>>,
     pub(super) catalogue: HomeCatalogue,
     pub(super) keepers: watch::Sender<Keepers>,
+    pub(super) attendance: watch::Sender<Attendance>,
     revocations: Mutex<RevocationOffers>,
     pub(super) stopping: CancellationToken,
 }
@@ -62,6 +65,7 @@ impl Context {
             allows_weak: watch::Sender::new(config.paths.allow_weak),
             catalogue: HomeCatalogue::default(),
             keepers: watch::Sender::default(),
+            attendance: watch::Sender::default(),
             revocations: Mutex::default(),
             stopping: CancellationToken::new(),
             net,
@@ -81,6 +85,11 @@ impl Context {
         work: impl FnOnce() -> Result<T, NodeProblem> + Send + 'static,
     ) -> Result<T, NodeProblem> {
         self.disks.find(path).run(work).await?
+    }
+
+    /// Runs `work` on a task of its own, which ends with the node.
+    pub(super) fn spawn_until_stopped(&self, work: impl Future<Output = ()> + Send + 'static) {
+        crate::tasks::spawn(self.stopping.clone().run_until_cancelled_owned(work));
     }
 
     pub(super) fn handle(&self) -> &Handle {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neblo_behaviour::swarm::{Announcement, Offer, OfferState};
+use rand::seq::IteratorRandom;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Context;
@@ -30,7 +31,7 @@ const MAX_ANNOUNCED: usize = 2_048;
 const CLEAN_EVERY: Duration = Duration::from_secs(3_600);
 
 /// Names a row by its version and its digest.
-type RowId = (LeaseId, [u8; 32]);
+pub(super) type RowId = (LeaseId, [u8; 32]);
 
 /// The revocations that this node announces.
 #[derive(Debug, Default)]
@@ -40,14 +41,14 @@ pub(super) struct RevocationOffers {
     /// Each with the time since which a leader holds it.
     offers: BTreeMap<RowId, (Offer, Instant)>,
     /// Its own, until a leader has held them.
-    undelivered: BTreeSet<RowId>,
+    undelivered: BTreeMap<RowId, RevocationRow>,
 }
 
 impl RevocationOffers {
     fn list_undelivered(&mut self) -> BTreeSet<LeaseId> {
         let is_held = |id: &RowId| self.offers.get(id).is_some_and(|(offer, _)| offer.state() == OfferState::Held);
-        self.undelivered.retain(|id| !is_held(id));
-        self.undelivered.iter().map(|(id, _)| *id).collect()
+        self.undelivered.retain(|id, _| !is_held(id));
+        self.undelivered.keys().map(|(id, _)| *id).collect()
     }
 }
 
@@ -62,10 +63,14 @@ impl Context {
 
     /// Takes in encoded revocations that a folder of copies holds, if their signatures are right.
     pub(in crate::node) async fn restore_revocations(self: &Arc<Self>, rows: Vec<Vec<u8>>) {
+        let decoding = run_blocking(move || Ok(rows.iter().filter_map(|row| RevocationRow::decode(row)).collect()));
+        self.add_revocations(decoding.await.unwrap_or_default()).await;
+    }
+
+    /// Remembers and saves revocations whose signatures are checked.
+    pub(super) async fn add_revocations(self: &Arc<Self>, rows: Vec<RevocationRow>) {
         let node = self.clone();
-        let adding = run_blocking(move || {
-            Ok(node.catalogue.add_revocations(rows.iter().filter_map(|row| RevocationRow::decode(row)).collect()))
-        });
+        let adding = run_blocking(move || Ok(node.catalogue.add_revocations(rows)));
         self.save_revocations(adding.await.unwrap_or_default()).await;
     }
 
@@ -80,11 +85,14 @@ impl Context {
     /// Saves revocations of this node's own, and tells the keepers. `is_kept` says that one has a copy, even if the catalogue does not
     /// list it now. Blocks on the disk.
     pub(in crate::node) fn revoke(&self, rows: Vec<RevocationRow>, is_kept: bool) {
+        if rows.is_empty() {
+            return;
+        }
         if is_kept || !self.keepers.borrow().listed.is_empty() {
             let mut revocations = self.revocations.lock();
             for row in &rows {
                 let id = (row.id, row.digest());
-                revocations.undelivered.insert(id);
+                revocations.undelivered.insert(id, row.clone());
                 revocations.queued.insert(id, row.clone());
             }
         }
@@ -92,6 +100,23 @@ impl Context {
         if let Err(error) = self.store().add_revocations(&self.catalogue.add_revocations(rows)) {
             tracing::warn!(target: "neblo", %error, "cannot save a revocation");
         }
+    }
+
+    pub(super) fn has_undelivered_revocations(&self) -> bool {
+        !self.revocations.lock().undelivered.is_empty()
+    }
+
+    /// Returns some of this node's revocations that have reached nobody.
+    pub(super) fn sample_undelivered_revocations(&self, count: usize) -> Vec<(RowId, RevocationRow)> {
+        let revocations = self.revocations.lock();
+        let whole = revocations.undelivered.iter().filter(|(_, row)| row.is_for_whole_version());
+        whole.sample(&mut rand::rng(), count).into_iter().map(|(id, row)| (*id, row.clone())).collect()
+    }
+
+    /// Notes that a member has the revocation of a whole version. That makes those of single files needless.
+    pub(super) fn mark_delivered(&self, delivered: RowId) {
+        let undelivered = &mut self.revocations.lock().undelivered;
+        undelivered.retain(|id, row| *id != delivered && (id.0 != delivered.0 || row.is_for_whole_version()));
     }
 
     /// Counts the rows of revocations, and those of them that a leader holds.

@@ -45,6 +45,10 @@ impl Announcements {
         self.withdraw_some(row, |_| true);
     }
 
+    pub(super) fn withdraw_all(&self) {
+        *self.0.lock() = Maps::default();
+    }
+
     /// Finds the database row of an announced publication.
     pub(super) fn find_row(&self, id: &PublicationId) -> Option<PublicationRow> {
         self.0.lock().rows.get(id).copied()

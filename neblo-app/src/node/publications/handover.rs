@@ -6,9 +6,11 @@
 //!    ◀──────── that keeper leaves, or drops the copy ────────┘
 //! ```
 //!
-//! A publisher that has handed over has no row. So nobody can test whether it is online.
+//! A publisher that has handed over has no row. So nobody can test whether it is online. If a keeper stays, but drops its copy, the row
+//! returns only after hours. Otherwise, that keeper could ask at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
@@ -19,7 +21,7 @@ use neblo_behaviour::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{leases::Lessor, visit::VisitError};
+use super::{lessor::Lessor, visit::VisitError};
 use crate::{
     metadata::lease::LeaseId,
     node::{context::Keepers, publications::Publications, run_blocking},
@@ -34,9 +36,11 @@ const LEAST_PAUSE: Duration = Duration::from_millis(200);
 const RETURN_AFTER: Duration = Duration::from_secs(2);
 /// The same after the node has joined, until it has seen the copy. Its keeper may be starting too.
 const FIRST_RETURN_AFTER: Duration = Duration::from_secs(15);
+/// The same while the keeper that had the copy is still here.
+const RETURN_AFTER_REFUSAL: Range<Duration> = Duration::from_secs(2 * 3_600)..Duration::from_secs(6 * 3_600);
 /// Seconds for which a publisher waits for further keepers. A dishonest one could otherwise be the first, and then serve nobody.
 const WAIT_FOR_KEEPERS: u64 = 3_600;
-/// A renewal follows within this time online, so that it does not coincide with the node's start. A lease that ends within
+/// A renewal follows within this time online, so that it coincides neither with a keeper's joining nor with midnight. A lease that ends within
 /// `URGENT_DAYS` gets a twelfth of it.
 const RENEW_WITHIN: Duration = Duration::from_secs(3_600);
 const URGENT_DAYS: u32 = 7;
@@ -53,42 +57,42 @@ type Visit = (PublicationRow, LeaseId, PeerId);
 struct Handover {
     /// When each publication without a keeper returns.
     returns_at: BTreeMap<PublicationRow, Instant>,
-    /// Publications that keepers had in the last round.
-    covered: BTreeSet<PublicationRow>,
+    /// The keepers that had each publication when it was last covered, and have been here since.
+    trusted: BTreeMap<PublicationRow, Vec<PeerId>>,
+    /// When each publication returns that these keepers have dropped.
+    refused_until: BTreeMap<PublicationRow, Instant>,
+    /// Copies that were unchecked when the session began. Their visit ends a row, so it waits like a new one.
+    postponed: BTreeSet<Visit>,
     renews_at: BTreeMap<PublicationRow, Instant>,
     /// Failed visits in a row, and the time of the next.
     failures: BTreeMap<Visit, (u32, Instant)>,
     due: Vec<(Visit, Hit)>,
     visiting: BTreeSet<Visit>,
-    joined_at: Option<Instant>,
+    /// The start of the session, and of its first round.
+    joined_at: Option<(Option<Instant>, Instant)>,
 }
 
 /// Returns whether the publisher may leave the serving to these keepers, which list a whole copy.
-fn is_covered(lessor: &Lessor, holders: &[PeerId], keepers: &Keepers, today: u32, now: u64) -> bool {
-    let has_copy = |keeper: &PeerId| holders.contains(keeper) && lessor.find_confirmed(keeper) >= Some(today);
+fn is_covered(lessor: &Lessor, holders: &[PeerId], keepers: &Keepers, now: u64) -> bool {
+    let has_copy = |keeper: &PeerId| holders.contains(keeper) && lessor.find_confirmed(keeper).is_some();
     let has_waited = lessor.first_copy_at.is_some_and(|first| now >= first.saturating_add(WAIT_FOR_KEEPERS));
     !lessor.is_revoked && keepers.present.iter().any(has_copy) && (has_waited || keepers.present.iter().all(has_copy))
 }
 
-fn read_lessors(store: &Store) -> Result<Vec<(PublicationRow, Lessor)>, crate::store::StoreError> {
-    let saved = store.publication_leases()?.into_iter();
-    Ok(saved.filter_map(|(row, saved)| Some((row, Lessor::decode(&saved)?))).collect())
-}
-
 impl Publications {
-    /// Holds back the publications that keepers had in the last run. Call it before any is offered.
+    /// Holds back the publications of the last run. Call it before any is offered.
     pub(in crate::node) async fn resume_handover(&self) -> Result<(), NodeProblem> {
-        let (lessors, today) = (self.node.store().run(read_lessors).await?, self.node.today());
-        let kept: Vec<_> = lessors.into_iter().filter(|(_, it)| it.has_copies(today)).map(|(row, _)| row).collect();
-        self.offers.handed_over.lock().extend(&kept);
-        // If their keeper is gone, they wait for their random time. Rows that return as the node joins would name their publisher.
-        self.offers.returning.lock().extend(kept);
+        let lessors = self.node.store().run(Lessor::read_all).await?.into_iter();
+        let kept = lessors.filter(|(_, it)| !it.is_revoked && it.find_confirmed_day().is_some());
+        self.offers.handed_over.lock().extend(kept.map(|(row, _)| row));
+        self.hold_publications().await;
         Ok(())
     }
 
     /// Visits keepers, renews leases, and hands publications over, until the node stops.
     pub(super) async fn keep_handing_over(&self) {
         let (mut changes, mut keepers) = (self.node.catalogue.watch(), self.node.keepers.subscribe());
+        let mut attendance = self.node.attendance.subscribe();
         let (mut state, mut visits) = (Handover::default(), FuturesUnordered::<BoxFuture<'_, _>>::new());
         let (mut next_round, mut earliest) = (Instant::now(), Instant::now());
         loop {
@@ -102,6 +106,8 @@ impl Publications {
                 Some((visit, visited)) = visits.next() => self.record_visit(&mut state, visit, visited).await,
                 _ = changes.changed() => {}
                 _ = keepers.changed() => {}
+                () = self.offers.holds.released.notified() => {}
+                _ = attendance.changed() => {}
                 () = sleep(next_round.saturating_duration_since(Instant::now())) => {
                     let began = Instant::now();
                     self.run_round(&mut state).await;
@@ -122,51 +128,94 @@ impl Publications {
         if self.node.catalogue.state() == CatalogueState::Loading {
             return;
         }
-        let joined_at = *state.joined_at.get_or_insert_with(Instant::now);
+        let session = self.node.attendance.borrow().session().map(|session| session.joined_at());
+        let is_first_round =
+            state.joined_at.take_if(|(before, _)| *before != session).is_some() || state.joined_at.is_none();
+        let (_, joined_at) = *state.joined_at.get_or_insert((session, Instant::now()));
+        if is_first_round {
+            state.trusted.clear();
+            state.postponed.clear();
+        }
         if is_idle {
             return;
         }
-        let Ok(lessors) = self.node.store().run(read_lessors).await else { return };
+        let Ok(lessors) = self.node.store().run(Lessor::read_all).await else { return };
         let (today, now) = (self.node.today(), self.node.now());
-        let (mut returns_at, mut failures) = (BTreeMap::new(), BTreeMap::new());
-        let was_covered = std::mem::take(&mut state.covered);
+        let mut last = Handover {
+            returns_at: std::mem::take(&mut state.returns_at),
+            trusted: std::mem::take(&mut state.trusted),
+            refused_until: std::mem::take(&mut state.refused_until),
+            failures: std::mem::take(&mut state.failures),
+            ..Handover::default()
+        };
         state.due.clear();
         for (row, lessor) in lessors {
-            let mut holders = Vec::new();
+            let is_held = self.offers.holds.contains(row);
+            let (mut holders, mut listing) = (Vec::new(), Vec::new());
             for (holder, hit) in self.node.catalogue.leases.read().holders(lessor.id()) {
                 let visit = (row, lessor.id(), holder.keeper);
-                failures.extend(state.failures.remove_entry(&visit));
+                state.failures.extend(last.failures.remove_entry(&visit));
+                listing.push(holder.keeper);
+                if is_first_round && is_held && holder.is_whole {
+                    state.postponed.insert(visit);
+                }
                 if !holder.is_whole || !keepers.present.contains(&holder.keeper) || holders.contains(&holder.keeper) {
                     continue;
                 }
                 holders.push(holder.keeper);
-                let is_paused = failures.get(&visit).is_some_and(|(_, next)| Instant::now() < *next);
-                let is_informed = lessor.is_revoked || lessor.find_confirmed(&holder.keeper) == Some(lessor.last_day);
-                if !is_informed && !is_paused && !state.visiting.contains(&visit) {
+                let is_paused = state.failures.get(&visit).is_some_and(|(_, next)| Instant::now() < *next)
+                    || is_held && state.postponed.contains(&visit);
+                let has_news =
+                    lessor.is_current(today) && lessor.find_confirmed(&holder.keeper) != Some(lessor.last_day);
+                if has_news && !lessor.is_revoked && !is_paused && !state.visiting.contains(&visit) {
                     state.due.push((visit, hit.clone()));
                 }
             }
-            let is_offered = !self.offers.announcements.list(row).is_empty();
-            if is_covered(&lessor, &holders, &keepers, today, now) {
-                state.covered.insert(row);
-                self.offers.handed_over.lock().insert(row);
-                if is_offered {
-                    self.retire_rows(row).await;
-                }
+            if is_covered(&lessor, &holders, &keepers, now) {
+                state.trusted.insert(row, holders);
+                self.hand_over(row, &lessor).await;
             } else if self.offers.handed_over.lock().contains(&row) {
+                let was_covered = last.trusted.contains_key(&row);
+                let mut trusted = last.trusted.remove(&row).unwrap_or_default();
+                // A keeper that still lists its copy wants it mended.
+                trusted.retain(|keeper| keepers.present.contains(keeper) && !listing.contains(keeper));
                 let soon = Instant::now() + RETURN_AFTER;
-                let may_be_starting = !was_covered.contains(&row) && !keepers.listed.is_empty();
-                let first = if may_be_starting { soon.max(joined_at + FIRST_RETURN_AFTER) } else { soon };
-                match state.returns_at.get(&row).copied().unwrap_or(first) {
-                    at if Instant::now() < at => drop(returns_at.insert(row, at)),
-                    _ => self.take_over_again(row).await,
+                let at = if !trusted.is_empty() && self.node.config().paths.return_within > 0 {
+                    let draw = || Instant::now() + rand::random_range(RETURN_AFTER_REFUSAL);
+                    *state.refused_until.entry(row).or_insert(last.refused_until.remove(&row).unwrap_or_else(draw))
+                } else {
+                    let may_be_starting = !was_covered && !keepers.listed.is_empty();
+                    let first = if may_be_starting { soon.max(joined_at + FIRST_RETURN_AFTER) } else { soon };
+                    *state.returns_at.entry(row).or_insert(last.returns_at.remove(&row).unwrap_or(first))
+                };
+                state.trusted.extend(was_covered.then_some((row, trusted)));
+                if at <= Instant::now() && !self.node.is_cut_off() {
+                    // The row then returns because a keeper has left, and not because this node has joined.
+                    if was_covered {
+                        self.offers.holds.release_row(row);
+                    }
+                    self.take_over_again(row).await;
                 }
             }
-            if today >= lessor.renewal_day && !lessor.is_revoked && !keepers.present.is_empty() {
-                self.renew_when_due(state, row, lessor.last_day < today.saturating_add(URGENT_DAYS)).await;
+            if lessor.is_renewal_due(today) && !is_held && !keepers.present.is_empty() {
+                let is_urgent = !lessor.is_current(today.saturating_add(URGENT_DAYS)) || !lessor.is_current(today);
+                self.renew_when_due(state, row, is_urgent).await;
+            } else {
+                state.renews_at.remove(&row);
             }
         }
-        (state.returns_at, state.failures) = (returns_at, failures);
+        *self.offers.refused.lock() = state.refused_until.keys().copied().collect();
+    }
+
+    /// Leaves the serving to the keepers, and takes the earlier versions back from them.
+    async fn hand_over(&self, row: PublicationRow, lessor: &Lessor) {
+        self.offers.handed_over.lock().insert(row);
+        if !self.offers.announcements.list(row).is_empty() {
+            self.retire_rows(row).await;
+        }
+        if !lessor.predecessors.is_empty() {
+            self.revoke_predecessors(row, lessor.clone()).await;
+        }
     }
 
     async fn record_visit(&self, state: &mut Handover, visit: Visit, visited: Result<u32, VisitError>) {
@@ -193,8 +242,9 @@ impl Publications {
 
     async fn renew_when_due(&self, state: &mut Handover, row: PublicationRow, is_urgent: bool) {
         let within = if is_urgent { RENEW_WITHIN / 12 } else { RENEW_WITHIN };
-        let at =
-            state.renews_at.entry(row).or_insert_with(|| Instant::now() + rand::random_range(Duration::ZERO..within));
+        let within = if self.node.config().paths.return_within == 0 { Duration::ZERO } else { within };
+        let draw = || Instant::now() + rand::random_range(Duration::ZERO..=within);
+        let at = state.renews_at.entry(row).or_insert_with(draw);
         if Instant::now() < *at {
             return;
         }
@@ -210,10 +260,20 @@ impl Publications {
 
     async fn take_over_again(&self, row: PublicationRow) {
         self.offers.handed_over.lock().remove(&row);
+        if !self.offers.holds.contains(row) {
+            self.renew_ended_lease(row).await;
+        }
         let publication = self.node.store().run(move |store| store.publication(row)).await.ok().flatten();
         if let Some(publication) = publication.filter(|it| it.state == PublicationState::Published) {
             self.offer_if_due(publication).await;
         }
+    }
+
+    /// Renews a lease that keepers would ignore, before its row appears.
+    pub(super) async fn renew_ended_lease(&self, row: PublicationRow) {
+        let today = self.node.today();
+        let renew = move |store: &Store| Lessor::change(store, row, |lessor| lessor.renew_if_ended(today));
+        let _is_tried_again = self.node.store().run(renew).await;
     }
 
     /// Withdraws the rows of a publication, also those of an earlier run, and gives it another key. Returns whether it can be served.
@@ -233,11 +293,10 @@ impl Publications {
 
     /// Counts the other computers that have a checked copy.
     pub(super) fn count_copies(&self, lessor: &Lessor) -> usize {
-        let (leases, me, today) = (self.node.catalogue.leases.read(), self.node.net.peer_id(), self.node.today());
+        let (leases, me) = (self.node.catalogue.leases.read(), self.node.net.peer_id());
         let holders =
             leases.holders(lessor.id()).filter(|(holder, _)| holder.is_whole).map(|(holder, _)| holder.keeper);
-        let has_copy =
-            |keeper: &PeerId| !lessor.is_revoked && *keeper != me && lessor.find_confirmed(keeper) >= Some(today);
+        let has_copy = |keeper: &PeerId| !lessor.is_revoked && *keeper != me && lessor.find_confirmed(keeper).is_some();
         holders.filter(has_copy).collect::<BTreeSet<_>>().len()
     }
 }
@@ -252,15 +311,14 @@ mod tests {
         let here =
             |present: &[PeerId]| Keepers { listed: [one, two].into(), present: present.iter().copied().collect() };
         let mut lessor = Lessor::issue(None, 100);
-        assert!(!is_covered(&lessor, &[one], &here(&[one]), 100, 0), "anybody can claim a copy");
+        assert!(!is_covered(&lessor, &[one], &here(&[one]), 0), "anybody can claim a copy");
 
         lessor.set_confirmed(&one, Some(130));
         lessor.first_copy_at = Some(0);
-        assert!(is_covered(&lessor, &[one], &here(&[one]), 130, 0));
-        assert!(!is_covered(&lessor, &[one], &here(&[one]), 131, 0), "its lease has ended");
-        assert!(!is_covered(&lessor, &[], &here(&[one]), 100, 0), "it has dropped the copy");
-        assert!(!is_covered(&lessor, &[one], &here(&[two]), 100, WAIT_FOR_KEEPERS), "it is away");
-        assert!(!is_covered(&lessor, &[one], &here(&[one, two]), 100, 0), "another keeper is still fetching");
-        assert!(is_covered(&lessor, &[one], &here(&[one, two]), 100, WAIT_FOR_KEEPERS));
+        assert!(is_covered(&lessor, &[one], &here(&[one]), 0));
+        assert!(!is_covered(&lessor, &[], &here(&[one]), 0), "it has dropped the copy, or its lease has ended");
+        assert!(!is_covered(&lessor, &[one], &here(&[two]), WAIT_FOR_KEEPERS), "it is away");
+        assert!(!is_covered(&lessor, &[one], &here(&[one, two]), 0), "another keeper is still fetching");
+        assert!(is_covered(&lessor, &[one], &here(&[one, two]), WAIT_FOR_KEEPERS));
     }
 }

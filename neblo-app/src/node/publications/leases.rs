@@ -1,154 +1,177 @@
-//! The lease of a publication: issues, renews and revokes it.
+//! Takes copies back from keepers: whole publications, single files, and versions that a new one has replaced (design D38).
+//!
+//! Unless they are async, these functions block on the disk.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use libp2p::PeerId;
-use serde::{Deserialize, Serialize};
-
+use super::{
+    lessor::{Lessor, Predecessor},
+    versions::Version,
+};
 use crate::{
-    metadata::{
-        Metadata,
-        lease::{Lease, LeaseId, LeaseKey, choose_last_day, derive_key},
-        revocation::RevocationRow,
-    },
-    node::{publications::Publications, run_blocking},
-    store::{PublicationRow, Store, StoreError},
+    codes::link::Kind,
+    content::Root,
+    metadata::revocation::to_prefix,
+    node::{context::comeback::Attendance, publications::Publications, run_blocking},
+    store::{PublicationRow, StoreError},
 };
 
-/// Days after which a publisher renews a lease, drawn again each time. Each renewal shows a keeper that the publisher is online, and
-/// the rest of the lease is the longest holiday that a copy outlasts.
-const RENEW_AFTER_DAYS: std::ops::RangeInclusive<u32> = 7..=14;
-
-/// All that a publisher saves about a lease.
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Lessor {
-    secret: [u8; 32],
-    pub(super) key: LeaseKey,
-    serial: u64,
-    pub(super) last_day: u32,
-    pub(super) renewal_day: u32,
-    pub(super) is_revoked: bool,
-    /// The keepers whose copy it has checked, each with the last day of the lease that it has brought them.
-    confirmed: BTreeMap<String, u32>,
-    /// The time of the first such check, in seconds since 1970.
-    pub(super) first_copy_at: Option<u64>,
-}
-
-impl std::fmt::Debug for Lessor {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Lessor").finish_non_exhaustive()
-    }
-}
-
-impl Lessor {
-    /// Issues the lease of a new version. It has the key of the `earlier` one.
-    pub(super) fn issue(earlier: Option<&Self>, today: u32) -> Self {
-        let secret = earlier.map_or_else(rand::random, |earlier| earlier.secret);
-        let mut lessor = Self {
-            secret,
-            key: derive_key(secret),
-            serial: rand::random(),
-            last_day: 0,
-            renewal_day: 0,
-            is_revoked: false,
-            confirmed: BTreeMap::new(),
-            first_copy_at: None,
-        };
-        lessor.renew(today);
-        lessor
-    }
-
-    pub(super) fn renew(&mut self, today: u32) {
-        self.last_day = choose_last_day(today);
-        self.renewal_day = today.saturating_add(rand::random_range(RENEW_AFTER_DAYS));
-    }
-
-    pub(super) fn id(&self) -> LeaseId {
-        LeaseId { key: self.key, serial: self.serial }
-    }
-
-    pub(super) fn sign(&self, metadata: &Metadata) -> Option<Lease> {
-        Lease::sign(self.secret, self.serial, self.last_day, metadata).filter(|_| !self.is_revoked)
-    }
-
-    /// Returns until when a keeper has a lease, if its copy has passed the last check.
-    pub(super) fn find_confirmed(&self, keeper: &PeerId) -> Option<u32> {
-        self.confirmed.get(&keeper.to_base58()).copied()
-    }
-
-    pub(super) fn set_confirmed(&mut self, keeper: &PeerId, last_day: Option<u32>) {
-        match last_day {
-            Some(day) => self.confirmed.insert(keeper.to_base58(), day),
-            None => self.confirmed.remove(&keeper.to_base58()),
-        };
-    }
-
-    pub(super) fn has_copies(&self, today: u32) -> bool {
-        !self.is_revoked && self.confirmed.values().any(|last_day| *last_day >= today)
-    }
-
-    pub(super) fn decode(saved: &str) -> Option<Self> {
-        serde_json::from_str(saved).ok()
-    }
-
-    pub(super) fn encode(&self) -> String {
-        // Writing such a struct never fails.
-        serde_json::to_string(self).unwrap_or_default()
-    }
-
-    pub(super) fn read(store: &Store, row: PublicationRow) -> Option<Self> {
-        Self::decode(&store.publication_lease(row).ok()??)
-    }
-
-    /// Changes a saved lease, if there is one. Several tasks may do so at once.
-    pub(super) fn change(store: &Store, row: PublicationRow, change: impl Fn(&mut Self)) -> Result<(), StoreError> {
-        while let Some(saved) = store.publication_lease(row)?
-            && let Some(mut lessor) = Self::decode(&saved)
-        {
-            change(&mut lessor);
-            if store.swap_publication_lease(row, Some(&saved), Some(&lessor.encode()))? {
-                break;
-            }
-        }
-        Ok(())
-    }
-}
+/// Most earlier versions and previews that keepers go on serving. The oldest is revoked first.
+const MAX_PREDECESSORS: usize = 8;
 
 impl Publications {
-    /// Tells keepers to stop serving a publication. Unless it `is_final`, they hold its files for the next version. Blocks on the disk.
-    pub(super) fn revoke_lease(&self, row: PublicationRow, is_final: bool) {
-        let Some(lessor) = Lessor::read(self.node.store(), row).filter(|it| is_final || !it.is_revoked) else { return };
-        self.node.revoke(vec![RevocationRow::sign(lessor.secret, lessor.serial, lessor.last_day, is_final)], false);
-        self.offers.handed_over.lock().remove(&row);
-        if let Err(error) = Lessor::change(self.node.store(), row, |lessor| lessor.is_revoked = true) {
+    /// Returns whether a keeper has a whole copy of this version, as far as the node knows.
+    fn is_kept(&self, lessor: &Lessor) -> bool {
+        let is_listed = || self.node.catalogue.leases.read().holders(lessor.id()).any(|(holder, _)| holder.is_whole);
+        lessor.find_confirmed_day().is_some() || is_listed()
+    }
+
+    /// Returns whether a keeper may serve this version or an earlier one.
+    pub(super) fn has_copies(&self, lessor: &Lessor) -> bool {
+        !lessor.predecessors.is_empty() || self.is_kept(lessor)
+    }
+
+    fn revoke_versions(&self, lessor: &Lessor, versions: &[Predecessor], is_final: bool) {
+        let today = self.node.today();
+        let sign = |it: &Predecessor| lessor.sign_revocation(it.serial, is_final || it.is_previews, today);
+        self.node.revoke(versions.iter().map(sign).collect(), self.has_copies(lessor));
+    }
+
+    fn change_lessor(&self, row: PublicationRow, change: impl Fn(&mut Lessor)) {
+        if let Err(error) = Lessor::change(self.node.store(), row, change) {
             tracing::warn!(target: "neblo", %error, "cannot save the state of a publication");
         }
     }
 
-    /// Does the same because the user has changed or deleted its files. That ends sharing as `unpublish` does.
-    pub(super) async fn revoke_changed(&self, row: PublicationRow, is_final: bool) {
+    /// Tells keepers to stop serving a publication. Unless it `is_final`, they hold its files for the next version.
+    pub(super) fn revoke_lease(&self, row: PublicationRow, is_final: bool) {
+        let Some(lessor) = Lessor::read(self.node.store(), row).filter(|it| is_final || !it.is_revoked) else { return };
+        self.revoke_versions(&lessor, &lessor.list_versions(), is_final);
+        self.offers.handed_over.lock().remove(&row);
+        self.change_lessor(row, |lessor| lessor.is_revoked = true);
+    }
+
+    /// Tells keepers that these versions have changed, and which of their files are withdrawn. Previews show those, so they end.
+    fn withdraw_from(&self, lessor: &Lessor, versions: &[Predecessor], files: &BTreeSet<Root>) {
+        let (today, mut rows) = (self.node.today(), Vec::new());
+        for version in versions {
+            let (leases, id) = (self.node.catalogue.leases.read(), lessor.find_id(version.serial));
+            let known = leases.find_changes(id);
+            let is_news = |file: &&Root| known.is_none_or(|known| !known.is_withdrawn(file));
+            let news: BTreeSet<_> = files.iter().filter(is_news).map(to_prefix).collect();
+            match version.is_previews {
+                _ if leases.find_revocation(id).is_some() => {}
+                true => rows.extend((!files.is_empty()).then(|| lessor.sign_revocation(version.serial, true, today))),
+                false if known.is_some() && news.is_empty() => {}
+                false => rows.extend(lessor.sign_withdrawal(version.serial, &news, today)),
+            }
+        }
+        if !rows.is_empty() {
+            self.node.revoke(rows, self.has_copies(lessor));
+        }
+    }
+
+    /// Withdraws files of a folder from its keepers. They go on serving the others.
+    pub(super) fn withdraw_files(&self, row: PublicationRow, files: &BTreeSet<Root>) {
+        let Some(lessor) = Lessor::read(self.node.store(), row).filter(|it| !it.is_revoked) else { return };
+        self.withdraw_from(&lessor, &lessor.list_versions(), files);
+        if !lessor.is_changed {
+            self.change_lessor(row, |lessor| lessor.is_changed = true);
+        }
+    }
+
+    /// Lets keepers serve a version, without the `withdrawn` files, until they have the next one. Returns the predecessors of that.
+    fn supersede(&self, before: &Lessor, withdrawn: &BTreeSet<Root>) -> Vec<Predecessor> {
+        if before.is_revoked {
+            return Vec::new();
+        }
+        let mut served = before.list_versions();
+        let mut ended = Vec::from_iter(served.pop_if(|_| !self.is_kept(before)));
+        ended.extend(served.drain(..served.len().saturating_sub(MAX_PREDECESSORS)));
+        self.revoke_versions(before, &ended, false);
+        self.withdraw_from(before, &served, withdrawn);
+        served
+    }
+
+    /// Ends the lease of a publication whose place a new one takes in the database. Returns the predecessors of that.
+    pub(super) fn replace_lease(&self, before: &Version, now: &Version) -> Vec<Predecessor> {
+        let row = before.publication.row;
+        self.offers.handed_over.lock().remove(&row);
+        match &before.lessor {
+            Some(lessor) if before.may_stand_in_for(now) => return self.supersede(lessor, &BTreeSet::new()),
+            lessor => self.revoke_lease(row, lessor.as_ref().map(|it| it.key) != now.lessor.as_ref().map(|it| it.key)),
+        }
+        Vec::new()
+    }
+
+    /// Passes the lease of an earlier version of a folder on to the new one. So removing the earlier one revokes nothing.
+    pub(super) fn pass_lease_on(&self, before: &Version, now: &Version) -> Result<(), StoreError> {
+        let (store, earlier) = (self.node.store(), &before.publication);
+        let is_folder = [before, now].iter().all(|it| it.publication.metadata.kind == Kind::Collection);
+        let lessor = Lessor::read(store, earlier.row).filter(|_| is_folder && before.may_stand_in_for(now));
+        let Some(lessor) = lessor.filter(|it| !it.is_revoked) else { return Ok(()) };
+        let remaining = store.roots_of(now.publication.row)?;
+        let files = store.entries(earlier.row)?.into_iter().map(|file| file.root);
+        let withdrawn: BTreeSet<_> = files.filter(|root| !remaining.contains(root)).collect();
+        let (mut served, mut rows) = (self.supersede(&lessor, &withdrawn), vec![earlier.row]);
+        if withdrawn.is_empty() && !served.is_empty() {
+            for previews in store.publications_at(&self.contents.copies.locate_previews(&earlier.metadata.root))? {
+                let kept = Lessor::read(store, previews.row).filter(|it| it.key == lessor.key && self.is_kept(it));
+                rows.extend(kept.is_some().then_some(previews.row));
+                served.extend(kept.map(|it| it.as_predecessor(true)));
+            }
+        }
+        Lessor::change(store, now.publication.row, |lessor| lessor.predecessors.extend(&served))?;
+        rows.into_iter().try_for_each(|row| Lessor::remove(store, row))
+    }
+
+    /// Revokes the earlier versions of a publication that keepers have now.
+    pub(super) async fn revoke_predecessors(&self, row: PublicationRow, lessor: Lessor) {
         let publications = self.clone();
         let revoking = run_blocking(move || {
-            if Lessor::read(publications.node.store(), row).is_some_and(|lessor| !lessor.is_revoked) {
-                publications.revoke_lease(row, is_final);
-            }
-            Ok(publications.node.store().publication(row)?)
+            publications.revoke_versions(&lessor, &lessor.predecessors, false);
+            publications.change_lessor(row, |now| now.predecessors.retain(|it| !lessor.predecessors.contains(it)));
+            Ok(())
         });
-        if let Ok(Some(publication)) = revoking.await {
-            let _is_tried_again = self.remove_previews(publication.metadata.root).await;
-        }
+        let _is_tried_again = revoking.await;
     }
 
     /// Gives a publication whose source is whole again a new lease.
     pub(super) async fn reissue_lease(&self, row: PublicationRow) {
-        let today = self.node.today();
-        let reissue = move |lessor: &mut Lessor| {
-            if lessor.is_revoked {
-                *lessor = Lessor::issue(Some(lessor), today);
-            }
-        };
-        if self.node.store().run(move |store| Lessor::change(store, row, reissue)).await.is_ok() {
+        let publications = self.clone();
+        let reissuing = run_blocking(move || {
+            let (store, today) = (publications.node.store(), publications.node.today());
+            let Some(before) = Lessor::read(store, row).filter(|it| it.is_revoked || it.is_changed) else {
+                return Ok(false);
+            };
+            let mut now = Lessor::issue(Some(&before), today);
+            now.predecessors = publications.supersede(&before, &BTreeSet::new());
+            publications.offers.handed_over.lock().remove(&row);
+            Ok(store.swap_publication_lease(row, Some(&before.encode()), Some(&now.encode()))?)
+        });
+        if reissuing.await == Ok(true) {
             self.retire_rows(row).await;
+        }
+    }
+
+    /// Revokes all leases if the node is removed from its circle. Nobody else can, because nobody knows which are its own.
+    pub(super) async fn revoke_when_removed(&self) {
+        let mut attendance = self.node.attendance.subscribe();
+        if attendance.wait_for(|now| *now == Attendance::Removed).await.is_err() {
+            return;
+        }
+        let publications = self.clone();
+        let revoking = run_blocking(move || {
+            // Also those of an earlier run, which may have reached nobody.
+            for (row, lessor) in Lessor::read_all(publications.node.store())? {
+                publications.revoke_versions(&lessor, &lessor.list_versions(), false);
+                publications.offers.handed_over.lock().remove(&row);
+                publications.change_lessor(row, |lessor| lessor.is_revoked = true);
+            }
+            Ok(())
+        });
+        if let Err(problem) = revoking.await {
+            tracing::warn!(target: "neblo", %problem, "cannot take the copies back from keepers");
         }
     }
 }

@@ -10,7 +10,7 @@ use neblo_behaviour::swarm::OfferState;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::{leases::Lessor, versions::Version};
+use super::{lessor::Lessor, versions::Version};
 use crate::{
     api::{self, ListedPublication},
     codes::{
@@ -22,13 +22,15 @@ use crate::{
         publications::Publications,
     },
     problem::NodeProblem,
-    store::{Publication, PublicationState, Store},
+    store::{Publication, PublicationRow, PublicationState, Store},
     tasks,
 };
 
 /// The list does not wait longer than this for the next answer of a drive. The command says nothing for two
 /// seconds.
 const ANSWER_WITHIN: Duration = Duration::from_millis(1500);
+/// The note while changes from the node's absence wait.
+const VERSION_WAITS: &str = "its changes appear at a random time within two hours, which hides that they are yours; publishing it again ends the wait";
 /// Drives that are looked at together.
 const AT_ONCE: usize = 16;
 
@@ -89,7 +91,8 @@ impl Publications {
                 drive_silent: publication.reason == Some(self.explain_silence(&saved.path)),
                 undecided: !upkeep.follow && !upkeep.declined && has_user_files,
                 original: original.map(|path| path.display().to_string()),
-                note: self.offers.obstacles.lock().get(&saved.row).cloned().or(upkeep.note),
+                note: self.find_note(saved.row, upkeep.follow).or(upkeep.note),
+                kept_until: lessor.as_ref().filter(|it| !it.is_revoked).and_then(|it| self.find_last_kept_day(it)),
                 is_dropped: !has_user_files,
                 awaits_previews: upkeep.has_previews
                     && publication.reason.is_none()
@@ -151,6 +154,18 @@ impl Publications {
         all.iter().enumerate().map(describe).collect()
     }
 
+    /// Says why a source has no new version.
+    fn find_note(&self, row: PublicationRow, is_followed: bool) -> Option<String> {
+        if let Some(path) = self.offers.moved.get(row) {
+            return Some(format!(
+                "it has moved to {}; keepers serve their copies until you stop sharing it",
+                path.display()
+            ));
+        }
+        let is_waiting = is_followed && self.offers.holds.has_waiting_changes(row);
+        is_waiting.then(|| VERSION_WAITS.to_owned()).or_else(|| self.offers.obstacles.lock().get(&row).cloned())
+    }
+
     fn explain_silence(&self, path: &Path) -> String {
         format!("the drive at {} does not answer", self.node.disks.find(path).path().display())
     }
@@ -158,7 +173,7 @@ impl Publications {
     pub(super) fn describe_publication(&self, publication: &Publication, look: &Look) -> api::Publication {
         let metadata = &publication.metadata;
         let offered = self.offers.announcements.state(publication.row) == OfferState::Held
-            || self.offers.handed_over.lock().contains(&publication.row);
+            || self.offers.is_left_to_keepers(publication.row);
         let is_lost = publication.state == PublicationState::SourceLost;
         let silence = if let Look::Unknown(reason) = look { Some(reason.clone()) } else { None };
         api::Publication {

@@ -6,10 +6,11 @@
 //! | applies the choices of earlier versions, and takes those back | `versions`, `upkeep` |
 //! | keeps publications announced | `offers`, `rows`, `announcements` |
 //! | withdraws rows that outlast their offers | `withdrawals` |
-//! | brings them back after a start | `returning` |
-//! | lets keepers hold copies, checks those, and leaves the serving to them | `leases`, `visit`, `handover` |
+//! | brings them back after it has joined | `returning` |
+//! | lets keepers hold copies, checks those, and leaves the serving to them | `lessor`, `visit`, `handover` |
+//! | takes them back, or single files of them | `unpublish`, `leases` |
 //! | publishes thumbnails of a folder's photos | `previews` |
-//! | checks their sources | `source_check`, `lost_sources` |
+//! | checks their sources | `source_check`, `lost_sources`, `losses`, `moves` |
 //! | publishes new versions by itself | `new_versions` |
 //! | serves their bytes to others, until they end | `serve`, `endings` |
 //! | lists them | `listing` |
@@ -21,8 +22,11 @@ mod drafts;
 mod endings;
 mod handover;
 mod leases;
+mod lessor;
 mod listing;
+mod losses;
 mod lost_sources;
+mod moves;
 mod new_versions;
 mod offers;
 mod previews;
@@ -35,6 +39,7 @@ mod source;
 mod source_check;
 #[cfg(test)]
 mod tests;
+mod unpublish;
 mod upkeep;
 mod versions;
 mod visit;

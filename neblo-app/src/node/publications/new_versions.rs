@@ -39,6 +39,7 @@ impl Publications {
         if follow {
             tasks::spawn(async move {
                 for publication in chosen {
+                    publications.offers.holds.release(publication.row);
                     publications.maintain(publication).await;
                 }
             });

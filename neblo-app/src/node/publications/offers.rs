@@ -14,17 +14,24 @@ use tokio::time::{Instant, sleep_until};
 use super::{
     announcements::Announcements,
     endings::Endings,
-    leases::Lessor,
+    lessor::Lessor,
+    losses::RenamedFiles,
+    moves::MovedSources,
     previews::Previews,
+    returning::Holds,
     scan::Scan,
     source_check::{EditedFiles, SourceState, check_source},
+    upkeep::Upkeep,
     versions::Version,
 };
 use crate::{
-    api::write_warning,
+    api::{FileId, write_warning},
     disks::DiskError,
     metadata::lease::LeaseKey,
-    node::{failure, mount::Drive, path_locks::PathLocks, publications::Publications, run_blocking},
+    node::{
+        context::comeback::Attendance, failure, mount::Drive, path_locks::PathLocks, publications::Publications,
+        run_blocking,
+    },
     problem::{NextStep, NodeProblem},
     store::{Publication, PublicationRow, PublicationState},
     tasks,
@@ -45,8 +52,11 @@ const PAUSE_FACTOR: u32 = 20;
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Sources that are checked at once.
 pub(super) const MAX_CHECKS: usize = 4;
-/// The reason why a publication is not offered yet after a start.
-const RETURNS_LATER: &str = "it returns within two minutes, at a random time; this hides that it is yours";
+/// The reason why a publication is not offered yet after the node has joined.
+const RETURNS_LATER: &str =
+    "it returns at a random time within two hours, which hides that it is yours; publishing it again ends the wait";
+/// The same after a keeper has dropped its copy.
+const RETURNS_AFTER_REFUSAL: &str = "its keeper has dropped the copy; it returns at a random time within six hours, which hides that it is yours; publishing it again ends the wait";
 /// The reason why a publication is not offered while its drive is unmounted.
 pub(super) const DRIVE_MISSING: &str = "its drive is not there";
 
@@ -54,6 +64,8 @@ pub(super) const DRIVE_MISSING: &str = "its drive is not there";
 #[derive(Debug, Default)]
 pub(super) struct Offers {
     pub(super) edited: EditedFiles,
+    pub(super) renamed: RenamedFiles,
+    pub(super) moved: MovedSources,
     /// Held while a version of the user's path is published.
     pub(super) paths: PathLocks,
     pub(super) announcements: Announcements,
@@ -67,10 +79,12 @@ pub(super) struct Offers {
     source_problems: Mutex<BTreeMap<PublicationRow, String>>,
     /// Missing files that may come back with their drive, one for each lost publication.
     gone: Mutex<BTreeMap<PublicationRow, PathBuf>>,
-    /// Publications that wait for their time to return after a start.
-    pub(super) returning: Mutex<BTreeSet<PublicationRow>>,
+    /// Publications that wait for their time after the node has joined.
+    pub(super) holds: Holds,
     /// Publications that only keepers offer.
     pub(super) handed_over: Mutex<BTreeSet<PublicationRow>>,
+    /// Those of them whose keepers have dropped the copy.
+    pub(super) refused: Mutex<BTreeSet<PublicationRow>>,
     /// Publications whose source has gone since the last warning.
     newly_lost: AtomicUsize,
     /// Publications that have changed since the last warning, so that their user can publish the new version.
@@ -100,13 +114,19 @@ impl Offers {
         self.gone.lock()
     }
 
+    pub(super) fn is_left_to_keepers(&self, row: PublicationRow) -> bool {
+        let is_refused = self.refused.lock().contains(&row);
+        !is_refused && self.handed_over.lock().contains(&row)
+    }
+
     /// Tells why a publication is not, or not fully, available.
     pub(super) fn explain(&self, row: PublicationRow) -> Option<String> {
         let reason = self.source_problems().get(&row).cloned();
         reason.or_else(|| match self.announcements.state(row) {
             OfferState::Failed(failure) => Some(failure::describe(&failure)),
-            _ if self.handed_over.lock().contains(&row) => None,
-            OfferState::Announcing if self.returning.lock().contains(&row) => Some(RETURNS_LATER.to_owned()),
+            _ if self.is_left_to_keepers(row) => None,
+            _ if self.handed_over.lock().contains(&row) => Some(RETURNS_AFTER_REFUSAL.to_owned()),
+            OfferState::Announcing if self.holds.has_waiting_row(row) => Some(RETURNS_LATER.to_owned()),
             _ => None,
         })
     }
@@ -146,6 +166,8 @@ impl Publications {
         self.offers.announcements.withdraw(row);
         self.offers.source_problems().remove(&row);
         self.offers.gone().remove(&row);
+        self.offers.moved.forget(row);
+        self.offers.holds.release(row);
         self.offers.obstacles.lock().remove(&row);
         let publications = self.clone();
         let had_copy = run_blocking(move || {
@@ -183,11 +205,14 @@ impl Publications {
 
     /// Announces, checks and renews publications until the node stops.
     pub(in crate::node) async fn keep_offering(self) {
-        let offering = async {
-            let returning = self.hold_back_lost_rows(self.read_publications().await).await;
-            tokio::join!(self.return_rows(returning), self.keep_checking());
+        let checking = async {
+            if !self.read_publications().await.is_empty() {
+                self.node.wait_after_start().await;
+            }
+            self.keep_checking().await;
         };
-        tokio::join!(offering, self.keep_withdrawing(), self.keep_handing_over(), self.keep_previews());
+        let keeping = async { tokio::join!(self.keep_handing_over(), self.revoke_when_removed()) };
+        tokio::join!(checking, self.keep_returning(), self.keep_withdrawing(), keeping, self.keep_previews());
     }
 
     async fn keep_checking(&self) {
@@ -218,10 +243,11 @@ impl Publications {
     pub(crate) async fn check_publications(&self) {
         let all = self.read_publications().await;
         stream::iter(all).for_each_concurrent(MAX_CHECKS, |publication| self.maintain(publication)).await;
+        self.offers.moved.end_search();
         self.offer_missing().await;
     }
 
-    async fn read_publications(&self) -> Vec<Publication> {
+    pub(super) async fn read_publications(&self) -> Vec<Publication> {
         self.node.store().run(|store| store.publications()).await.unwrap_or_else(|error| {
             tracing::warn!(target: "neblo", %error, "cannot read what is published");
             Vec::new()
@@ -260,10 +286,13 @@ impl Publications {
                 SourceState::Lost { .. } | SourceState::PartlyLost(_)
                     if checked.original.is_none() && checked.compare_drive() == Drive::Missing =>
                 {
-                    SourceState::Lost { reason: DRIVE_MISSING.to_owned(), gone: Some(checked.publication.path) }
+                    SourceState::Lost { reason: DRIVE_MISSING.to_owned(), gone: Some(checked.publication.path.clone()) }
                 }
                 state => state,
             });
+            if state.as_ref().is_ok_and(|state| *state == SourceState::Same) {
+                publications.note_inode(&checked);
+            }
             let took = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
             offers.check_micros.fetch_add(took, Ordering::Relaxed);
             state.map_err(NodeProblem::from)
@@ -277,8 +306,10 @@ impl Publications {
             }
             Err(error) => (Err(error.into()), Status::Unavailable),
         };
+        let hides_changes = self.offers.holds.hides_changes(row);
         if status == Status::SourceLost
             && is_followed
+            && !hides_changes
             && let Ok(state) = &checked
             && let Some(took) = self.publish_new_version(&version, *state != SourceState::Same).await
         {
@@ -287,15 +318,14 @@ impl Publications {
             return;
         }
         match &checked {
-            Ok(SourceState::Same) if version.lessor.as_ref().is_some_and(|lessor| lessor.is_revoked) => {
+            Ok(SourceState::Same) if self.needs_new_lease(&version) => {
                 self.reissue_lease(row).await;
                 let Ok(Some(now)) = self.node.store().run(move |store| store.publication(row)).await else { return };
                 publication = now;
             }
-            Ok(SourceState::PartlyLost(_)) => self.revoke_changed(row, false).await,
-            // Copies outlast a missing drive, as they outlast a closed laptop.
-            Ok(SourceState::Lost { reason, .. }) if status == Status::SourceLost && reason != DRIVE_MISSING => {
-                self.revoke_changed(row, true).await;
+            // Copies outlast a drive that does not answer, as they outlast a closed laptop.
+            Ok(SourceState::PartlyLost(_) | SourceState::Lost { .. }) if status == Status::SourceLost => {
+                self.withdraw_losses(version.clone()).await;
             }
             _ => {}
         }
@@ -305,6 +335,9 @@ impl Publications {
             Ok(SourceState::PartlyLost(reason)) => Some(reason),
             Ok(SourceState::Lost { reason, gone }) => {
                 let has_changed = gone.is_none() && status == Status::SourceLost;
+                if has_changed && hides_changes {
+                    return drop(self.offers.source_problems().insert(row, reason));
+                }
                 if let Some(gone) = gone {
                     self.offers.gone().insert(row, gone);
                 }
@@ -343,6 +376,23 @@ impl Publications {
         self.offer_if_due(publication).await;
     }
 
+    /// Returns whether a publication whose source is whole again must replace a lease that has lost files.
+    fn needs_new_lease(&self, version: &Version) -> bool {
+        version.lessor.as_ref().is_some_and(|lessor| lessor.is_revoked || lessor.is_changed)
+            && !self.offers.holds.contains(version.publication.row)
+            && *self.node.attendance.borrow() != Attendance::Removed
+    }
+
+    /// Saves the inode number of an unchanged source. A backup or an editor may have put another file in its place. Blocks on the disk.
+    fn note_inode(&self, Version { publication, upkeep, lessor, .. }: &Version) {
+        let (store, row) = (self.node.store(), publication.row);
+        self.offers.moved.forget(row);
+        let inode = lessor.as_ref().and_then(|_| FileId::of(&publication.path).ok()).map(|file| file.inode);
+        if inode.is_some() && inode != upkeep.inode {
+            let _is_tried_again = Upkeep { inode, ..Upkeep::read(store, row) }.save(store, row);
+        }
+    }
+
     /// Looks at the original of a cleaned copy. Returns a reason if it has changed. Without an original, the copy stays shared.
     async fn check_original(&self, version: Version) -> Option<String> {
         let (row, path) = (version.publication.row, version.source_path().to_owned());
@@ -363,14 +413,16 @@ impl Publications {
     /// Offers a publication if it has no offer, or expires soon.
     pub(super) async fn offer_if_due(&self, mut publication: Publication) {
         let (row, announcements) = (publication.row, &self.offers.announcements);
-        if self.offers.returning.lock().contains(&row) {
+        if self.offers.holds.hides_row(row) {
             return;
         }
         if self.offers.handed_over.lock().contains(&row) && publication.state == PublicationState::Published {
             return;
         }
         let before = announcements.list(row);
-        let old = publication.expiry_day <= self.node.today().saturating_add(RENEWAL_DAYS);
+        // All see a new key, so that waits too.
+        let old = publication.expiry_day <= self.node.today().saturating_add(RENEWAL_DAYS)
+            && !self.offers.holds.contains(row);
         // The last announcement of a lost source says that it has changed.
         let returns = publication.state == PublicationState::SourceLost;
         publication.state = PublicationState::Published;

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{leases::Lessor, upkeep::Upkeep, versions::Version};
+use super::{lessor::Lessor, upkeep::Upkeep, versions::Version};
 use crate::{
     codes::link::Kind,
     content::{Fingerprint, Root, hash_file, sync},
@@ -39,7 +39,7 @@ pub(super) struct Previews {
     pub(super) rows: Mutex<BTreeSet<PublicationRow>>,
     /// Folders whose previews the node could not make in its last try.
     pub(super) failed: Mutex<BTreeSet<Root>>,
-    wake: Notify,
+    pub(super) wake: Notify,
     /// Nobody can stop a decoder. One that is late keeps this, so that memory stays bounded.
     decoder: Arc<Semaphore>,
 }
@@ -133,6 +133,7 @@ impl Publications {
             let is_whole = publication.state == PublicationState::Published
                 && !self.offers.source_problems().contains_key(&publication.row);
             is_whole
+                && !self.offers.holds.contains(publication.row)
                 && lessor.as_ref().is_none_or(|lessor| !lessor.is_revoked)
                 && done.insert(publication.metadata.root)
         });

@@ -11,17 +11,16 @@ use tokio::sync::{RwLockReadGuard, mpsc};
 use super::{
     cleaned::CleanedCopy,
     describing::{add_tags, check_unlisted, choose_name, create_metadata, describe_unread},
-    leases::Lessor,
+    lessor::Lessor,
     listing::Look,
     new_versions::{describe_busy, withhold_traces},
     scan::Scan,
     source::Source,
     upkeep::Upkeep,
-    versions::{Version, Versions, explain_unpublished},
+    versions::{Version, Versions},
 };
 use crate::{
-    api::{self, FileId, PublishEvent, PublishOptions, UnpublishRequest, Unpublished},
-    codes::link::Target,
+    api::{self, FileId, PublishEvent, PublishOptions},
     content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root},
     metadata::Metadata,
     node::{failure, mount::Place, publications::Publications, run_blocking},
@@ -200,6 +199,8 @@ impl Publications {
         events: &mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         for (before, warning) in earlier.list_replaced(now, again) {
+            let (publications, versions) = (self.clone(), (before.clone(), now.clone()));
+            run_blocking(move || Ok(publications.pass_lease_on(&versions.0, &versions.1)?)).await?;
             self.forget_for(before.publication.row, now.lessor.as_ref().map(|lessor| lessor.key)).await?;
             warn(events, warning).await;
         }
@@ -220,7 +221,7 @@ impl Publications {
                     publications.revoke_lease(row, forbids);
                 }
                 if forbids {
-                    store.swap_publication_lease(row, store.publication_lease(row)?.as_deref(), None)?;
+                    Lessor::remove(store, row)?;
                 }
                 Ok(())
             });
@@ -259,17 +260,16 @@ impl Publications {
             () = events.closed() => return Err(nobody_waits()),
             held = rows.offer.wait_until_held(Duration::ZERO) => held.map_err(cannot)?,
         }
-        let details = Details {
+        let mut details = Details {
             original: version.original.clone(),
             real_path,
             place: version.place.as_ref().and_then(|place| serde_json::to_string(place).ok()),
             upkeep: Some(version.upkeep.encode()),
             attributes: Some(source.attributes),
             change_times: Some(source.change_times),
-            lease: version.lessor.as_ref().map(Lessor::encode),
+            lease: None,
         };
-        let successor = version.lessor.as_ref().map(|lessor| lessor.key);
-        let (publications, now) = (self.clone(), version.publication.clone());
+        let (publications, mut now) = (self.clone(), version.clone());
         // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
         let saving = run_blocking(move || {
             let store = publications.node.store();
@@ -279,19 +279,21 @@ impl Publications {
                 return Err(NodeProblem::new(Code::NotFound, "it was unpublished while the node read it"));
             }
             // The one with the same name loses its key and its lease.
-            let same = store.publications_of(&now.metadata.root)?;
-            for same in same.iter().filter(|it| it.metadata.name == now.metadata.name) {
-                publications.save_withdrawal(same);
-                publications
-                    .revoke_lease(same.row, Lessor::read(store, same.row).map(|lessor| lessor.key) != successor);
+            let same = store.publications_of(&now.publication.metadata.root)?;
+            for same in same.into_iter().filter(|it| it.metadata.name == now.publication.metadata.name) {
+                publications.save_withdrawal(&same);
+                let predecessors = publications.replace_lease(&Version::read(store, same), &now);
+                now.lessor.iter_mut().for_each(|lessor| lessor.predecessors.extend(&predecessors));
             }
-            Ok(save_publication(store, now, &source.entries, &details)?)
+            details.lease = now.lessor.as_ref().map(Lessor::encode);
+            Ok(save_publication(store, now.publication, &source.entries, &details)?)
         });
         let (row, earlier) = saving.await?;
         version.publication.row = row;
         let id = rows.offer.id();
         self.offers.announcements.add(row, rows);
         self.offers.announcements.withdraw_some(row, |other| *other != id);
+        self.offers.holds.release(row);
         self.offers.source_problems().remove(&row);
         self.offers.obstacles.lock().remove(&row);
         let (path, is_file) = (&version.publication.path, |path: &Path| !self.contents.copies.contains(path));
@@ -302,23 +304,6 @@ impl Publications {
             warn(events, [message]).await;
         }
         Ok(Some(version))
-    }
-
-    /// Unpublishes content under all names that match the target.
-    pub(crate) async fn unpublish(&self, request: UnpublishRequest) -> Result<Unpublished, NodeProblem> {
-        let target = self.node.parse_target(&request.target)?;
-        let root = *target.root();
-        let same = self.node.store().run(move |store| store.publications_of(&root)).await?;
-        let chosen = choose_matching(same, &target);
-        if chosen.is_empty() {
-            return Err(explain_unpublished());
-        }
-        let unpublished = self.describe_publications(chosen.clone()).await;
-        for Publication { row, .. } in chosen {
-            self.forget(row).await?;
-        }
-        self.node.wait_until_revoked().await;
-        Ok(Unpublished { unpublished })
     }
 
     /// Reads the source. `highest` is the highest number that the catalogue has for its versions. Blocks on the disk.
@@ -376,7 +361,8 @@ impl Publications {
         let (read_from, fingerprint) =
             same_copy.map_or((scan.path, source.fingerprint), |it| (it.path, it.fingerprint));
         let mut metadata = Metadata { root: source.root, len: source.len, size: source.size, ..metadata.clone() };
-        let mut upkeep = Upkeep { digest, note, ..earlier.begin_upkeep(options, &metadata, warned) };
+        let mut upkeep =
+            Upkeep { digest, note, inode: Some(source.file.inode), ..earlier.begin_upkeep(options, &metadata, warned) };
         upkeep.has_previews &= source.entries.iter().any(|file| is_photo(&file.name, file.fingerprint.len));
         upkeep.signer.iter_mut().for_each(|signer| signer.number = signer.number.max(highest));
         upkeep.add_tags(&mut metadata, self.node.now())?;
@@ -461,16 +447,6 @@ fn check_file(options: &PublishOptions, read: Option<FileId>) -> Result<(), Node
     }
     Err(NodeProblem::failed(format!("another file took the place of {} while the node read it", options.path))
         .advise("check who can write to its folder, then publish it again"))
-}
-
-/// Selects among the publications of one content. If the name in the link is published, only that one is selected.
-fn choose_matching(mut same: Vec<Publication>, target: &Target) -> Vec<Publication> {
-    if let Target::Link(link) = target
-        && same.iter().any(|it| it.metadata.name == link.name)
-    {
-        same.retain(|it| it.metadata.name == link.name);
-    }
-    same
 }
 
 /// Saves a publication in place of an earlier one with the same content and name, which it returns. It remembers the earlier path.

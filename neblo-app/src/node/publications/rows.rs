@@ -3,7 +3,7 @@
 use neblo_behaviour::protocol::interface::{Announcement, Failure};
 use neblo_behaviour::swarm::Offer;
 
-use super::leases::Lessor;
+use super::lessor::Lessor;
 use crate::{
     codes::link::Kind,
     metadata::{Metadata, inside::FileList, unlisted::write_unlisted},

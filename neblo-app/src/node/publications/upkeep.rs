@@ -35,6 +35,8 @@ pub(super) struct Upkeep {
     pub(super) signer: Option<Signer>,
     /// The [digest](super::scan::Scan::digest) of the user's files when the node last read them.
     pub(super) digest: Option<Root>,
+    /// The inode number of the published file or folder. It finds that again after a move.
+    pub(super) inode: Option<u64>,
     /// Names the files that the node has left out while no command listened.
     pub(super) note: Option<String>,
 }

@@ -1,8 +1,9 @@
 //! The earlier versions of a path. Every new version passes their guard, takes over their choices, and may take them back.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::{leases::Lessor, offers::DRIVE_MISSING, upkeep::Upkeep};
+use super::{lessor::Lessor, offers::DRIVE_MISSING, upkeep::Upkeep};
 use crate::{
     api::PublishOptions,
     api::write_warning,
@@ -58,6 +59,20 @@ impl Version {
 
     fn is_unlisted(&self) -> bool {
         self.publication.metadata.is_unlisted()
+    }
+
+    /// Returns whether keepers may serve it until they have the `next` version. They must not if it tells more than that one.
+    pub(super) fn may_stand_in_for(&self, next: &Self) -> bool {
+        let has_same_key =
+            self.lessor.as_ref().zip(next.lessor.as_ref()).is_some_and(|(one, other)| one.key == other.key);
+        let list_tags = |it: &Self| {
+            let tags = it.publication.metadata.tags.clone().into_iter();
+            tags.filter(|(key, _)| !is_version_tag(key)).collect::<BTreeSet<_>>()
+        };
+        has_same_key
+            && (self.original.is_some() || next.original.is_none())
+            && (self.upkeep.no_dates || !next.upkeep.no_dates)
+            && list_tags(self).is_subset(&list_tags(next))
     }
 
     /// Looks whether the user's files are on the drive where they were. Blocks on the disk.
@@ -184,6 +199,7 @@ impl Versions {
             earlier,
             signer: signer.or_else(|| follow.then(Signer::draw)),
             digest: None,
+            inode: None,
             note: None,
         }
     }

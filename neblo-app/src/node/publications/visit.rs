@@ -7,7 +7,7 @@ use libp2p::PeerId;
 use neblo_behaviour::swarm::{AnonymousStream, Hit};
 use rand::seq::IteratorRandom;
 
-use super::leases::Lessor;
+use super::lessor::Lessor;
 use crate::{
     content::Sample,
     metadata::lease::LeaseId,
@@ -40,8 +40,10 @@ impl Publications {
         keeper: PeerId,
         hit: Hit,
     ) -> Result<u32, VisitError> {
+        let changes = self.node.catalogue.leases.read().find_changes(id).cloned().unwrap_or_default();
         let read = move |store: &Store| {
-            let files = store.entries(row)?.into_iter().filter(|file| file.fingerprint.len > 0);
+            let files = store.entries(row)?.into_iter();
+            let files = files.filter(|file| file.fingerprint.len > 0 && !changes.is_withdrawn(&file.root));
             let file = files.choose(&mut rand::rng()).map(|file| (file.root, file.fingerprint.len));
             Ok(store
                 .publication(row)?

@@ -81,6 +81,8 @@ impl Service {
             tasks::spawn(service.search.clone().keep_directory(index)).abort_handle(),
             tasks::spawn(node.clone().keep_watching_keepers()).abort_handle(),
             tasks::spawn(node.clone().keep_revoking()).abort_handle(),
+            tasks::spawn(node.clone().keep_parting()).abort_handle(),
+            tasks::spawn(node.clone().keep_attendance()).abort_handle(),
             tasks::spawn(service.clone().keep_serving()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_wishes()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_freeing_cache()).abort_handle(),

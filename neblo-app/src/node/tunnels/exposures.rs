@@ -179,13 +179,9 @@ impl Tunnels {
     }
 
     async fn offer_after_start(self, key: String) {
-        let wait = async {
-            self.node.wait_after_start().await;
-            let row = self.exposures.lock().get(&key).map(|exposed| ((), exposed.announcement.key()));
-            for (at, ()) in self.node.draw_return_times(row.into_iter().collect()).await {
-                tokio::time::sleep_until(at).await;
-            }
-        };
+        let find_row = |exposed: &Exposed| (exposed.announcement.key(), exposed.exposure.allow_weak);
+        let Some((row_key, allow_weak)) = self.exposures.lock().get(&key).map(find_row) else { return };
+        let wait = self.node.wait_for_return(row_key, allow_weak);
         if self.node.stopping.run_until_cancelled(wait).await.is_some() {
             self.offer_exposure(&key);
         }

@@ -97,7 +97,7 @@ impl Revocations {
     ///
     /// Without room for a list of files, a listed version counts as revoked as a whole.
     pub(super) fn add_untrusted(&mut self, row: RevocationRow, is_listed: bool) -> Option<RevocationRow> {
-        if self.weight + weigh(&row) <= MAX_WEIGHT || is_listed && !matches!(row.scope(), Scope::Files(_)) {
+        if self.weight + weigh(&row) <= MAX_WEIGHT || is_listed && row.is_for_whole_version() {
             return self.add(&row).then_some(row);
         }
         let is_served = self.find_revocation(row.id).is_none();

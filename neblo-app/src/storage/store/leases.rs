@@ -3,10 +3,7 @@
 use rusqlite::params;
 
 use super::{PublicationRow, Store, StoreError};
-use crate::metadata::{
-    lease::LeaseId,
-    revocation::{RevocationRow, Scope},
-};
+use crate::metadata::{lease::LeaseId, revocation::RevocationRow};
 
 /// Deletes all rows of one version. Each key begins with the version's id.
 const DELETE_VERSION: &str = "DELETE FROM revocations WHERE lease BETWEEN ? AND ?";
@@ -44,7 +41,7 @@ impl Store {
         let sql = "INSERT OR REPLACE INTO revocations (lease, last_day, signed) VALUES (?, ?, ?)";
         self.write(|tx| {
             for row in rows {
-                if !matches!(row.scope(), Scope::Files(_)) {
+                if row.is_for_whole_version() {
                     tx.execute(DELETE_VERSION, find_key_range(row.id))?;
                 }
                 tx.execute(sql, params![[&row.id.to_bytes()[..], &row.digest()].concat(), row.last_day, row.encode()])?;

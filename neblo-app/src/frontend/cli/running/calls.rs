@@ -9,11 +9,10 @@ use neblo_host::JoinCode;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use super::commands::Commands;
+use super::{commands::Commands, leaving::take_all_back};
 use crate::{
     api::{
         Client, CommandStatus, ErrorResponse, KeepRequest, KeeperStatus, ListedPublication, NodeNeed, PageAddress,
-        UnpublishRequest, Unpublished,
         requests::{get, post},
     },
     cli::{
@@ -73,7 +72,8 @@ impl PageCalls {
             .route("/v1/join", post(join))
             .route("/v1/new", post(found))
             .route("/v1/switch", post(switch))
-            .route("/v1/leave", post(leave))
+            .route("/v1/leave", post(leave_unless_kept))
+            .route("/v1/leave/anyway", post(leave_anyway))
             .with_state(self.clone())
     }
 
@@ -158,17 +158,22 @@ async fn switch(State(calls): State<Arc<PageCalls>>, Json(network): Json<String>
     Ok(Json(calls.prepare_commands()?.open(&network).await?))
 }
 
+/// Refuses to leave while a keeper serves something that this node could then never take back.
+async fn leave_unless_kept(State(calls): State<Arc<PageCalls>>) -> Answer<()> {
+    leave(calls, false).await
+}
+
+async fn leave_anyway(State(calls): State<Arc<PageCalls>>) -> Answer<()> {
+    leave(calls, true).await
+}
+
 /// Takes all publications back, deletes the copies for others, and ends the node for good.
-async fn leave(State(calls): State<Arc<PageCalls>>) -> Answer<()> {
+async fn leave(calls: Arc<PageCalls>, is_forced: bool) -> Answer<()> {
     // It goes on if the page closes.
     let leaving = tasks::spawn(async move {
         let client = Client::new(&calls.data_dir);
         let listed: Vec<ListedPublication> = client.get("/v1/publications").await?;
-        for it in &listed {
-            client
-                .post::<Unpublished>("/v1/unpublish", &UnpublishRequest { target: it.publication.link.clone() })
-                .await?;
-        }
+        take_all_back(&client, &listed, is_forced).await?;
         let was_keeper = client.get::<KeeperStatus>("/v1/keeper").await?.size.is_some();
         client.post::<KeeperStatus>("/v1/keeper", &KeepRequest { size: None, dir: None }).await?;
         let switching = calls.clone();

@@ -4,9 +4,11 @@
 //! |---|---|
 //! | answers the page's calls for circles, restarts and the start with the computer | `calls` |
 //! | starts the node of another circle | `commands` |
+//! | takes all publications back before it leaves a circle | `leaving` |
 
 mod calls;
 pub(super) mod commands;
+mod leaving;
 
 use std::path::Path;
 use std::sync::Arc;

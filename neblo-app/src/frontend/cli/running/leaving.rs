@@ -1,0 +1,42 @@
+//! Takes all publications back before a node leaves its circle for good.
+
+use crate::{
+    api::{Client, CommandStatus, KeptCause, ListedPublication, UnpublishRequest, UnpublishResult},
+    problem::{Code, Problem},
+    traces::list_examples,
+    units::describe_day,
+};
+
+/// Unpublishes everything. Unless it `is_forced`, it fails if a keeper goes on serving something.
+pub(super) async fn take_all_back(
+    client: &Client,
+    listed: &[ListedPublication],
+    is_forced: bool,
+) -> Result<(), Problem> {
+    const WAIT: &str = "connect first, so that your node can take it back";
+    let status: CommandStatus = client.get("/v1/status").await?;
+    let is_removed = status.circle.is_some_and(|circle| circle.is_removed);
+    if !is_removed && status.ring.is_none_or(|ring| ring.successors == 0) {
+        // No revocation would reach anybody.
+        let kept = listed.iter().filter_map(|it| Some((it.publication.name.clone(), it.kept_until?)));
+        return if is_forced { Ok(()) } else { refuse_if_kept(kept.collect(), WAIT) };
+    }
+    let mut kept = Vec::new();
+    for it in listed {
+        let request = UnpublishRequest { target: it.publication.link.clone() };
+        kept.extend(client.post::<UnpublishResult>("/v1/unpublish", &request).await?.still_kept);
+    }
+    let hint = match kept.iter().any(|it| it.cause == KeptCause::NotTold) {
+        true => WAIT,
+        false => "this node cannot take that copy back; ask the keeper to refuse it",
+    };
+    refuse_if_kept(kept.into_iter().filter(|_| !is_forced).map(|it| (it.name, it.last_day)).collect(), hint)
+}
+
+/// Fails if there are any copies. Each has a name and a last day.
+fn refuse_if_kept(copies: Vec<(String, u32)>, hint: &str) -> Result<(), Problem> {
+    let (names, days): (Vec<_>, Vec<_>) = copies.into_iter().unzip();
+    let Some((names, last_day)) = list_examples(&names).zip(days.into_iter().max()) else { return Ok(()) };
+    let message = format!("you have not left: a keeper still serves {names} until {}", describe_day(last_day));
+    Err(Problem::new(Code::Partial, message).hint(hint))
+}

@@ -1,0 +1,94 @@
+//! Hands the revocations of a removed node to the members that it can still reach, and takes in those of others (design D38).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
+use libp2p_request_response::{Event, Message, OutboundRequestId};
+use neblo_behaviour::protocol::backoff::Backoff;
+use neblo_host::OwnBehaviour;
+use rand::seq::IteratorRandom;
+use tokio::time::{Instant, sleep_until};
+
+use super::{Context, comeback::Attendance, revocations::RowId};
+use crate::{
+    metadata::revocation::RevocationRow,
+    streams::parting::{Behaviour, MAX_REQUESTS},
+};
+
+/// Pauses between tries that nobody takes. All members may be off, or of an earlier release.
+const RETRY: Backoff = Backoff { first: Duration::from_millis(500), longest: Duration::from_secs(300) };
+/// Members that one try asks.
+const MAX_RECIPIENTS: usize = 3;
+
+impl Context {
+    /// Runs the parting protocol until the node stops.
+    pub(in crate::node) async fn keep_parting(self: Arc<Self>) {
+        let Some(mut parting) = self.net.take_parting() else { return };
+        let (mut attendance, mut changes) = (self.attendance.subscribe(), self.catalogue.watch());
+        let (mut sent, mut tries, mut next_try) = (BTreeMap::new(), 0u32, Instant::now());
+        loop {
+            let is_removed = *attendance.borrow_and_update() == Attendance::Removed;
+            let is_due = is_removed && sent.is_empty() && self.has_undelivered_revocations();
+            tokio::select! {
+                event = parting.next() => match event {
+                    Some(Event::Message { message: Message::Request { request, channel, .. }, .. }) => {
+                        let is_taken = self.take_parting_revocation(&request).await;
+                        let _has_gone = parting.with(|behaviour| behaviour.send_response(channel, is_taken));
+                    }
+                    Some(Event::Message { message: Message::Response { request_id, response }, .. }) => {
+                        if let Some(row) = sent.remove(&request_id).filter(|_| response) {
+                            self.mark_delivered(row);
+                            (tries, next_try) = (0, Instant::now());
+                        }
+                    }
+                    Some(Event::OutboundFailure { request_id, .. }) => drop(sent.remove(&request_id)),
+                    Some(_) => {}
+                    None => return,
+                },
+                () = sleep_until(next_try), if is_due => {
+                    sent = self.send_parting_revocations(&parting);
+                    (tries, next_try) = (tries.saturating_add(1), Instant::now() + RETRY.after(tries));
+                }
+                _ = attendance.changed() => {}
+                // The user may have unpublished something.
+                _ = changes.changed(), if is_removed => next_try = next_try.min(Instant::now() + RETRY.first),
+            }
+        }
+    }
+
+    /// Sends some undelivered revocations to some members.
+    fn send_parting_revocations(&self, parting: &OwnBehaviour<Behaviour>) -> BTreeMap<OutboundRequestId, RowId> {
+        let known = self.data.remembered().known.get(&self.config().network).cloned().unwrap_or_default();
+        let mut members = BTreeMap::<PeerId, Vec<Multiaddr>>::new();
+        for address in known.into_iter().chain(self.net.host().membership().bootstrap) {
+            if let Some(Protocol::P2p(member)) = address.iter().last() {
+                members.entry(member).or_default().push(address);
+            }
+        }
+        let (rows, mut sent) = (self.sample_undelivered_revocations(MAX_REQUESTS / 2), BTreeMap::new());
+        for (member, addresses) in members.into_iter().sample(&mut rand::rng(), MAX_RECIPIENTS) {
+            for (id, row) in &rows {
+                let send =
+                    |it: &mut Behaviour| it.send_request_with_addresses(&member, row.encode(), addresses.clone());
+                sent.insert(parting.with(send), *id);
+            }
+        }
+        sent
+    }
+
+    /// Takes in an untrusted revocation. Anybody can send one, so it counts only for a version that this node knows.
+    async fn take_parting_revocation(self: &Arc<Self>, request: &[u8]) -> bool {
+        let is_known = |row: &RevocationRow| {
+            let leases = self.catalogue.leases.read();
+            leases.is_listed(row.id) || leases.find_revocation(row.id).is_some()
+        };
+        let is_member = self.attendance.borrow().session().is_some();
+        let row = RevocationRow::decode_unverified(request).filter(|row| is_member && row.is_for_whole_version());
+        let Some(row) = row.filter(is_known).filter(RevocationRow::is_signed) else { return false };
+        self.add_revocations(vec![row]).await;
+        true
+    }
+}

@@ -1,0 +1,137 @@
+//! Finds a published file or folder that its user has renamed or moved on its drive. All functions block on the disk.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime};
+
+use neblo_platform::file_id::identify;
+use parking_lot::Mutex;
+
+use crate::{
+    codes::link::Kind,
+    content::Stamp,
+    store::{Publication, PublicationRow},
+};
+
+/// Most files and folders that one search looks at. The nearest come first.
+const MAX_VISITED: usize = 50_000;
+/// Levels that it climbs above the old place.
+const MAX_LEVELS_UP: usize = 3;
+/// Time for which its result serves other sources of the same folder. A user may delete thousands at once.
+const SEARCH_VALID_FOR: Duration = Duration::from_secs(5);
+
+/// The files and folders around one folder, by their inode numbers.
+#[derive(Debug)]
+struct Surroundings {
+    /// The folder, and the time of its last change.
+    centre: (PathBuf, Option<SystemTime>),
+    searched_at: Instant,
+    paths: BTreeMap<u64, PathBuf>,
+}
+
+/// Returns whether a user who moves something into this folder deletes or hides it.
+fn is_trash(name: &str) -> bool {
+    name.starts_with('.') || ["$recycle.bin", "#recycle", "@recycle", "trash"].contains(&name.to_lowercase().as_str())
+}
+
+fn list_surroundings(centre: &Path) -> BTreeMap<u64, PathBuf> {
+    let mut paths = BTreeMap::new();
+    let Ok((device, _)) = identify(centre) else { return paths };
+    let above: BTreeSet<_> = centre.ancestors().take(MAX_LEVELS_UP + 1).collect();
+    let (mut folders, mut visited) = (VecDeque::from([centre.to_owned()]), 0);
+    while let Some(folder) = folders.pop_front() {
+        let parent = folder.parent().filter(|parent| above.contains(folder.as_path()) && above.contains(parent));
+        folders.extend(parent.filter(|it| identify(it).is_ok_and(|(other, _)| other == device)).map(Path::to_owned));
+        for entry in fs::read_dir(&folder).into_iter().flatten().flatten().take(MAX_VISITED - visited) {
+            visited += 1;
+            let (path, kind) = (entry.path(), entry.file_type().ok().filter(|kind| !kind.is_symlink()));
+            if let Some(kind) = kind.filter(|_| !is_trash(&entry.file_name().to_string_lossy()))
+                && let Some((_, inode)) = identify(&path).ok().filter(|(other, _)| *other == device)
+            {
+                folders.extend((kind.is_dir() && !above.contains(path.as_path())).then(|| path.clone()));
+                paths.entry(inode).or_insert(path);
+            }
+        }
+        if visited == MAX_VISITED {
+            break;
+        }
+    }
+    paths
+}
+
+/// The new places of sources that have moved.
+#[derive(Debug, Default)]
+pub(super) struct MovedSources {
+    places: Mutex<BTreeMap<PublicationRow, PathBuf>>,
+    last_search: Mutex<Option<Surroundings>>,
+}
+
+impl MovedSources {
+    pub(super) fn get(&self, row: PublicationRow) -> Option<PathBuf> {
+        self.places.lock().get(&row).cloned()
+    }
+
+    pub(super) fn forget(&self, row: PublicationRow) {
+        self.places.lock().remove(&row);
+    }
+
+    /// Frees the memory of the last search.
+    pub(super) fn end_search(&self) {
+        self.last_search.try_lock().and_then(|mut search| search.take());
+    }
+
+    /// Returns the new place of a source that had this inode number. `None` while its old path exists.
+    pub(super) fn find(&self, publication: &Publication, inode: u64) -> Option<PathBuf> {
+        // A new file or folder may have got the number of a deleted one.
+        let is_source = |path: &PathBuf| {
+            identify(path).is_ok_and(|(_, found)| found == inode)
+                && match publication.metadata.kind {
+                    Kind::Collection => path.is_dir(),
+                    Kind::File => Stamp::read(path).is_ok_and(|now| now.fingerprint() == publication.fingerprint),
+                }
+        };
+        let known = self.places.lock().remove(&publication.row);
+        if publication.path.exists() {
+            return None;
+        }
+        let search = || self.search(known.as_deref().unwrap_or(&publication.path), inode).filter(is_source);
+        let found = known.clone().filter(is_source).or_else(search)?;
+        self.places.lock().insert(publication.row, found.clone());
+        Some(found)
+    }
+
+    fn search(&self, gone: &Path, inode: u64) -> Option<PathBuf> {
+        let folder = gone.ancestors().skip(1).find(|folder| folder.is_dir())?;
+        let centre = (folder.to_owned(), fs::metadata(folder).and_then(|it| it.modified()).ok());
+        let mut last = self.last_search.lock();
+        last.take_if(|it| it.centre != centre || it.searched_at.elapsed() > SEARCH_VALID_FOR);
+        let search = || Surroundings { paths: list_surroundings(folder), searched_at: Instant::now(), centre };
+        last.get_or_insert_with(search).paths.get(&inode).cloned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_moved_folder_is_found_unless_it_is_in_the_trash() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join("users/ben").join(name);
+        for folder in ["pictures/2026/holiday", "archive/old", ".local/share/Trash/files", "$RECYCLE.BIN"] {
+            fs::create_dir_all(path(folder)).unwrap();
+        }
+        let published = path("pictures/2026/holiday");
+        let (_, inode) = identify(&published).unwrap();
+        let places =
+            ["pictures/2026/summer", "archive/old/holiday", ".local/share/Trash/files/holiday", "$RECYCLE.BIN/holiday"];
+        let find = |place| {
+            fs::rename(&published, path(place)).unwrap();
+            let found = MovedSources::default().search(&published, inode);
+            fs::rename(path(place), &published).unwrap();
+            found
+        };
+        assert_eq!(places.map(find), [Some(path(places[0])), Some(path(places[1])), None, None]);
+    }
+}
