@@ -10,6 +10,7 @@
 //! | exposes local ports, and connects to those of others | `tunnels` |
 //! | shares host, settings and catalogue among these | `context` |
 //! | keeps hash trees and copies | `contents` |
+//! | keeps what it has fetched out of what it shares | `fetched` |
 //! | runs its host, which is [`neblo_host`] | `net` |
 //! | finds out why it is alone, and who is here | `trouble`, `presence` |
 //! | keeps its identity and the peers that it knows | `datadir`, `memory`, `membership` |
@@ -23,6 +24,7 @@ mod context;
 mod datadir;
 mod downloads;
 mod failure;
+mod fetched;
 mod keeper;
 pub(crate) mod membership;
 mod memory;

@@ -7,6 +7,7 @@ mod choices;
 mod circles;
 mod endings;
 mod failures;
+mod fetched;
 mod following;
 mod friends;
 mod getting;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tokio::sync::RwLock;
 
 pub(super) use self::copies::Copies;
-use super::{datadir::DataDir, run_blocking};
+use super::{datadir::DataDir, fetched::Fetched, run_blocking};
 use crate::{content::Outboards, problem::NodeProblem};
 
 #[derive(Debug)]
@@ -17,6 +17,7 @@ pub(super) struct Contents {
     data: Arc<DataDir>,
     pub(super) outboards: Outboards,
     pub(super) copies: Copies,
+    pub(super) fetched: Fetched,
     /// Held by each task that publishes, because it writes hash trees before the row that uses them.
     pub(super) publishing: RwLock<()>,
 }
@@ -24,7 +25,8 @@ pub(super) struct Contents {
 impl Contents {
     pub(super) fn open(data: Arc<DataDir>) -> Result<Self, NodeProblem> {
         let outboards = Outboards::open(data.path()).map_err(|error| NodeProblem::failed(error.to_string()))?;
-        Ok(Self { outboards, copies: Copies::open(data.path())?, publishing: RwLock::default(), data })
+        let fetched = Fetched::open(data.path())?;
+        Ok(Self { outboards, copies: Copies::open(data.path())?, fetched, publishing: RwLock::default(), data })
     }
 
     /// Deletes unused hash trees and copies, such as those of an interrupted publication. While another task publishes,

@@ -74,6 +74,8 @@ impl Downloads {
                 () = self.wait_for_command(id) => {}
             }
         }
+        let overlap = self.describe_overlap(&download.destination).await;
+        progress.send_modify(|progress| progress.warnings.extend(overlap));
         let mut history = History::new(download.waits, download.after_restart, has_waited);
         loop {
             let (path, disk) = (download.destination.clone(), self.node.disks.find(&download.destination));

@@ -27,6 +27,7 @@ use self::{
     contents::{decode_list, select_below},
     disk::{find_missing, find_obstacle, make_folder, put_in_place},
     files::open,
+    staging::list_files,
 };
 use super::{
     destination::CHECKING, drives::OpenFolder, fetch::FetchFailure, progress::DownloadProgress, publishers::Publishers,
@@ -95,7 +96,7 @@ impl Downloads {
         self.set_total(total, all.saturating_add(folders), staging, progress).await?;
 
         let (folder, destination) = (staging.to_owned(), download.destination.clone());
-        let overwrite = download.overwrite;
+        let (overwrite, contents) = (download.overwrite, self.contents.clone());
         progress.send_modify(|progress| progress.record_wait(CHECKING.to_owned()));
         let (todo, update) = match download.follow {
             Some(_) => self
@@ -168,7 +169,16 @@ impl Downloads {
                 missing.extend(others.into_iter().filter(|it| !known.contains(&it.path)));
             }
             None => {
-                drop(above.run(move || put_in_place(&folder, destination, &held, todo.completes, overwrite)).await?)
+                let placing = above.run(move || {
+                    if todo.completes {
+                        let staged = list_files(&folder).map_err(|error| NodeProblem::failed(error.to_string()))?;
+                        let place =
+                            |(file, _): &(PathBuf, u64)| Some(destination.join(file.strip_prefix(&folder).ok()?));
+                        contents.fetched.record_files(&destination, staged.iter().filter_map(place))?;
+                    }
+                    put_in_place(&folder, destination, &held, todo.completes, overwrite)
+                });
+                drop(placing.await?);
             }
         }
         if missing.is_empty() {

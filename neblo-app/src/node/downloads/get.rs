@@ -113,6 +113,10 @@ impl Downloads {
             return Ok(());
         }
         if view == View::ReadOnly && download.link.kind == Kind::File {
+            if !existed || overwrite {
+                let (downloads, path) = (self.clone(), download.destination.clone());
+                self.node.run_at(&download.destination, move || downloads.claim(&path)).await?;
+            }
             return self.send_to_command(download, events, waiting).await;
         }
         let output = download.destination.display().to_string();

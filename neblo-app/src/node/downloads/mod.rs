@@ -3,6 +3,7 @@
 //! | a node | in |
 //! |---|---|
 //! | chooses what to fetch, and where to | `get`, `latest`, `request`, `destination` |
+//! | keeps that place out of what it shares | `places` |
 //! | does that without a command that waits | `wishes` |
 //! | shows a file without saving it | `viewing` |
 //! | starts, resumes and ends downloads | `running`, `disk_limit` |
@@ -27,6 +28,7 @@ mod get;
 mod latest;
 mod lookups;
 mod moving_stream;
+mod places;
 mod progress;
 mod publishers;
 mod recovery;

@@ -83,6 +83,7 @@ impl Downloads {
     /// drive may not answer for a long time. Each download checks its own.
     pub(in crate::node) async fn resume_downloads(&self) -> Result<(), NodeProblem> {
         let all = self.node.store().run(|store| store.downloads()).await?;
+        self.adopt_destinations(&all).await;
         for saved in all.into_iter().filter(|it| it.state == DownloadState::Active) {
             if !self.resume_following(&saved).await?
                 && let Some(download) = self.read_request(&saved).await?
@@ -155,10 +156,11 @@ impl Downloads {
                 known.map_or((0, 0), |it| (it.size, it.overhead))
             }
         };
-        let checked = download.clone();
+        let (checked, downloads) = (download.clone(), self.clone());
         let checking = self.node.run_at(&download.destination, move || {
             let part = checked.find_part()?;
             check_destination(&checked, before)?;
+            downloads.claim(&checked.destination)?;
             Ok(part)
         });
         let part = checking.await?;
@@ -210,6 +212,9 @@ impl Downloads {
                 }
                 ended = &mut fetching => Some(ended),
             };
+            if let Some(Ok(path)) = &ended {
+                downloads.record_arrival(path).await;
+            }
             downloads.record_end(row, ended, &cancel, &sender).await;
         });
         running

@@ -94,11 +94,13 @@ impl Publications {
         if !path.is_absolute() {
             return Err(NodeProblem::usage("the node needs an absolute path"));
         }
-        let at = path.clone();
+        let (at, contents) = (path.clone(), self.contents.clone());
         let looking = self.node.run_at(&at, move || {
             check_place(&path)?;
-            let (scan, name) =
-                (Scan::take(&path, Extras::default())?, path.file_name().unwrap_or_default().to_string_lossy());
+            let (scan, name) = (
+                Scan::take_own(&path, Extras::default(), &contents.fetched)?,
+                path.file_name().unwrap_or_default().to_string_lossy(),
+            );
             let inside = scan.folder.iter().flat_map(|folder| folder.files.iter().cloned());
             let report = traces::check(&traces::name_files(&path, &name, inside));
             let left_out = scan.folder.iter().flat_map(|folder| folder.left_out.sentences(&path));

@@ -75,10 +75,10 @@ impl Publications {
             is_automatic: true,
             ..PublishOptions::default()
         };
-        let (last, request) = (version.clone(), options.clone());
+        let (last, request, contents) = (version.clone(), options.clone(), self.contents.clone());
         let looking = self.node.run_at(version.source_path(), move || {
             last.check_drive(&request)?;
-            let mut scan = Scan::take(last.source_path(), last.upkeep.extras())?;
+            let mut scan = Scan::take_own(last.source_path(), last.upkeep.extras(), &contents.fetched)?;
             let is_same = Some(scan.digest()) == last.upkeep.digest;
             let is_busy = !is_same && !scan.leave_out_busy().is_empty();
             Ok((is_same || Some(scan.digest()) == last.upkeep.digest, is_busy))

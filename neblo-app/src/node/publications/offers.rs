@@ -396,8 +396,9 @@ impl Publications {
     /// Looks at the original of a cleaned copy. Returns a reason if it has changed. Without an original, the copy stays shared.
     async fn check_original(&self, version: Version) -> Option<String> {
         let (row, path) = (version.publication.row, version.source_path().to_owned());
+        let contents = self.contents.clone();
         let looking = self.node.run_at(&path, move || {
-            let scan = Scan::take(version.source_path(), version.upkeep.extras()).ok();
+            let scan = Scan::take_own(version.source_path(), version.upkeep.extras(), &contents.fetched).ok();
             let scan = scan.filter(|_| version.compare_drive() != Drive::Missing);
             Ok(scan.map(|scan| Some(scan.digest()) != version.upkeep.digest))
         });

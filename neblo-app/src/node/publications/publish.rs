@@ -315,7 +315,8 @@ impl Publications {
     ) -> Result<Option<Prepared>, NodeProblem> {
         let Job { path, options, metadata, earlier, .. } = &job;
         let last = earlier.named(&metadata.name).next_back();
-        let mut scan = Scan::take(path, Extras { hidden: options.hidden, secrets: options.secrets })?;
+        let mut scan =
+            Scan::take_own(path, Extras { hidden: options.hidden, secrets: options.secrets }, &self.contents.fetched)?;
         let mut notes = Vec::from_iter(options.is_automatic.then(|| describe_busy(&scan.leave_out_busy())).flatten());
         let digest = Some(scan.digest());
         if options.clean && !scan.is_empty() {

@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime};
 use neblo_platform::disks::open_folder;
 
 use crate::{
-    content::{Collection, Extras, Root, Stamp},
+    content::{Collection, Extras, Foreign, Root, Stamp},
+    node::fetched::Fetched,
     problem::{Code, NodeProblem},
 };
 
@@ -38,13 +39,28 @@ pub(super) struct ScannedFile<'a> {
 }
 
 impl Scan {
+    /// Scans a copy that the node has made.
     pub(super) fn take(path: &Path, extras: Extras) -> Result<Self, NodeProblem> {
+        Self::take_with(path, extras, &mut |_, _| None)
+    }
+
+    /// Scans the user's file or folder, without what a node has written into it.
+    pub(super) fn take_own(path: &Path, extras: Extras, fetched: &Fetched) -> Result<Self, NodeProblem> {
+        let mut filter = fetched.create_filter(path)?;
+        Self::take_with(path, extras, &mut |path, is_folder| filter.judge(path, is_folder))
+    }
+
+    fn take_with(
+        path: &Path,
+        extras: Extras,
+        judge: &mut dyn FnMut(&Path, bool) -> Option<Foreign>,
+    ) -> Result<Self, NodeProblem> {
         if !look_at(path)?.is_dir() {
             let stamps = vec![Stamp::read(path).ok()];
             return Ok(Self { path: path.to_owned(), extras, folder: None, stamps, _open: None });
         }
         let open = open_folder(path).ok();
-        let folder = extras.walk(path).map_err(|error| NodeProblem::failed(error.to_string()))?;
+        let folder = extras.walk_own(path, judge).map_err(|error| NodeProblem::failed(error.to_string()))?;
         let stamps = folder.files.iter().map(|(_, file)| Stamp::read(file).ok()).collect();
         Ok(Self { path: path.to_owned(), extras, folder: Some(folder), stamps, _open: open })
     }

@@ -10,8 +10,8 @@ use std::{
 use neblo_platform::{attributes::is_hidden, file_id::identify};
 
 use super::{
-    ContentError, Fingerprint, Hashed, LeftOut, Manifest, ManifestEntry, ManifestError, Outboards, Reason, Root,
-    consume, find_secret_folder, hash_with, is_partial, litter::is_likely_litter,
+    ContentError, Fingerprint, Foreign, Hashed, LeftOut, Manifest, ManifestEntry, ManifestError, Outboards, Reason,
+    Root, consume, find_secret_folder, hash_with, is_partial, litter::is_likely_litter,
 };
 use crate::names::check_relative_path;
 
@@ -35,6 +35,15 @@ impl Extras {
 
     /// Lists all files below `dir`. It does not follow symbolic links.
     pub fn walk(self, dir: &Path) -> Result<Collection, CollectionError> {
+        self.walk_own(dir, &mut |_, _| None)
+    }
+
+    /// Does the same without the entries that `judge` calls foreign. It gets the path of each, and whether that is a folder.
+    pub(crate) fn walk_own(
+        self,
+        dir: &Path,
+        judge: &mut dyn FnMut(&Path, bool) -> Option<Foreign>,
+    ) -> Result<Collection, CollectionError> {
         let id = identify(dir).map_err(|e| ContentError::read("list", dir, e))?;
         let mut found = Collection {
             dir: dir.to_owned(),
@@ -70,6 +79,10 @@ impl Extras {
                 let mut path = entry.path();
                 if self != Self::ALL && is_likely_litter(&entry.file_name()) {
                     found.left_out.add_litter(&path);
+                    continue;
+                }
+                if let Some(foreign) = judge(&path, entry.file_type().is_ok_and(|kind| kind.is_dir())) {
+                    found.left_out.add_foreign(foreign, &path);
                     continue;
                 }
                 let item = inspect(&entry, &path, &prefix, self);

@@ -28,6 +28,15 @@ pub enum Reason {
     Special,
 }
 
+/// Something in a user's folder that is not the user's own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Foreign {
+    /// A download.
+    Fetched,
+    /// A node's data, or a keeper's copies.
+    OfNode,
+}
+
 /// Most examples for each reason.
 const MAX_EXAMPLES: usize = 3;
 
@@ -40,6 +49,7 @@ pub struct LeftOut(BTreeMap<Cause, Group>);
 enum Cause {
     Reason(Reason),
     Litter,
+    Foreign(Foreign),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -57,6 +67,10 @@ impl LeftOut {
 
     pub(super) fn add_litter(&mut self, path: &Path) {
         self.add_with(Cause::Litter, path);
+    }
+
+    pub(super) fn add_foreign(&mut self, foreign: Foreign, path: &Path) {
+        self.add_with(Cause::Foreign(foreign), path);
     }
 
     pub(crate) fn has_litter(&self) -> bool {
@@ -97,6 +111,13 @@ impl LeftOut {
                 (Cause::Reason(reason), count) => (reason.describe(count), reason.next_step()),
                 (Cause::Litter, 1) => ("one lock file or temporary file".to_owned(), with_litter),
                 (Cause::Litter, count) => (format!("{count} lock files or temporary files"), with_litter),
+                (Cause::Foreign(Foreign::Fetched), count) => (
+                    format!("{count} that you have fetched from others"),
+                    "to pass one on, publish it by itself, or move it to another folder",
+                ),
+                (Cause::Foreign(Foreign::OfNode), count) => {
+                    (format!("{count} with a node's data or with copies for others"), "no folder shares those")
+                }
             };
             format!("left out of {name}: {count} ({such}{examples}); {next}")
         };

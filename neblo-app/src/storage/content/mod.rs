@@ -36,6 +36,7 @@ pub(crate) use folder_file::open_folder_file;
 pub(crate) use hash::find_root;
 pub use hash::{Hashed, Outboards, hash_file, verify_file};
 use hash::{IN_MEMORY, hash_with};
+pub(crate) use left_out::Foreign;
 pub use left_out::{LeftOut, Reason};
 pub(crate) use litter::is_litter;
 pub use manifest::{MAX_MANIFEST, Manifest, ManifestEntry, ManifestError};

@@ -154,7 +154,19 @@ pub(super) const SEARCH_LEN: usize = 64 * 1024;
 /// Files that identify a node's data directory.
 const NODE_FILES: [&str; 2] = ["identity", "neblo.sqlite"];
 /// Beginnings of the names that a node uses in its data directory. All others belong to the user.
-const NODE_NAMES: [&str; 6] = ["identity", "neblo", "outboards", "copies", "network", "lock"];
+const NODE_NAMES: [&str; 11] = [
+    "identity",
+    "neblo",
+    "outboards",
+    "copies",
+    "network",
+    "lock",
+    "kept",
+    "fetched",
+    "catalogue",
+    "page.json",
+    "left-",
+];
 
 /// Describes the secrets in a folder, judged by its path or files.
 pub fn find_secret_folder(path: &Path) -> Option<&'static str> {

@@ -10,6 +10,7 @@ mod lock;
 mod publications;
 mod schema;
 mod settings;
+mod sources;
 mod withdrawals;
 
 use std::{
@@ -36,6 +37,7 @@ pub(crate) use lock::is_locked;
 pub use lock::{DataDirLock, LockError};
 pub(crate) use publications::Details;
 pub use publications::{Entry, MAX_PUBLICATIONS, Publication, PublicationRow, PublicationState};
+pub(crate) use sources::SharedPath;
 pub(crate) use withdrawals::Withdrawal;
 
 /// Name of the database in the data directory.

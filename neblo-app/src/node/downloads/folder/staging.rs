@@ -102,7 +102,7 @@ fn prune(staging: &Path) {
 }
 
 /// Lists all files below a folder, with their lengths.
-fn list_files(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
+pub(super) fn list_files(folder: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
     let (mut files, mut folders) = (Vec::new(), Vec::from_iter(folder.is_dir().then(|| folder.to_owned())));
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder)? {

@@ -32,6 +32,7 @@ use crate::{
 pub(super) struct Update {
     row: DownloadId,
     mirror: Mirror,
+    destination: PathBuf,
     staging: PathBuf,
     items: Vec<Item>,
 }
@@ -62,7 +63,10 @@ impl Downloads {
             todo.present = count(&items).saturating_sub(count(&absent));
             let mut complete = sort_staging(&staging, &absent)?;
             mirror.copy_known(&absent, &mut complete);
-            Ok((find_staged(absent, &complete, &staging, todo)?, Update { row, mirror, staging, items }))
+            Ok((
+                find_staged(absent, &complete, &staging, todo)?,
+                Update { row, mirror, destination: download.destination, staging, items },
+            ))
         });
         preparing.await
     }
@@ -75,14 +79,20 @@ impl Downloads {
         above: &Arc<OpenFolder>,
         progress: &watch::Sender<DownloadProgress>,
     ) -> Result<Vec<Missing>, NodeProblem> {
-        let (Update { row, mut mirror, staging, items }, store, held) =
+        let (Update { row, mut mirror, destination, staging, items }, store, held) =
             (update, self.node.store().clone(), above.clone());
+        let contents = self.contents.clone();
         let committing = above.run(move || {
             sync_staging(&staging)?;
             if !held.is_in_place() {
                 return Err(NodeProblem::new(Code::Partial, "another drive or folder has the place of the download"));
             }
-            let outcome = mirror.commit(&items, &empty_folders, |written| Ok(store.set_written_files(row, &written.encode()?)?))?;
+            let base = destination.parent().unwrap_or(&destination);
+            let save = |written: &Written| {
+                contents.fetched.record_files(&destination, written.list_paths().map(|path| base.join(path)))?;
+                Ok(store.set_written_files(row, &written.encode()?)?)
+            };
+            let outcome = mirror.commit(&items, &empty_folders, save)?;
             let note = describe_conflicts(&outcome);
             if note.is_some() {
                 tracing::info!(target: "neblo", "a followed folder has files of your own, which stay; the list of downloads names them");

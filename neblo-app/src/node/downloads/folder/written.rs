@@ -57,6 +57,10 @@ impl Written {
         self.0.values().flatten()
     }
 
+    pub(super) fn list_paths(&self) -> impl Iterator<Item = &str> {
+        self.iter().map(|mark| mark.path.as_str())
+    }
+
     pub(super) fn add(&mut self, mark: Mark) {
         let marks = self.0.entry(fold(&mark.path)).or_default();
         marks.retain(|other| other.path != mark.path || other.root != mark.root);

@@ -44,6 +44,12 @@ impl Downloads {
             if is_first {
                 downloads.claim_destination(&last, &download, size.is_some(), seen_before)?;
             }
+            let is_renamed = !matches!(last.target.parse(), Ok(Target::Link(it)) if it.name == download.link.name);
+            if is_renamed {
+                downloads.claim(&download.destination)?;
+            } else {
+                downloads.contents.fetched.record_destination(&download.destination)?;
+            }
             Ok((download.find_part()?, download, size))
         });
         let (part, download, whole_size) = choosing.await?;
