@@ -148,6 +148,33 @@ fn the_node_follows_by_itself_and_keeps_the_edits_of_its_user() {
 }
 
 #[test]
+fn a_deleted_file_stays_away_until_its_user_asks_for_it() {
+    let mut net = Net::with_config(3, 12, CONFIG);
+    net.wait_ready(SOON);
+    let [theirs, home, moved] = ["films", "home", "moved"].map(|name| net.path(name));
+    [&theirs, &home].iter().for_each(|new| fs::create_dir(new).unwrap());
+    ["seen", "next"].iter().for_each(|name| fs::write(theirs.join(name), name).unwrap());
+    let link = share(&net.nodes[1], &theirs);
+    let follow = |node: &Node, more: &[&str]| {
+        node.run(&[&["get", &link, "--follow", "--background", "-o", home.to_str().unwrap()], more].concat()).expect(0)
+    };
+    follow(&net.nodes[2], &[]);
+    net.nodes[2].kill();
+    fs::remove_file(home.join("films/seen")).unwrap();
+    fs::rename(home.join("films"), &moved).unwrap();
+    std::os::unix::fs::symlink(&moved, home.join("films")).unwrap();
+    net.restart(2);
+    net.wait_ready(SOON);
+    fs::write(theirs.join("next"), "changed").unwrap();
+    share(&net.nodes[1], &theirs);
+    wait_for(&moved.join("next"), "changed");
+    follow(&net.nodes[2], &[]);
+    assert_eq!(fs::read_dir(&moved).unwrap().count(), 1);
+    follow(&net.nodes[2], &["--overwrite"]);
+    assert_eq!(fs::read(moved.join("seen")).unwrap(), b"seen");
+}
+
+#[test]
 fn a_new_version_during_a_download_reuses_its_data() {
     const SLOW: &str = "join_cost = 3\n[limits]\ndownload_rate = \"2 MiB/s\"\n[paths]\nallow_weak = true\n";
     let net = Net::with_config(3, 12, SLOW);

@@ -137,7 +137,7 @@ impl Downloads {
             store.downloads()?.iter().find(is_same).map_or_else(|| store.add_follow(&text, &folder), |it| Ok(it.id))
         };
         let row = self.node.store().run(find).await?;
-        let followers = &self.active.followers;
+        let (was_running, followers) = (self.restore_removed(row, overwrite).await?, &self.active.followers);
         // It watches from now on, so that the follower of a script does not end meanwhile.
         let running = followers.0.lock().get(&to_id(row)).map(|it| (it.clone(), it.news.subscribe()));
         let running = match running {
@@ -147,7 +147,7 @@ impl Downloads {
             }
             running => running.map(|(_, news)| news),
         };
-        let is_running = running.is_some();
+        let is_running = was_running || running.is_some();
         let save = move |store: &Store| {
             store.set_follow_options(row, overwrite, hidden, allow_weak)?;
             store.set_download_umask(row, umask)?;

@@ -3,10 +3,15 @@
 //! | at the path of a new file, there is | the follower |
 //! |---|---|
 //! | nothing, or a file that it wrote | puts the new file there |
-//! | a file of the user | leaves that alone, and puts the new file beside it |
-//! | a folder or link; or a file in the way of a new folder | renames that |
+//! | nothing, because the user has removed a file with these bytes | leaves it so |
+//! | a file, link or folder of the user | leaves that alone, and puts the new file beside it |
+//! | a folder of an earlier version; or a file in the way of a new folder | renames that |
 //!
 //! It deletes nothing. It moves a file that it wrote if the version has these bytes under another name only.
+//! It writes through a link that the user has put in place of a folder.
+
+mod links;
+mod removals;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -19,10 +24,11 @@ use neblo_platform::{
     umask::apply_umask,
 };
 
+use self::links::{copy_beside, move_file};
 use super::{
     Item, Missing,
     staging::ignore_missing,
-    written::{Mark, Written},
+    written::{Mark, State, Written},
 };
 use crate::{
     content::{ManifestEntry, Root, Stamp, find_root, walk},
@@ -63,6 +69,8 @@ enum Way {
     Move(String),
     /// It comes from the staging folder.
     Staged,
+    /// The user has removed it from this path, which may be that of an earlier version. It is not fetched.
+    Removed(String),
 }
 
 /// The place of a file of the version, and its way there.
@@ -79,6 +87,10 @@ pub(super) struct Outcome {
     pub(super) conflicts: Vec<(String, String)>,
     /// Files and folders that had to make room, each with its new name.
     pub(super) set_aside: Vec<(String, String)>,
+    /// Files that the user has removed since the last version. They stay away.
+    pub(super) removed: Vec<String>,
+    /// Removed files that are back, because their publisher has changed them.
+    pub(super) returned: Vec<String>,
     pub(super) missing: Vec<Missing>,
 }
 
@@ -145,13 +157,15 @@ impl Mirror {
     ) -> Result<Outcome, NodeProblem> {
         // The user may have changed files during the download.
         let (steps, mut outcome) = (self.plan(items), Outcome::default());
-        for (Item { entry, .. }, Step { place, way }) in items.iter().zip(&steps) {
+        let removed = self.record_removals(items, &steps, &mut outcome);
+        let is_wanted = |(_, step): &(&Item, &Step)| !matches!(step.way, Way::Removed(_));
+        for (Item { entry, .. }, Step { place, way }) in items.iter().zip(&steps).filter(is_wanted) {
             let path = self.locate(&entry.path);
             if *place != path && self.written.at(place).is_empty() {
                 outcome.conflicts.push((path, place.clone()));
             }
             if *way != Way::Present {
-                self.written.add(Mark { path: place.clone(), root: entry.root, stamp: None });
+                self.written.add(Mark::new(place.clone(), entry.root, State::Changing));
             }
         }
         save(&self.written)?;
@@ -160,20 +174,21 @@ impl Mirror {
         for (item, step) in items.iter().zip(&steps) {
             let staged = self.staging.join(&item.entry.path);
             if let Way::Move(from) = &step.way
-                && create_parent(&staged).and_then(|()| rename(&self.base.join(from), &staged)).is_ok()
+                && create_parent(&staged).and_then(|()| move_file(&self.base.join(from), &staged)).is_ok()
             {
                 left.push(from);
             }
         }
         let taken = self.list_taken(items);
-        for (Item { entry, .. }, Step { place, way }) in items.iter().zip(&steps) {
+        for (Item { entry, .. }, Step { place, way }) in items.iter().zip(&steps).filter(is_wanted) {
             let placed = if *way == Way::Present { Ok(()) } else { self.place(entry, place, &taken, &mut outcome) };
             match placed {
                 Ok(()) => {
                     // A file that was there keeps the stamp with which it was read. The user may have edited it since.
                     let known = self.find_known(place).filter(|(_, root)| *root == entry.root).map(|(stamp, _)| stamp);
                     let stamp = if *way == Way::Present { known } else { Stamp::read(&self.base.join(place)).ok() };
-                    self.written.replace(Mark { path: place.clone(), root: entry.root, stamp });
+                    self.written.replace(Mark { stamp, ..Mark::new(place.clone(), entry.root, State::Placed) });
+                    outcome.returned.extend(removed.get(place).cloned());
                 }
                 Err(error) => outcome.missing.push(Missing { path: entry.path.clone(), why: error.to_string() }),
             }
@@ -186,12 +201,17 @@ impl Mirror {
                 .for_each(|it| _ = fs::remove_dir(self.base.join(it)));
         }
         for folder in empty_folders {
-            if let Err(error) = self.make_folders(&format!("{}/", self.locate(folder)), &taken, &mut outcome) {
-                outcome.missing.push(Missing { path: folder.clone(), why: error.to_string() });
+            let path = format!("{}/", self.locate(folder));
+            if removed.contains(&path) || self.find_broken_link(&path).is_some() {
+                continue;
+            }
+            match self.make_folders(&path, &taken, &mut outcome) {
+                Ok(()) => self.written.replace(Mark::new(path, Root::default(), State::Placed)),
+                Err(error) => outcome.missing.push(Missing { path: folder.clone(), why: error.to_string() }),
             }
         }
         sync_folder_of(&self.base.join(&self.name));
-        self.written.retain(|mark| self.base.join(&mark.path).is_file());
+        self.settle_marks();
         save(&self.written)?;
         let removed = fs::remove_dir_all(&self.staging).or_else(ignore_missing);
         removed.map_err(|error| NodeProblem::failed(format!("cannot delete {}: {error}", self.staging.display())))?;
@@ -217,6 +237,7 @@ impl Mirror {
                 step.way = Way::Move(path);
             }
         }
+        self.follow_removals(items, &mut steps);
         steps
     }
 
@@ -226,7 +247,11 @@ impl Mirror {
         loop {
             let found = self.base.join(&place).symlink_metadata().ok();
             let way = match found.as_ref().filter(|found| found.is_file()) {
-                None => (found.is_none() || place == path).then_some(Way::Staged),
+                None if self.has_placed(&place, &entry.root) => Some(Way::Removed(place.clone())),
+                None => {
+                    let is_own = self.written.list_placed(&place).next().is_some();
+                    found.is_none_or(|found| found.is_dir() && place == path && !is_own).then_some(Way::Staged)
+                }
                 Some(found) => {
                     let may_be_known = found.len() == entry.len || !self.written.at(&place).is_empty();
                     match may_be_known.then(|| self.find_root(&place)).flatten() {
@@ -255,7 +280,26 @@ impl Mirror {
         taken: &BTreeSet<String>,
         outcome: &mut Outcome,
     ) -> io::Result<()> {
-        let (staged, target) = (self.staging.join(&entry.path), self.base.join(place));
+        let staged = self.staging.join(&entry.path);
+        match self.rename_to_place(&staged, place, taken, outcome) {
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+                let copy = copy_beside(&staged, &self.base.join(place))?;
+                let renamed = self.rename_to_place(&copy, place, taken, outcome);
+                sync_folder_of(&copy);
+                renamed.inspect_err(|_| _ = fs::remove_file(&copy))
+            }
+            renamed => renamed,
+        }
+    }
+
+    fn rename_to_place(
+        &mut self,
+        staged: &Path,
+        place: &str,
+        taken: &BTreeSet<String>,
+        outcome: &mut Outcome,
+    ) -> io::Result<()> {
+        let target = self.base.join(place);
         let changed = || io::Error::other("a file here has changed during the download");
         if !staged.is_file() {
             return Err(changed());
@@ -266,7 +310,7 @@ impl Mirror {
                 remove_empty_folders(&target);
             }
             self.set_aside(place, taken, outcome)?;
-            return rename_new(&staged, &target);
+            return rename_new(staged, &target);
         }
         // Before a file is replaced, only its bytes count. A stamp can miss an edit that came in the same instant.
         let before = Stamp::read(&target)?;
@@ -274,11 +318,16 @@ impl Mirror {
             self.written.distrust(place);
             return Err(changed());
         }
-        rename_over(&staged, &target)
+        rename_over(staged, &target)
     }
 
     /// Creates the folders above `path`.
     fn make_folders(&self, path: &str, taken: &BTreeSet<String>, outcome: &mut Outcome) -> io::Result<()> {
+        if list_folders_above(path)
+            .any(|folder| self.base.join(folder).is_symlink() && !self.base.join(folder).exists())
+        {
+            return Err(io::Error::other("a link above it leads nowhere"));
+        }
         for folder in list_folders_above(path).filter(|folder| !self.base.join(folder).is_dir()) {
             self.set_aside(folder, taken, outcome)?;
             fs::create_dir(self.base.join(folder))?;

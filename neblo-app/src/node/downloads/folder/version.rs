@@ -58,6 +58,7 @@ impl Downloads {
                 let twin = find_twin(item, destination).map(|why| Missing { path: item.entry.path.clone(), why });
                 twin.map(|twin| todo.impossible.push(twin)).is_none()
             });
+            todo.impossible.extend(mirror.leave_out_unreachable(&mut items));
             let (absent, count) =
                 (mirror.list_absent(&items), |items: &[Item]| items.iter().map(|it| it.entry.len).sum::<u64>());
             todo.present = count(&items).saturating_sub(count(&absent));
@@ -95,7 +96,7 @@ impl Downloads {
             let outcome = mirror.commit(&items, &empty_folders, save)?;
             let note = describe_conflicts(&outcome);
             if note.is_some() {
-                tracing::info!(target: "neblo", "a followed folder has files of your own, which stay; the list of downloads names them");
+                tracing::info!(target: "neblo", "a followed folder has changes of your own, which stay; the list of downloads names them");
                 store.change_follow(row, |follow| follow.note.clone_from(&note))?;
             }
             Ok((outcome.missing, note))
@@ -134,7 +135,7 @@ impl Downloads {
     }
 }
 
-fn describe_conflicts(Outcome { conflicts, set_aside, .. }: &Outcome) -> Option<String> {
+fn describe_conflicts(Outcome { conflicts, set_aside, removed, returned, .. }: &Outcome) -> Option<String> {
     let list = |pairs: &[(String, String)], write: fn(&str, &str) -> String| {
         (!pairs.is_empty()).then(|| list_names(&pairs.iter().map(|(old, new)| write(old, new)).collect::<Vec<_>>()))
     };
@@ -143,5 +144,10 @@ fn describe_conflicts(Outcome { conflicts, set_aside, .. }: &Outcome) -> Option<
         .map(|files| format!("you have edited files, so they stay, and the shared versions are beside them: {files}"));
     let renamed = list(set_aside, |old, new| format!("{old} is now {new}"));
     let renamed = renamed.map(|files| format!("the new version needs the names of some files or folders: {files}"));
-    [kept, renamed].into_iter().flatten().reduce(|one, other| format!("{one}; {other}"))
+    let name = |paths: &[String]| (!paths.is_empty()).then(|| list_names(paths));
+    let removed = name(removed).map(|files| format!("you have deleted or moved files, so they stay away: {files}"));
+    let returned = name(returned).map(|files| {
+        format!("their publisher has changed files that you had deleted or moved, so they are back: {files}")
+    });
+    [kept, renamed, removed, returned].into_iter().flatten().reduce(|one, other| format!("{one}; {other}"))
 }

@@ -12,16 +12,16 @@ use super::{
         folder::written::Written,
         progress::DownloadProgress,
         request::DownloadRequest,
-        running::describe_start,
+        running::{describe_start, to_id},
     },
     follower::Attempt,
 };
 use crate::{
     codes::link::{Kind, Link, Target},
     content::{Extras, Outboards, Root},
-    node::downloads::Downloads,
+    node::{downloads::Downloads, mount::is_empty_folder},
     problem::{Code, NodeProblem},
-    store::{Download, DownloadState, Follow, NewDownload},
+    store::{Download, DownloadId, DownloadState, Follow, NewDownload},
 };
 
 impl Downloads {
@@ -49,6 +49,7 @@ impl Downloads {
                 downloads.claim(&download.destination)?;
             } else {
                 downloads.contents.fetched.record_destination(&download.destination)?;
+                downloads.follow_move(&last, &download.destination)?;
             }
             Ok((download.find_part()?, download, size))
         });
@@ -78,6 +79,52 @@ impl Downloads {
         Ok(Attempt { root, progress: running.progress.clone(), cancel: running.cancel.clone() })
     }
 
+    /// Goes on at another place, if the user has moved the whole download there and left a link. Blocks on the disk.
+    fn follow_move(&self, last: &Download, destination: &Path) -> Result<(), NodeProblem> {
+        if last.destination == destination {
+            return Ok(());
+        }
+        let (store, [old, new]) = (
+            self.node.store(),
+            [last.destination.as_path(), destination].map(|it| it.file_name().unwrap_or_default().to_string_lossy()),
+        );
+        if let Some(written) = store.written_files(last.id)? {
+            store.set_written_files(last.id, &Written::decode(&written).rename(&old, &new).encode()?)?;
+        }
+        if destination.exists() {
+            store.set_download_place(last.id, None)?;
+        }
+        Ok(())
+    }
+
+    /// Lets a new command bring back what the user has removed: with `overwrite`, or if nothing is left. Returns whether it has stopped
+    /// a follower for that.
+    pub(super) async fn restore_removed(&self, row: DownloadId, overwrite: bool) -> Result<bool, NodeProblem> {
+        let destination = self.find_transfer(to_id(row)).await?.destination;
+        let restore = async || {
+            let (store, path) = (self.node.store().clone(), destination.clone());
+            let looking = self.node.run_at(&destination, move || {
+                let saved = if overwrite || !path.exists() || is_empty_folder(&path) {
+                    store.written_files(row)?
+                } else {
+                    None
+                };
+                let mut written = saved.as_deref().map(Written::decode).unwrap_or_default();
+                Ok(written.restore_removed(path.parent().unwrap_or(&path)).then_some(written))
+            });
+            looking.await
+        };
+        if restore().await?.is_none() {
+            return Ok(false);
+        }
+        // It would save its own list over this one.
+        let was_running = self.active.followers.stop(to_id(row)).await;
+        if let Some(bytes) = restore().await?.map(|written| written.encode()).transpose()? {
+            self.node.store().run(move |store| store.set_written_files(row, &bytes)).await?;
+        }
+        Ok(was_running)
+    }
+
     /// Takes over the files of an earlier download of this link. Refuses a destination with other files. Blocks on the disk.
     fn claim_destination(
         &self,
@@ -99,7 +146,9 @@ impl Downloads {
         let name = destination.file_name().unwrap_or_default().to_string_lossy();
         let locate =
             |inside: Option<String>| inside.map_or_else(|| name.to_string(), |inside| format!("{name}/{inside}"));
-        let written = Written::adopt(files.into_iter().map(|(inside, root)| (locate(inside), root)));
+        let mut written = Written::adopt(files.into_iter().map(|(inside, root)| (locate(inside), root)));
+        // The user asks for all files now.
+        written.restore_removed(destination.parent().unwrap_or(destination));
         Ok(self.node.store().set_written_files(saved.id, &written.encode()?)?)
     }
 }

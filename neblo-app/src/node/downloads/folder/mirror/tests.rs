@@ -1,5 +1,6 @@
 //! Tests following on the disk, with a publisher that is only a list of files.
 
+use std::os::unix::fs::symlink;
 use std::time::{Duration, UNIX_EPOCH};
 
 use proptest::{prelude::*, test_runner::RngSeed};
@@ -24,11 +25,13 @@ struct Follower {
     saved: Option<Vec<u8>>,
     /// The contents that it has fetched for the last version.
     fetched: Vec<String>,
+    /// Those of each version.
+    empty_folders: Vec<String>,
 }
 
 impl Follower {
     fn new() -> Self {
-        Self { dir: tempfile::tempdir().unwrap(), saved: None, fetched: Vec::new() }
+        Self { dir: tempfile::tempdir().unwrap(), saved: None, fetched: Vec::new(), empty_folders: Vec::new() }
     }
 
     fn path(&self, inside: &str) -> PathBuf {
@@ -42,9 +45,10 @@ impl Follower {
 
     /// Takes the same steps as a download. `None` after a crash.
     fn update(&mut self, version: &Tree, crash: Option<Crash>) -> Option<Outcome> {
-        let items: Vec<_> = version.iter().map(|(path, text)| Item::of(path, text.as_bytes())).collect();
+        let mut items: Vec<_> = version.iter().map(|(path, text)| Item::of(path, text.as_bytes())).collect();
         let (staging, written) = (self.dir.path().join("staging"), self.saved.as_deref().map(Written::decode));
         let mut mirror = Mirror::new(&self.dir.path().join("trip"), &staging, true, written, false);
+        let unreachable = mirror.leave_out_unreachable(&mut items);
         let absent = mirror.list_absent(&items);
         let mut complete = sort_staging(&staging, &absent).unwrap();
         mirror.copy_known(&absent, &mut complete);
@@ -67,7 +71,9 @@ impl Follower {
             (Some(Crash::Saving(at)), Some(now)) if at == now => Err(NodeProblem::failed("the node is killed")),
             _ => written.encode().map(|bytes| self.saved = Some(bytes)),
         };
-        mirror.commit(&items, &[], save).ok()
+        let mut outcome = mirror.commit(&items, &self.empty_folders, save).ok()?;
+        outcome.missing.extend(unreachable);
+        Some(outcome)
     }
 }
 
@@ -102,6 +108,67 @@ fn deleted_files_stay_and_moved_ones_move_without_a_download() {
     assert!(!ben.path("old").exists());
     let told = ben.update(&tree([("gone/now", "7")]), None).unwrap().set_aside;
     assert_eq!((told.len(), ben.read()["gone (old)"].as_str()), (1, "4"));
+}
+
+#[test]
+fn what_the_user_has_removed_stays_away_until_its_publisher_changes_it() {
+    let mut ben = Follower { empty_folders: vec!["drafts".into()], ..Follower::new() };
+    let mut version = tree([("seen", "1"), ("ugly name", "2"), ("day/a", "3"), ("large", "4"), ("stays", "5")]);
+    ben.update(&version, None);
+    fs::remove_file(ben.path("seen")).unwrap();
+    fs::rename(ben.path("ugly name"), ben.path("nice name")).unwrap();
+    ["day", "drafts"].iter().for_each(|folder| fs::remove_dir_all(ben.path(folder)).unwrap());
+    fs::rename(ben.path("large"), ben.dir.path().join("large")).unwrap();
+    symlink("../large", ben.path("large")).unwrap();
+    assert_eq!(
+        ben.update(&version, None).unwrap().removed,
+        ["trip/day/a", "trip/large", "trip/seen", "trip/ugly name"]
+    );
+    // The publisher takes one away for a while, and moves another. The follower's node crashes.
+    ben.update(&tree([("stays", "5")]), None);
+    version.remove("day/a");
+    version.extend(tree([("monday/a", "3"), ("new", "6")]));
+    ben.update(&version, Some(Crash::Saving(1)));
+    assert_eq!(ben.update(&version, None).unwrap().removed, [""; 0]);
+    assert_eq!(ben.read(), tree([("new", "6"), ("nice name", "2"), ("stays", "5")]));
+    assert!(!ben.path("drafts").exists());
+
+    version.extend(tree([("seen", "changed"), ("large", "larger")]));
+    let outcome = ben.update(&version, None).unwrap();
+    assert_eq!((outcome.returned, outcome.conflicts.len()), (vec!["trip/seen".to_owned()], 1));
+    assert_eq!(fs::read_to_string(ben.path("large")).unwrap(), "4");
+    assert_eq!(ben.read()["large (shared version)"], "larger");
+
+    let mut written = Written::decode(ben.saved.as_ref().unwrap());
+    assert!(written.restore_removed(ben.dir.path()));
+    ben.saved = Some(written.encode().unwrap());
+    ben.update(&version, None);
+    assert!(["ugly name", "monday/a", "drafts"].iter().all(|it| ben.path(it).exists()));
+}
+
+#[test]
+fn a_link_in_place_of_a_folder_stays_and_waits_for_its_drive() {
+    // On Linux, this is another disk than that of the followed folder.
+    let drive = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+    let (mut ben, [films, away]) = (Follower::new(), ["films", "away"].map(|name| drive.path().join(name)));
+    ben.update(&tree([("films/1", "one"), ("films/2", "two")]), None);
+    fs::create_dir(&films).unwrap();
+    ["1", "2"].iter().for_each(|name| move_file(&ben.path("films").join(name), &films.join(name)).unwrap());
+    fs::remove_dir(ben.path("films")).unwrap();
+    symlink(&films, ben.path("films")).unwrap();
+    let version = tree([("films/1", "changed"), ("films/new/3", "three"), ("moved", "two"), ("a", "beside")]);
+
+    fs::rename(&films, &away).unwrap();
+    let waiting = ben.update(&tree([("films/1", "changed"), ("films/2", "two"), ("a", "beside")]), None).unwrap();
+    assert!(matches!(&waiting.missing[..], [one] if one.why.contains("connect its drive")), "{waiting:?}");
+    assert_eq!((waiting.removed.len(), &ben.fetched), (0, &vec!["beside".to_owned()]));
+    fs::rename(&away, &films).unwrap();
+
+    let outcome = ben.update(&version, None).unwrap();
+    assert_eq!((outcome.missing.len(), outcome.returned.len(), ben.fetched.len()), (0, 0, 2), "{outcome:?}");
+    assert!(version.iter().all(|(path, text)| fs::read_to_string(ben.path(path)).unwrap() == *text));
+    assert!(ben.path("films").is_symlink());
+    assert_eq!(walk(&films).unwrap().files.len(), 2);
 }
 
 #[test]
@@ -165,7 +232,8 @@ fn insert(version: &mut Tree, path: String, text: String) {
     version.insert(path, text);
 }
 
-fn check_update(ben: &mut Follower, version: &Tree, crash: Option<Crash>) {
+/// `lost` are the contents that the user has ever deleted, moved or overwritten. Only those may stay away.
+fn check_update(ben: &mut Follower, version: &Tree, lost: &BTreeSet<String>, crash: Option<Crash>) {
     let is_own = |text: &String| text.starts_with("own");
     let before = ben.read();
     let outcome = ben.update(version, crash);
@@ -177,7 +245,7 @@ fn check_update(ben: &mut Follower, version: &Tree, crash: Option<Crash>) {
     let Some(outcome) = outcome else { return };
     assert_eq!(outcome.missing, []);
     assert!(!ben.dir.path().join("staging").exists());
-    for (path, text) in version {
+    for (path, text) in version.iter().filter(|(_, text)| !lost.contains(*text)) {
         let taken = BTreeSet::new();
         let is_beside = list_other_names(path, SHARED, &taken).take(9).any(|other| after.get(&other) == Some(text));
         assert!(
@@ -193,8 +261,9 @@ proptest! {
     #[test]
     fn the_follower_gets_the_last_version_and_loses_nothing_of_its_user(events in prop::collection::vec(draw_event(), 1..40)) {
         let (mut ben, mut version) = (Follower::new(), tree([("readme", "hello")]));
-        let mut is_untouched = true;
+        let (mut is_untouched, mut lost) = (true, BTreeSet::new());
         for (number, event) in events.into_iter().enumerate() {
+            let before = if matches!(event, Event::Update(_)) { Tree::new() } else { ben.read() };
             match event {
                 Event::Publish(path, content) => insert(&mut version, path, format!("pub {content:03}")),
                 Event::PublisherRenames(from, to) => version.remove(&from).into_iter().for_each(|text| insert(&mut version, to.clone(), text)),
@@ -206,11 +275,13 @@ proptest! {
                 }
                 Event::ReceiverRenames(from, to) => is_untouched &= fs::rename(ben.path(&from), ben.path(&to)).is_err(),
                 Event::ReceiverDeletes(path) => drop(fs::remove_file(ben.path(&path))),
-                Event::Update(crash) => check_update(&mut ben, &version, crash),
+                Event::Update(crash) => check_update(&mut ben, &version, &lost, crash),
             }
+            let after = ben.read();
+            lost.extend(before.into_iter().filter(|(path, text)| after.get(path) != Some(text)).map(|(_, text)| text));
         }
-        check_update(&mut ben, &version, None);
+        check_update(&mut ben, &version, &lost, None);
         let after = ben.read();
-        prop_assert!(!is_untouched || version.iter().all(|(path, text)| after.get(path) == Some(text)), "a false conflict in {after:?}");
+        prop_assert!(!is_untouched || version.iter().all(|(path, text)| after.get(path) == Some(text) || lost.contains(text) && !after.contains_key(path)), "a false conflict in {after:?}");
     }
 }
