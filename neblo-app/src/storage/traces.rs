@@ -26,6 +26,16 @@ pub(crate) struct Report {
     pub(crate) sorts: Sorts,
 }
 
+/// The result of cleaning one file.
+#[derive(Debug)]
+pub(crate) enum Cleaning {
+    /// There is a copy. Its user should know these things about it.
+    #[cfg_attr(not(feature = "clean"), expect(dead_code, reason = "nothing is cleaned"))]
+    Done(Vec<String>),
+    /// There is none, for this reason.
+    Refused(String),
+}
+
 /// A choice among the sorts of traces.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sorts {

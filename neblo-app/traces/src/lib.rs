@@ -5,13 +5,13 @@
 //!
 //! | kind of file | a cleaned copy keeps |
 //! |---|---|
-//! | JPEG, PNG, WebP, HEIC, AVIF, GIF, TIFF, JPEG XL, JPEG 2000, BMP, PSD, SVG | pixels, orientation, resolution and colour profile |
+//! | JPEG, PNG, WebP, HEIC, AVIF, GIF, TIFF, JPEG XL, JPEG 2000, BMP, PSD, SVG | pixels, orientation, resolution and colour profile, without its date and device |
 //! | MP4, MOV, M4A, MP3, AAC, FLAC, Ogg, WAV, AIFF | picture, sound and subtitles |
 //! | Office, OpenDocument, PDF, RTF, EPUB, HTML | pages, text, comments and changes; embedded files are cleaned too |
 //! | ZIP, gzip | its files, each cleaned |
 //! | plain text | everything |
 //!
-//! All else is refused, as are raw photos, signed or encrypted documents, and files that hold any of these.
+//! All else is refused, as are raw photos, signed or encrypted documents, films that still hold what was cut off, and files that hold any of these.
 //!
 //! The first bytes of a file decide its kind, not its name. What a reader sees or hears is not searched. So the dates beside comments and
 //! tracked changes stay. The dates at which a file was taken, made, saved or printed do not.
@@ -27,6 +27,7 @@ mod scan;
 mod text;
 mod traces;
 
+use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Cursor, Write};
 use std::path::{Path, PathBuf};
@@ -62,6 +63,25 @@ pub struct Survey {
     pub unreadable: Vec<PathBuf>,
     /// The number of files whose turn came after the deadline.
     pub skipped: usize,
+}
+
+/// Something that a user should know about a cleaned copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Remark {
+    /// The original has chapters in its tags, and the copy has none.
+    LostChapters,
+    /// The copy has frames that players skip, for up to half a second. With more, the film is refused.
+    HiddenFrames,
+}
+
+impl fmt::Display for Remark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::LostChapters => "it has lost its chapters",
+            Self::HiddenFrames => "it still holds a few frames that were cut off, and others can make them visible",
+        })
+    }
 }
 
 /// Inspects files until the deadline. It blocks, so async code calls it on a thread of its own.
@@ -118,11 +138,20 @@ pub fn clean(path: &Path) -> io::Result<Vec<u8>> {
 ///
 /// The file cannot be cleaned, or reading or writing failed. No copy is left then. A file that was at `to` before stays as it is.
 pub fn write_cleaned(from: &Path, to: &Path) -> Result<(), CleanError> {
+    write_cleaned_with_remarks(from, to).map(drop)
+}
+
+/// Does the same as [`write_cleaned`], and returns what a user should know about the copy.
+///
+/// # Errors
+///
+/// As for [`write_cleaned`].
+pub fn write_cleaned_with_remarks(from: &Path, to: &Path) -> Result<Vec<Remark>, CleanError> {
     let mut original = open(from).map_err(CleanError::classify)?;
     let mut copy = BufWriter::new(File::create_new(to).map_err(CleanError::Io)?);
-    let written = Scan::clean(&mut original, &mut copy).and_then(|()| copy.flush());
+    let written = Scan::clean(&mut original, &mut copy).and_then(|remarks| copy.flush().map(|()| remarks));
     drop(copy);
-    written.and_then(|()| Scan::verify(&mut open(to)?)).map_err(|error| {
+    written.and_then(|remarks| Scan::verify(&mut open(to)?).map(|()| remarks)).map_err(|error| {
         let _ = fs::remove_file(to);
         CleanError::classify(error)
     })

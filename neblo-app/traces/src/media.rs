@@ -1,6 +1,7 @@
 //! Films and sound. They are read piece by piece, and never decoded.
 
 pub(crate) mod boxes;
+mod edits;
 mod heif;
 mod layout;
 mod movie;

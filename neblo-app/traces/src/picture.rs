@@ -3,6 +3,7 @@
 pub(crate) mod bmp;
 pub(crate) mod boxed_jpeg;
 pub(crate) mod gif;
+pub(crate) mod icc;
 pub(crate) mod jpeg;
 pub(crate) mod png;
 pub(crate) mod psd;

@@ -10,7 +10,7 @@ use std::time::Instant;
 use crate::bytes::{Source, read_bounded};
 use crate::error::{CleanError, TOO_LARGE, UNKNOWN, refuse, require};
 use crate::kind::{Kind, START};
-use crate::{MAX_BYTES, Traces, document, media, metadata, picture, text};
+use crate::{MAX_BYTES, Remark, Traces, document, media, metadata, picture, text};
 
 /// Levels of files within files. A photo in a table in a letter in an archive needs 3, and each object around one of them 1 more.
 const MAX_DEPTH: usize = 8;
@@ -23,6 +23,7 @@ pub(crate) struct Scan {
     pub(crate) traces: Traces,
     /// Whether the cleaned bytes are wanted. If not, formats skip the work that finds nothing.
     pub(crate) is_cleaning: bool,
+    remarks: Vec<Remark>,
     depth: usize,
     /// The bytes that may still be unpacked.
     budget: u64,
@@ -41,9 +42,9 @@ impl Scan {
     }
 
     /// Writes a cleaned copy. After an error, what was written is of no use.
-    pub(crate) fn clean(from: &mut dyn Source, to: &mut dyn Write) -> io::Result<()> {
+    pub(crate) fn clean(from: &mut dyn Source, to: &mut dyn Write) -> io::Result<Vec<Remark>> {
         let scan = Self::run(from, to, true, None);
-        scan.refusal.or(scan.failure).map_or(Ok(()), Err)
+        scan.refusal.or(scan.failure).map_or(Ok(scan.remarks), Err)
     }
 
     /// Inspects a cleaned copy, so that a mistake of ours ends in a refusal.
@@ -55,8 +56,8 @@ impl Scan {
 
     fn run(from: &mut dyn Source, to: &mut dyn Write, is_cleaning: bool, deadline: Option<Instant>) -> Self {
         let budget = from.measure().unwrap_or(0).saturating_mul(MAX_GROWTH).saturating_add(MAX_BYTES);
-        let traces = Traces::default();
-        let mut scan = Self { traces, is_cleaning, depth: 0, budget, deadline, refusal: None, failure: None };
+        let (traces, remarks) = Default::default();
+        let mut scan = Self { traces, remarks, is_cleaning, depth: 0, budget, deadline, refusal: None, failure: None };
         // People publish files that strangers wrote. A library that panics on one must not end the program.
         let result = catch_unwind(AssertUnwindSafe(|| scan.scrub(from, to)));
         if let Err(error) = result.unwrap_or_else(|_| Err(refuse("it made a parser fail"))) {
@@ -144,6 +145,12 @@ impl Scan {
 
     pub(crate) fn is_embedded(&self) -> bool {
         self.depth > 0
+    }
+
+    pub(crate) fn remark(&mut self, remark: Remark) {
+        if self.is_cleaning && !self.remarks.contains(&remark) {
+            self.remarks.push(remark);
+        }
     }
 
     /// Records that the file cannot be cleaned. The search for traces goes on.

@@ -19,7 +19,7 @@ use crate::{
     content::Stamp,
     node::mount::remove_empty_folders,
     problem::{Code, NextStep, NodeProblem},
-    traces::{self, list_examples},
+    traces::{self, Cleaning, list_examples},
 };
 
 /// The originals from which a copy was made.
@@ -29,6 +29,9 @@ struct Stamps {
     release: String,
     /// By name: the stamp of each original, and the reason if it cannot be cleaned.
     files: BTreeMap<String, (Stamp, Option<String>)>,
+    /// By name: what the user should know about a cleaned file.
+    #[serde(default)]
+    remarks: BTreeMap<String, Vec<String>>,
 }
 
 /// The cleaned copy of a file or folder. All methods block on the disk.
@@ -51,7 +54,7 @@ impl CleanedCopy {
         Some(Self { folder: path.ancestors().nth(2)?.to_owned(), path: path.to_owned() })
     }
 
-    /// Makes the copy match `original`. Returns a sentence for each kind of files that it lacks.
+    /// Makes the copy match `original`. Returns a sentence for each kind of files that it lacks, and for each remark.
     pub(super) fn update(&self, original: &Scan, is_stopped: impl Fn() -> bool) -> Result<Vec<String>, NodeProblem> {
         let mut stamps = self.remove_outdated(original).map_err(|error| explain(&original.path, &error))?;
         let cleaned = original.files().try_for_each(|file| {
@@ -59,7 +62,13 @@ impl CleanedCopy {
             if is_stopped() {
                 return Err(NodeProblem::new(Code::Interrupted, "nobody waits for the copy"));
             }
-            let refusal = self.clean(file).map_err(|error| explain(file.path, &error))?;
+            let refusal = match self.clean(file).map_err(|error| explain(file.path, &error))? {
+                Cleaning::Done(remarks) => {
+                    stamps.remarks.extend((!remarks.is_empty()).then(|| (file.name.to_owned(), remarks)));
+                    None
+                }
+                Cleaning::Refused(why) => Some(why),
+            };
             stamps.files.insert(file.name.to_owned(), (stamp, refusal));
             Ok(())
         });
@@ -68,7 +77,11 @@ impl CleanedCopy {
         cleaned.and(saved)?;
         let refused: Vec<_> = stamps.files.iter().filter_map(|(name, (_, why))| Some((name, why.as_ref()?))).collect();
         if let Some((_, why)) = refused.first().filter(|_| refused.len() == stamps.files.len()) {
-            let why = if original.folder.is_some() { "none of its files can be cleaned" } else { why };
+            let why = if original.folder.is_some() {
+                &format!("none of its files can be cleaned ({why})")
+            } else {
+                why.as_str()
+            };
             return Err(NodeProblem::failed(format!("cannot clean {}: {why}", original.path.display()))
                 .next(NextStep::PublishUncleaned));
         }
@@ -83,7 +96,18 @@ impl CleanedCopy {
             ))
         };
         let left_out = original.folder.iter().flat_map(|folder| folder.left_out.sentences(&original.path));
-        Ok(left_out.chain(by_reason.into_iter().filter_map(describe)).collect())
+        Ok(left_out.chain(by_reason.into_iter().filter_map(describe)).chain(self.describe_remarks(&stamps)).collect())
+    }
+
+    fn describe_remarks(&self, stamps: &Stamps) -> Vec<String> {
+        let own_name = self.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let mut by_remark = BTreeMap::<_, Vec<_>>::new();
+        for (name, remarks) in &stamps.remarks {
+            let name = if name.is_empty() { &own_name } else { name };
+            remarks.iter().for_each(|remark| by_remark.entry(remark).or_default().push(name));
+        }
+        let describe = |(remark, names)| Some(format!("the cleaned copy of {}: {remark}", list_examples(names)?));
+        by_remark.into_iter().filter_map(describe).collect()
     }
 
     fn locate(&self, name: &str) -> PathBuf {
@@ -110,28 +134,30 @@ impl CleanedCopy {
             }
             holds
         });
+        stamps.remarks.retain(|name, _| stamps.files.contains_key(name));
         remove_empty_folders(&self.path);
         removed.map(|()| stamps)
     }
 
-    /// Writes the copy of one file. Returns the reason if it cannot be cleaned.
-    fn clean(&self, file: ScannedFile<'_>) -> io::Result<Option<String>> {
+    /// Writes the copy of one file.
+    fn clean(&self, file: ScannedFile<'_>) -> io::Result<Cleaning> {
         let (temporary, path) = (self.folder.join("next"), self.locate(file.name));
         fs::create_dir_all(&self.folder)?;
         ignore_missing(fs::remove_file(&temporary))?;
         // One such file must not stop its folder. The walk found no link here, but that may be long ago.
         let found = if file.name.is_empty() { file.path.metadata() } else { file.path.symlink_metadata() };
         let Some(found) = found.ok().filter(|found| found.is_file() && File::open(file.path).is_ok()) else {
-            return Ok(Some("it cannot be read".to_owned()));
+            return Ok(Cleaning::Refused("it cannot be read".to_owned()));
         };
-        if let Some(refusal) = traces::clean(file.path, &temporary)? {
-            return Ok(Some(refusal));
+        let cleaning = traces::clean(file.path, &temporary)?;
+        if matches!(cleaning, Cleaning::Refused(_)) {
+            return Ok(cleaning);
         }
         if is_executable(&found) {
             make_executable(&File::open(&temporary)?)?;
         }
         fs::create_dir_all(path.parent().unwrap_or(&path))?;
-        rename(&temporary, &path).map(|()| None)
+        rename(&temporary, &path).map(|()| cleaning)
     }
 
     fn finish(&self, original: &Scan, stamps: &Stamps) -> io::Result<()> {

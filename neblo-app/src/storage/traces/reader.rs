@@ -5,9 +5,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use neblo_traces::{CleanError, Finding, inspect, survey, write_cleaned};
+use neblo_traces::{CleanError, Finding, inspect, survey, write_cleaned_with_remarks};
 
-use super::{Names, Report, Sorts, list_examples};
+use super::{Cleaning, Names, Report, Sorts, list_examples};
 use crate::metadata::media_type_of;
 
 /// Time for looking through a folder. Tuned by hand: it is enough for thousands of photos, and people wait for it.
@@ -17,12 +17,12 @@ pub(super) fn find_sorts(path: &Path) -> Sorts {
     inspect(path).map(|it| Sorts { places: it.place, names: !it.authors.is_empty() }).unwrap_or_default()
 }
 
-/// Writes a cleaned copy. Returns the reason if the file cannot be cleaned.
-pub(crate) fn clean(from: &Path, to: &Path) -> io::Result<Option<String>> {
-    match write_cleaned(from, to) {
-        Ok(()) => Ok(None),
+/// Writes a cleaned copy.
+pub(crate) fn clean(from: &Path, to: &Path) -> io::Result<Cleaning> {
+    match write_cleaned_with_remarks(from, to) {
+        Ok(remarks) => Ok(Cleaning::Done(remarks.iter().map(ToString::to_string).collect())),
         Err(CleanError::Io(error)) => Err(error),
-        Err(refusal) => Ok(Some(refusal.to_string())),
+        Err(refusal) => Ok(Cleaning::Refused(refusal.to_string())),
     }
 }
 

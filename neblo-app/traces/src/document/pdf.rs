@@ -12,6 +12,7 @@ use crate::Traces;
 use crate::bytes::{Fields, is_among};
 use crate::error::{DAMAGED, ENCRYPTED, SIGNED, call_damaged, refuse, require};
 use crate::metadata::{paths, properties};
+use crate::picture::icc;
 use crate::scan::Scan;
 use crate::traces::Field;
 
@@ -192,6 +193,13 @@ fn scrub_streams(document: &mut Document, scan: &mut Scan) -> io::Result<()> {
             stream.dict.remove(b"DL");
             stream.set_plain_content(bytes);
             if scan.is_cleaning {
+                stream.compress().map_err(call_damaged)?;
+            }
+        } else if scan.is_cleaning && stream.dict.has(b"N") && !stream.dict.has(b"Type") {
+            // A colour profile states its number of colours.
+            let mut profile = unpack(stream, scan).unwrap_or_default();
+            if icc::scrub(&mut profile) > 0 {
+                stream.set_plain_content(profile);
                 stream.compress().map_err(call_damaged)?;
             }
         }

@@ -8,7 +8,8 @@ use super::boxes;
 use super::layout::{Layout, MAX_RANGES};
 use crate::bytes::{Fields, Source, is_among};
 use crate::error::{DAMAGED, TOO_LARGE, UNKNOWN, require};
-use crate::metadata::{self, exif};
+use crate::metadata::{self, exif, iptc};
+use crate::picture::icc;
 use crate::scan::Scan;
 
 const NEEDED_BOXES: &str = "hdlr dinf pitm iinf iloc iref iprp idat grpl";
@@ -93,6 +94,10 @@ fn reduce_item(kind: &[u8; 4], old: &[u8], scan: &mut Scan) -> Vec<u8> {
             ([start, kept.as_deref().unwrap_or(EMPTY_EXIF)].concat(), 0)
         }
         b"mime" if old.len() >= EMPTY_XMP.len() => (EMPTY_XMP.to_vec(), b' '),
+        b"iptc" => {
+            iptc::note(old, &mut scan.traces);
+            (Vec::new(), 0)
+        }
         _ if is_among(kind, "mime uri rgan none") => (Vec::new(), 0),
         _ => {
             scan.refuse(UNKNOWN);
@@ -164,6 +169,8 @@ fn blank_properties(body: &mut [u8]) -> io::Result<()> {
     for (child, position) in boxes::list_tidily(properties).into_iter().zip(1..) {
         if is_among(child.kind, "udes altt crtt mdft") {
             properties.zero(child.body);
+        } else if &child.kind == b"colr" {
+            icc::scrub_all(&mut properties[child.body]);
         } else if !is_among(child.kind, NEEDED_PROPERTIES) && !essential.contains(&position) {
             child.blank(properties);
         }

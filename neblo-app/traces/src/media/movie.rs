@@ -4,16 +4,21 @@ use std::io;
 use std::ops::Range;
 
 use super::layout::{Layout, MAX_RANGES};
-use super::{boxes, samples, tags};
+use super::{boxes, edits, samples, tags};
 use crate::bytes::{Fields, Source, is_among};
 use crate::error::{ENCRYPTED, TOO_LARGE, require};
-use crate::metadata;
+use crate::picture::icc;
 use crate::scan::Scan;
+use crate::{Remark, metadata};
 
 /// A film with many languages has dozens.
 const MAX_TRACKS: usize = 256;
 /// So many chunks of a track of text or data are searched for positions, and so many bytes of each.
 const SEARCHED: (usize, u64) = (200, 16 << 10);
+/// Fewer subtitles with exact numbers in them may be a coincidence.
+const LEAST_POSITIONS: usize = 3;
+/// Encoders and cameras hide a few samples of their own. More seconds than these were cut off by somebody.
+const MAX_HIDDEN: f64 = 0.5;
 /// The box that marks a film as a sphere.
 const SPHERICAL: &[u8] = b"\xff\xcc\x82\x63\xf8\x55\x4a\x93";
 
@@ -40,6 +45,12 @@ pub(crate) fn scrub(movie: &mut [u8], from: &mut dyn Source, layout: &mut Layout
     let tracks: Vec<_> = boxes::list(movie).into_iter().filter(|it| &it.kind == b"trak").collect();
     require(tracks.len() <= MAX_TRACKS, TOO_LARGE)?;
     let (mut kept, mut starts, mut dropped) = (Vec::new(), Vec::new(), Vec::new());
+    let timescale = boxes::find(movie, "mvhd").and_then(edits::read_timescale).unwrap_or(1);
+    // Some films have their chapters in a track of text too.
+    let has_chapter_track = tracks.iter().any(|it| boxes::find(&movie[it.body.clone()], "tref/chap").is_ok());
+    if boxes::find(movie, "udta/chpl").is_ok() && !has_chapter_track {
+        scan.remark(Remark::LostChapters);
+    }
     for child in &tracks {
         let track = &movie[child.body.clone()];
         let chunks = samples::locate_chunks(track);
@@ -47,6 +58,7 @@ pub(crate) fn scrub(movie: &mut [u8], from: &mut dyn Source, layout: &mut Layout
         starts.extend(found.iter().filter(|it| !it.is_empty()).map(|it| it.start));
         require(starts.len() <= MAX_RANGES, TOO_LARGE)?;
         if is_needed(track, found, from, scan)? {
+            check_edits(track, timescale, scan)?;
             kept.extend(chunks?.into_iter().filter(|it| !it.is_empty()));
         } else {
             let header = boxes::find(track, "tkhd").unwrap_or_default();
@@ -67,6 +79,20 @@ pub(crate) fn scrub(movie: &mut [u8], from: &mut dyn Source, layout: &mut Layout
         scan.refuse("it has neither picture nor sound");
     }
     Ok(!dropped.is_empty())
+}
+
+/// Refuses a track that still has what was cut off it. Removing that would need an encoder, since later frames build on it.
+fn check_edits(track: &[u8], movie_timescale: i128, scan: &mut Scan) -> io::Result<()> {
+    let handler = boxes::find(track, "mdia/hdlr").and_then(|it| it.cut(8, 4)).unwrap_or_default();
+    if scan.is_cleaning && is_among(handler, "vide soun auxv") {
+        let hidden = edits::measure_hidden(track, movie_timescale)?;
+        if hidden.seconds > MAX_HIDDEN {
+            scan.refuse("it still holds parts that were cut off; export it again, so that it is encoded anew");
+        } else if hidden.samples > 0 && handler == b"vide" {
+            scan.remark(Remark::HiddenFrames);
+        }
+    }
+    Ok(())
 }
 
 /// Whether a track has picture, sound or subtitles. Notes the places in other tracks.
@@ -95,13 +121,29 @@ fn is_needed(track: &[u8], chunks: &[Range<u64>], from: &mut dyn Source, scan: &
     let mut is_text = is_among(handler, "text sbtl subt clcp subp");
     let mut has_place = formats.holds(b"location.ISO6709") || formats.has_at(4, b"camm") || formats.has_at(4, b"djmd");
     let size = from.measure()?;
-    for chunk in chunks.iter().step_by(chunks.len().div_ceil(SEARCHED.0).max(1)) {
-        let bytes = from.read_at(chunk.start.min(size), (chunk.end - chunk.start).min(SEARCHED.1))?;
+    let mut read = |range: &Range<u64>| from.read_at(range.start.min(size), (range.end - range.start).min(SEARCHED.1));
+    let mut has_numbers = false;
+    for chunk in spread(chunks) {
+        let bytes = read(chunk)?;
         has_place |= tags::tells_position(&bytes);
+        has_numbers |= tags::has_exact_numbers(&bytes);
         is_text &= !(formats.has_at(4, b"text") || formats.has_at(4, b"tx3g")) || is_readable(&bytes);
     }
-    scan.traces.place |= has_place;
-    Ok(is_text && !has_place)
+    if has_numbers && is_text && !has_place {
+        // A lecture has exact numbers now and then, and a drive has them all the time.
+        let (samples, mut count) = (samples::split_chunks(track, chunks), 0);
+        for sample in spread(&samples) {
+            count += usize::from(tags::has_exact_numbers(&read(sample)?));
+        }
+        has_numbers = count >= LEAST_POSITIONS && 2 * count > spread(&samples).count();
+    }
+    scan.traces.place |= has_place || has_numbers;
+    Ok(is_text && !has_place && !has_numbers)
+}
+
+/// Chooses the ranges that are searched, evenly from all.
+fn spread(ranges: &[Range<u64>]) -> impl Iterator<Item = &Range<u64>> {
+    ranges.iter().step_by(ranges.len().div_ceil(SEARCHED.0).max(1))
 }
 
 /// Whether the first sample of a chunk is a length and then text.
@@ -148,6 +190,7 @@ pub(crate) fn reduce(kind: &[u8; 4], body: &mut [u8], scan: &mut Scan) {
 fn blank_encoders(media: &mut [u8]) {
     let Ok(table) = boxes::locate(media, "minf/stbl/stsd") else { return };
     let table = &mut media[table];
+    icc::scrub_all(table);
     for format in boxes::list(table.skip(8)) {
         let body = &mut table[8..][format.body];
         body.zero(12..16);

@@ -22,7 +22,7 @@ const CODECS: [(&[u8], &[u8], &[u8]); 5] = [
     (b"OpusHead", b"OpusTags", b""),
     (b"\x80theora", b"\x81theora", b""),
     (b"Speex   ", b"", b""),
-    (b"\x7fFLAC", b"\x84\0\0\x08", b""),
+    (b"\x7fFLAC", b"\x84\0\0\0", b""),
 ];
 
 pub(crate) fn scrub(from: &mut dyn Source, to: &mut dyn Write, scan: &mut Scan) -> io::Result<()> {
@@ -58,10 +58,11 @@ pub(crate) fn scrub(from: &mut dyn Source, to: &mut dyn Write, scan: &mut Scan) 
         *count += 1;
         if *count == 2 {
             require(is_flac || data.starts_with(before), DAMAGED)?;
-            let _ = tags::note_comments(data.skip(before.len()), &mut scan.traces);
-            let kind = data.first().copied();
-            data = [before, &[0; 8][..], after].concat();
-            data[0] = kind.filter(|_| is_flac).unwrap_or(data[0]);
+            let (comments, kind) = (tags::reduce_comments(data.skip(before.len()), scan), data.first().copied());
+            data = [before, &comments[..], after].concat();
+            if is_flac {
+                (data[0], data[3]) = (kind.unwrap_or(data[0]), comments.len() as u8);
+            }
         } else if is_flac && *count > 2 && data.len() >= 4 && data[0] != 0xff {
             // More blocks of FLAC become padding.
             data = vec![data[0] & 0x80 | 1, 0, 0, 0];

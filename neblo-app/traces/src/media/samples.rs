@@ -54,3 +54,23 @@ fn measure_frame(table: &[u8]) -> io::Result<u64> {
         _ => channels * format.read_u64(18, 2)?.max(16).div_ceil(8),
     })
 }
+
+/// Returns where the samples of a track of text lie, without those that are too short for any.
+pub(crate) fn split_chunks(track: &[u8], chunks: &[Range<u64>]) -> Vec<Range<u64>> {
+    /// A pause between two subtitles has up to so many bytes.
+    const EMPTY: u64 = 8;
+    let Ok(sizes) = boxes::find(track, "mdia/minf/stbl/stsz") else { return chunks.to_vec() };
+    let common = sizes.read_u64(4, 4).ok().filter(|&it| it > 0);
+    let mut sizes = (0..MAX_RANGES).map_while(|sample| common.or_else(|| sizes.read_u64(12 + 4 * sample, 4).ok()));
+    let mut samples = Vec::new();
+    for chunk in chunks {
+        let mut at = chunk.start;
+        while at < chunk.end
+            && let Some(size) = sizes.next()
+        {
+            samples.extend((size > EMPTY).then_some(at..at.saturating_add(size)));
+            at = at.saturating_add(size);
+        }
+    }
+    samples
+}

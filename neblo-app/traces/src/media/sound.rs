@@ -7,9 +7,9 @@ use super::boxes::MAX_BOXES;
 use super::tags;
 use crate::bytes::{Fields, Source};
 use crate::error::{DAMAGED, require};
-use crate::metadata;
 use crate::scan::Scan;
 use crate::traces::Field;
+use crate::{Remark, metadata};
 
 /// Frames are read in pieces of this size.
 const PIECE: u64 = 1 << 20;
@@ -22,7 +22,7 @@ pub(crate) fn scrub(from: &mut dyn Source, to: &mut dyn Write, scan: &mut Scan) 
     let mut sound = 0..from.measure()?;
     for _ in 0..MAX_TAGS {
         if let Some(length) = measure_id3(&from.read_at(sound.start, 10)?) {
-            tags::note_id3(&from.read_at(sound.start, length.min(PIECE))?, &mut scan.traces);
+            tags::note_id3(&from.read_at(sound.start, length.min(PIECE))?, scan);
             sound.start = sound.end.min(sound.start + length);
         }
         sound.end -= measure_last_tag(from, &sound, scan)?.min(sound.end - sound.start);
@@ -63,7 +63,7 @@ fn measure_last_tag(from: &mut dyn Source, sound: &Range<u64>, scan: &mut Scan) 
         Ok(15 + String::from_utf8_lossy(&lyrics[..6]).parse().unwrap_or(0))
     } else if lyrics.has_at(5, b"3DI\x04") {
         let length = 20 + tags::read_syncsafe(&lyrics, 11)? as u64;
-        tags::note_id3(&read_last(length)?, &mut scan.traces);
+        tags::note_id3(&read_last(length)?, scan);
         Ok(length)
     } else {
         Ok(0)
@@ -129,7 +129,7 @@ fn copy_frames(from: &mut dyn Source, sound: Range<u64>, to: &mut dyn Write) -> 
 
 fn copy_flac(from: &mut dyn Source, sound: Range<u64>, to: &mut dyn Write, scan: &mut Scan) -> io::Result<()> {
     const LAST: u8 = 0x80;
-    let (mut at, mut format, mut index) = (sound.start + 4, Vec::new(), Vec::new());
+    let (mut at, mut format, mut index, mut comments) = (sound.start + 4, Vec::new(), Vec::new(), vec![0; 8]);
     for _ in 0..MAX_BOXES {
         let header = from.read_at(at, 4)?;
         let block = from.read_at(at + 4, header.read_u64(1, 3)?)?;
@@ -137,7 +137,8 @@ fn copy_flac(from: &mut dyn Source, sound: Range<u64>, to: &mut dyn Write, scan:
         match header[0] & !LAST {
             0 => format = block,
             3 => index = block,
-            4 => tags::note_comments(&block, &mut scan.traces).unwrap_or_default(),
+            4 => comments = tags::reduce_comments(&block, scan),
+            5 => scan.remark(Remark::LostChapters),
             _ => metadata::search(&block, &mut scan.traces),
         }
         if header[0] & LAST != 0 {
@@ -146,8 +147,7 @@ fn copy_flac(from: &mut dyn Source, sound: Range<u64>, to: &mut dyn Write, scan:
     }
     require(!format.is_empty() && at <= sound.end, DAMAGED)?;
     to.write_all(b"fLaC")?;
-    // The last block is an empty list of comments.
-    for (kind, block) in [(0, format), (3, index), (4 | LAST, vec![0; 8])].into_iter().filter(|it| !it.1.is_empty()) {
+    for (kind, block) in [(0, format), (3, index), (4 | LAST, comments)].into_iter().filter(|it| !it.1.is_empty()) {
         to.write_all(&[&[kind], &(block.len() as u32).to_be_bytes()[1..], &block].concat())?;
     }
     if scan.is_cleaning { from.copy_range(at..sound.end, to) } else { Ok(()) }

@@ -1,15 +1,22 @@
-//! Places and names in the tags of films and sound. These serve the warning only: cleaning drops all tags unread.
+//! Places and names in the tags of films and sound. These serve the warning only: cleaning drops all tags that players do not need.
 
 use std::io;
+use std::ops::Range;
 
 use super::boxes;
-use crate::Traces;
 use crate::bytes::{Fields, decode_text, decode_utf16, is_among};
 use crate::metadata::{self, properties};
+use crate::scan::Scan;
 use crate::traces::Field;
+use crate::{Remark, Traces};
 
 /// Tags lie at most in `trak/udta/meta/ilst`.
 const MAX_DEPTH: usize = 4;
+
+/// Most bytes between two coordinates: further decimals, signs, and a word such as "longitude".
+const MAX_BETWEEN: usize = 32;
+/// Begins the comment that says which speaker each channel of FLAC is for (RFC 9639, 8.6.2).
+const CHANNEL_MASK: &[u8] = b"WAVEFORMATEXTENSIBLE_CHANNEL_MASK=0X";
 
 /// Notes the traces in a box that is dropped.
 pub(crate) fn note_box(kind: &[u8; 4], body: &[u8], traces: &mut Traces) {
@@ -41,7 +48,7 @@ fn note_children(kind: &[u8; 4], body: &[u8], keys: &[Option<Field>], depth: usi
         traces.add(Field::Place, name);
         traces.place |= body.cut(8 + name.len(), 8).is_ok_and(|it| it != [0; 8]);
     } else if kind == b"GPMF" {
-        traces.place |= tells_position(body);
+        traces.place |= tells_position(body) || has_exact_numbers(body);
     } else if depth < MAX_DEPTH && is_among(kind, "trak udta meta ilst") {
         let body = if kind == b"meta" && body.has_at(0, &[0; 4]) { body.skip(4) } else { body };
         let own_keys = boxes::find(body, "keys").map(classify_keys);
@@ -62,11 +69,29 @@ fn classify_keys(table: &[u8]) -> Vec<Option<Field>> {
     boxes::list(table.skip(8)).into_iter().map(|it| classify(decode_text(&table[8..][it.body]))).collect()
 }
 
-/// Whether the data of a track have the marks of GoPro, NMEA or a drone for a position, or a pair of exact coordinates.
+/// Whether the data of a track have the marks of GoPro, NMEA or a drone for a position, or two exact numbers with no other words between them.
 pub(crate) fn tells_position(data: &[u8]) -> bool {
     let marks: [&[u8]; 8] = [b"GPS5", b"GPS9", b"GPS(", b"GPS (", b"RMC,", b"GGA,", b"latitude:", b"latitude :"];
-    let is_coordinate = |it: &&[u8]| it[0].is_ascii_digit() && it[1] == b'.' && it[2..].iter().all(u8::is_ascii_digit);
-    marks.iter().any(|it| data.holds(it)) || data.windows(6).filter(is_coordinate).count() >= 2
+    let is_label = |word: &[u8]| {
+        is_among(word, "N S E W O") || is_among(word.to_ascii_lowercase(), "lat lon lng long latitude longitude")
+    };
+    let is_pair = |(first, second): (Range<usize>, Range<usize>)| {
+        let between = data.get(first.end..second.start).unwrap_or_default();
+        between.len() <= MAX_BETWEEN
+            && between.split(|it| !it.is_ascii_alphabetic()).all(|word| word.is_empty() || is_label(word))
+    };
+    marks.iter().any(|it| data.holds(it)) || list_exact_numbers(data).zip(list_exact_numbers(data).skip(1)).any(is_pair)
+}
+
+/// Whether two numbers anywhere in the data are as exact as coordinates.
+pub(crate) fn has_exact_numbers(data: &[u8]) -> bool {
+    list_exact_numbers(data).nth(1).is_some()
+}
+
+/// Locates the numbers with at least four decimals, from the last digit before the point to the fourth after it.
+fn list_exact_numbers(data: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let is_exact = |it: &[u8]| it[0].is_ascii_digit() && it[1] == b'.' && it[2..].iter().all(u8::is_ascii_digit);
+    data.windows(6).enumerate().filter(move |(_, it)| is_exact(it)).map(|(at, _)| at..at + 6)
 }
 
 /// Reads a number of ID3 that has 7 bits in each byte.
@@ -75,7 +100,12 @@ pub(crate) fn read_syncsafe(bytes: &[u8], at: usize) -> io::Result<usize> {
 }
 
 /// Notes the frames of an ID3v2 tag. They are searched by name, since many programs get their lengths wrong.
-pub(crate) fn note_id3(tag: &[u8], traces: &mut Traces) {
+pub(crate) fn note_id3(tag: &[u8], scan: &mut Scan) {
+    // The first byte of the frame's length follows its name.
+    if tag.holds(b"CHAP\0") {
+        scan.remark(Remark::LostChapters);
+    }
+    let traces = &mut scan.traces;
     let is_old = tag.has_at(3, &[2]);
     let (names, header) =
         if is_old { (["TP1", "TP2", "TCM", "TCR"], 6) } else { (["TPE1", "TPE2", "TOWN", "TCOP"], 10) };
@@ -92,17 +122,32 @@ pub(crate) fn note_id3(tag: &[u8], traces: &mut Traces) {
     metadata::search(tag, traces);
 }
 
-/// Notes the comments of Vorbis, Opus and FLAC.
-pub(crate) fn note_comments(block: &[u8], traces: &mut Traces) -> io::Result<()> {
-    let mut at = 8 + block.read_le(0, 4)?;
-    for _ in 0..block.read_le(at - 4, 4)? {
-        let comment = block.cut(at + 4, block.read_le(at, 4)?)?;
-        at += 4 + comment.len();
+/// Notes the comments of Vorbis, Opus and FLAC. Returns a block that has only the channel mask, if there is one.
+pub(crate) fn reduce_comments(block: &[u8], scan: &mut Scan) -> Vec<u8> {
+    let mut mask = None;
+    for comment in list_comments(block) {
         if let Some((name, value)) = decode_text(comment).split_once('=')
             && let Some(field) = properties::classify(name)
         {
-            traces.add_text(field, value);
+            scan.traces.add_text(field, value);
         }
+        let upper = comment[..comment.len().min(CHANNEL_MASK.len() + 9)].to_ascii_uppercase();
+        if upper.starts_with(b"CHAPTER") || upper.starts_with(b"CUESHEET=") {
+            scan.remark(Remark::LostChapters);
+        }
+        let is_number = |digits: &[u8]| (1..=8).contains(&digits.len()) && digits.iter().all(u8::is_ascii_hexdigit);
+        mask = mask.or(upper.strip_prefix(CHANNEL_MASK).is_some_and(is_number).then_some(comment));
     }
-    Ok(())
+    // The name of the encoder is empty.
+    mask.map_or(vec![0; 8], |mask| [&[0, 0, 0, 0, 1, 0, 0, 0], &(mask.len() as u32).to_le_bytes()[..], mask].concat())
+}
+
+/// Lists comments up to the first that is broken.
+fn list_comments(block: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut at = block.read_le(0, 4).unwrap_or(0).saturating_add(8);
+    (0..block.read_le(at - 4, 4).unwrap_or(0)).map_while(move |_| {
+        let comment = block.cut(at + 4, block.read_le(at, 4).ok()?).ok()?;
+        at += 4 + comment.len();
+        Some(comment)
+    })
 }

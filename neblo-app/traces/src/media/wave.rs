@@ -53,7 +53,7 @@ pub(crate) fn scrub(from: &mut dyn Source, to: &mut dyn Write, scan: &mut Scan) 
 fn note_chunk(kind: &[u8], body: &[u8], scan: &mut Scan) {
     let traces = &mut scan.traces;
     match kind {
-        b"id3 " | b"ID3 " => tags::note_id3(body, traces),
+        b"id3 " | b"ID3 " => tags::note_id3(body, scan),
         b"AUTH" => traces.add(Field::Author, body),
         b"(c) " => traces.add(Field::Copyright, body),
         b"LIST" => {

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use super::icc;
 use crate::bytes::Fields;
 use crate::error::{UNKNOWN, refuse, require};
 use crate::scan::Scan;
@@ -23,7 +24,9 @@ pub(crate) fn scrub(mut bytes: Vec<u8>, _: &mut Scan) -> io::Result<Vec<u8>> {
     let mut end = start.max(14 + header).saturating_add(pixels);
     if header == 124 {
         require(!bytes.has_at(70, b"KNIL"), "it links to a colour profile on your disk")?;
-        end = end.max(14 + bytes.read_le(126, 4)? + bytes.read_le(130, 4)?);
+        let profile = 14 + bytes.read_le(126, 4)?;
+        end = end.max(profile + bytes.read_le(130, 4)?);
+        icc::scrub(bytes.get_mut(profile..).unwrap_or_default());
     }
     if start > 0 && end < bytes.len() {
         bytes.truncate(end);

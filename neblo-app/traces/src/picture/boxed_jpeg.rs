@@ -4,6 +4,7 @@ use std::io;
 
 use brotli_decompressor::Decompressor;
 
+use super::icc;
 use crate::bytes::{Fields, is_among};
 use crate::error::{DAMAGED, UNKNOWN, refuse, require};
 use crate::media::boxes;
@@ -18,6 +19,7 @@ pub(crate) fn scrub(mut bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> 
         let body = &mut bytes[it.body.clone()];
         match &it.kind {
             b"jp2c" => blank_comments(body),
+            b"jp2h" | b"jplh" => icc::scrub_all(body),
             b"brob" => {
                 let unpacked = scan.unpack(Decompressor::new(body.skip(4), 4096)).unwrap_or_default();
                 metadata::search(&unpacked, &mut scan.traces);

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use super::icc;
 use crate::bytes::Fields;
 use crate::error::{DAMAGED, refuse, require};
 use crate::metadata;
@@ -11,7 +12,8 @@ const PICTURE: u8 = 0x2c;
 const EXTENSION: u8 = 0x21;
 const END: u8 = 0x3b;
 /// The extensions that time a frame, draw text, repeat an animation or hold a colour profile.
-const NEEDED: [&[u8]; 5] = [b"\xf9", b"\x01", b"\xff\x0bNETSCAPE2.0", b"\xff\x0bANIMEXTS1.0", b"\xff\x0bICCRGBG1012"];
+const NEEDED: [&[u8]; 5] = [b"\xf9", b"\x01", b"\xff\x0bNETSCAPE2.0", b"\xff\x0bANIMEXTS1.0", PROFILE];
+const PROFILE: &[u8] = b"\xff\x0bICCRGBG1012";
 
 pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
     let mut at = 13 + measure_palette(bytes.read_be(10, 1)?);
@@ -32,6 +34,10 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
         let block = &bytes[at..skip_data(&bytes, at + header)];
         if is_needed {
             cleaned.extend(block);
+            if block.has_at(1, PROFILE) {
+                let start = cleaned.len() - block.len();
+                scrub_profile(&mut cleaned[start + 1 + PROFILE.len()..]);
+            }
         } else {
             metadata::search(block, &mut scan.traces);
         }
@@ -42,6 +48,15 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
     require(has_picture, DAMAGED)?;
     cleaned.extend(bytes.get(at));
     Ok(cleaned)
+}
+
+fn scrub_profile(chain: &mut [u8]) {
+    let (mut pieces, mut at) = (Vec::new(), 0);
+    while let Some(&length @ 1..) = chain.get(at) {
+        pieces.push(at + 1..chain.len().min(at + 1 + usize::from(length)));
+        at += 1 + usize::from(length);
+    }
+    icc::scrub_pieces(chain, &pieces);
 }
 
 fn measure_palette(flags: usize) -> usize {

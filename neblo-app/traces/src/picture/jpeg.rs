@@ -4,9 +4,11 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 
 use memchr::{memchr_iter, memmem};
 
+use super::icc;
 use crate::bytes::{Fields, decode_utf16};
 use crate::error::{DAMAGED, require};
 use crate::metadata::{self, exif, iptc, makers, properties};
@@ -17,8 +19,11 @@ const START: u8 = 0xd8;
 const END: u8 = 0xd9;
 const SCAN: u8 = 0xda;
 const APP1: u8 = 0xe1;
+const APP2: u8 = 0xe2;
 const COMMENT: u8 = 0xfe;
 
+/// The number of the piece and the number of all pieces follow it.
+const PROFILE: &[u8] = b"ICC_PROFILE\0";
 const MORE_XMP: &[u8] = b"http://ns.adobe.com/xmp/extension/\0";
 /// Data that are split over segments: the start of each segment, and the length of its header.
 const SPLIT: [(&[u8], usize); 4] = [(b"Exif\0", 6), (b"Photoshop 3.0\0", 14), (MORE_XMP, 75), (b"FLIR\0", 8)];
@@ -28,7 +33,7 @@ fn reduce(marker: u8, body: &[u8]) -> Option<Vec<u8>> {
     match marker {
         // The last two bytes are the size of a thumbnail.
         0xe0 if body.starts_with(b"JFIF\0") => Some([body.get(..12)?, &[0, 0]].concat()),
-        0xe2 if body.starts_with(b"ICC_PROFILE\0") => Some(body.to_vec()),
+        APP2 if body.starts_with(PROFILE) => Some(body.to_vec()),
         0xee if body.starts_with(b"Adobe") => Some(body[..body.len().min(12)].to_vec()),
         // The parameters of JPEG-LS.
         0xf7 | 0xf8 | 0xc0..=0xdf => Some(body.to_vec()),
@@ -50,8 +55,16 @@ fn encode_segment(marker: u8, body: &[u8]) -> Vec<u8> {
     [&[0xff, marker], &(body.len() as u16 + 2).to_be_bytes(), body].concat()
 }
 
+/// Cleans the colour profile in the segments whose bodies lie at these places.
+fn scrub_profile(bytes: &mut [u8], mut bodies: Vec<Range<usize>>) {
+    bodies.retain(|it| bytes.has_at(it.start, PROFILE) && it.len() > PROFILE.len() + 2);
+    bodies.sort_by_key(|it| bytes[it.start + PROFILE.len()]);
+    bodies.iter_mut().for_each(|it| it.start += PROFILE.len() + 2);
+    icc::scrub_pieces(bytes, &bodies);
+}
+
 pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
-    let mut cleaned = vec![0xff, START];
+    let (mut cleaned, mut profile) = (vec![0xff, START], Vec::new());
     let mut pieces = BTreeMap::<&[u8], Vec<(usize, &[u8])>>::new();
     let (mut at, mut has_scan, mut has_exif, mut is_broken) = (2, false, false, false);
     while let Some(start) = find_marker(&bytes, at) {
@@ -74,6 +87,7 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
         is_broken |= has_scan && marker != SCAN && !bytes.has_at(at, &[0xff]);
         if let Some(needed) = reduce(marker, body) {
             cleaned.extend(encode_segment(marker, &needed));
+            profile.extend((marker == APP2).then_some(cleaned.len() - needed.len()..cleaned.len()));
         } else if let Some((name, header)) = SPLIT.iter().find(|(name, _)| body.starts_with(name)) {
             // Pieces of XMP may come in any order. Each has its offset.
             let offset = if *name == MORE_XMP { body.read_be(71, 4).unwrap_or(0) } else { 0 };
@@ -101,6 +115,7 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
     }
     note_trailer(bytes.skip(at), scan);
     require(has_scan && !is_broken, DAMAGED)?;
+    scrub_profile(&mut cleaned, profile);
     Ok(cleaned)
 }
 
@@ -141,7 +156,7 @@ pub(crate) fn starts_with_metadata(bytes: &[u8]) -> bool {
 
 /// Turns the metadata before the first scan into empty comments. No byte moves, so the format around it stays whole.
 pub(crate) fn blank(bytes: &mut [u8], scan: &mut Scan) -> io::Result<usize> {
-    let mut at = 2;
+    let (mut at, mut profile) = (2, Vec::new());
     while let [0xff, marker @ (0xc0..=0xcf | 0xdb..=0xfe), ..] = *bytes.skip(at) {
         let body = read_body(bytes, at)?;
         let end = at + 4 + body.len();
@@ -152,7 +167,9 @@ pub(crate) fn blank(bytes: &mut [u8], scan: &mut Scan) -> io::Result<usize> {
             bytes[at + 1] = COMMENT;
             bytes.zero(at + 4..end);
         }
+        profile.extend((marker == APP2).then_some(at + 4..end));
         at = end;
     }
+    scrub_profile(bytes, profile);
     Ok(at)
 }

@@ -1,12 +1,14 @@
 //! PNG.
 
-use std::io;
+use std::io::{self, Read};
 
 use data_encoding::HEXLOWER_PERMISSIVE;
-use flate2::read::ZlibDecoder;
+use flate2::Compression;
+use flate2::read::{ZlibDecoder, ZlibEncoder};
 use img_parts::Bytes;
 use img_parts::png::{Png, PngChunk};
 
+use super::icc;
 use crate::bytes::{Fields, decode_text, is_among};
 use crate::error::{DAMAGED, call_damaged, require};
 use crate::metadata::{self, exif, iptc, paths, properties};
@@ -42,12 +44,26 @@ pub(crate) fn reduce(mut png: Png, scan: &mut Scan) -> io::Result<Vec<u8>> {
     }
     let chunks = png.chunks_mut();
     chunks.retain(|it| is_among(it.kind(), NEEDED));
+    if scan.is_cleaning {
+        // Viewers ignore a profile that they cannot unpack.
+        chunks.retain_mut(|it| &it.kind() != b"iCCP" || scrub_profile(it, scan).is_ok());
+    }
     let picture = chunks.iter().position(|it| &it.kind() == b"IDAT");
     require(picture.is_some(), DAMAGED)?;
     if let Some((at, kept)) = picture.zip(kept_exif) {
         chunks.insert(at, PngChunk::new(*b"eXIf", kept.into()));
     }
     Ok(png.encoder().bytes().into())
+}
+
+/// Cleans a colour profile, and replaces its name.
+fn scrub_profile(chunk: &mut PngChunk, scan: &mut Scan) -> io::Result<()> {
+    let packed = chunk.contents().skip(chunk.contents().cut_c_string(0).len() + 2);
+    let (mut profile, mut contents) = (scan.unpack(ZlibDecoder::new(packed))?, b"ICC profile\0\0".to_vec());
+    icc::scrub(&mut profile);
+    ZlibEncoder::new(&profile[..], Compression::default()).read_to_end(&mut contents)?;
+    *chunk = PngChunk::new(*b"iCCP", contents.into());
+    Ok(())
 }
 
 /// Returns the name and the unpacked value of a chunk of text.

@@ -4,6 +4,7 @@ use std::io;
 
 use memchr::memmem;
 
+use super::icc;
 use crate::bytes::Fields;
 use crate::metadata::{self, iptc};
 use crate::scan::Scan;
@@ -18,8 +19,9 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
     let start = 30 + bytes.read_be(26, 4)?;
     let resources = bytes.cut(start + 4, bytes.read_be(start, 4)?)?;
     metadata::search(resources, &mut scan.traces);
-    let kept: Vec<_> =
+    let mut kept: Vec<_> =
         iptc::list_resources(resources).filter(|it| is_needed(it.id)).flat_map(|it| it.whole).copied().collect();
+    icc::scrub_all(&mut kept);
     let mut layers = bytes[start + 4 + resources.len()..].to_vec();
     // Smart objects are whole files, or paths to them. Notes have authors.
     for key in [b"lnk2", b"lnk3", b"lnkD", b"lnkE", b"Anno"] {

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use super::icc;
 use crate::bytes::Fields;
 use crate::error::{DAMAGED, RAW, TOO_LARGE, require};
 use crate::metadata::exif;
@@ -16,6 +17,7 @@ const MAX_PAGES: usize = 20_000;
 /// At most, a page has a strip for each line.
 const MAX_PIECES: usize = 1 << 20;
 const COMPRESSION: usize = 259;
+const PROFILE: usize = 34675;
 const JPEG: usize = 7;
 /// The tags with the offsets and the lengths of strips and tiles, and of the picture and its transparency in JPEG XR.
 const PIECES: [(usize, usize); 4] = [(273, 279), (324, 325), (0xbcc0, 0xbcc1), (0xbcc2, 0xbcc3)];
@@ -23,7 +25,7 @@ const PIECES: [(usize, usize); 4] = [(273, 279), (324, 325), (0xbcc0, 0xbcc1), (
 /// Whether a tag says how to decode or show the pixels.
 fn is_needed(tag: usize) -> bool {
     matches!(tag, 254..=259 | 262..=266 | 274 | 277 | 278 | 280..=284 | 286 | 287 | 290..=293 | 296 | 297 | 301 | 317..=323)
-        || matches!(tag, 332..=334 | 336 | 338..=342 | 346 | 347 | 529..=532 | 32995..=32998 | 34675 | 42113 | 50674)
+        || matches!(tag, 332..=334 | 336 | 338..=342 | 346 | 347 | 529..=532 | 32995..=32998 | PROFILE | 42113 | 50674)
         || matches!(tag, 0xbc01..=0xbc83 | 0xbcc4..=0xbcc6)
 }
 
@@ -67,6 +69,7 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
 fn copy_page<'a>(tiff: &Tiff, page: &Ifd<'a>, writer: &mut Writer, scan: &mut Scan) -> io::Result<Vec<Entry<'a>>> {
     let mut entries: Vec<_> =
         page.entries.iter().filter(|it| is_needed(it.tag) && !it.value.is_empty()).cloned().collect();
+    entries.iter_mut().filter(|it| it.tag == PROFILE).for_each(|it| _ = icc::scrub(it.value.to_mut()));
     let mut has_pixels = false;
     for (offsets_tag, lengths_tag) in PIECES {
         let (mut offsets, mut lengths) = (Vec::new(), Vec::new());

@@ -5,6 +5,7 @@ use std::io;
 use img_parts::riff::{RiffChunk, RiffContent};
 use img_parts::webp::WebP;
 
+use super::icc;
 use crate::bytes::is_among;
 use crate::error::{DAMAGED, call_damaged, require};
 use crate::metadata::{self, exif};
@@ -32,6 +33,11 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
             *flags = *flags & !(HAS_EXIF | HAS_XMP) | if kept_exif.is_some() { HAS_EXIF } else { 0 };
         }
         *header = RiffChunk::new(header.id(), RiffContent::Data(data.into()));
+    }
+    for chunk in chunks.iter_mut().filter(|it| &it.id() == b"ICCP") {
+        let mut profile = chunk.content().data().map(|it| it.to_vec()).unwrap_or_default();
+        icc::scrub(&mut profile);
+        *chunk = RiffChunk::new(chunk.id(), RiffContent::Data(profile.into()));
     }
     chunks.extend(kept_exif.map(|it| RiffChunk::new(*b"EXIF", RiffContent::Data(it.into()))));
     Ok(webp.encoder().bytes().into())

@@ -6,7 +6,7 @@ use neblo_fuzz::{Run, fuzz_tests};
 use neblo_traces::clean;
 
 use crate::support::{pack, read, store};
-use crate::{documents, media, pictures};
+use crate::{documents, media, pictures, profiles};
 
 /// A cleaned copy must be accepted again. The crate turns a panic into a refusal with a reason of its own.
 fn check(input: &[u8]) -> bool {
@@ -33,10 +33,23 @@ fn fuzz(run: Run) {
         pictures::build_jxl(),
         pictures::build_psd(b"a"),
         pictures::build_bmp(),
+        profiles::build_jpeg(),
     ]);
     run.fuzz("pictures", &photos, check);
-    run.fuzz("films", &[read_all("place.mp4 place.mov place.heic"), vec![media::build_drive()]].concat(), check);
-    run.fuzz("sound", &read_all("voice.mp3 voice.flac voice.opus voice.wav"), check);
+    run.fuzz(
+        "films",
+        &[
+            read_all("place.mp4 place.mov place.heic"),
+            vec![media::build_drive(), media::build_edited(b"vide", &[(6000, 80)])],
+        ]
+        .concat(),
+        check,
+    );
+    run.fuzz(
+        "sound",
+        &[read_all("voice.mp3 voice.flac voice.opus voice.wav"), vec![media::build_flac(&[media::MASK])]].concat(),
+        check,
+    );
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none());
     gzip.write_all(documents::PAGE).unwrap();
     let mut files = vec![documents::build_rtf(), documents::build_svg(), documents::PAGE.to_vec(), read("revised.pdf")];

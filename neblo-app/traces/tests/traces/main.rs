@@ -5,4 +5,5 @@ mod files;
 mod fuzz;
 mod media;
 mod pictures;
+mod profiles;
 mod support;

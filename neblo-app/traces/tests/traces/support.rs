@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
-use neblo_traces::{CleanError, Traces, inspect, write_cleaned};
+use neblo_traces::{CleanError, Remark, Traces, inspect, write_cleaned, write_cleaned_with_remarks};
 use tempfile::NamedTempFile;
 
 pub(crate) const WRITER: &str = "Test Writer";
@@ -70,6 +70,10 @@ pub(crate) fn try_cleaning(bytes: &[u8]) -> Result<Vec<u8>, String> {
         }
         Err(other) => panic!("{other}"),
     }
+}
+
+pub(crate) fn list_remarks(bytes: &[u8]) -> Vec<Remark> {
+    write_cleaned_with_remarks(store(bytes).path(), &tempfile::tempdir().unwrap().path().join("copy")).unwrap()
 }
 
 /// Cleans a file twice, and checks that both copies are the same.
