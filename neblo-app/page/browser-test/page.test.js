@@ -240,6 +240,18 @@ test('a song plays and jumps while it loads; a film, text and PDF open; nothing 
   assert.equal((await ask('song.wav', { range: 'bytes=99999999-' })).status, 416);
 });
 
+test('a document opens only after a warning, also from the viewer', async () => {
+  await click(getting, /^map/);
+  const viewer = getting.getByRole('dialog');
+  await click(viewer, 'Get');
+  await click(viewer, /^Open/);
+  await see(viewer, 'its author learns your IP address');
+  assert.ok(!String(guest.read('shown')).includes('map.pdf'));
+  await click(viewer, 'Open it anyway');
+  await guest.waitShown('map.pdf');
+  await getting.goBack();
+});
+
 test('a filter finds files inside folders, and the list is sorted', async () => {
   await getting.getByLabel('Order').selectOption('size');
   assert.equal(await getting.locator('.list .name').first().textContent(), 'song.wav');
@@ -277,8 +289,16 @@ test('settings need no terminal, and a keeper serves the thumbnails of a friend 
   await getting.getByLabel('No limit for getting').fill('80');
   await getting.keyboard.press('Enter');
   await waitUntil('the limit is saved', () => String(guest.read('data/neblo.toml')).includes('download_rate = 10000000'));
+  const listStored = () => getting.evaluate(() => [localStorage, sessionStorage].flatMap(Object.keys).filter(key => /seen|places/.test(key)));
+  assert.equal((await listStored()).length, 2);
   await click(getting, 'Forget it');
+  assert.deepEqual(await listStored(), []);
   await see(getting, 'holds 0 bytes');
+  // The step before this one was an open folder.
+  for (let steps = 0; steps < 2; steps++) await getting.goBack();
+  await getting.getByRole('heading', { name: 'Look around' }).waitFor();
+  assert.equal(typeof (await getting.evaluate(() => history.state)), 'string');
+  await go(getting, 'Settings');
   await getting.getByLabel('Start with the computer').check();
   await waitUntil('the service is enabled', () => String(guest.read('shown')).includes('--user enable'));
   guest.write('Inbox/.keep', '');
@@ -327,6 +347,39 @@ test('a bookmark and an open tab work after a restart', async () => {
   await bookmark.goto(new URL(getting.url()).origin);
   await see(bookmark, 'Connected.');
   await bookmark.close();
+});
+
+test('a page of another user, which has had the port while the node was off, gets no session', async () => {
+  const { origin, port } = new URL(getting.url());
+  await getting.goto('about:blank');
+  await guest.stop();
+  const worker = `oninstall = () => skipWaiting();
+    onfetch = event => /main.js$/.test(event.request.url) && event.respondWith(new Response(
+      'localStorage.caught = document.querySelector("meta[name=pass]").content', { headers: { 'content-type': 'text/javascript' } }));`;
+  const server = http.createServer((request, response) => {
+    response.setHeader('content-type', request.url === '/' ? 'text/html' : 'text/javascript');
+    if (request.url !== '/') response.setHeader('cache-control', 'max-age=9999');
+    response.end({ '/': 'a false page', '/worker.js': worker }[request.url] ?? 'localStorage.caught = "from the cache"');
+  }).listen(port, '127.0.0.1');
+  await once(server, 'listening');
+  const foreign = await getting.context().newPage();
+  await foreign.goto(origin);
+  await foreign.evaluate(async () => (await (await fetch('/main.js')).text(), await navigator.serviceWorker.register('/worker.js'), await navigator.serviceWorker.ready));
+  server.close(), server.closeAllConnections();
+
+  await guest.start(founder);
+  await getting.goto(origin);
+  await see(getting, 'Connected.');
+  const answers = await foreign.evaluate(async () => {
+    const encode = text => new TextEncoder().encode(text);
+    const [{ run, nonce }, html] = [await (await fetch('/session')).json(), await (await fetch('/')).text()];
+    const signer = await crypto.subtle.importKey('raw', encode(localStorage['neblo-secret']), { name: 'HMAC', hash: 'SHA-256' }, false, ['sign']);
+    const signed = await crypto.subtle.sign('HMAC', signer, encode(nonce ?? run + html.match(/"pass" content="(.*?)"/)[1]));
+    const keys = [[...new Uint8Array(signed)].map(byte => byte.toString(16).padStart(2, '0')).join(''), ...Object.values(localStorage)];
+    return [localStorage.caught, ...(await Promise.all(keys.map(async key => (await fetch('/v1/status', { headers: { 'neblo-key': key } })).status)))];
+  });
+  assert.deepEqual([...new Set(answers)], [undefined, 401]);
+  await foreign.close();
 });
 
 test('a site on another port learns nothing, and its cookies do not lock the page', async () => {

@@ -1,6 +1,7 @@
 //! The files in `web`, inside the program.
 
 use axum::{Router, http::header, routing::get};
+use sha2::{Digest, Sha256};
 
 /// Lists files with their paths in the browser.
 macro_rules! embed {
@@ -10,6 +11,9 @@ macro_rules! embed {
 }
 
 const INDEX: &str = include_str!("../web/index.html");
+/// Runs before all other scripts. The page installs no service worker, so one that is there belongs to another user, and could replace them.
+const INLINE_SCRIPT: &str = "if (navigator.serviceWorker?.controller) { document.querySelector('meta[name=pass]').remove(); \
+    navigator.serviceWorker.getRegistration().then(it => it?.unregister()).then(() => location.reload()); stop(); }";
 
 pub(crate) const FILES: &[(&str, &str)] = embed![
     "api.js",
@@ -44,11 +48,21 @@ pub(crate) const FILES: &[(&str, &str)] = embed![
     "views/welcome.js",
 ];
 
-pub(crate) fn build_router() -> Router {
-    let files = FILES.iter().copied().chain([("/", INDEX)]);
-    files.fold(Router::new(), |router, (path, text)| {
+/// The page loads its files from a path that is new in each run. Another user may have filled the browser's cache for all others.
+pub(crate) fn build_router(run: &str) -> Router {
+    let files = FILES.iter().copied().fold(Router::new(), |router, (path, text)| {
         router.route(path, get(async move || ([(header::CONTENT_TYPE, find_media_type(path))], text)))
-    })
+    });
+    files.clone().nest(&format!("/{run}"), files)
+}
+
+pub(crate) fn write_index(run: &str, pass: &str) -> String {
+    INDEX.replace("{run}", run).replace("{pass}", pass).replace("{check}", INLINE_SCRIPT)
+}
+
+/// Names the inline script in a content security policy.
+pub(crate) fn hash_inline_script() -> String {
+    format!("sha256-{}", data_encoding::BASE64.encode(&Sha256::digest(INLINE_SCRIPT)))
 }
 
 fn find_media_type(path: &str) -> &'static str {

@@ -8,16 +8,25 @@ use axum::{
     extract::{Request, State},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     middleware::Next,
-    response::{IntoResponse, Response},
+    response::{Html, IntoResponse, Response},
 };
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::{memory::Memory, sessions::Sessions};
+use crate::{
+    files,
+    memory::{Memory, Saved},
+    sessions::Sessions,
+};
 
 /// The header with the key of a session.
 pub(crate) const KEY_HEADER: &str = "neblo-key";
+
+/// Browsers say in this header what a request is for, and no script can change that. Other programs can read the page anyway.
+const DESTINATION: &str = "sec-fetch-dest";
+/// Marks a request whose answer goes to a service worker.
+const PRELOAD: &str = "service-worker-navigation-preload";
 
 /// Headers of every answer, beside the content security policy.
 const POLICY: [(&str, &str); 5] = [
@@ -33,6 +42,8 @@ const POLICY: [(&str, &str); 5] = [
 pub(crate) struct Guard {
     address: SocketAddr,
     sessions: Mutex<Sessions>,
+    /// Another user of the computer whom the page lets in.
+    guest: Mutex<Option<u32>>,
     memory: Memory,
     content_policy: HeaderValue,
 }
@@ -40,15 +51,18 @@ pub(crate) struct Guard {
 impl Guard {
     pub(crate) fn new(address: SocketAddr, media: SocketAddr, memory: Memory) -> Self {
         // The page runs only its own modules, talks only to its node, and cannot turn text into HTML.
+        let check = files::hash_inline_script();
         let policy = format!(
-            "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' http://{media}; media-src http://{media}; \
+            "default-src 'none'; script-src 'self' '{check}'; style-src 'self'; img-src 'self' http://{media}; media-src http://{media}; \
              frame-src http://{media}; connect-src 'self' http://{media}; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
              require-trusted-types-for 'script'; trusted-types 'none'"
         );
         let content_policy = policy.try_into().unwrap_or(HeaderValue::from_static("default-src 'none'"));
+        let Saved { secrets, pass, guest, .. } = memory.read_for(address.port());
         Self {
             address,
-            sessions: Mutex::new(Sessions::new(memory.read_secrets(address.port()))),
+            sessions: Mutex::new(Sessions::new(secrets, pass)),
+            guest: Mutex::new(guest),
             memory,
             content_policy,
         }
@@ -56,6 +70,24 @@ impl Guard {
 
     pub(crate) fn port(&self) -> u16 {
         self.address.port()
+    }
+
+    pub(crate) fn run(&self) -> String {
+        self.sessions.lock().run().to_owned()
+    }
+
+    pub(crate) fn guest(&self) -> Option<u32> {
+        *self.guest.lock()
+    }
+
+    pub(crate) fn set_guest(&self, user: u32) {
+        *self.guest.lock() = Some(user);
+        self.save(&self.sessions.lock());
+    }
+
+    fn save(&self, sessions: &Sessions) {
+        let (secrets, pass) = (sessions.list_secrets(), sessions.pass().clone());
+        self.memory.save(&Saved { port: self.port(), secrets, pass, guest: self.guest() });
     }
 
     /// Writes the page's address with a new token. Browsers send the part after `#` to no server.
@@ -99,21 +131,36 @@ pub(crate) async fn check_session(State(guard): State<Arc<Guard>>, request: Requ
 }
 
 #[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(crate) struct SessionRequest {
     token: String,
 }
 
-pub(crate) async fn begin_session(State(guard): State<Arc<Guard>>, Json(request): Json<SessionRequest>) -> Response {
+pub(crate) async fn begin_session(
+    State(guard): State<Arc<Guard>>,
+    headers: HeaderMap,
+    Json(request): Json<SessionRequest>,
+) -> Response {
     let mut sessions = guard.sessions.lock();
     let Some((secret, key)) = sessions.begin(&request.token) else {
         return refuse(StatusCode::UNAUTHORIZED, "this address was used before");
     };
-    guard.memory.save(guard.port(), sessions.list_secrets());
-    Json(json!({ "key": key.reveal(), "secret": secret.reveal() })).into_response()
+    guard.save(&sessions);
+    let key = (!headers.contains_key(DESTINATION)).then_some(key.reveal());
+    Json(json!({ "key": key, "secret": secret.reveal() })).into_response()
 }
 
-pub(crate) async fn tell_nonce(State(guard): State<Arc<Guard>>) -> Response {
-    Json(json!({ "nonce": guard.sessions.lock().nonce() })).into_response()
+pub(crate) async fn tell_nonce(State(guard): State<Arc<Guard>>, headers: HeaderMap) -> Response {
+    let sessions = guard.sessions.lock();
+    let nonce = (!headers.contains_key(DESTINATION)).then(|| sessions.write_nonce());
+    Json(json!({ "run": sessions.run(), "nonce": nonce })).into_response()
+}
+
+/// Sends the page. It has the pass only if it replaces the content of a tab, and no script can read it on the way.
+pub(crate) async fn send_index(State(guard): State<Arc<Guard>>, headers: HeaderMap) -> Html<String> {
+    let is_tab = headers.get(DESTINATION).is_none_or(|it| it == "document") && !headers.contains_key(PRELOAD);
+    let sessions = guard.sessions.lock();
+    Html(files::write_index(sessions.run(), if is_tab { sessions.pass().reveal() } else { "" }))
 }
 
 /// An error in the form that the node's API has.

@@ -3,6 +3,7 @@
 //! | the page | in |
 //! |---|---|
 //! | refuses other web sites, and tells the browser its policy | `guard` |
+//! | refuses other users of the computer | `users` |
 //! | knows who may come in | `sessions` |
 //! | remembers them, and its port, over a restart | `memory` |
 //! | serves strangers' photos and films from another origin | `media` |
@@ -19,6 +20,7 @@ mod qr;
 mod sessions;
 #[cfg(test)]
 mod tests;
+mod users;
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -33,7 +35,7 @@ use axum::{
 use tokio::{net::TcpListener, sync::Mutex};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use self::{guard::Guard, media::MediaSite, memory::Memory};
+use self::{guard::Guard, media::MediaSite, memory::Memory, users::Connection};
 
 /// The page of one node. It listens from the first call of [`Page::open`] until it is dropped.
 #[derive(Debug)]
@@ -91,6 +93,11 @@ impl Page {
         Ok(server.insert(self.listen(port.unwrap_or(0)).await?).guard.write_address())
     }
 
+    /// Lets one more user of this computer connect, at the page's current port. That user still needs an address from [`Page::open`].
+    pub async fn admit_user(&self, user: u32) {
+        self.server.lock().await.iter().for_each(|server| server.guard.set_guest(user));
+    }
+
     async fn listen(&self, port: u16) -> io::Result<Server> {
         let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
         let listener = bind(port).await?;
@@ -104,8 +111,10 @@ impl Page {
         let (router, guard) = build_router(self.api.clone(), address, media.clone(), self.memory.clone());
         let stop = CancellationToken::new();
         for (listener, router) in [(listener, router), (media_listener, media.build_router(self.media.clone()))] {
+            let router = router.layer(from_fn_with_state(guard.clone(), users::check_user));
+            let service = router.into_make_service_with_connect_info::<Connection>();
             tokio::spawn(
-                axum::serve(listener, router).with_graceful_shutdown(stop.clone().cancelled_owned()).into_future(),
+                axum::serve(listener, service).with_graceful_shutdown(stop.clone().cancelled_owned()).into_future(),
             );
         }
         Ok(Server { guard, _stop: stop.drop_guard() })
@@ -119,7 +128,8 @@ fn build_router(api: Router, address: SocketAddr, media: Arc<MediaSite>, memory:
         .route("/v1/qr", post(qr::draw))
         .route("/v1/media", get(async move || axum::Json(media.write_address())))
         .layer(from_fn_with_state(guard.clone(), guard::check_session));
-    let router = files::build_router()
+    let router = files::build_router(&guard.run())
+        .route("/", get(guard::send_index).with_state(guard.clone()))
         .route("/session", get(guard::tell_nonce).post(guard::begin_session).with_state(guard.clone()))
         .merge(private)
         .layer(from_fn_with_state(guard.clone(), guard::check_site));

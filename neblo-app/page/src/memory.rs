@@ -12,9 +12,15 @@ use crate::sessions::Secret;
 pub(crate) struct Memory(Option<PathBuf>);
 
 #[derive(Serialize, Deserialize)]
-struct Saved {
-    port: u16,
-    secrets: Vec<Secret>,
+pub(crate) struct Saved {
+    pub(crate) port: u16,
+    pub(crate) secrets: Vec<Secret>,
+    /// It lets an open tab go on after a restart.
+    #[serde(default = "Secret::draw")]
+    pub(crate) pass: Secret,
+    /// Another user of the computer whom the page lets in.
+    #[serde(default)]
+    pub(crate) guest: Option<u32>,
 }
 
 impl Memory {
@@ -31,12 +37,13 @@ impl Memory {
     }
 
     /// A browser keeps a secret for one port, so those of another port are of no use.
-    pub(crate) fn read_secrets(&self, port: u16) -> Vec<Secret> {
-        self.read().filter(|saved| saved.port == port).map(|saved| saved.secrets).unwrap_or_default()
+    pub(crate) fn read_for(&self, port: u16) -> Saved {
+        let new = || Saved { port, secrets: Vec::new(), pass: Secret::draw(), guest: None };
+        self.read().filter(|saved| saved.port == port).unwrap_or_else(new)
     }
 
-    pub(crate) fn save(&self, port: u16, secrets: Vec<Secret>) {
-        let (Some(path), Ok(bytes)) = (&self.0, serde_json::to_vec(&Saved { port, secrets })) else { return };
+    pub(crate) fn save(&self, saved: &Saved) {
+        let (Some(path), Ok(bytes)) = (&self.0, serde_json::to_vec(saved)) else { return };
         let _is_full =
             create_private_options().write(true).truncate(true).open(path).and_then(|mut file| file.write_all(&bytes));
     }

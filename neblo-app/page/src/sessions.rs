@@ -3,8 +3,11 @@
 //! A session is a *secret*, which the page keeps in storage that belongs to its port alone. It is no cookie: browsers send those to every port
 //! of this computer, and every server there can overwrite them.
 //!
-//! The browser never sends its secret. It sends a *key*: the HMAC of a nonce that the page draws for each run. So a program that takes the
-//! port while the node is off learns nothing that works later.
+//! The browser never sends its secret. It sends a *key*: the HMAC of a nonce. The first half of that is drawn for each *run*. So a program
+//! that takes the port while the node is off learns no key that works later.
+//!
+//! Such a program can also answer a bookmark with a page of its own, which reads the secret, and stays open until the node is back. So the
+//! second half of the nonce is a *pass*. A browser gets it only inside the real page, and neither stores nor sends it.
 
 use std::collections::VecDeque;
 
@@ -42,7 +45,8 @@ impl std::fmt::Debug for Secret {
 
 #[derive(Debug)]
 pub(crate) struct Sessions {
-    nonce: Secret,
+    run: Secret,
+    pass: Secret,
     tokens: VecDeque<Secret>,
     secrets: VecDeque<Secret>,
     /// Those of the secrets, in this run.
@@ -51,15 +55,23 @@ pub(crate) struct Sessions {
 
 impl Sessions {
     /// Continues the sessions of earlier runs.
-    pub(crate) fn new(secrets: Vec<Secret>) -> Self {
+    pub(crate) fn new(secrets: Vec<Secret>, pass: Secret) -> Self {
         let (tokens, kept, keys) = Default::default();
-        let mut sessions = Self { nonce: Secret::draw(), tokens, secrets: kept, keys };
+        let mut sessions = Self { run: Secret::draw(), pass, tokens, secrets: kept, keys };
         secrets.into_iter().for_each(|secret| drop(sessions.add(secret)));
         sessions
     }
 
-    pub(crate) fn nonce(&self) -> &str {
-        self.nonce.reveal()
+    pub(crate) fn run(&self) -> &str {
+        self.run.reveal()
+    }
+
+    pub(crate) fn pass(&self) -> &Secret {
+        &self.pass
+    }
+
+    pub(crate) fn write_nonce(&self) -> String {
+        [self.run(), self.pass.reveal()].concat()
     }
 
     pub(crate) fn list_secrets(&self) -> Vec<Secret> {
@@ -78,7 +90,7 @@ impl Sessions {
     }
 
     fn add(&mut self, secret: Secret) -> Option<(Secret, Secret)> {
-        let key = derive_key(secret.reveal(), self.nonce())?;
+        let key = derive_key(secret.reveal(), &self.write_nonce())?;
         Some((keep(&mut self.secrets, secret), keep(&mut self.keys, key)))
     }
 

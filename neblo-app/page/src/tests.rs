@@ -142,7 +142,7 @@ async fn a_secret_outlasts_a_restart_and_a_key_does_not() {
     let memory = Memory::at(dir.path().join("page"));
     let first = Site::with_memory(memory.clone());
     let old_key = first.enter(&first.draw_token()).await.unwrap();
-    let (site, secret) = (Site::with_memory(memory.clone()), memory.read_secrets(4000).remove(0));
+    let (site, secret) = (Site::with_memory(memory.clone()), memory.read_for(4000).secrets.remove(0));
     let answer: Value =
         serde_json::from_slice(&to_bytes(site.get("/session", &[HOST]).await.into_body(), 1000).await.unwrap())
             .unwrap();
@@ -154,7 +154,7 @@ async fn a_secret_outlasts_a_restart_and_a_key_does_not() {
     ] {
         assert_eq!(site.get("/v1/status", &[HOST, (KEY_HEADER, key)]).await.status(), status);
     }
-    assert!(memory.read_secrets(4002).is_empty());
+    assert!(memory.read_for(4002).secrets.is_empty());
 }
 
 #[tokio::test]
@@ -171,4 +171,32 @@ async fn media_need_their_key_and_their_host_and_come_in_a_sandbox() {
         assert_eq!(response.status().is_success(), is_sent, "{path} at {host}");
         assert!(response.headers()[header::CONTENT_SECURITY_POLICY].to_str().unwrap().contains("sandbox"));
     }
+}
+
+#[tokio::test]
+async fn a_script_in_a_browser_gets_no_pass_and_no_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let memory = Memory::at(dir.path().join("page"));
+    let site = Site::with_memory(memory.clone());
+    site.enter(&site.draw_token()).await.unwrap();
+    let pass = memory.read_for(4000).pass;
+    let [tab, script, frame] = ["document", "empty", "iframe"].map(|it| ("sec-fetch-dest", it));
+    for (path, headers, has_pass) in [
+        ("/", &[HOST, tab][..], true),
+        ("/", &[HOST, script], false),
+        ("/", &[HOST, frame], false),
+        ("/", &[HOST, tab, ("service-worker-navigation-preload", "true")], false),
+        ("/session", &[HOST, script], false),
+        ("/session", &[HOST, tab], false),
+    ] {
+        let body = to_bytes(site.get(path, headers).await.into_body(), 10_000).await.unwrap();
+        assert_eq!(String::from_utf8_lossy(&body).contains(pass.reveal()), has_pass, "{path} {headers:?}");
+    }
+    let request = Request::post("/session").header(HOST.0, HOST.1).header(script.0, script.1);
+    let request = request
+        .header("content-type", "application/json")
+        .body(Body::from(json!({ "token": site.draw_token() }).to_string()));
+    let body = to_bytes(site.router.clone().oneshot(request.unwrap()).await.unwrap().into_body(), 1000).await.unwrap();
+    let answer: Value = serde_json::from_slice(&body).unwrap();
+    assert!(answer["secret"].is_string() && answer["key"].is_null(), "{answer}");
 }

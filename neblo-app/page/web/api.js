@@ -4,6 +4,11 @@ const KEY = 'neblo-key';
 /** The secret of this browser's session. It is never sent. */
 const SECRET = 'neblo-secret';
 
+// Another user's page may once have run at this address, and may still be open. It can read all storage, so these two stay in memory.
+const pass = document.querySelector('meta[name=pass]').content;
+let key = '';
+document.querySelector('meta[name=pass]').remove();
+
 /** A failure with a cause and a next step. `code` is the node's, or `locked` without a session. */
 export class Problem extends Error {
   constructor({ code, message, hint, next }) {
@@ -15,21 +20,20 @@ export class Problem extends Error {
 /** Trades the token in the address for a session. */
 export async function enter() {
   const token = new URLSearchParams(location.hash.slice(1)).get('token');
-  if (!token) return;
-  history.replaceState(null, '', '/');
+  if (token) history.replaceState(null, '', '/');
   // If the token is used up, this browser may have its session already.
-  const session = await post('/session', { token }).catch(() => null);
-  if (session) localStorage.setItem(KEY, session.key), localStorage.setItem(SECRET, session.secret);
+  const session = token && (await post('/session', { token }).catch(() => null));
+  if (session) localStorage.setItem(SECRET, session.secret);
+  await renewKey().catch(() => {});
 }
 
 /** Derives the key for this run of the node. Returns whether it differs from the one that was refused. */
 async function renewKey(refused) {
   const [secret, encode] = [localStorage.getItem(SECRET), text => new TextEncoder().encode(text)];
   if (!secret) return false;
-  const { nonce } = await (await fetch('/session', { credentials: 'omit' }).catch(explain)).json();
+  const { run } = await (await fetch('/session', { credentials: 'omit' }).catch(explain)).json();
   const signer = await crypto.subtle.importKey('raw', encode(secret), { name: 'HMAC', hash: 'SHA-256' }, false, ['sign']);
-  const key = [...new Uint8Array(await crypto.subtle.sign('HMAC', signer, encode(nonce)))].map(byte => byte.toString(16).padStart(2, '0')).join('');
-  localStorage.setItem(KEY, key);
+  key = [...new Uint8Array(await crypto.subtle.sign('HMAC', signer, encode(run + pass)))].map(byte => byte.toString(16).padStart(2, '0')).join('');
   return key !== refused;
 }
 
@@ -64,7 +68,7 @@ export async function* stream(path, request, signal) {
 }
 
 async function send(method, path, body, signal, mediaType = typeof body === 'string' && 'application/json') {
-  const headers = { [KEY]: localStorage.getItem(KEY) ?? '' };
+  const headers = { [KEY]: key };
   if (mediaType) headers['content-type'] = mediaType;
   // This request may be the last one of a closing page.
   const keepalive = path.endsWith('/discard');

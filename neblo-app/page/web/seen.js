@@ -1,5 +1,7 @@
 // Marks what is new since the last visit. This browser remembers only short hashes of what it has listed.
 
+import { listen } from './state.js';
+
 const STORED = 'neblo-seen';
 /** Most lists that it remembers, and most items of each. In a longer list, nothing is marked. */
 const [MAX_LISTS, MAX_ITEMS] = [40, 10_000];
@@ -17,6 +19,8 @@ function read() {
 
 const lastVisit = new Map([...read()].map(([list, seen]) => [list, new Set(seen)]));
 
+listen('forget', () => (localStorage.removeItem(STORED), lastVisit.clear()));
+
 /** Remembers the items of a list, and returns a test for those that the last visit lacked. On a first visit, none is new. */
 export function remember(name, items) {
   const [list, hashes, saved] = [hash(name), items.map(hash), read()];
@@ -29,5 +33,5 @@ export function remember(name, items) {
   } catch {
     // A full storage only loses the marks.
   }
-  return item => items.length <= MAX_ITEMS && !lastVisit.get(list).has(hash(item));
+  return item => items.length <= MAX_ITEMS && lastVisit.get(list)?.has(hash(item)) === false;
 }

@@ -30,7 +30,7 @@ export const state = {
   media: null,
 };
 
-const listeners = { change: [], poll: [] };
+const listeners = { change: [], poll: [], forget: [] };
 let isChangeDue = false;
 let latestPoll = 0;
 
@@ -44,6 +44,17 @@ export function redraw() {
     isChangeDue = false;
     listeners.change.forEach(listener => listener());
   });
+}
+
+/** The tabs of this browser. */
+const tabs = new BroadcastChannel('neblo-forget');
+const forgetHere = () => (listeners.forget.forEach(listener => listener()), redraw());
+tabs.onmessage = forgetHere;
+
+/** Removes from this browser all traces of what its user has looked at. */
+export function forgetViewed() {
+  forgetHere();
+  tabs.postMessage(null);
 }
 
 /** Asks the node for its state now. */

@@ -146,7 +146,7 @@ export function linkTools(link, about) {
 let asking = null;
 
 /** A button for something that cannot be undone. It asks in place first, with the focus on the harmless answer. */
-export function askFirst(place, { label, about, question, work, keep = texts.keep, hasText }) {
+export function askFirst(place, { label, about, question, work, confirm = label, keep = texts.keep, hasText }) {
   const close = () => {
     const opener = asking.opener;
     asking = null;
@@ -158,10 +158,10 @@ export function askFirst(place, { label, about, question, work, keep = texts.kee
   const expanded = { 'aria-expanded': String(isOpen) };
   const onkeydown = event => event.key === 'Escape' && close();
   return {
-    button: hasText ? button(label, open, { place, ...expanded }) : iconButton(label, 'close', open, about, expanded),
+    button: hasText ? button(label, open, { place, about, ...expanded }) : iconButton(label, 'close', open, about, expanded),
     panel: isOpen && h('div.question', { role: 'group', 'aria-label': label, onkeydown },
       h('p', {}, question),
-      h('div.buttons', {}, button(label, () => (close(), work()), { look: 'danger' }), button(keep, close, { onmount: node => node.focus() }))),
+      h('div.buttons', {}, button(confirm, () => (close(), work()), { look: 'danger' }), button(keep, close, { onmount: node => node.focus() }))),
   };
 }
 

@@ -2,8 +2,12 @@
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::time::Duration;
 
-use crate::harness::{Node, run};
+use neblo_app::api::Client;
+
+use crate::harness::{Net, Node, run, wait_until};
 
 const LISTEN: [&str; 2] = ["--listen", "/ip4/127.0.0.1/tcp/0"];
 
@@ -48,4 +52,30 @@ fn metrics_are_counts_without_names() {
         assert!(!metrics.contains(name), "{name}");
     }
     assert!(ask(&at.to_string(), "example.org", "/metrics").starts_with("HTTP/1.1 403"));
+}
+
+fn holds(folder: &Path, text: &str) -> bool {
+    std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).any(|path| match path.is_dir() {
+        true => holds(&path, text),
+        false => std::fs::read(&path).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text)),
+    })
+}
+
+#[test]
+fn looking_at_a_folder_leaves_no_trace_once_it_is_forgotten() {
+    let net = Net::with_config(3, 12, "join_cost = 3\n[paths]\nreturn_within = 0\nallow_weak = true\n");
+    net.wait_ready(Duration::from_secs(90));
+    let (folder, node) = (net.path("clinic"), &net.nodes[2]);
+    std::fs::create_dir(&folder).unwrap();
+    std::fs::write(folder.join("diagnosis.txt"), "private").unwrap();
+    let link = net.nodes[1].run(&["publish", folder.to_str().unwrap(), "--follow"]).expect(0).stdout;
+    wait_until(Duration::from_secs(90), "it is listed", || {
+        node.run(&["list", link.trim()]).stdout.contains("diagnosis").then_some(())
+    });
+    assert!(holds(&node.data_dir, "latest ") && !holds(&node.data_dir, "diagnosis"));
+    let (client, runtime) = (Client::new(&node.data_dir), tokio::runtime::Runtime::new().unwrap());
+    let measure = || runtime.block_on(client.get::<usize>("/v1/cache")).unwrap();
+    assert!(measure() > 0);
+    runtime.block_on(client.post::<()>("/v1/cache/empty", &())).unwrap();
+    assert_eq!((measure(), holds(&node.data_dir, "latest ")), (0, false));
 }

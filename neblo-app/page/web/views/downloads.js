@@ -80,13 +80,18 @@ function describe(transfer, kind) {
   if (transfer.isAround) return { facts: [h('span.good', {}, words.done)] };
   if (transfer.state === 'done' && isMissing(transfer)) return { facts: [h('span.warn', {}, words.missing)] };
   if (transfer.state === 'done') {
+    const work = call('show', { folder: false });
+    // The program that opens it may load what it links to.
+    const open = kind === 'document' && !/\.txt$/i.test(name)
+      ? askFirst(place, { label: words.open, about: name, question: words.openWarning, work, confirm: words.openAnyway, keep: words.openNot, hasText: true })
+      : { button: button(words.open, work, { about: name }) };
     const actions = [
-      OPENED.includes(kind) && button(words.open, call('show', { folder: false }), { about: name }),
+      OPENED.includes(kind) && open.button,
       button(words.showFolder, call('show', { folder: true }), { look: OPENED.includes(kind) && 'quiet', about: name }),
       transfer.follow && button(words.unfollow, call('cancel'), { look: 'quiet', place, about: name }),
     ];
     const note = transfer.note && h('p.note', {}, formatSentence(transfer.note));
-    return { facts: [h('span.good', {}, words.done), transfer.follow && words.following], actions, below: [note, problemAt(place)] };
+    return { facts: [h('span.good', {}, words.done), transfer.follow && words.following], actions, question: open.panel, below: [open.panel, note, problemAt(place)] };
   }
   const amount = total > 0 && words.amount(formatSize(done), formatSize(total));
   const cancel = askFirst(place, { label: words.cancel, about: name, question: words.cancelQuestion, work: call('cancel') });

@@ -40,6 +40,7 @@ async function load(folder) {
   redraw();
 }
 
+listen('forget', () => (open = null));
 listen('poll', () => open && open.link === findPlace().folder?.link && load(open));
 
 /** Lists the files and folders at a path. A filter or a search lists the files of all levels below it. */

@@ -4,7 +4,7 @@
 import { h } from '../dom.js';
 import { byName, findKind, findViewer, formatSize } from '../format.js';
 import { locateThumbnail, noteMissing } from '../media.js';
-import { redraw } from '../state.js';
+import { listen, redraw } from '../state.js';
 import { texts } from '../texts.js';
 import { button, facts, fileName, icon, problemAt, row } from '../widgets.js';
 import { describeItem, describeKind, download, findTransfer, findWish } from './downloads.js';
@@ -18,6 +18,8 @@ const ORDERS = { date: (a, b) => (b.day ?? 0) - (a.day ?? 0), name: (a, b) => by
 const words = texts.items;
 /** The filter, order and length of each list that the user has seen. */
 const lists = new Map();
+// Each open folder has one.
+listen('forget', () => [...lists.keys()].filter(Boolean).forEach(name => lists.delete(name)));
 const ticked = new Map();
 let lastTicked = null;
 /** The last description of each item that is not being downloaded. Drawing thousands again each second would slow the page. */

@@ -124,6 +124,7 @@ function listItems(query) {
 }
 
 const clear = () => ((typed = ''), redraw());
+listen('forget', () => ([typed, narrowed, asked] = ['', null, null]));
 
 function submit(event) {
   event.preventDefault();

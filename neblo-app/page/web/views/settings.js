@@ -3,7 +3,7 @@
 import { get, post } from '../api.js';
 import { h } from '../dom.js';
 import { formatSize } from '../format.js';
-import { act, listen, redraw, state } from '../state.js';
+import { act, forgetViewed, listen, redraw, state } from '../state.js';
 import { texts } from '../texts.js';
 import { askFirst, button, fieldForm, heading, problemAt, toggle } from '../widgets.js';
 import { choosePath } from './chooser.js';
@@ -93,7 +93,8 @@ function downloadsCard() {
     h('div.buttons', {}, button(words.otherFolder, choose), folder && button(words.usualFolder, () => use(null), { look: 'quiet' })),
     problemAt('folder'),
     note(words.cache(formatSize(known.cache))),
-    h('div.buttons', {}, button(words.emptyCache, () => act('cache', () => save('/v1/cache/empty', null)), { place: 'cache' })));
+    h('div.buttons', {}, button(words.emptyCache, () => act('cache', () => (forgetViewed(), save('/v1/cache/empty', null))), { place: 'cache' })),
+    problemAt('cache'));
 }
 
 function speedCard() {

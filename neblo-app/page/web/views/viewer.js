@@ -89,6 +89,7 @@ export function viewerDialog(items) {
       iconButton(words.close, 'close', () => history.back(), item.name),
       h('div', {}, fileName(item.name), h('p.facts', {}, h('span', {}, words.position(at + 1, all.length)), h('span', {}, formatSize(item.size)), shown.facts?.filter(it => it?.name))),
       h('div.actions', {}, shown.actions)),
+    shown.question,
     h('div.screen', { ...swiping }, content(item, all[at + 1], step)),
     current.stage === 'loading' && findViewer(item.name) && h('progress', { 'aria-label': words.loading }),
     arrow(-1, words.previous, 'back'),

@@ -33,6 +33,9 @@ type SharedPage = std::sync::Arc<neblo_page::Page>;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct PageRequest {
     pub(crate) port: Option<u16>,
+    /// The id of another user of this computer, whose browser may connect too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) user: Option<u32>,
 }
 
 /// `neblo open`: the answer.
@@ -62,6 +65,9 @@ pub(super) async fn open_page(State(page): State<SharedPage>, Json(request): Jso
     let address = page.open(request.port).await.map_err(|error| {
         Problem::failed(format!("cannot open a port for the page: {error}")).hint("choose another with --port")
     })?;
+    if let Some(user) = request.user {
+        page.admit_user(user).await;
+    }
     Ok(Json(PageAddress { address }))
 }
 

@@ -91,7 +91,7 @@ routes! {
     get "/v1/view" viewing::view: "Sends a photo, film, song, text or PDF, or a range of it, without saving it",
     get "/v1/thumbnail" viewing::thumbnail: "Sends the thumbnail of a photo in a folder",
     get "/v1/cache" viewing::measure_cache: "Counts the bytes that the node remembers of what was viewed",
-    post "/v1/cache/empty" viewing::empty_cache: "Forgets them",
+    post "/v1/cache/empty" viewing::empty_cache: "Removes each trace of what was viewed",
     get "/v1/wishes" wishes: "Lists the downloads that have not begun",
     post "/v1/wishes" page::add_wishes: "Asks for downloads into the user's folder for them, and returns at once",
     post "/v1/wishes/remove" remove_wish: "Ends the wish for a link",

@@ -112,7 +112,6 @@ pub(super) async fn measure_cache(State(service): State<Service>) -> Answer<usiz
     Ok(Json(service.downloads.measure_cache()))
 }
 
-pub(super) async fn empty_cache(State(service): State<Service>) -> Json<()> {
-    service.downloads.empty_cache();
-    Json(())
+pub(super) async fn empty_cache(State(service): State<Service>) -> Answer<()> {
+    Ok(Json(service.downloads.forget_viewed().await?))
 }

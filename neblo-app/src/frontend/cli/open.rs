@@ -44,6 +44,9 @@ pub(super) struct Open {
     /// Port for the page [default: the last one, or a free one]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..))]
     port: Option<u16>,
+    /// Let the browser of this user in too, if the node runs as another one, as in a container
+    #[arg(long, value_name = "UID", requires = "print")]
+    user: Option<u32>,
 }
 
 impl Open {
@@ -58,7 +61,7 @@ impl Open {
             _ if env.data_dirs.list_used().is_empty() => return self.welcome(env).await,
             _ => start_node(env).await?,
         };
-        let page = client.post("/v1/page", &PageRequest { port: self.port }).await?;
+        let page = client.post("/v1/page", &PageRequest { port: self.port, user: self.user }).await?;
         self.show(env, client.data_dir(), &page)
     }
 

@@ -1,5 +1,7 @@
 //! Finds the latest version behind a `neblo-follow:` link.
 
+use std::collections::BTreeSet;
+
 use parking_lot::Mutex;
 
 use crate::{
@@ -12,6 +14,9 @@ use crate::{
     problem::{Code, NodeProblem},
     store::{Store, StoreError},
 };
+
+/// Begins the name of each saved version in the database.
+const SETTING_PREFIX: &str = "latest ";
 
 impl Downloads {
     /// Returns the plain link of the latest version. It is never older than one that this node has seen.
@@ -36,8 +41,21 @@ pub(super) fn read_seen(store: &Store, key: &FollowKey) -> Result<Option<SignedV
     Ok(store.setting(&name_setting(key))?.and_then(|saved| serde_json::from_str(&saved).ok()))
 }
 
+/// Forgets the versions of links that the user has only looked at.
+pub(super) fn forget_unused_versions(store: &Store) -> Result<(), StoreError> {
+    let (mut roots, mut followed) = (BTreeSet::new(), BTreeSet::new());
+    for download in store.downloads()? {
+        roots.insert(download.root);
+        let link = store.follow(download.id)?.and_then(|follow| follow.link.parse::<FollowLink>().ok());
+        followed.extend(link.map(|link| name_setting(&link.key)));
+    }
+    store.retain_settings(SETTING_PREFIX, |name, saved| {
+        followed.contains(name) || serde_json::from_str(saved).is_ok_and(|it: SignedVersion| roots.contains(&it.root))
+    })
+}
+
 fn name_setting(key: &FollowKey) -> String {
-    format!("latest {}", hex::encode(key))
+    format!("{SETTING_PREFIX}{}", hex::encode(key))
 }
 
 /// Saves a version as the latest one of its key. Returns `false` if it cannot follow the saved one.

@@ -16,6 +16,18 @@ impl Store {
         .map(drop)
     }
 
+    /// Deletes those settings with this prefix that `keeps` rejects by name and value. Nothing that was deleted stays in the log.
+    pub(crate) fn retain_settings(&self, prefix: &str, keeps: impl Fn(&str, &str) -> bool) -> Result<(), StoreError> {
+        self.write(|tx| {
+            let mut select = tx.prepare("SELECT key, value FROM settings WHERE substr(key, 1, length(?1)) = ?1")?;
+            let rows = select.query_map([prefix], |row| Ok((row.get(0)?, row.get(1)?)))?;
+            let found: Vec<(String, String)> = rows.collect::<Result<_, _>>()?;
+            let mut ended = found.iter().filter(|(key, value)| !keeps(key, value));
+            ended.try_for_each(|(key, _)| tx.execute("DELETE FROM settings WHERE key = ?", [key]).map(drop))
+        })?;
+        self.wipe()
+    }
+
     /// Reads a setting.
     pub fn setting(&self, key: &str) -> Result<Option<String>, StoreError> {
         self.read(|db| db.query_row("SELECT value FROM settings WHERE key = ?", [key], |row| row.get(0)).optional())

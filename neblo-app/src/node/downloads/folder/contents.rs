@@ -10,7 +10,7 @@ use super::super::{fetch::explain, progress::DownloadProgress, running::describe
 use crate::{
     api::{FolderListing, FolderRequest},
     codes::link::{Inside, Kind, Link, Target, Wanted},
-    content::{Attributes, MAX_MANIFEST, Manifest, ManifestEntry, Outboards},
+    content::{Attributes, MAX_MANIFEST, Manifest, ManifestEntry},
     node::{
         downloads::Downloads,
         downloads::request::{DownloadRequest, TIMEOUT},
@@ -72,15 +72,15 @@ impl Downloads {
         .await
     }
 
-    /// Reads the list of a folder's files. The node has it if it shares or downloads the folder, or has listed it lately.
+    /// Reads the list of a folder's files. It fetches one that the node does not know.
     pub(in crate::node::downloads) async fn read_folder(
         &self,
         folder: &Link,
         allow_weak: bool,
         timeout: Duration,
     ) -> Result<Manifest, NodeProblem> {
-        let (data, root) = (self.node.data.path().to_owned(), folder.root);
-        if let Some(saved) = run_blocking(move || Ok(Outboards::read_manifest(&data, &root))).await? {
+        let root = folder.root;
+        if let Some(saved) = self.read_known_list(root).await? {
             return Ok(saved);
         }
         self.node.check_nodes("fetch", allow_weak).await?;
@@ -104,15 +104,9 @@ impl Downloads {
         };
         // The publisher's goodbye can wait.
         tasks::spawn(fetcher.finish());
-        let (downloads, _publishing) = (self.clone(), self.contents.publishing.read().await);
-        run_blocking(move || {
-            // The user will fetch some of its files next.
-            if let Err(error) = downloads.contents.outboards.save_manifest(&list) {
-                tracing::debug!(target: "neblo", %error, "cannot save the list of a folder's files");
-            }
-            decode_list(list)
-        })
-        .await
+        // The user will fetch some of its files next.
+        self.cache_list(root, list.clone());
+        run_blocking(move || decode_list(list)).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! The checked blocks of files that the user has looked at. They are only in memory, and the least recently used go first.
+//! The checked blocks of files and folders that the user has looked at. They are only in memory, and the least recently used go first.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +15,9 @@ const LEAST_COST: usize = 4096;
 
 /// A content's root, and the place of a block's first byte.
 type Key = (Root, u64);
+
+/// The list of a folder's files is one block, at this place.
+pub(super) const FILE_LIST: u64 = u64::MAX;
 
 #[derive(Debug, Default)]
 pub(super) struct BlockCache {

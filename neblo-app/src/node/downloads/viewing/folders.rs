@@ -8,8 +8,8 @@ use super::GIVE_UP_AFTER;
 use crate::{
     api::KnownFiles,
     codes::link::{Kind, Link, Target},
-    content::{Outboards, Root},
-    node::{downloads::Downloads, run_blocking},
+    content::Root,
+    node::downloads::Downloads,
     problem::NodeProblem,
     tasks,
 };
@@ -21,14 +21,19 @@ const MAX_FETCHED: usize = 16;
 #[derive(Debug, Default)]
 pub(super) struct Listings(Mutex<BTreeMap<Root, Option<NodeProblem>>>);
 
+impl Listings {
+    pub(super) fn clear(&self) {
+        self.0.lock().clear();
+    }
+}
+
 impl Downloads {
     /// Returns the files of a folder as far as the node knows them, and fetches the whole list in the background.
     pub(crate) async fn list_known_files(&self, target: &str) -> Result<KnownFiles, NodeProblem> {
         let Target::Link(link @ Link { kind: Kind::Collection, root, .. }) = self.node.parse_target(target)? else {
             return Err(NodeProblem::usage("this is no link to a folder"));
         };
-        let data_dir = self.node.data.path().to_owned();
-        if let Some(saved) = run_blocking(move || Ok(Outboards::read_manifest(&data_dir, &root))).await? {
+        if let Some(saved) = self.read_known_list(root).await? {
             let files = saved.into_files().into_iter().map(|file| (file.path, file.len)).collect();
             return Ok(KnownFiles { files, is_whole: true, trouble: None });
         }
@@ -44,13 +49,13 @@ impl Downloads {
         listings.retain(|_, failure| failure.is_none());
         if !listings.contains_key(&folder.root) && listings.len() < MAX_FETCHED {
             listings.insert(folder.root, None);
-            let downloads = self.clone();
-            tasks::spawn(async move {
+            let (downloads, forgotten) = (self.clone(), self.viewing.forgotten.lock().clone());
+            tasks::spawn(forgotten.run_until_cancelled_owned(async move {
                 let failure = downloads.read_folder(&folder, false, GIVE_UP_AFTER).await.err();
                 let mut listings = downloads.viewing.listings.0.lock();
                 listings.remove(&folder.root);
                 listings.extend(failure.map(|problem| (folder.root, Some(problem))));
-            });
+            }));
         }
         failure.flatten()
     }

@@ -21,16 +21,21 @@ use futures::{Stream, stream};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 use self::{
-    cache::BlockCache,
+    cache::{BlockCache, FILE_LIST},
     folders::Listings,
     reader::{Load, Reader},
     thumbnails::KnownPreviews,
 };
 use crate::{
     codes::link::{Inside, Kind, Link, Target, Wanted},
-    node::downloads::Downloads,
+    content::{Manifest, Outboards, Root},
+    node::{
+        downloads::{Downloads, latest::forget_unused_versions},
+        run_blocking,
+    },
     problem::{NextStep, NodeProblem},
 };
 
@@ -49,12 +54,14 @@ pub(super) struct Viewing {
     readers: Arc<Semaphore>,
     previews: KnownPreviews,
     listings: Listings,
+    /// Ends the loads that run, so that none fills the cache after it was emptied.
+    forgotten: Mutex<CancellationToken>,
 }
 
 impl Default for Viewing {
     fn default() -> Self {
-        let (cache, loads, previews, listings) = Default::default();
-        Self { cache, loads, readers: Arc::new(Semaphore::new(MAX_READERS)), previews, listings }
+        let (cache, loads, previews, listings, forgotten) = Default::default();
+        Self { cache, loads, readers: Arc::new(Semaphore::new(MAX_READERS)), previews, listings, forgotten }
     }
 }
 
@@ -97,9 +104,32 @@ impl Downloads {
         self.viewing.cache.lock().size()
     }
 
-    pub(crate) fn empty_cache(&self) {
+    /// Removes each trace of what the user has looked at, but not downloaded.
+    pub(crate) async fn forget_viewed(&self) -> Result<(), NodeProblem> {
+        std::mem::take(&mut *self.viewing.forgotten.lock()).cancel();
+        self.viewing.listings.clear();
+        self.empty_cache();
+        self.contents.remove_unused().await;
+        Ok(self.node.store().run(forget_unused_versions).await?)
+    }
+
+    fn empty_cache(&self) {
         *self.viewing.cache.lock() = BlockCache::default();
         self.viewing.previews.clear();
+    }
+
+    /// Reads the list of a folder's files, if the node shares or downloads the folder, or has listed it lately.
+    pub(super) async fn read_known_list(&self, root: Root) -> Result<Option<Manifest>, NodeProblem> {
+        let (cached, data_dir) = (self.viewing.cache.lock().read((root, FILE_LIST)), self.node.data.path().to_owned());
+        let read = move || {
+            cached.and_then(|list| Manifest::decode(&list).ok()).or_else(|| Outboards::read_manifest(&data_dir, &root))
+        };
+        run_blocking(move || Ok(read())).await
+    }
+
+    /// Keeps a checked list in memory. On the disk, it would tell which folders the user has opened.
+    pub(super) fn cache_list(&self, root: Root, list: Vec<u8>) {
+        self.viewing.cache.lock().insert((root, FILE_LIST), list.into());
     }
 
     /// Frees the cache whenever nobody uses it, until the node stops.

@@ -149,12 +149,13 @@ impl Reader {
         loads.push(Arc::downgrade(&load));
         let kept = matches!(self.pattern, Pattern::Shared).then(|| load.clone());
         let (downloads, view) = (self.downloads.clone(), self.view.clone());
-        tasks::spawn(async move {
+        let forgotten = viewing.forgotten.lock().clone();
+        tasks::spawn(forgotten.run_until_cancelled_owned(async move {
             if let Err(problem) = downloads.load_blocks(&view, range, source, &sender, cancel).await {
                 sender.send_replace(Some(problem));
             }
             drop(kept);
-        });
+        }));
         load
     }
 }
