@@ -205,6 +205,23 @@ fn a_new_version_during_a_download_reuses_its_data() {
     }
 }
 
+/// In the test above, a download may notice the refused file or the end of its version first. Here, no file is refused.
+#[test]
+fn a_version_that_ends_before_any_file_is_complete_is_not_found() {
+    const SLOW: &str = "join_cost = 3\n[limits]\ndownload_rate = \"1 MiB/s\"\n[paths]\nallow_weak = true\n";
+    let net = Net::with_config(2, 12, SLOW);
+    net.wait_ready(SOON);
+    let album = net.path("album");
+    fs::create_dir(&album).unwrap();
+    fs::write(album.join("film"), bytes(64 << 20, 1)).unwrap();
+    let mut download = Download::start(&net.nodes[1], &share(&net.nodes[0], &album), &net.path("fetched"));
+    download.wait_bytes(1 << 20, SOON);
+    fs::write(album.join("titles"), "the end").unwrap();
+    share(&net.nodes[0], &album);
+    assert_eq!(download.wait_end(SOON), Some(4), "{:?}", download.error);
+    assert!(download.error.as_ref().unwrap()["hint"].as_str().unwrap().contains("the new version"));
+}
+
 #[test]
 fn a_busy_file_and_one_that_tells_a_place_hold_up_only_themselves() {
     let net = Net::with_config(3, 12, CONFIG);

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     destination::check_destination,
     drives::OpenFolder,
+    folder::has_complete_file,
     progress::DownloadProgress,
     publishers::Publishers,
     recovery::{Cause, FailedDownload, History, Recovery},
@@ -193,7 +194,17 @@ impl Downloads {
         let is_weak = nobody && !was_allowed && self.node.is_weak().await;
         // The user may have deleted the partial data.
         let kept = folder.run(move || Ok(part.exists().then_some(part))).await.unwrap_or_default();
-        let problem = explain(&error, problem, &progress.borrow(), kept.as_deref());
+        let is_lost = !is_unknown && problem.as_ref().is_some_and(|problem| problem.code == Code::NotFound);
+        let mut problem = explain(&error, problem, &progress.borrow(), kept.as_deref());
+        // The node may notice a change by a refused file, or by the end of the whole version. The result is the same: without one
+        // complete file, no part of the work is done.
+        if is_lost && problem.code == Code::Partial && download.link.kind == Kind::Collection {
+            let has_file = folder.run(move || Ok(kept.is_some_and(|staging| has_complete_file(&staging))));
+            if !has_file.await.unwrap_or(true) {
+                problem =
+                    NodeProblem::new(Code::NotFound, problem.message).next(self.suggest_newer(download, true).await);
+            }
+        }
         let cause = match &error {
             FetchError::Part(error) if error.can_begin_again() => Cause::Data,
             FetchError::Part(PartError::Io { .. }) => Cause::Device,

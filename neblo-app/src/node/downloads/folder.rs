@@ -35,7 +35,7 @@ use super::{
 };
 use crate::{
     api::write_warning,
-    content::{Attributes, MAX_MANIFEST, ManifestEntry, PartError, PartFile, Sink},
+    content::{Attributes, MAX_MANIFEST, ManifestEntry, PartError, PartFile, Sink, is_partial},
     node::{downloads::Downloads, run_blocking},
     problem::{Code, NextStep, NodeProblem},
     transfer::{FetchError, Fetcher, Progress, Status, fetch_with_attributes},
@@ -129,9 +129,8 @@ impl Downloads {
         let (code, next) = if refused.is_empty() {
             (Code::Failed, NextStep::ChooseFolder)
         } else {
-            let newer = self.check_for_change(download.publication().root, download.allow_weak, false).await.err();
-            let ask = || NextStep::Advice { text: "ask for a new link, or try again later".to_owned() };
-            (Code::NotFound, newer.and_then(|newer| newer.next).unwrap_or_else(ask))
+            let is_sudden = refused.len() == all && progress.borrow().transfer.done > todo.present;
+            (Code::NotFound, self.suggest_newer(download, is_sudden).await)
         };
         missing.extend(
             refused.iter().map(|(item, status)| Missing { path: item.entry.path.clone(), why: status.to_string() }),
@@ -227,6 +226,11 @@ impl Downloads {
         }
         Ok(chosen)
     }
+}
+
+/// Whether a staging folder has a complete file. Blocks on the disk.
+pub(super) fn has_complete_file(staging: &Path) -> bool {
+    list_files(staging).is_ok_and(|files| files.iter().any(|(path, _)| !path.file_name().is_some_and(is_partial)))
 }
 
 /// Creates empty folders. Returns those that the disk cannot hold: USB sticks refuse some names.

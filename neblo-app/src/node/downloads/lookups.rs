@@ -1,12 +1,14 @@
 //! Finds who offers some content, and whether there is a newer version of it. Leaders are asked only if the catalogue is partial.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use memchr::memmem;
 use neblo_behaviour::protocol::interface::{Hit, in_turn};
 use neblo_behaviour::swarm::{Finder, LookupEvent};
+use tokio::time::sleep;
 
+use super::request::DownloadRequest;
 use crate::{
     content::Root,
     metadata::{Metadata, unlisted::is_unlisted_row, versions::find_newer},
@@ -20,6 +22,9 @@ use crate::{
 
 /// Time to wait for leaders once a publisher was found. Lookups then repeat, and a dead leader must not delay each of them.
 pub(super) const WINDOW_AGAIN: Duration = Duration::from_secs(2);
+/// Time for a publisher to announce the version that follows a change, and the interval of looking for it.
+const NEW_VERSION_WAIT: Duration = Duration::from_secs(5);
+const NEW_VERSION_POLL: Duration = Duration::from_secs(1);
 /// Hits that each leader sends.
 const LIMIT: u16 = 20;
 
@@ -76,6 +81,19 @@ impl Downloads {
                     .advise("ask its publisher to share it again"))
             }
             None => Ok(()),
+        }
+    }
+
+    /// Chooses the next step after a publisher has stopped serving a folder, or some of its files. `is_sudden` says that it has done so
+    /// during the download. Its new version may then be a moment away.
+    pub(super) async fn suggest_newer(&self, download: &DownloadRequest, is_sudden: bool) -> NextStep {
+        let (root, began) = (download.publication().root, Instant::now());
+        loop {
+            match self.check_for_change(root, download.allow_weak, false).await {
+                Err(NodeProblem { next: Some(step), .. }) => return step,
+                _ if is_sudden && began.elapsed() < NEW_VERSION_WAIT => sleep(NEW_VERSION_POLL).await,
+                _ => return NextStep::Advice { text: "ask for a link to the new version, or try again later".into() },
+            }
         }
     }
 
