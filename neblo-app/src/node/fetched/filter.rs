@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::{Fetched, Key, derive_entry_keys, derive_path_key, explain, read_identity, read_keys};
@@ -9,6 +10,8 @@ use crate::{content::Foreign, problem::NodeProblem};
 
 /// Marks the data directory of any node.
 const DATABASE: &str = "neblo.sqlite";
+/// Marks a keeper's folder. Release 0.2.2 wrote none.
+const KEPT_LABEL: &str = ".neblo-kept";
 /// The entries of a data directory that hold other people's files, or tell which ones its user has looked at.
 const STORES: [&str; 4] = ["kept", "outboards", "copies", "catalogue"];
 
@@ -31,7 +34,11 @@ impl Fetched {
     pub(in crate::node) fn create_filter<'a>(&'a self, source: &'a Path) -> Result<Filter<'a>, NodeProblem> {
         let (others, mut other_keys) = (list_other_nodes(&self.data_dir), BTreeSet::new());
         for dir in &others {
-            other_keys.extend(read_keys(dir).map_err(|error| explain(&error))?);
+            match read_keys(dir) {
+                // That node belongs to another user.
+                Err(error) if error.kind() == ErrorKind::PermissionDenied => {}
+                read => other_keys.extend(read.map_err(|error| explain(&error))?),
+            }
         }
         let stores = others.iter().chain([&self.data_dir]).flat_map(|dir| STORES.map(|name| dir.join(name)));
         let stores = stores.filter_map(|it| it.canonicalize().ok()).collect();
@@ -64,7 +71,7 @@ impl Filter<'_> {
 fn is_node_folder(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     let is_copy = name.len() == 64 && name.iter().all(u8::is_ascii_hexdigit) && path.join("outboards").is_dir();
-    is_copy || name.starts_with(b"neblo-kept-") || path.join(DATABASE).exists()
+    is_copy || name.starts_with(b"neblo-kept-") || [DATABASE, KEPT_LABEL].iter().any(|it| path.join(it).exists())
 }
 
 /// Lists the data directories of the user's other circles, which lie beside this one, and of the circles that the user has left.

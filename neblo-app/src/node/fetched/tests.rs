@@ -93,6 +93,7 @@ fn kept_copies_and_data_directories_stay_out_even_with_secrets() {
     let home = Home::new();
     let renamed = format!("documents/{}/outboards/tree", "ab".repeat(32));
     home.write(&["documents/neblo-kept-1/a", &renamed, "documents/node/neblo.sqlite", "documents/big/list"]);
+    home.write(&["documents/copies of friends/.neblo-kept"]);
     symlink(home.path("documents/big"), home.path("data/neblo-choir/outboards")).unwrap();
     assert_eq!(home.list_shared("documents"), ["own.txt"]);
     home.write(&["documents/node/kept/a", "documents/node/catalogue"]);

@@ -17,7 +17,7 @@ use super::{endings::Ending, upkeep::Upkeep};
 use crate::{
     codes::link::Kind,
     content::{Attributes, Content, ContentError, Extras, Fingerprint, Manifest, ManifestEntry, Root},
-    node::{publications::Publications, run_blocking, served_streams::Activity},
+    node::{fetched::Fetched, publications::Publications, run_blocking, served_streams::Activity},
     problem::NodeProblem,
     store::{Entry, Publication, PublicationRow},
     transfer::{Catalogue, Status},
@@ -85,7 +85,7 @@ impl Publications {
             return opened;
         }
         let entries = self.node.store().entries(publication.row).unwrap_or_default();
-        if let Some(manifest) = rebuild_manifest(&root, entries, &publication.path) {
+        if let Some(manifest) = rebuild_manifest(&root, entries, &publication.path, &self.contents.fetched) {
             outboards.keep_manifest(&manifest)?;
         }
         outboards.open_manifest(&root, len)
@@ -94,12 +94,14 @@ impl Publications {
 
 /// Rebuilds the list of files of a folder that was published as `root`. The database does not name its empty folders,
 /// so they are looked up. The user may have left out some of them.
-fn rebuild_manifest(root: &Root, entries: Vec<Entry>, folder: &Path) -> Option<Vec<u8>> {
+fn rebuild_manifest(root: &Root, entries: Vec<Entry>, folder: &Path, fetched: &Fetched) -> Option<Vec<u8>> {
     let listed = entries.into_iter().map(|it| ManifestEntry { path: it.name, root: it.root, len: it.fingerprint.len });
     let manifest = Manifest::new(listed.collect()).ok()?;
     let choices = [(false, false), (true, false), (false, true), (true, true)];
+    let mut filter = fetched.create_filter(folder).ok()?;
     let found = choices.into_iter().filter_map(|(hidden, secrets)| {
-        let found = Extras { hidden, secrets }.walk(folder).ok()?;
+        let found =
+            Extras { hidden, secrets }.walk_own(folder, &mut |path, is_folder| filter.judge(path, is_folder)).ok()?;
         Some(found.empty_folders)
     });
     iter::once(Vec::new()).chain(found).find_map(|empty_folders| {
@@ -303,7 +305,8 @@ mod tests {
         for hidden in [false, true] {
             let extras = Extras { hidden, secrets: false };
             let source = Source::read_all(&folder, extras, &outboards).unwrap();
-            let rebuilt = rebuild_manifest(&source.root, source.entries, &folder).unwrap();
+            let rebuilt =
+                rebuild_manifest(&source.root, source.entries, &folder, &Fetched::open(dir.path()).unwrap()).unwrap();
             assert_eq!(rebuilt.len() as u64, source.len);
         }
     }
