@@ -33,7 +33,7 @@ use crate::problem::NodeProblem;
 const FILE: &str = "fetched";
 const KEY_LEN: usize = 16;
 
-/// A hash that stands for a place. Each place has up to four, so the record grows by 64 bytes for a download.
+/// A hash that stands for a place. A download adds up to five, so the record grows by 80 bytes.
 type Key = [u8; KEY_LEN];
 
 fn derive_key(kind: &str, parts: &[&[u8]]) -> Key {
@@ -49,6 +49,11 @@ fn derive_key(kind: &str, parts: &[&[u8]]) -> Key {
 /// Stands for a path without symbolic links.
 fn derive_path_key(real_path: &Path) -> Key {
     derive_key("path", &[real_path.as_os_str().as_encoded_bytes()])
+}
+
+/// Says that the record knows of a download to this path, as the list of downloads spells it.
+fn derive_destination_key(destination: &Path) -> Key {
+    derive_key("destination", &[destination.as_os_str().as_encoded_bytes()])
 }
 
 /// Stands for a file or folder under any name. A disk reuses the number of a deleted one, so its time of creation counts too.
@@ -94,29 +99,33 @@ impl Fetched {
         Ok(Self { data_dir: data_dir.to_owned(), keys: Mutex::new(keys) })
     }
 
-    /// Takes over the destinations of an earlier release, which had no record. It does not touch their drives, so each one still needs
-    /// [`record`](Self::record). Returns those.
+    /// Takes over the destinations to which an earlier release has written. It does not touch their drives, so each one still needs
+    /// [`record_earlier`](Self::record_earlier). Returns those.
     pub(super) fn adopt(&self, mut destinations: Vec<PathBuf>) -> Result<Vec<PathBuf>, NodeProblem> {
-        if self.data_dir.join(FILE).exists() {
-            destinations.clear();
-        }
+        destinations.retain(|it| !self.keys.lock().contains(&derive_destination_key(it)));
         self.add(destinations.iter().map(|it| derive_path_key(it)).collect()).map(|()| destinations)
     }
 
-    /// Records a place with all that is below it.
-    pub(super) fn record(&self, path: &Path) -> Result<(), NodeProblem> {
-        self.record_real([resolve(path)])
+    /// Records such a destination, unless its drive is missing.
+    pub(super) fn record_earlier(&self, destination: &Path) -> Result<(), NodeProblem> {
+        if !destination.parent().is_some_and(Path::exists) {
+            return Ok(());
+        }
+        self.record_real([resolve(destination)], Some(derive_destination_key(destination)))
     }
 
     /// Records the destination of a download before it begins. A folder that is there may hold the user's own files. Of such a folder,
     /// [`record_files`](Self::record_files) records only what arrives.
     pub(super) fn record_destination(&self, destination: &Path) -> Result<(), NodeProblem> {
-        if destination.is_dir() { Ok(()) } else { self.record(destination) }
+        self.record_real(
+            (!destination.is_dir()).then(|| resolve(destination)),
+            Some(derive_destination_key(destination)),
+        )
     }
 
     /// Records the destination of a finished download again, so that it stays known under another name.
     pub(super) fn record_arrival(&self, destination: &Path) -> Result<(), NodeProblem> {
-        if self.has_path(&resolve(destination)) { self.record(destination) } else { Ok(()) }
+        self.record_real(Some(resolve(destination)).filter(|it| self.has_path(it)), None)
     }
 
     /// Records the files of a download that its destination does not cover. They may lie beside it, or behind a symbolic link.
@@ -136,11 +145,11 @@ impl Fetched {
                 Err(missing) => missing.clone(),
             })
         });
-        self.record_real(places.filter(|it| !is_covered(it)).collect::<BTreeSet<_>>())
+        self.record_real(places.filter(|it| !is_covered(it)).collect::<BTreeSet<_>>(), None)
     }
 
-    fn record_real(&self, real_paths: impl IntoIterator<Item = PathBuf>) -> Result<(), NodeProblem> {
-        let mut keys = BTreeSet::new();
+    fn record_real(&self, real_paths: impl IntoIterator<Item = PathBuf>, more: Option<Key>) -> Result<(), NodeProblem> {
+        let mut keys = BTreeSet::from_iter(more);
         for path in real_paths {
             keys.insert(derive_path_key(&path));
             if let Some(folder) = path.parent().and_then(read_identity) {

@@ -1,6 +1,6 @@
 //! Tells [`Fetched`](crate::node::fetched::Fetched) where downloads write.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::{
     node::{downloads::Downloads, fetched::describe_overlap, run_blocking},
@@ -38,14 +38,9 @@ impl Downloads {
         let downloads = self.clone();
         tasks::spawn(async move {
             for path in adopted.unwrap_or_default() {
-                downloads.record_old(path).await;
+                let (contents, at) = (downloads.contents.clone(), path.clone());
+                let _is_silent = downloads.node.run_at(&at, move || contents.fetched.record_earlier(&path)).await;
             }
         });
-    }
-
-    async fn record_old(&self, path: PathBuf) {
-        let (contents, at) = (self.contents.clone(), path.clone());
-        let record = move || if path.exists() { contents.fetched.record(&path) } else { Ok(()) };
-        let _is_silent = self.node.run_at(&at, record).await;
     }
 }

@@ -104,9 +104,11 @@ fn kept_copies_and_data_directories_stay_out_even_with_secrets() {
 fn the_record_takes_over_earlier_downloads_once_and_survives_half_a_key() {
     let home = Home::new();
     home.write(&["documents/old.txt"]);
-    let adopt =
-        || home.open("neblo").adopt(vec![home.path("documents/old.txt").canonicalize().unwrap()]).unwrap().len();
-    assert_eq!([adopt(), adopt()], [1, 0]);
+    symlink(home.path("documents"), home.path("alias")).unwrap();
+    let (fetched, old) = (home.open("neblo"), home.path("alias/old.txt"));
+    assert_eq!(fetched.adopt(vec![old.clone()]).unwrap().len(), 1);
+    fetched.record_earlier(&old).unwrap();
+    assert_eq!(home.open("neblo").adopt(vec![old]).unwrap().len(), 0);
     fs::File::options().append(true).open(home.path("data/neblo/fetched")).unwrap().write_all(b"half").unwrap();
     home.fetch("neblo", "documents/new.txt", &["documents/new.txt"]);
     assert_eq!(home.list_shared("documents"), ["own.txt"]);

@@ -107,16 +107,17 @@ impl LeftOut {
             let examples = group.examples.iter().map(relative).collect::<Vec<_>>().join(", ");
             let such = if group.count == group.examples.len() { "" } else { "such as " };
             let with_litter = "they may hold your name; to publish them too, add both --hidden and --secrets";
+            let number = if group.count == 1 { "one".to_owned() } else { group.count.to_string() };
             let (count, next) = match (cause, group.count) {
                 (Cause::Reason(reason), count) => (reason.describe(count), reason.next_step()),
                 (Cause::Litter, 1) => ("one lock file or temporary file".to_owned(), with_litter),
                 (Cause::Litter, count) => (format!("{count} lock files or temporary files"), with_litter),
-                (Cause::Foreign(Foreign::Fetched), count) => (
-                    format!("{count} that you have fetched from others"),
+                (Cause::Foreign(Foreign::Fetched), _) => (
+                    format!("{number} that you have fetched from others"),
                     "to pass one on, publish it by itself, or move it to another folder",
                 ),
-                (Cause::Foreign(Foreign::OfNode), count) => {
-                    (format!("{count} with a node's data or with copies for others"), "no folder shares those")
+                (Cause::Foreign(Foreign::OfNode), _) => {
+                    (format!("{number} with a node's data or with copies for others"), "no folder shares those")
                 }
             };
             format!("left out of {name}: {count} ({such}{examples}); {next}")
