@@ -354,8 +354,8 @@ test('a page of another user, which has had the port while the node was off, get
   await getting.goto('about:blank');
   await guest.stop();
   const worker = `oninstall = () => skipWaiting();
-    onfetch = event => /main.js$/.test(event.request.url) && event.respondWith(new Response(
-      'localStorage.caught = document.querySelector("meta[name=pass]").content', { headers: { 'content-type': 'text/javascript' } }));`;
+    onfetch = event => void (/main.js$/.test(event.request.url) && event.respondWith(new Response(
+      'localStorage.caught = document.querySelector("meta[name=pass]").content', { headers: { 'content-type': 'text/javascript' } })));`;
   const server = http.createServer((request, response) => {
     response.setHeader('content-type', request.url === '/' ? 'text/html' : 'text/javascript');
     if (request.url !== '/') response.setHeader('cache-control', 'max-age=9999');
