@@ -17,6 +17,7 @@ use crate::{
     content::Root,
     node::{
         context::comeback::{Attendance, MEMBER_POLL_INTERVAL},
+        fetched::Fetched,
         publications::Publications,
     },
     store::{Publication, PublicationRow, Store},
@@ -137,7 +138,9 @@ impl Publications {
     async fn find_unchanged_sources(&self) {
         let look = |publication: Publication| async move {
             let (store, row, path) = (self.node.store().clone(), publication.row, publication.path.clone());
-            let looking = self.node.run_at(&path, move || Ok(has_nothing_to_hide(&store, publication)));
+            let contents = self.contents.clone();
+            let looking =
+                self.node.run_at(&path, move || Ok(has_nothing_to_hide(&store, &contents.fetched, publication)));
             let is_unchanged = looking.await.ok().flatten();
             self.offers.holds.change(row, |hold| hold.is_unchanged = is_unchanged);
         };
@@ -196,10 +199,10 @@ impl Publications {
 }
 
 /// Returns whether a source has no changes that must wait. `None` if it cannot be read. Blocks on the disk.
-fn has_nothing_to_hide(store: &Store, publication: Publication) -> Option<bool> {
+fn has_nothing_to_hide(store: &Store, fetched: &Fetched, publication: Publication) -> Option<bool> {
     let version = Version::read(store, publication);
     let Some(digest) = version.upkeep.digest else { return Some(true) };
-    let scan = Scan::take(version.source_path(), version.upkeep.extras()).ok()?;
+    let scan = Scan::take_own(version.source_path(), version.upkeep.extras(), fetched).ok()?;
     let lacks_file = || {
         let files = store.entries(version.publication.row).unwrap_or_default();
         files.iter().any(|file| scan.find_stamp(&file.name).is_none())
