@@ -218,7 +218,15 @@ pub(crate) fn with_more() -> Vec<(&'static str, Frame<PeerId>)> {
 
 /// Private frames. No public type holds them, so they are written as CBOR.
 pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
-    let frames = [("connectivity-report", cbor!([8, { 1 => true }]))];
+    let bytes = |byte, len| Value::Bytes(vec![byte; len]);
+    let (founder, code, member, signature) = (bytes(1, 36), bytes(2, 36), bytes(3, 36), bytes(4, 64));
+    let closing = cbor!({ 1 => { 1 => founder }, 2 => founder, 3 => code, 4 => NOW, 5 => [member], 6 => signature });
+    let (closing, digest) = (closing.unwrap(), bytes(5, 8));
+    let frames = [
+        ("connectivity-report", cbor!([8, { 1 => true }])),
+        ("closing-compare", cbor!([9, [0, { 1 => digest, 2 => true }]])),
+        ("closing-closings", cbor!([9, [1, { 1 => [closing] }]])),
+    ];
     let encode = |value: Result<Value, _>| {
         let mut bytes = Vec::new();
         ciborium::into_writer(&value.unwrap(), &mut bytes).unwrap();

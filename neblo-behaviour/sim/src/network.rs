@@ -153,7 +153,7 @@ impl Simulation {
             AnyFrame::Private(bytes) => {
                 bytes.iter().for_each(|byte| self.trace.add(u64::from(*byte)));
                 // The test sees as much of it as a released frame holds.
-                let Ok(frame) = Frame::from_bytes(bytes) else { return true };
+                let Ok(frame) = Frame::from_bytes(bytes) else { return !self.old_hosts.contains(&to) };
                 &Box::new(frame)
             }
         };

@@ -18,12 +18,14 @@
 //! ```
 //!
 //! Each node keeps its chain, and the bytes of [`Event::CircleMemory`](super::Event::CircleMemory), for its next start.
-//! [`Handle::remove_code`](super::Handle::remove_code) takes an invitation back.
+//! [`Handle::remove_code`](super::Handle::remove_code) takes an invitation back, and [`sign_closing`] ends it for newcomers only.
 
 use libp2p_identity::Keypair;
 
 use super::keys::SwarmKeys;
-pub use crate::protocol::circle::{Chain, Circle, CircleStatus, CodeKey, Invite, KnownNode, MAX_STEPS};
+pub use crate::protocol::circle::{
+    Chain, Circle, CircleStatus, Closing, CodeKey, Invite, KnownCode, KnownNode, MAX_STEPS, Removal,
+};
 use crate::protocol::seal::Keys;
 
 /// Founds a circle. Returns the founder's chain.
@@ -54,9 +56,26 @@ pub fn name_code(invite: &Invite) -> CodeKey {
     derive_code_keys(invite.seed).and_then(|keys| CodeKey::new(keys.identity())).unwrap_or_default()
 }
 
-/// Returns whether a node has heard that one of its codes was taken back. It then needs a new invitation.
+/// Returns whether a node has heard that one of its codes was taken back, or closed before it came. It then needs a new invitation.
 pub fn is_removed(identity: &Keypair, circle: &Circle) -> bool {
     circle.is_removed(&SwarmKeys::new(identity.clone()), identity.public().to_peer_id())
+}
+
+/// Returns whether a node would let in the member at the end of `chain`, as far as its memory tells.
+pub fn admits(identity: &Keypair, circle: &Circle, chain: &Chain) -> bool {
+    circle.admits(&SwarmKeys::new(identity.clone()), identity.public().to_peer_id(), chain)
+}
+
+/// Takes back a code below the member at the end of `chain`, whose key this is. See [`Handle::add_removal`](super::Handle::add_removal).
+pub fn sign_removal(key: &Keypair, chain: &Chain, code: CodeKey) -> Removal {
+    Removal { by: chain.clone(), code, signature: Default::default() }.sign(&SwarmKeys::new(key.clone()))
+}
+
+/// Closes a code that the member at the end of `chain` has made with this key. See [`Handle::add_closing`](super::Handle::add_closing).
+///
+/// The identities `members` stay, and so do all whom a member has seen by the time `unix`, in seconds since 1970.
+pub fn sign_closing(key: &Keypair, chain: &Chain, code: CodeKey, members: &[Vec<u8>], unix: u64) -> Closing {
+    Closing::sign(&SwarmKeys::new(key.clone()), chain, code, members, unix)
 }
 
 fn derive_code_keys(seed: [u8; 16]) -> Option<SwarmKeys> {

@@ -1,11 +1,12 @@
-//! The passes and removals that a member knows.
+//! The passes, removals and closings that a member knows.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::chain::{BranchId, Chain, CodeKey, Pass, Removal};
+use super::closing::{Arrival, ClosingRecord, Closings, CodeId, MAX_ARRIVALS, MAX_CLOSINGS, list_codes, name_identity};
 use super::people::{Lineage, People};
-use super::{Circle, CircleStatus, KnownNode};
+use super::{Circle, CircleStatus, KnownCode, KnownNode};
 use crate::codec::{Blob, List, from_bytes, record, to_bytes};
 use crate::context::{Contact, Peer};
 use crate::hashing::{finish, hasher};
@@ -28,6 +29,8 @@ record! {
     struct Memory<P> {
         1 => removals: List<Removal, MAX_REMOVALS>,
         2 => friends: List<Pass<P>, MAX_FRIENDS>,
+        3 => closings: List<ClosingRecord, MAX_CLOSINGS>,
+        4 => arrivals: List<Arrival, MAX_ARRIVALS>,
     }
 }
 
@@ -40,9 +43,11 @@ pub(crate) enum Refused {
     Invalid,
     /// Somebody has taken back one of its codes.
     Removed(Box<Removal>),
+    /// One of its codes was closed before it came. These records say so.
+    Closed(Vec<ClosingRecord>),
 }
 
-/// The passes and removals that a member knows.
+/// The passes, removals and closings that a member knows.
 #[derive(Debug)]
 pub(crate) struct Roster<P> {
     me: P,
@@ -53,6 +58,9 @@ pub(crate) struct Roster<P> {
     people: People<P>,
     /// Removals by their code and signer, each with the founder's code above the signer.
     removals: BTreeMap<(CodeKey, BranchId), (Option<BranchId>, Removal)>,
+    closings: Closings,
+    /// Whether one of this node's own codes was closed before it came.
+    is_latecomer: bool,
 }
 
 impl<P: Peer> Roster<P> {
@@ -60,20 +68,34 @@ impl<P: Peer> Roster<P> {
     pub(crate) fn new(keys: &dyn Keys<P>, me: P, circle: &Circle) -> Self {
         let mut people = People::default();
         people.insert(me, &circle.chain);
+        let (passes, removals, closings) = (BTreeMap::new(), BTreeMap::new(), Closings::default());
         let mut roster =
-            Self { me, chain: circle.chain.clone(), passes: BTreeMap::new(), people, removals: BTreeMap::new() };
-        if let Ok(Memory { removals, friends }) = from_bytes(&circle.memory) {
+            Self { me, chain: circle.chain.clone(), passes, people, removals, closings, is_latecomer: false };
+        if let Ok(Memory { removals, friends, closings, arrivals }) = from_bytes::<Memory<P>>(&circle.memory) {
             removals.iter().for_each(|removal| _ = roster.add_removal(keys, removal));
-            friends.into_inner().into_iter().for_each(|pass| _ = roster.add_pass(keys, pass));
+            arrivals.into_inner().into_iter().for_each(|arrival| roster.closings.add_arrival(arrival));
+            closings.iter().for_each(|record| _ = roster.add_closing(keys, record));
+            roster.closings.update();
+            roster.is_latecomer = roster.closings.find_closed(&roster.chain).is_some();
+            for pass in friends.into_inner() {
+                // The memory of release 0.2 has no arrivals.
+                let seen = pass.issued;
+                let _refused = roster.add_pass(keys, pass, seen);
+            }
         }
         roster
     }
 
-    /// Encodes friends and removals for the next start.
+    /// Encodes all but the lighter passes for the next start.
     pub(crate) fn write_memory(&self) -> Vec<u8> {
         let mut friends: Vec<_> = self.list_friends(|_| false).into_iter().cloned().collect();
         friends.sort_by_key(|pass| pass.contact.peer);
-        to_bytes(&Memory { removals: List::chop(self.removals().cloned().collect()), friends: List::chop(friends) })
+        to_bytes(&Memory {
+            removals: List::chop(self.removals().cloned().collect()),
+            friends: List::chop(friends),
+            closings: List::chop(self.closings().cloned().collect()),
+            arrivals: List::chop(self.closings.arrivals().cloned().collect()),
+        })
     }
 
     pub(crate) fn people(&self) -> &People<P> {
@@ -94,8 +116,8 @@ impl<P: Peer> Roster<P> {
         Pass { chain: self.chain.clone(), contact: me.clone(), issued: unix, signature: Blob::default() }.sign(keys)
     }
 
-    /// Checks and adds the pass of another node.
-    pub(crate) fn add_pass(&mut self, keys: &dyn Keys<P>, pass: Pass<P>) -> Result<(), Refused> {
+    /// Checks and adds the pass of another node, which this node sees at the time `unix`.
+    pub(crate) fn add_pass(&mut self, keys: &dyn Keys<P>, pass: Pass<P>, unix: u64) -> Result<(), Refused> {
         let (peer, known) = (pass.contact.peer, self.passes.get(&pass.contact.peer));
         let is_known = |known: &Pass<P>| {
             known.issued > pass.issued || known.chain == pass.chain && known.contact.is_same(&pass.contact)
@@ -113,7 +135,11 @@ impl<P: Peer> Roster<P> {
         if !pass.is_signed_by(keys, &peer, pass.chain.member()) || !has_same_chain && !pass.chain.is_valid(keys) {
             return Err(Refused::Invalid);
         }
+        if let Some(code) = self.closings.find_closed(&pass.chain) {
+            return Err(Refused::Closed(self.closings.list_about(&code)));
+        }
         if !has_same_chain {
+            self.closings.record_chain(&pass.chain, unix);
             self.people.insert(peer, &pass.chain);
         }
         self.passes.insert(peer, pass);
@@ -179,9 +205,8 @@ impl<P: Peer> Roster<P> {
         Removal { by: self.chain.clone(), code, signature: Blob::default() }.sign(keys)
     }
 
-    /// Returns whether this code is taken back for everybody below this node.
-    pub(crate) fn has_removed(&self, code: &CodeKey) -> bool {
-        self.removals.contains_key(&(code.clone(), self.chain.name_member()))
+    pub(crate) fn has_removal(&self, removal: &Removal) -> bool {
+        self.removals.contains_key(&(removal.code.clone(), removal.by.name_member()))
     }
 
     /// Checks and adds a removal. Returns the peers that it removes, or `None` if it is known, invalid or one too many.
@@ -200,10 +225,77 @@ impl<P: Peer> Roster<P> {
             return None;
         }
         self.removals.insert(key, (branch, removal.clone()));
+        self.closings.apply_removal(removal);
         let removed = self.passes.iter().filter(|(_, pass)| removal.removes(&pass.chain));
         let removed: Vec<_> = removed.map(|(peer, _)| *peer).collect();
         removed.iter().for_each(|peer| self.forget(*peer));
         Some(removed)
+    }
+
+    pub(crate) fn closings(&self) -> impl Iterator<Item = &ClosingRecord> {
+        self.closings.records()
+    }
+
+    pub(crate) fn digest_closings(&self) -> Option<[u8; 8]> {
+        self.closings.digest()
+    }
+
+    pub(crate) fn has_closing(&self, record: &ClosingRecord) -> bool {
+        self.closings.contains(record)
+    }
+
+    /// Checks and adds a closing. Returns false if it is known, invalid or one too many. Call `apply_closings` next.
+    pub(crate) fn add_closing(&mut self, keys: &dyn Keys<P>, record: &ClosingRecord) -> bool {
+        let is_of_member = record.by.founder == self.chain.founder && self.find_removal(&record.by).is_none();
+        is_of_member && self.closings.add(keys, record)
+    }
+
+    /// Lets new closings and removals take effect. Returns the records by which this node vouches, and the peers that came too late.
+    pub(crate) fn apply_closings(&mut self, keys: &dyn Keys<P>) -> (Vec<ClosingRecord>, Vec<P>) {
+        self.closings.update();
+        let is_member = self.find_removal(&self.chain).is_none();
+        let vouched = if is_member { self.closings.vouch(keys, &self.chain) } else { Vec::new() };
+        self.is_latecomer = self.closings.find_closed(&self.chain).is_some();
+        let late = self.passes.iter().filter(|(_, pass)| self.closings.find_closed(&pass.chain).is_some());
+        let late: Vec<_> = late.map(|(peer, _)| *peer).collect();
+        late.iter().for_each(|peer| self.forget(*peer));
+        (vouched, late)
+    }
+
+    pub(crate) fn is_latecomer(&self) -> bool {
+        self.is_latecomer
+    }
+
+    /// Returns whether a code of this chain was taken back, or was closed before its member came.
+    pub(super) fn refuses(&self, chain: &Chain) -> bool {
+        self.find_removal(chain).is_some() || self.closings.find_closed(chain).is_some()
+    }
+
+    /// Describes the codes of this node and of the founder.
+    fn describe_codes(&self) -> Vec<KnownCode> {
+        let inviters = [name_identity(&self.chain), self.chain.founder.clone()];
+        let mut arrivals: Vec<_> = self.closings.arrivals().filter(|it| inviters.contains(&it.inviter)).collect();
+        arrivals.sort_by_key(|arrival| arrival.seen);
+        let arrived = arrivals.into_iter().map(|it| ((it.inviter.clone(), it.code.clone()), it.people, &it.member));
+        // There may have been no room for their arrival.
+        let known = self.passes.values().flat_map(|pass| list_codes(&pass.chain));
+        let known = known.map(|(code, step)| (code, step.people, &step.member));
+        let mut codes = BTreeMap::<CodeId, KnownCode>::new();
+        for (id, people, member) in arrived.chain(known).filter(|((inviter, _), ..)| inviters.contains(inviter)) {
+            if self.closings.admits(&id, member) {
+                let code = codes.entry(id).or_default();
+                code.people = people;
+                if code.members.iter().all(|known| **known != **member) {
+                    code.members.push(member.to_vec());
+                }
+            }
+        }
+        self.closings.list_closed().for_each(|id| codes.entry(id.clone()).or_default().is_closed = true);
+        for removal in self.removals() {
+            codes.entry((name_identity(&removal.by), removal.code.clone())).or_default().is_removed = true;
+        }
+        let own = codes.into_iter().filter(|((inviter, _), _)| inviters.contains(inviter));
+        own.map(|((inviter, key), code)| KnownCode { key, inviter: inviter.into_inner(), ..code }).collect()
     }
 
     /// Returns a snapshot. `here` are the members of this node's subgroup.
@@ -213,7 +305,9 @@ impl<P: Peer> Roster<P> {
             is_here: here.contains(peer),
         };
         CircleStatus {
-            is_removed: self.find_removal(&self.chain).is_some(),
+            is_removed: self.refuses(&self.chain),
+            is_latecomer: self.is_latecomer && self.find_removal(&self.chain).is_none(),
+            codes: self.describe_codes(),
             people_here: self.people.count(here.iter().copied().chain([self.me])),
             people_known: self.people.count(self.passes.keys().copied().chain([self.me])),
             nodes: self.passes.iter().map(describe).collect(),

@@ -3,6 +3,7 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
+use crate::codec::{List, from_bytes, to_bytes};
 use crate::context::Contact;
 use crate::stand_in::StandInKeys;
 
@@ -77,13 +78,13 @@ fn a_pass_needs_all_its_signatures() {
     let chain = invite(&found(), 1_000, 1, 1).unwrap();
     let mut steps = chain.steps.to_vec();
     steps[0].people = 9;
-    let heavier = Chain { steps: crate::List::chop(steps), ..chain.clone() };
+    let heavier = Chain { steps: List::chop(steps), ..chain.clone() };
     // A member must not name a friend as one of its own nodes.
     let friend = Pass { contact: Contact::bare(2), ..sign_pass(1, invite(&chain, 1_001, 0, 2).unwrap()) };
     for forged in [sign_pass(1, heavier), sign_pass(2, chain.clone()), friend] {
-        assert_eq!(roster.add_pass(&keys, forged), Err(Refused::Invalid));
+        assert_eq!(roster.add_pass(&keys, forged, 1), Err(Refused::Invalid));
     }
-    assert_eq!(roster.add_pass(&keys, sign_pass(1, chain)), Ok(()));
+    assert_eq!(roster.add_pass(&keys, sign_pass(1, chain), 1), Ok(()));
 }
 
 #[test]
@@ -102,7 +103,7 @@ fn false_nodes_push_no_friend_out_of_the_roster_or_its_memory() {
     let (keys, mut roster) = (StandInKeys::new(0), create_roster(0, found()));
     for peer in 1..1_500 {
         let code = 10_000 + peer.min(12);
-        roster.add_pass(&keys, sign_pass(peer, invite(&found(), code, 1, peer).unwrap())).unwrap();
+        roster.add_pass(&keys, sign_pass(peer, invite(&found(), code, 1, peer).unwrap()), 1).unwrap();
         roster.make_room(|_| false);
     }
     assert!(roster.describe(&[]).nodes.len() <= 1_024);
@@ -111,12 +112,110 @@ fn false_nodes_push_no_friend_out_of_the_roster_or_its_memory() {
     assert_eq!(restarted.describe(&[]).nodes.len(), 11 + 3);
 }
 
+/// Returns the records by which the peer at the end of `by` closes a code at the time 100.
+fn close(by: &Chain, code: u32, members: &[u32]) -> Vec<ClosingRecord> {
+    let keys = StandInKeys::new(u32::from_le_bytes(*by.member().first_chunk().unwrap()));
+    let members: Vec<_> = members.iter().map(|member| StandInKeys::new(*member).identity()).collect();
+    Closing::sign(&keys, by, name_code(code), &members, 100).0
+}
+
+/// Gives records to the roster of `me`. Returns those by which it vouches, and the peers that it expels.
+fn hear(me: u32, roster: &mut Roster<u32>, records: &[ClosingRecord]) -> (Vec<ClosingRecord>, Vec<u32>) {
+    let keys = StandInKeys::new(me);
+    records.iter().for_each(|record| _ = roster.add_closing(&keys, record));
+    roster.apply_closings(&keys)
+}
+
+fn admits(roster: &mut Roster<u32>, peer: u32, chain: &Chain, unix: u64) -> bool {
+    let added = roster.add_pass(&StandInKeys::new(0), sign_pass(peer, chain.clone()), unix);
+    matches!(added, Ok(()) | Err(Refused::Known))
+}
+
+#[test]
+fn a_member_vouches_only_for_those_whom_it_saw_before_the_closing() {
+    let [named, missed, late] = [1, 2, 3].map(|peer| invite(&found(), 1_000, 1, peer).unwrap());
+    let witness = invite(&found(), 1_001, 1, 4).unwrap();
+    let mut roster = create_roster(4, witness.clone());
+    assert!(admits(&mut roster, 2, &missed, 99) && admits(&mut roster, 3, &late, 101));
+    let mut roster = Roster::new(&StandInKeys::new(4), 4, &Circle::new(witness.clone(), roster.write_memory()));
+    let closing = close(&found(), 1_000, &[1]);
+    let (vouched, expelled) = hear(4, &mut roster, &closing);
+    assert_eq!((vouched.len(), expelled), (1, vec![3]));
+
+    let mut founder = create_roster(0, found());
+    hear(0, &mut founder, &closing);
+    assert!(admits(&mut founder, 1, &named, 200) && !admits(&mut founder, 2, &missed, 200));
+    hear(0, &mut founder, &vouched);
+    let mut founder = Roster::new(&StandInKeys::new(0), 0, &Circle::new(found(), founder.write_memory()));
+    assert!(admits(&mut founder, 2, &missed, 200) && !admits(&mut founder, 3, &late, 200));
+    // Those who stay can still invite, and latecomers cannot.
+    assert!(admits(&mut founder, 5, &invite(&named, 1_002, 0, 5).unwrap(), 200));
+    assert!(!admits(&mut founder, 6, &invite(&late, 1_003, 0, 6).unwrap(), 200));
+
+    let keys = StandInKeys::new(0);
+    founder.add_removal(&keys, &founder.sign_removal(&keys, name_code(1_001))).unwrap();
+    assert_eq!(founder.apply_closings(&keys).1, [2]);
+}
+
+#[test]
+fn latecomers_cannot_let_each_other_in() {
+    let late = [1, 2].map(|peer| invite(&found(), 1_000 + peer, 1, peer).unwrap());
+    let mut founder = create_roster(0, found());
+    for (by, peer) in late.iter().zip([1, 2]) {
+        // Each has seen both in time, or so it claims. It vouches before it hears of its own closing.
+        let (mut liar, other) = (create_roster(peer, by.clone()), 3 - peer);
+        assert!(admits(&mut liar, other, &late[other as usize - 1], 1));
+        let (vouched, _) = hear(peer, &mut liar, &close(&found(), 1_000 + other, &[]));
+        assert_eq!(vouched.len(), 1);
+        hear(0, &mut founder, &vouched);
+    }
+    hear(0, &mut founder, &[close(&found(), 1_001, &[]), close(&found(), 1_002, &[])].concat());
+    assert!(!admits(&mut founder, 1, &late[0], 200) && !admits(&mut founder, 2, &late[1], 200));
+}
+
+#[test]
+fn only_its_inviter_closes_a_code() {
+    let (member, friend) = (invite(&found(), 1_000, 1, 1).unwrap(), invite(&found(), 1_001, 1, 2).unwrap());
+    let mut founder = create_roster(0, found());
+    let own = close(&member, 1_001, &[]);
+    let forged = ClosingRecord { by: found(), inviter: found().founder, ..own[0].clone() };
+    hear(0, &mut founder, &[own, vec![forged], close(&Chain::found(&StandInKeys::new(9)), 1_001, &[])].concat());
+    assert!(admits(&mut founder, 2, &friend, 200));
+    // A flood takes only its sender's room.
+    hear(0, &mut founder, &(0..100).flat_map(|code| close(&member, code, &[])).collect::<Vec<_>>());
+    hear(0, &mut founder, &close(&friend, 7, &[]));
+    assert_eq!(founder.closings().count(), 64 + 1);
+}
+
+#[test]
+fn a_restarted_inviter_knows_all_who_came_through_a_code() {
+    let mut founder = create_roster(0, found());
+    let all: Vec<u32> = (1..=70).collect();
+    all.iter().for_each(|peer| assert!(admits(&mut founder, *peer, &invite(&found(), 1_000, 1, *peer).unwrap(), 1)));
+    let mut founder = Roster::new(&StandInKeys::new(0), 0, &Circle::new(found(), founder.write_memory()));
+    assert_eq!(founder.describe(&[]).codes[0].members.len(), 70);
+    let mut other = create_roster(99, invite(&found(), 1_001, 1, 99).unwrap());
+    hear(99, &mut other, &close(&found(), 1_000, &all));
+    assert!(admits(&mut other, 70, &invite(&found(), 1_000, 1, 70).unwrap(), 200));
+    // It also names those whom its application has left out.
+    assert_eq!(hear(0, &mut founder, &close(&found(), 1_000, &[])).0.len(), 2);
+}
+
 fuzz_tests!(fuzz);
 
 fn fuzz(run: Run) {
     let (keys, code) = (StandInKeys::new(1), StandInKeys::new(1_001));
     let inviter = invite(&found(), 1_000, 1, 1).unwrap();
     let samples = [inviter.invite(&keys, &code, [3; 16], 0).unwrap().to_bytes()];
+    let closings = to_bytes(&ClosingMessage::Closings(ClosingList { closings: List::chop(close(&inviter, 7, &[2])) }));
+    run.fuzz("closings", &[closings], |bytes| {
+        let Ok(message) = from_bytes::<ClosingMessage>(bytes) else { return false };
+        assert_eq!(from_bytes(&to_bytes(&message)).as_ref(), Ok(&message));
+        if let ClosingMessage::Closings(list) = message {
+            hear(0, &mut create_roster(0, found()), &list.closings);
+        }
+        true
+    });
     run.fuzz("invites", &samples, |bytes| {
         let Ok(invite) = Invite::from_bytes(bytes) else { return false };
         assert_eq!(Invite::from_bytes(&invite.to_bytes()).as_ref(), Ok(&invite));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, ShelfRow, Token};
 use crate::address::OverlayAddr;
-use crate::circle::CodeKey;
+use crate::circle::{Closing, CodeKey, Removal};
 use crate::context::Contact;
 
 /// A search at all leaders.
@@ -213,4 +213,8 @@ pub enum Command<P> {
     ConnectToServer { token: Token, hit: Box<Hit>, allow_weak: bool, server: P },
     /// Take no first relay from the users of these members, if half of the people remain. It replaces the last list. No answer follows.
     AvoidFirstRelays { peers: Vec<P> },
+    /// Do the same as `RemoveCode`, with a removal that another key may have signed, such as the founder's.
+    AddRemoval { token: Token, removal: Removal },
+    /// Let nobody else in through a code of the circle. Ends with `Ok` or `Failed`.
+    AddClosing { token: Token, closing: Closing },
 }

@@ -86,7 +86,7 @@ pub enum Event<P> {
     FirstRelays(Vec<(OverlayAddr, P)>),
     /// A member to save as a known peer for the next start.
     Known(Contact<P>),
-    /// The friends and removals of this node's circle have changed. Save these bytes for [`Circle::new`](crate::circle::Circle::new).
+    /// The friends, removals or closings of this node's circle have changed. Save these bytes for [`Circle::new`](crate::circle::Circle::new).
     CircleMemory(Vec<u8>),
     /// A message (UD) for a port's receiver.
     Delivered {

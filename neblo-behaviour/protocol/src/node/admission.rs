@@ -4,8 +4,11 @@ use std::collections::VecDeque;
 
 use derive_where::derive_where;
 
-use super::{AnyFrame, Frame, Node, Output, Step, part};
+use super::{AnyFrame, Frame, Node, Output, PrivateFrame, Step, part};
+use crate::codec::to_bytes;
 use crate::context::Peer;
+use crate::interface::Event;
+use crate::ring::RingMessage;
 use crate::subgroup::SubgroupMessage;
 
 /// Most frames that wait for one peer's pass. Further ones are dropped. It arrives within a round trip.
@@ -42,6 +45,14 @@ fn is_about_passes<P>(frame: &AnyFrame<P>) -> bool {
     matches!(**frame, Frame::Subgroup(SubgroupMessage::AskPasses(_) | SubgroupMessage::Passes(_)))
 }
 
+fn is_about_admission<P>(frame: &AnyFrame<P>) -> bool {
+    let AnyFrame::Released(released) = frame else {
+        return matches!(frame, AnyFrame::Private(PrivateFrame::Closing(_)));
+    };
+    is_about_passes(frame)
+        || matches!(**released, Frame::Subgroup(SubgroupMessage::CompareRemovals(_) | SubgroupMessage::Removals(_)))
+}
+
 impl<P: Peer> Node<P> {
     /// Returns whether a peer may take part. In a circle, it must have shown a pass.
     pub fn admits(&self, peer: P) -> bool {
@@ -60,7 +71,23 @@ impl<P: Peer> Node<P> {
             part!(self, step, |ctx| self.subgroups.ask_for_pass(ctx, from));
             return None;
         }
-        Some(frame)
+        // Members of release 0.2 would let a latecomer in, and the circle would disagree about its members. So it stays out by itself.
+        (!self.subgroups.is_latecomer() || is_about_admission(&frame)).then_some(frame)
+    }
+
+    /// Returns whether a message describes another small ring that a latecomer runs. This node would leave its own ring for it in vain.
+    pub(super) fn leads_to_latecomer(&self, from: P, message: &RingMessage<P>) -> bool {
+        let RingMessage::Neighbours(answer) = message else { return false };
+        let founder = answer.successors.iter().find(|member| Some(member.address) == answer.founder);
+        founder.is_some_and(|founder| self.subgroups.refuses_as_latecomer(founder.contact.peer))
+            && self.ring.successors().iter().all(|member| member.contact.peer != from)
+    }
+
+    pub(super) fn send_closing_messages(&mut self, step: &mut Step<'_, P>) {
+        for (to, message) in self.subgroups.take_closing_messages() {
+            let frame = PrivateFrame::Closing(message);
+            Self::emit(step, Event::SendFrame { to, lane: frame.lane(), frame: to_bytes(&frame) });
+        }
     }
 
     /// Handles the frames that have waited for a peer's pass.

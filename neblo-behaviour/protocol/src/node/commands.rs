@@ -6,13 +6,20 @@ use crate::context::Peer;
 use crate::interface::{Answer, Command, Failure, Token};
 use crate::messaging::OutgoingRequest;
 
+fn answer_end_of_code(is_kept: bool) -> Answer {
+    match is_kept {
+        true => Answer::Ok,
+        false => Answer::Failed(Failure::Invalid("this node is in no circle, or may take back no more codes")),
+    }
+}
+
 impl<P: Peer> Node<P> {
     pub(super) fn on_command(&mut self, step: &mut Step<'_, P>, command: Command<P>) {
         match command {
             Command::Subscribe { token, known } => self.subscribe(step, token, known),
             Command::CreateRing { token, known } => self.create_ring(step, token, known),
             Command::Rejoin { token, known } => self.rejoin(step, token, known),
-            Command::AddKnownPeers { known } => self.add_known_peers(known),
+            Command::AddKnownPeers { known } => self.add_known_peers(step, known),
             Command::AllowWeak => {
                 self.allows_weak = true;
                 self.mechanism.on_members_changed(self, step, false);
@@ -68,13 +75,16 @@ impl<P: Peer> Node<P> {
                 Self::answer(step, token, Answer::Status(Box::new(status)));
             }
             Command::RemoveCode { token, code } => {
-                let answer = match part!(self, step, |ctx| self.subgroups.remove_code(ctx, &code)) {
-                    true => Answer::Ok,
-                    false => {
-                        Answer::Failed(Failure::Invalid("this node is in no circle, or may take back no more codes"))
-                    }
-                };
-                Self::answer(step, token, answer);
+                let is_kept = part!(self, step, |ctx| self.subgroups.remove_code(ctx, &code));
+                Self::answer(step, token, answer_end_of_code(is_kept));
+            }
+            Command::AddRemoval { token, removal } => {
+                let is_kept = part!(self, step, |ctx| self.subgroups.add_removal(ctx, &removal));
+                Self::answer(step, token, answer_end_of_code(is_kept));
+            }
+            Command::AddClosing { token, closing } => {
+                let is_kept = part!(self, step, |ctx| self.subgroups.add_closing(ctx, closing));
+                Self::answer(step, token, answer_end_of_code(is_kept));
             }
             Command::DescribeCircle { token } => {
                 Self::answer(step, token, Answer::Circle(self.subgroups.describe_circle()));

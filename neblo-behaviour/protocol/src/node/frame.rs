@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::circle::ClosingMessage;
 use crate::codec::{Pieces, WireError, choice, encoded_len, from_bytes, from_shared, record, to_bytes, to_pieces};
 use crate::connectivity::ConnectivityReport;
 use crate::context::{Addresses, Peer};
@@ -72,13 +73,15 @@ choice! {
     pub(crate) enum PrivateFrame {
         /// Checks of direct connections.
         8 => Connectivity(ConnectivityReport),
+        /// Closed codes of a circle.
+        9 => Closing(ClosingMessage),
     }
 }
 
 impl PrivateFrame {
     pub(super) fn lane(&self) -> Lane {
         match self {
-            Self::Connectivity(_) => Lane::Urgent,
+            Self::Connectivity(_) | Self::Closing(_) => Lane::Urgent,
         }
     }
 }

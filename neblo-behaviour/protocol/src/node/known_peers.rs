@@ -11,6 +11,9 @@ pub(super) const MAX_KNOWN: usize = 32;
 /// How many of the first known peers are never removed.
 pub(super) const MAX_PERMANENT: usize = 8;
 
+/// Most addresses of a permanent peer that come before its latest ones. A contact has room for eight, and the peer may have moved.
+const MAX_FIRST_ADDRESSES: usize = 6;
+
 /// Most known peers of one person in a circle. False nodes then cannot push the friends out.
 const MAX_PER_PERSON: usize = 3;
 
@@ -85,7 +88,10 @@ impl<P: Peer> KnownPeers<P> {
     /// Returns the latest contact of a peer. If the peer is permanent, the addresses that the application has named come first.
     fn with_permanent_addresses(&self, latest: &Contact<P>) -> Contact<P> {
         let permanent = self.permanent.iter().find(|permanent| permanent.peer == latest.peer);
-        permanent.map_or_else(|| latest.clone(), |permanent| permanent.with_addresses_of(latest))
+        let Some(permanent) = permanent else { return latest.clone() };
+        let first =
+            Contact::new(latest.peer, permanent.addresses().take(MAX_FIRST_ADDRESSES).map(<[u8]>::to_vec).collect());
+        first.with_addresses_of(latest).with_addresses_of(permanent)
     }
 
     /// Adds a peer that the application has found, or new addresses of a known one.
@@ -146,11 +152,16 @@ impl<P: Peer> Node<P> {
     }
 
     /// Adds peers that the application has found. They may have a ring of their own, so this node asks them soon.
-    pub(super) fn add_known_peers(&mut self, found: Vec<Contact<P>>) {
+    pub(super) fn add_known_peers(&mut self, step: &mut Step<'_, P>, found: Vec<Contact<P>>) {
         for contact in self.without_self(found) {
             self.known_peers.add_found(contact);
         }
         self.upkeep.search_soon();
+        // A user has pasted a friend's new address, and waits. The next round may be minutes away.
+        if self.config.circle.is_some() {
+            self.other_rings.search_soon();
+            self.hurry_upkeep(step);
+        }
     }
 
     /// Adds the friends from an earlier run, as far as there is room.

@@ -412,6 +412,7 @@ impl<P: Peer> Node<P> {
         }
         self.pass_events(step);
         self.watch_leaders(step);
+        self.send_closing_messages(step);
     }
 
     /// Handles the bytes of a private frame.
@@ -433,6 +434,9 @@ impl<P: Peer> Node<P> {
                 if self.connectivity.record_report(from, &report) {
                     self.update_routes();
                 }
+            }
+            AnyFrame::Private(PrivateFrame::Closing(message)) => {
+                part!(self, step, |ctx| self.subgroups.on_closing_message(ctx, from, message));
             }
         }
     }

@@ -97,6 +97,11 @@ impl<P> OtherRings<P> {
         u32::try_from(self.plan.rounds_left).unwrap_or(u32::MAX).max(1)
     }
 
+    /// Searches as often again as after the start.
+    pub(super) fn search_soon(&mut self) {
+        self.plan = SearchPlan::every(FIRST_SMALL_RING_ROUNDS);
+    }
+
     /// Forgets the searches of an isolated node, because it has joined a ring.
     pub(super) fn end_isolation(&mut self) {
         (self.has_found_one, self.vain_searches) = (false, 0);

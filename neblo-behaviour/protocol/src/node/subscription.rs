@@ -30,6 +30,8 @@ const CREATE_RING_INSTEAD_AFTER: Duration = Duration::from_secs(14);
 /// How long a new member tries one address, whose owner may be silent or refuse it. Tuned by hand: longer than it takes to detect a
 /// death, or than a busy owner needs.
 const JOIN_WITHIN: Duration = Duration::from_secs(30);
+/// Addresses that a former member tries while latecomers answer, before it creates a ring. One of them may run the whole ring.
+const MAX_LATECOMER_ATTEMPTS: usize = 4;
 /// Most `Leave` commands that wait at once.
 const MAX_LEAVING: usize = 16;
 /// Delay before the answer to `Leave`.
@@ -94,6 +96,8 @@ pub(super) struct Subscription<P> {
     /// Time at which an online peer without a ring last counted as a failed attempt.
     ringless_counted_at: Time,
     query: OwnerQuery<P>,
+    /// Addresses that this node has given up because a latecomer answered.
+    latecomer_attempts: usize,
 }
 
 impl<P: Peer> Node<P> {
@@ -152,6 +156,16 @@ impl<P: Peer> Node<P> {
         let peers = self.known_peers.len();
         if peers == 0 {
             return;
+        }
+        // Members of release 0.2 let those onto the ring who came through a closed code. This node cannot join at such an owner.
+        if self.subgroups.take_met_latecomer() {
+            self.subscription.latecomer_attempts += 1;
+            let gives_up = self.subscription.latecomer_attempts >= MAX_LATECOMER_ATTEMPTS;
+            return if gives_up && self.subscription.may_create_ring {
+                self.enter_own_ring(step)
+            } else {
+                self.enter_ring(step)
+            };
         }
         let failed = &self.subscription.failed_attempts;
         if failed.total >= ATTEMPTS_PER_PEER * peers {
@@ -277,6 +291,7 @@ impl<P: Peer> Node<P> {
     /// Continues after joining the ring.
     pub(super) fn on_joined(&mut self, step: &mut Step<'_, P>) {
         self.subscription.failed_attempts = FailedAttempts::default();
+        self.subscription.latecomer_attempts = 0;
         self.other_rings.end_isolation();
         self.subscription.may_create_ring = true;
         let Some((address, range)) = self.address().zip(self.ring.range().map(|(range, _)| range)) else { return };

@@ -121,6 +121,9 @@ impl<P: Peer> Node<P> {
         if matches!(message, RingMessage::Give(_)) && !self.offer_rates.take(step.now, from, 1) {
             return self.count("ranges given faster than they can be taken");
         }
+        if self.leads_to_latecomer(from, &message) {
+            return self.count("rings run by a latecomer");
+        }
         if let RingMessage::Nudge(nudge) = &message {
             // A pending answer may be older than this message.
             self.hurry_upkeep(step);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::message::{AskPasses, CompareRemovals, MAX_PASSES_AT_ONCE, Passes, Removals, SubgroupMessage};
 use super::poll::Polls;
 use super::{SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
-use crate::circle::{Circle, CircleStatus, CodeKey, Pass, People, Refused, Removal, Roster};
+use crate::circle::{Circle, CircleStatus, ClosingMessage, CodeKey, Pass, People, Refused, Removal, Roster};
 use crate::codec::{Blob, List};
 use crate::context::{Contact, Peer, Time};
 use crate::hashing::{finish, hasher};
@@ -47,8 +47,14 @@ pub(super) struct Admission<P> {
     pub(super) heard: BTreeSet<P>,
     asked: BTreeMap<P, Asked>,
     asks_for_friends: u8,
-    checks: Rates<crate::circle::Party<P>>,
-    answers: Rates<crate::circle::Party<P>>,
+    pub(super) checks: Rates<crate::circle::Party<P>>,
+    pub(super) answers: Rates<crate::circle::Party<P>>,
+    /// Messages about closings that `Node` has not sent yet.
+    pub(super) outbox: Vec<(Contact<P>, ClosingMessage)>,
+    /// Peers whose passes were refused because of a closed code.
+    pub(super) latecomers: BTreeSet<P>,
+    /// Whether a latecomer has shown its pass since `Node` last asked.
+    pub(super) has_met_latecomer: bool,
     /// The hash of the memory that the application has.
     saved: blake3::Hash,
 }
@@ -64,6 +70,9 @@ impl<P: Peer> Subgroups<P> {
             asks_for_friends: ASKED_FOR_FRIENDS,
             checks: Rates::new(CHECKS_PER_PERSON),
             answers: Rates::new(ANSWERS_PER_PERSON),
+            outbox: Vec::new(),
+            latecomers: BTreeSet::new(),
+            has_met_latecomer: false,
             saved: blake3::hash(&circle.memory),
         });
     }
@@ -95,14 +104,15 @@ impl<P: Peer> Subgroups<P> {
         self.home().iter().flat_map(|home| home.list.members.iter()).map(|member| member.contact.peer).collect()
     }
 
-    /// Notes a frame from a member. At the first one of a connection, both compare their removals.
+    /// Notes a frame from a member. At the first one of a connection, both compare their removals and closings.
     pub fn on_member_heard(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P) {
         let Some(circle) = &mut self.circle else { return };
-        if circle.heard.insert(from)
-            && let digest @ Some(_) = circle.roster.digest_removals()
-        {
-            let compare = CompareRemovals { digest, answer: false };
-            ctx.out.send(&Contact::bare(from), SubgroupMessage::CompareRemovals(compare));
+        if circle.heard.insert(from) {
+            if let digest @ Some(_) = circle.roster.digest_removals() {
+                let compare = CompareRemovals { digest, answer: false };
+                ctx.out.send(&Contact::bare(from), SubgroupMessage::CompareRemovals(compare));
+            }
+            circle.compare_closings(from);
         }
         if self.home().is_some_and(|home| home.list.member(from).is_none()) {
             self.ask_for_vote(ctx, from);
@@ -207,7 +217,7 @@ impl<P: Peer> Subgroups<P> {
                 break;
             }
             let is_new = !people.admits(peer);
-            match circle.roster.add_pass(ctx.keys, pass) {
+            match circle.roster.add_pass(ctx.keys, pass, ctx.unix) {
                 Ok(()) => {
                     is_changed = true;
                     is_listed |= is_new && members.contains(&peer);
@@ -217,6 +227,13 @@ impl<P: Peer> Subgroups<P> {
                 }
                 // The sender has not heard of it yet.
                 Err(Refused::Removed(removal)) => send_removals(ctx, &Contact::bare(from), &[*removal]),
+                Err(Refused::Closed(records)) => {
+                    circle.record_latecomer(peer);
+                    circle.has_met_latecomer |= peer == from;
+                    if peer == from && circle.answers.take(ctx.now, circle.roster.people().party(from), 1) {
+                        circle.send_closings(&Contact::bare(from), &records);
+                    }
+                }
                 Err(Refused::Invalid) => break,
                 Err(Refused::Known) => {}
             }
@@ -230,7 +247,7 @@ impl<P: Peer> Subgroups<P> {
         }
     }
 
-    /// Gives friends and removals to the application, if they have changed.
+    /// Gives the roster's memory to the application, if it has changed.
     pub(super) fn save_circle(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
         let Some(circle) = &mut self.circle else { return };
         let memory = circle.roster.write_memory();
@@ -244,8 +261,13 @@ impl<P: Peer> Subgroups<P> {
     pub fn remove_code(&mut self, ctx: &mut SubgroupCtx<'_, P>, code: &CodeKey) -> bool {
         let Some(circle) = &self.circle else { return false };
         let removal = circle.roster.sign_removal(ctx.keys, code.clone());
-        self.add_removals(ctx, self.me, vec![removal]);
-        self.circle.as_ref().is_some_and(|circle| circle.roster.has_removed(code))
+        self.add_removal(ctx, &removal)
+    }
+
+    /// Does the same with a removal that any member has signed.
+    pub(crate) fn add_removal(&mut self, ctx: &mut SubgroupCtx<'_, P>, removal: &Removal) -> bool {
+        self.add_removals(ctx, self.me, vec![removal.clone()]);
+        self.circle.as_ref().is_some_and(|circle| circle.roster.has_removal(removal))
     }
 
     /// Sends all removals to a member that has others.
@@ -268,8 +290,6 @@ impl<P: Peer> Subgroups<P> {
     }
 
     /// Expels the removed peers, and passes new removals on.
-    ///
-    /// The signer tells all members itself, because the leader may be the one that it removes.
     fn add_removals(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, mut removals: Vec<Removal>) {
         let Some(circle) = &mut self.circle else { return };
         removals.retain(|removal| {
@@ -280,14 +300,22 @@ impl<P: Peer> Subgroups<P> {
         if removals.is_empty() {
             return;
         }
+        self.list_to_tell(from).iter().for_each(|other| send_removals(ctx, other, &removals));
+        // A removed member no longer vouches for anybody.
+        self.apply_closings(ctx);
+        self.save_circle(ctx);
+        ctx.out.emit(SubgroupEvent::Changed { guest: false, leader: false });
+    }
+
+    /// Lists the members that get a new removal or closing, which has come from `from`.
+    ///
+    /// The signer tells all members itself, because the leader may be the one that it removes.
+    pub(super) fn list_to_tell(&self, from: P) -> Vec<Contact<P>> {
+        let Some(circle) = &self.circle else { return Vec::new() };
         let mut others: BTreeMap<_, _> = circle.heard.iter().map(|peer| (*peer, Contact::bare(*peer))).collect();
         let listed = self.home().filter(|_| from == self.me).into_iter().flat_map(|home| home.list.members.iter());
         others.extend(listed.map(|member| (member.contact.peer, member.contact.clone())));
-        for (_, other) in others.iter().filter(|(peer, _)| ![from, self.me].contains(peer) && self.admits(**peer)) {
-            send_removals(ctx, other, &removals);
-        }
-        self.save_circle(ctx);
-        ctx.out.emit(SubgroupEvent::Changed { guest: false, leader: false });
+        others.into_values().filter(|other| ![from, self.me].contains(&other.peer) && self.admits(other.peer)).collect()
     }
 
     /// Finds the member that makes way for a newcomer to a full circle: the lightest one, if the newcomer is heavier.

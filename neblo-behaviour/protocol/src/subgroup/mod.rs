@@ -4,7 +4,7 @@
 //! |---|---|
 //! | joins, and keeps the member list | `joining`, `subgroup_choice`, `member_list`, `guests` |
 //! | leads | `leading`, `limits`, `merging` |
-//! | stays with its friends in a circle | `admission`, `poll` |
+//! | stays with its friends in a circle | `admission`, `closings`, `poll` |
 //! | watches others | `watching` |
 //! | gets another leader | `candidate_ranking`, `leader_handover`, `succession`, `leader_conflict`, `equivocation` |
 //! | finds other leaders | `registry`, `registry_client`, `leader_search`, `known_leaders`, `leader_links` |
@@ -13,6 +13,7 @@
 
 mod admission;
 mod candidate_ranking;
+mod closings;
 mod equivocation;
 mod guests;
 mod joining;

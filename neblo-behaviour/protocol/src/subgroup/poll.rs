@@ -153,8 +153,8 @@ impl<P: Peer> Subgroups<P> {
     /// Goes to the leader that most people follow. Equal weights are decided alike by everybody.
     pub(super) fn conclude_poll(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
         let choices = self.count_votes(false).into_iter().filter_map(|(choice, weight)| Some((weight, choice?)));
-        let best =
-            choices.filter(|(_, (_, leader))| !self.observations.is_deposed(*leader)).max().map(|(_, best)| best);
+        let may_lead = |leader: P| !self.observations.is_deposed(leader) && !self.refuses_as_latecomer(leader);
+        let best = choices.filter(|(_, (_, leader))| may_lead(*leader)).max().map(|(_, best)| best);
         let own = self.write_vote(false).choice();
         let other = best.filter(|best| Some(*best) != own && best.1 != self.me);
         let other = other.and_then(|(subgroup, leader)| Some((subgroup, self.find_voted(leader)?)));

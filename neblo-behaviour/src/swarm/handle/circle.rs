@@ -1,7 +1,7 @@
 //! Reads and changes the node's circle.
 
 use super::Handle;
-use crate::protocol::circle::{CircleStatus, CodeKey};
+use crate::protocol::circle::{CircleStatus, Closing, CodeKey, Removal};
 use crate::protocol::interface::{Answer, Command, Failure};
 
 /// # Circles
@@ -28,9 +28,31 @@ impl Handle {
     /// - [`Closed`](Failure::Closed): the node has stopped.
     /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
     pub async fn remove_code(&self, code: CodeKey) -> Result<(), Failure> {
-        match self.run_briefly(|token| Command::RemoveCode { token, code }).await? {
-            Answer::Failed(failure) => Err(failure),
-            _ => Ok(()),
-        }
+        check_answer(self.run_briefly(|token| Command::RemoveCode { token, code }).await?)
+    }
+
+    /// Does the same with a [removal](crate::swarm::circle::sign_removal) that another key may have signed, such as the founder's.
+    ///
+    /// # Errors
+    ///
+    /// As for [`remove_code`](Self::remove_code). A forged removal is [`Invalid`](Failure::Invalid) too.
+    pub async fn add_removal(&self, removal: Removal) -> Result<(), Failure> {
+        check_answer(self.run_briefly(|token| Command::AddRemoval { token, removal }).await?)
+    }
+
+    /// Spreads the [closing](crate::swarm::circle::sign_closing) of a code. Nodes of release 0.2 ignore it.
+    ///
+    /// # Errors
+    ///
+    /// As for [`add_removal`](Self::add_removal).
+    pub async fn add_closing(&self, closing: Closing) -> Result<(), Failure> {
+        check_answer(self.run_briefly(|token| Command::AddClosing { token, closing }).await?)
+    }
+}
+
+fn check_answer(answer: Answer) -> Result<(), Failure> {
+    match answer {
+        Answer::Failed(failure) => Err(failure),
+        _ => Ok(()),
     }
 }

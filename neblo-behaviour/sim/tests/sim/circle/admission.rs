@@ -108,6 +108,71 @@ fn a_code_is_taken_back_with_all_who_came_through_it() {
 }
 
 #[test]
+fn a_closed_code_keeps_all_who_came_through_it_even_behind_its_inviters_back() {
+    for seed in seeds(4_160..4_168) {
+        let mut friends = Friends::gather(seed, 4, Config::default());
+        // A second computer uses the code of friend 1 while the founder is away.
+        friends.sim.kill(0);
+        let missed = friends.invite(0, 1, 1);
+        friends.sim.command(missed, |_| Command::AddKnownPeers { known: vec![contact(2)] });
+        friends.wait_until_together(&[1, 2, 3, missed], 90);
+        friends.sim.run(Duration::from_secs(2));
+        [1, 2, 3, missed].into_iter().for_each(|peer| friends.sim.kill(peer));
+
+        // The founder is alone when it closes the code. So it refuses the second computer at first.
+        friends.restart(0);
+        friends.sim.run(Duration::from_secs(10));
+        friends.close(0, 1);
+        let late = friends.invite(0, 1, 1);
+        friends.restart(missed);
+        friends.sim.command(missed, |_| Command::AddKnownPeers { known: vec![contact(0)] });
+        friends.sim.run(Duration::from_secs(20));
+        assert!(friends.describe(late).is_latecomer && friends.describe(missed).is_latecomer, "seed {seed}");
+
+        [1, 2].into_iter().for_each(|peer| friends.restart(peer));
+        friends.wait_until_together(&[0, 1, 2, missed], 150);
+        assert!(!friends.describe(missed).is_removed, "seed {seed}");
+
+        // A friend who was away learns it from the others, although the founder has gone.
+        friends.sim.kill(0);
+        friends.restart(3);
+        friends.wait_until_together(&[1, 2, 3, missed], 60);
+        friends.sim.command(late, |_| Command::AddKnownPeers { known: vec![contact(3)] });
+        friends.sim.run(Duration::from_secs(30));
+        assert!([1, 2, 3, missed].iter().all(|peer| !friends.sim.node(*peer).admits(late)), "seed {seed}");
+        assert!(friends.describe(late).is_removed, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_latecomer_whom_an_older_member_lets_in_keeps_no_member_out() {
+    for seed in seeds(4_170..4_186) {
+        let (mut friends, old, others) = (Friends::gather(seed, 5, Config::default()), 4, [0, 1, 2, 3]);
+        friends.sim.withhold_private_frames(old);
+        friends.close(0, 1);
+        friends.sim.run(Duration::from_secs(2));
+        others.iter().for_each(|peer| friends.sim.kill(*peer));
+        friends.sim.run(Duration::from_secs(60));
+        let late = friends.invite(0, 1, 1);
+        friends.sim.withhold_private_frames(late);
+        friends.sim.command(late, |_| Command::AddKnownPeers { known: vec![contact(old)] });
+        friends.wait_until_together(&[old, late], 90);
+        if seed % 2 == 1 {
+            // The latecomer then runs the ring, and leads.
+            friends.sim.kill(old);
+            friends.sim.run(Duration::from_secs(60));
+            friends.restart(old);
+            friends.wait_until_together(&[old, late], 60);
+        }
+        others.iter().for_each(|peer| friends.restart(*peer));
+        friends.wait_until_together(&[0, 1, 2, 3, old], 60);
+        let are_ready = |sim: &Simulation| others.iter().all(|peer| sim.node(*peer).status().ready);
+        assert!(friends.sim.run_until(Duration::from_secs(30), are_ready), "seed {seed}");
+        assert!(others.iter().all(|peer| !friends.sim.node(*peer).admits(late)), "seed {seed}");
+    }
+}
+
+#[test]
 fn two_halves_of_a_circle_find_each_other_again() {
     for seed in seeds(4_120..4_132) {
         let people = 4 + seed as u32 % 9;

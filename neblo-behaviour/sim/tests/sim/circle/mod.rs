@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use neblo_protocol::OverlayAddr;
-use neblo_protocol::circle::{Chain, Circle, CircleStatus, CodeKey};
+use neblo_protocol::circle::{Chain, Circle, CircleStatus, Closing, CodeKey};
 use neblo_protocol::interface::{Answer, Command, Event};
 use neblo_protocol::seal::Keys;
 use neblo_sim::StandInKeys;
@@ -103,6 +103,16 @@ impl Friends {
     fn remove(&mut self, by: u32, code: u32) {
         let code = CodeKey::new(code_keys(code).identity()).unwrap();
         let token = self.sim.command(by, |token| Command::RemoveCode { token, code });
+        assert!(matches!(self.sim.answers(by, token), [Answer::Ok]));
+    }
+
+    /// Closes a code for all but those whom its inviter knows.
+    fn close(&mut self, by: u32, code: u32) {
+        let key = CodeKey::new(code_keys(code).identity()).unwrap();
+        let known = self.describe(by).codes.into_iter().find(|known| known.key == key).unwrap_or_default();
+        let (keys, chain) = (StandInKeys::new(by), &self.chains[by as usize]);
+        let closing = Closing::sign(&keys, chain, key, &known.members, self.sim.unix());
+        let token = self.sim.command(by, |token| Command::AddClosing { token, closing });
         assert!(matches!(self.sim.answers(by, token), [Answer::Ok]));
     }
 

@@ -1,0 +1,117 @@
+//! Spreads the closings of a circle's codes, as `admission` spreads removals.
+//!
+//! The released messages of this part cannot hold them. So they wait in an outbox, and `Node` sends them as private frames.
+
+use super::admission::Admission;
+use super::{SubgroupCtx, SubgroupEvent, Subgroups};
+use crate::circle::{Closing, ClosingList, ClosingMessage, ClosingRecord, CompareClosings, MAX_CLOSINGS_AT_ONCE};
+use crate::codec::List;
+use crate::context::{Contact, Peer};
+
+/// Most messages in the outbox. `Node` empties it after each input. Further ones are dropped, and the next comparison makes up for them.
+const MAX_OUTBOX: usize = 1_024;
+/// Most latecomers that a node remembers. One makes way for the next, and is refused again when it shows its pass.
+const MAX_LATECOMERS: usize = 256;
+
+impl<P: Peer> Admission<P> {
+    pub(super) fn record_latecomer(&mut self, peer: P) {
+        if self.latecomers.len() >= MAX_LATECOMERS && !self.latecomers.contains(&peer) {
+            self.latecomers.pop_first();
+        }
+        self.latecomers.insert(peer);
+    }
+
+    fn post(&mut self, to: &Contact<P>, message: ClosingMessage) {
+        if self.outbox.len() < MAX_OUTBOX {
+            self.outbox.push((to.clone(), message));
+        }
+    }
+
+    pub(super) fn send_closings(&mut self, to: &Contact<P>, records: &[ClosingRecord]) {
+        for records in records.chunks(MAX_CLOSINGS_AT_ONCE) {
+            self.post(to, ClosingMessage::Closings(ClosingList { closings: List::chop(records.to_vec()) }));
+        }
+    }
+
+    /// Asks a member for its closings, if this node has any. Otherwise, the member asks.
+    pub(super) fn compare_closings(&mut self, with: P) {
+        if let digest @ Some(_) = self.roster.digest_closings() {
+            self.post(&Contact::bare(with), ClosingMessage::Compare(CompareClosings { digest, answer: false }));
+        }
+    }
+}
+
+impl<P: Peer> Subgroups<P> {
+    pub(crate) fn take_closing_messages(&mut self) -> Vec<(Contact<P>, ClosingMessage)> {
+        self.circle.as_mut().map(|circle| std::mem::take(&mut circle.outbox)).unwrap_or_default()
+    }
+
+    /// Returns whether this peer has heard that its code was closed before it came.
+    pub(crate) fn is_latecomer(&self) -> bool {
+        self.circle.as_ref().is_some_and(|circle| circle.roster.is_latecomer())
+    }
+
+    /// Returns whether this peer has refused another one as a latecomer. Members of release 0.2 may still follow that one.
+    pub(crate) fn refuses_as_latecomer(&self, peer: P) -> bool {
+        self.circle.as_ref().is_some_and(|circle| circle.latecomers.contains(&peer)) && !self.admits(peer)
+    }
+
+    /// Returns whether a latecomer has shown its pass since the last call.
+    pub(crate) fn take_met_latecomer(&mut self) -> bool {
+        self.circle.as_mut().is_some_and(|circle| std::mem::take(&mut circle.has_met_latecomer))
+    }
+
+    /// Adds a closing of the application. Returns false in an open network, and if the members would not keep it.
+    pub(crate) fn add_closing(&mut self, ctx: &mut SubgroupCtx<'_, P>, Closing(records): Closing) -> bool {
+        self.add_closing_records(ctx, self.me, records.clone());
+        self.circle.as_ref().is_some_and(|circle| records.iter().all(|record| circle.roster.has_closing(record)))
+    }
+
+    pub(crate) fn on_closing_message(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, message: ClosingMessage) {
+        let Some(circle) = &mut self.circle else { return };
+        let (party, to) = (circle.roster.people().party(from), Contact::bare(from));
+        match message {
+            ClosingMessage::Compare(compare) => {
+                let digest = circle.roster.digest_closings();
+                if digest != compare.digest && circle.answers.take(ctx.now, party, 1) {
+                    circle.send_closings(&to, &circle.roster.closings().cloned().collect::<Vec<_>>());
+                    if !compare.answer {
+                        circle.post(&to, ClosingMessage::Compare(CompareClosings { digest, answer: true }));
+                    }
+                }
+            }
+            ClosingMessage::Closings(ClosingList { closings }) => {
+                if circle.checks.take(ctx.now, party, closings.len() as u64) {
+                    self.add_closing_records(ctx, from, closings.into_inner());
+                }
+            }
+        }
+    }
+
+    fn add_closing_records(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, mut records: Vec<ClosingRecord>) {
+        let Some(circle) = &mut self.circle else { return };
+        records.retain(|record| circle.roster.add_closing(ctx.keys, record));
+        if records.is_empty() {
+            return;
+        }
+        self.apply_closings(ctx);
+        self.spread_closings(from, &records);
+        self.save_circle(ctx);
+        ctx.out.emit(SubgroupEvent::Changed { guest: false, leader: false });
+    }
+
+    /// Vouches for those who came in time, and expels the latecomers.
+    pub(super) fn apply_closings(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
+        let Some(circle) = &mut self.circle else { return };
+        let (vouched, latecomers) = circle.roster.apply_closings(ctx.keys);
+        latecomers.into_iter().for_each(|peer| ctx.out.emit(SubgroupEvent::Expel(peer)));
+        // They go out before the closing that has caused them. So nobody is expelled in between.
+        self.spread_closings(self.me, &vouched);
+    }
+
+    fn spread_closings(&mut self, from: P, records: &[ClosingRecord]) {
+        for other in self.list_to_tell(from) {
+            self.circle.iter_mut().for_each(|circle| circle.send_closings(&other, records));
+        }
+    }
+}
