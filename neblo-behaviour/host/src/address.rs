@@ -83,6 +83,14 @@ fn is_direct(parts: &[Protocol<'_>]) -> bool {
     }
 }
 
+/// Returns whether an address begins with a host name. Such an address survives a move.
+pub(crate) fn is_named(address: &Multiaddr) -> bool {
+    matches!(
+        address.iter().next(),
+        Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_) | Protocol::Dnsaddr(_))
+    )
+}
+
 /// Returns the peer at the end of any address.
 pub(crate) fn find_peer(address: &Multiaddr) -> Option<PeerId> {
     match address.iter().last() {

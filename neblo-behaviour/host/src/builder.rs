@@ -17,7 +17,7 @@ use crate::behaviour::{Parts, build_parts};
 use crate::circle::{Consent, Membership, Network, NetworkSecret, is_network_name, is_title};
 use crate::own_behaviour::{Both, OwnBehaviour};
 use crate::transport::OwnTransport;
-use crate::{Error, Host, JoinCode, MemoryBudget, SavedState, Storage};
+use crate::{AddressMessage, Error, Host, JoinCode, MemoryBudget, RecoveryText, SavedState, Storage};
 
 /// Configures and starts a [`Host`].
 #[derive(Debug)]
@@ -120,6 +120,33 @@ impl Builder {
     pub fn accept(self, code: &JoinCode) -> Result<Self, Error> {
         let accepted = Membership::accept(self.membership.as_ref(), (&self.identity, &self.saved), code, self.consent)?;
         self.save_membership(accepted)
+    }
+
+    /// Makes this node the founder of the circle in a [recovery text](Host::write_recovery_text), and saves that.
+    ///
+    /// The node keeps its own identity, so the old computer may come back. It looks for the circle at the addresses in the text. If
+    /// nobody is there any more, it needs an [`AddressMessage`].
+    ///
+    /// # Errors
+    ///
+    /// The node is in another network, or the storage fails.
+    pub fn recover(mut self, text: &RecoveryText) -> Result<Self, Error> {
+        let recovered =
+            Membership::recover(self.membership.as_ref(), (&self.identity, &self.saved), text, self.rng.random())?;
+        self.save_membership(recovered)
+    }
+
+    /// Saves the addresses in a member's message, as [`Host::accept_addresses`] does for a running node.
+    ///
+    /// # Errors
+    ///
+    /// As for that.
+    pub fn accept_addresses(mut self, message: &AddressMessage) -> Result<Self, Error> {
+        let mut membership = self.membership.clone().ok_or(Error::NoNetwork)?;
+        let addresses = membership.check_message((&self.identity, &self.saved), message)?;
+        membership.add_addresses(&mut self.saved, &addresses);
+        self.storage.save(&self.saved);
+        self.save_membership(membership)
     }
 
     fn save_membership(mut self, membership: Membership) -> Result<Self, Error> {
@@ -238,7 +265,14 @@ impl Builder {
 
     /// Puts network and circle into the options of the protocol.
     fn apply_membership(&mut self) -> Result<Membership, Error> {
-        let membership = self.membership.take().ok_or(Error::NoNetwork)?;
+        let mut membership = self.membership.take().ok_or(Error::NoNetwork)?;
+        if membership
+            .circle
+            .as_mut()
+            .map_or(Ok(false), |circle| circle.renew_pass(&self.identity, self.rng.random()))?
+        {
+            self.storage.save_membership(&membership)?;
+        }
         self.protocol = membership.network.apply_to(self.protocol.clone());
         self.protocol.circle = membership.circle.as_ref().map(|circle| circle.restore(&self.saved)).transpose()?;
         Ok(membership)

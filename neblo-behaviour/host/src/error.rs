@@ -74,6 +74,15 @@ pub enum Error {
     /// The node has not made this code.
     #[error("you have made no such code")]
     UnknownCode,
+    /// The call needs the founder's key.
+    #[error("only the founder of a circle has its recovery text")]
+    NoFounderKey,
+    /// The node has got a new identity. It needs a new code, or the recovery text.
+    #[error("this node has a new identity, and its place in the circle belongs to the old one")]
+    NewIdentity,
+    /// The sender of a message or code was removed, or came through a closed code.
+    #[error("its sender is not a member of this circle")]
+    NoMember,
 }
 
 /// A failed attempt to dial a peer.

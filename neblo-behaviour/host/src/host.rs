@@ -5,7 +5,9 @@
 //! | opens its listeners | `listen` |
 //! | polls its swarm, and keeps a snapshot of it | `task`, `events`, `state` |
 //! | joins its network | `join` |
+//! | stays in reach of its circle | `circle_watch` |
 
+mod circle_watch;
 mod events;
 mod join;
 mod listen;
@@ -189,6 +191,10 @@ impl Host {
 
     pub(crate) fn copy_saved(&self) -> SavedState {
         self.0.shared.copy_saved()
+    }
+
+    pub(crate) fn change_saved(&self, change: impl FnOnce(&mut SavedState)) {
+        self.0.shared.save(change);
     }
 
     /// Returns whether this node meets its friends through IPFS.

@@ -23,7 +23,7 @@ mod transport;
 
 pub use budget::{Account, Charge, MemoryBudget, MultiplexedStream, Multiplexer};
 pub use builder::Builder;
-pub use code::JoinCode;
+pub use code::{AddressMessage, JoinCode, RecoveryText};
 pub use error::{DialCause, DialFailure, Error};
 pub use folder::Folder;
 pub use host::{Host, Joined, Peer};

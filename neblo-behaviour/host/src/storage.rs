@@ -6,7 +6,8 @@ use libp2p::{Multiaddr, PeerId, identity::Keypair};
 use neblo_behaviour::OverlayAddr;
 use neblo_behaviour::swarm::address::is_circuit;
 
-use crate::{Error, address::find_peer, circle::Membership};
+use crate::address::{find_peer, is_named};
+use crate::{Error, circle::Membership};
 
 /// Most remembered peers, and addresses of each.
 const MAX_KNOWN: usize = 32;
@@ -48,7 +49,7 @@ pub struct SavedState {
     pub has_founded: bool,
     /// Public addresses at which others last reached this node.
     pub public_addresses: Vec<Multiaddr>,
-    /// Friends and removals of this node's circle.
+    /// Friends, removals and closings of this node's circle.
     pub circle: Vec<u8>,
     /// Hosts of IPFS that have answered, the latest last. They lead into the DHT if its bootstrap peers are gone.
     pub ipfs_hosts: Vec<Multiaddr>,
@@ -68,7 +69,11 @@ impl SavedState {
         // The addresses of a peer stay together, at the end.
         let (mut its, others): (Vec<_>, Vec<_>) = known.drain(..).partition(|known| find_peer(known) == peer);
         its.push(address);
-        its.drain(..its.len().saturating_sub(MAX_ADDRESSES));
+        while its.len() > MAX_ADDRESSES {
+            // The oldest goes. But a host name outlasts the peer's IP addresses.
+            let name = its.iter().rposition(|address| is_named(address) && !is_circuit(address));
+            its.remove(usize::from(name == Some(0)));
+        }
         *known = others;
         while count_peers(known) >= MAX_KNOWN {
             let Some(goes) = known.iter().find(|address| is_circuit(address)).or(known.first()).map(find_peer) else {
@@ -96,6 +101,17 @@ fn count_peers(known: &[Multiaddr]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_peer_that_moves_each_night_stays_known_by_its_host_name() {
+        let (mut saved, peer) = (SavedState::default(), PeerId::random());
+        let address = |host: String| format!("{host}/tcp/1/p2p/{peer}").parse::<Multiaddr>().unwrap();
+        let named = address("/dns4/example.org".into());
+        saved.add_peer(named.clone());
+        (1..=9).for_each(|night| saved.add_peer(address(format!("/ip4/203.0.113.{night}"))));
+        assert_eq!((saved.known.len(), &saved.known[0]), (MAX_ADDRESSES, &named));
+        assert_eq!(saved.known.last(), Some(&address("/ip4/203.0.113.9".into())));
+    }
 
     #[test]
     fn thirty_two_peers_are_known_with_their_latest_addresses_and_relayed_ones_go_first() {

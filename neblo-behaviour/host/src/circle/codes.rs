@@ -1,9 +1,11 @@
-//! Makes codes, lists them, and takes them back.
+//! Makes codes, lists them, closes them, and takes them back.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use neblo_behaviour::swarm::circle::{self, CodeKey};
+use libp2p::PeerId;
+use libp2p::identity::{Keypair, PublicKey};
+use neblo_behaviour::swarm::circle::{self, Chain, CodeKey};
 
 use super::{Circle, is_title, membership::SavedCode, peers::choose_invited_peers};
 use crate::address::Reach;
@@ -51,8 +53,14 @@ pub struct IssuedCode {
     pub here: usize,
     /// Whether it was taken back.
     pub is_removed: bool,
-    /// Whether the storage had lost it, as after a restored backup. Its name is lost then.
+    /// Whether the storage had lost it, as after a restored backup or a recovery. Its name is lost then.
     pub is_recovered: bool,
+    /// Whether it lets no further computer in.
+    pub is_closed: bool,
+    /// Whether more computers have used it than it has people, and it is still open. Somebody else may have got it.
+    pub is_overused: bool,
+    /// The computers that have used the code itself, the earliest first.
+    pub used_by: Vec<PeerId>,
 }
 
 /// The state of a circle.
@@ -61,14 +69,26 @@ pub struct IssuedCode {
 pub struct CircleStatus {
     /// Its name, as its founder typed it.
     pub title: String,
-    /// Whether this node has founded it.
+    /// Whether this node has founded it, or has the founder's key from a recovery text.
     pub is_founder: bool,
     /// People who are here now. All computers behind one code count as one.
     pub people_here: usize,
     /// People whom this node has heard of.
     pub people_known: usize,
-    /// Whether this node's code was taken back, or that of a friend who invited it.
+    /// Whether this node's code was taken back, or that of a friend who invited it. That includes a latecomer.
     pub is_removed: bool,
+    /// Whether such a code was closed before its user came.
+    pub is_latecomer: bool,
+    /// Whether the storage has lost the identity that was a member. The node then needs a new code, or the recovery text.
+    pub has_new_identity: bool,
+    /// Whether this node is the founder, and has never [written its recovery text](Host::write_recovery_text).
+    pub needs_recovery_text: bool,
+    /// Whether this node has recovered the circle, and has not found a member yet.
+    pub is_recovering: bool,
+    /// Whether friends know only an old address of this node, and no other way in. They need its [message](Host::write_address_message).
+    pub has_moved: bool,
+    /// Number of this node's codes that are [overused](IssuedCode::is_overused).
+    pub overused_codes: usize,
 }
 
 impl Host {
@@ -89,30 +109,34 @@ impl Host {
     }
 
     fn sign_pass(&self, own: &mut Circle, InviteOptions { name, people }: InviteOptions) -> Result<Pass, Error> {
-        let chain = own.read_chain()?;
+        let is_founders = own.find_founder_key(self.identity()).is_some();
+        let (key, chain) = own.find_signer(self.identity(), is_founders)?;
         if name.as_deref().is_some_and(|name| !is_title(name)) {
             return Err(Error::InvalidName);
         }
-        if !chain.steps.is_empty() && people.is_some_and(|people| people > 0) {
+        if !is_founders && people.is_some_and(|people| people > 0) {
             return Err(Error::NotFounder);
         }
         if own.codes.len() >= MAX_CODES {
             return Err(Error::TooManyCodes);
         }
-        let invite = circle::invite_with_secret(self.identity(), &chain, people.unwrap_or(1), self.random_bytes());
+        let invite = circle::invite_with_secret(&key, &chain, people.unwrap_or(1), self.random_bytes());
         let invite = invite.ok_or(Error::ChainTooLong)?;
         let mut saved = SavedCode::new(&circle::name_code(&invite), self.clock().unix_seconds());
-        (saved.name, saved.people) = (name, invite.people);
+        (saved.name, saved.people, saved.is_founders) = (name, invite.people, is_founders);
         own.codes.push(saved);
         Ok(Pass { title: own.title.clone(), invite })
     }
 
-    fn change_circle<T>(&self, change: impl FnOnce(&mut Circle) -> Result<T, Error>) -> Result<T, Error> {
+    pub(super) fn change_circle<T>(&self, change: impl FnOnce(&mut Circle) -> Result<T, Error>) -> Result<T, Error> {
         self.change_membership(|membership| change(membership.circle.as_mut().ok_or(Error::NoCircle)?))
     }
 
     /// Changes the circle on a thread that may block.
-    async fn change_circle_aside(&self, change: impl FnOnce(&mut Circle) + Send + 'static) -> Result<Circle, Error> {
+    pub(crate) async fn change_circle_aside(
+        &self,
+        change: impl FnOnce(&mut Circle) + Send + 'static,
+    ) -> Result<Circle, Error> {
         let host = self.clone();
         let save = move |circle: &mut Circle| {
             change(circle);
@@ -121,7 +145,7 @@ impl Host {
         tokio::task::spawn_blocking(move || host.change_circle(save)).await.map_err(|_| Error::Stopped)?
     }
 
-    async fn read_circle(&self) -> Result<(Circle, circle::CircleStatus), Error> {
+    pub(crate) async fn read_circle(&self) -> Result<(Circle, circle::CircleStatus), Error> {
         let own = self.membership().circle.ok_or(Error::NoCircle)?;
         Ok((own, self.handle().describe_circle().await.map_err(Error::Protocol)?.ok_or(Error::NoCircle)?))
     }
@@ -132,9 +156,23 @@ impl Host {
     ///
     /// The network is no circle, or the host has stopped.
     pub async fn describe_circle(&self) -> Result<CircleStatus, Error> {
-        let (own, circle::CircleStatus { people_here, people_known, is_removed, .. }) = self.read_circle().await?;
-        let is_founder = own.read_chain()?.steps.is_empty();
-        Ok(CircleStatus { title: own.title, is_founder, people_here, people_known, is_removed })
+        let (own, status) = self.read_circle().await?;
+        let is_founder = own.find_founder_key(self.identity()).is_some();
+        let is_overused =
+            |code: &circle::KnownCode| own.is_inviter(self.identity(), &code.inviter) && is_overused(code);
+        Ok(CircleStatus {
+            is_founder,
+            people_here: status.people_here,
+            people_known: status.people_known,
+            is_removed: status.is_removed,
+            is_latecomer: status.is_latecomer,
+            has_new_identity: !own.is_for(self.identity()),
+            needs_recovery_text: is_founder && !own.has_recovery_text,
+            is_recovering: own.addresses_to_try.is_some() && status.nodes.is_empty(),
+            has_moved: own.addresses.has_moved,
+            overused_codes: status.codes.iter().filter(|code| is_overused(code)).count(),
+            title: own.title,
+        })
     }
 
     /// Returns whether this node has heard that it is no member any more. It checks all remembered signatures.
@@ -142,29 +180,39 @@ impl Host {
         self.membership().circle.is_some_and(|own| own.is_removed(self.identity(), &self.copy_saved()))
     }
 
-    /// Adds own codes that the storage lacks, because it is older than they are. Returns the circle with them.
+    /// Returns [`CircleStatus::has_new_identity`] without waiting.
+    pub fn has_new_identity(&self) -> bool {
+        self.membership().circle.is_some_and(|own| !own.is_for(self.identity()))
+    }
+
+    /// Adds own codes that the storage lacks, because it is older than they are, or another computer has made them. Returns the circle.
     ///
-    /// A `pasted` code names its inviter. And the first code of each member is one of the founder's.
+    /// The chains of members name their inviters, and so does a `pasted` code.
     async fn recover_codes(&self, pasted: Option<&Pass>) -> Result<(Circle, circle::CircleStatus), Error> {
         let (own, status) = self.read_circle().await?;
         let chain = own.read_chain()?;
-        let used =
-            status.nodes.iter().filter_map(|node| node.codes.first().cloned()).filter(|_| chain.steps.is_empty());
-        let pasted = pasted.filter(|pass| pass.invite.inviter == chain).map(|pass| circle::name_code(&pass.invite));
-        let mut lost: BTreeSet<CodeKey> = used.chain(pasted).collect();
-        own.codes.iter().for_each(|code| _ = lost.remove(&code.read_key()));
+        let used = status.codes.iter().filter(|code| !code.members.is_empty());
+        let used = used.map(|code| (code.key.clone(), code.inviter.as_slice(), code.people));
+        let pasted =
+            pasted.map(|Pass { invite, .. }| (circle::name_code(invite), invite.inviter.member(), invite.people));
+        // A recovered founder has come through a code of the founder itself.
+        let mut seen: BTreeSet<_> = chain.steps.iter().map(|step| step.code.clone()).collect();
+        seen.extend(own.codes.iter().map(SavedCode::read_key));
+        let mut lost = Vec::new();
+        for (key, inviter, people) in used.chain(pasted) {
+            if own.is_inviter(self.identity(), inviter) && seen.insert(key.clone()) {
+                let mut code = SavedCode::new(&key, self.clock().unix_seconds());
+                (code.people, code.is_recovered, code.is_founders) = (people, true, *inviter == *chain.founder);
+                lost.push(code);
+            }
+        }
         if lost.is_empty() {
             return Ok((own, status));
         }
-        let now = self.clock().unix_seconds();
         let add = move |own: &mut Circle| {
             // Another call may have added them meanwhile.
-            own.codes.iter().for_each(|code| _ = lost.remove(&code.read_key()));
-            for key in lost {
-                let mut code = SavedCode::new(&key, now);
-                code.is_recovered = true;
-                own.codes.push(code);
-            }
+            let saved: BTreeSet<_> = own.codes.iter().map(SavedCode::read_key).collect();
+            own.codes.extend(lost.into_iter().filter(|code| !saved.contains(&code.read_key())));
         };
         Ok((self.change_circle_aside(add).await?, status))
     }
@@ -176,21 +224,28 @@ impl Host {
     /// As for [`describe_circle`](Self::describe_circle).
     pub async fn list_codes(&self) -> Result<Vec<IssuedCode>, Error> {
         let (own, status) = self.recover_codes(None).await?;
-        let describe = |(number, code): (usize, SavedCode)| {
-            let key = code.read_key();
+        let chain = own.read_chain()?;
+        let describe = |(number, code): (usize, &SavedCode)| {
+            let (key, inviter) = (code.read_key(), if code.is_founders { &chain.founder } else { chain.member() });
+            let known = find_known(&status, inviter, &key);
             let came = || status.nodes.iter().filter(|node| node.codes.contains(&key));
+            let users = known.members.iter().filter_map(|member| PublicKey::try_decode_protobuf(member).ok());
             IssuedCode {
                 number,
+                name: code.name.clone(),
                 people: code.people,
                 age: Duration::from_secs(self.clock().unix_seconds().saturating_sub(code.made)),
-                computers: came().count(),
+                computers: came().count().max(known.members.len()),
                 here: came().filter(|node| node.is_here).count(),
-                is_removed: code.is_removed,
+                is_removed: code.is_removed || known.is_removed,
                 is_recovered: code.is_recovered,
-                name: code.name,
+                is_closed: known.is_closed,
+                is_overused: is_overused(&known),
+                used_by: users.map(|key| key.to_peer_id()).collect(),
             }
         };
-        Ok((1..).zip(own.codes).map(describe).collect())
+        let is_founder = own.find_founder_key(self.identity()).is_some();
+        Ok((1..).zip(&own.codes).filter(|(_, code)| is_founder || !code.is_founders).map(describe).collect())
     }
 
     /// Returns the number of a code that this node has made.
@@ -211,10 +266,62 @@ impl Host {
     ///
     /// No code has this number, or as for [`describe_circle`](Self::describe_circle).
     pub async fn remove(&self, number: usize) -> Result<(), Error> {
-        let (own, index) = (self.read_circle().await?.0, number.checked_sub(1).ok_or(Error::UnknownCode)?);
-        let key = own.codes.get(index).ok_or(Error::UnknownCode)?.read_key();
-        self.handle().remove_code(key).await.map_err(Error::Protocol)?;
-        let mark = move |own: &mut Circle| own.codes.get_mut(index).into_iter().for_each(|code| code.is_removed = true);
+        let own = self.membership().circle.ok_or(Error::NoCircle)?;
+        let (code, (key, chain)) = own.find_numbered(self.identity(), number)?;
+        self.handle().add_removal(circle::sign_removal(&key, &chain, code.clone())).await.map_err(Error::Protocol)?;
+        let mark = move |own: &mut Circle| {
+            own.codes.iter_mut().filter(|saved| saved.read_key() == code).for_each(|saved| saved.is_removed = true);
+        };
         self.change_circle_aside(mark).await.map(drop)
     }
+
+    /// Closes the code with this number. Everybody who has come through it stays, even if they are away now. Nobody else gets in.
+    ///
+    /// Members of release 0.2 still accept the code.
+    ///
+    /// # Errors
+    ///
+    /// As for [`remove`](Self::remove).
+    pub async fn close_code(&self, number: usize) -> Result<(), Error> {
+        let (own, status) = self.read_circle().await?;
+        let (code, (key, chain)) = own.find_numbered(self.identity(), number)?;
+        let known = find_known(&status, chain.member(), &code);
+        if known.is_closed || known.is_removed {
+            return Ok(());
+        }
+        let closing = circle::sign_closing(&key, &chain, code, &known.members, self.clock().unix_seconds());
+        self.handle().add_closing(closing).await.map_err(Error::Protocol)
+    }
+}
+
+impl Circle {
+    /// Returns the key and the chain that sign this node's codes, or those of the founder.
+    fn find_signer(&self, identity: &Keypair, is_founders: bool) -> Result<(Keypair, Chain), Error> {
+        if !is_founders {
+            return Ok((identity.clone(), self.read_own_chain(identity)?));
+        }
+        let key = self.find_founder_key(identity).ok_or(Error::NewIdentity)?;
+        let chain = circle::found(&key);
+        Ok((key, chain))
+    }
+
+    /// Returns the code with this number, and its signer.
+    fn find_numbered(&self, identity: &Keypair, number: usize) -> Result<(CodeKey, (Keypair, Chain)), Error> {
+        let code = number.checked_sub(1).and_then(|index| self.codes.get(index)).ok_or(Error::UnknownCode)?;
+        Ok((code.read_key(), self.find_signer(identity, code.is_founders)?))
+    }
+
+    /// Returns whether this node has the key of `inviter`.
+    fn is_inviter(&self, identity: &Keypair, inviter: &[u8]) -> bool {
+        let keys = [Some(identity.clone()), self.find_founder_key(identity)];
+        keys.into_iter().flatten().any(|key| key.public().encode_protobuf() == inviter)
+    }
+}
+
+fn find_known(status: &circle::CircleStatus, inviter: &[u8], key: &CodeKey) -> circle::KnownCode {
+    status.codes.iter().find(|code| code.key == *key && code.inviter == inviter).cloned().unwrap_or_default()
+}
+
+fn is_overused(code: &circle::KnownCode) -> bool {
+    code.members.len() > code.people.max(1).into() && !code.is_closed && !code.is_removed
 }

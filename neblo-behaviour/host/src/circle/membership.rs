@@ -7,7 +7,7 @@ use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::swarm::circle::{self, Chain, CodeKey};
 use serde::{Deserialize, Serialize};
 
-use super::Network;
+use super::{FounderKey, Network, addresses::OwnAddresses};
 use crate::address::find_dialable_peer;
 use crate::{Error, JoinCode, SavedState};
 
@@ -34,6 +34,17 @@ pub struct Circle {
     chain: String,
     /// The first one comes first.
     pub(super) codes: Vec<SavedCode>,
+    /// The founder's key, if a recovery text has brought it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) founder_key: Option<FounderKey>,
+    /// Whether this node has written or read a recovery text.
+    #[serde(default)]
+    pub(super) has_recovery_text: bool,
+    /// The addresses in that text, until this node has found the circle again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) addresses_to_try: Option<Vec<Multiaddr>>,
+    #[serde(default)]
+    pub(super) addresses: OwnAddresses,
 }
 
 /// A code that this node has made. Its secret is not kept.
@@ -48,11 +59,15 @@ pub(super) struct SavedCode {
     pub(super) is_removed: bool,
     #[serde(default)]
     pub(super) is_recovered: bool,
+    /// Whether the founder's key has signed it, although this node is not at the start of its chain.
+    #[serde(default)]
+    pub(super) is_founders: bool,
 }
 
 impl SavedCode {
     pub(super) fn new(key: &CodeKey, made: u64) -> Self {
-        Self { key: HEXLOWER.encode(key), name: None, people: 1, made, is_removed: false, is_recovered: false }
+        let key = HEXLOWER.encode(key);
+        Self { key, name: None, people: 1, made, is_removed: false, is_recovered: false, is_founders: false }
     }
 
     pub(super) fn read_key(&self) -> CodeKey {
@@ -61,8 +76,35 @@ impl SavedCode {
 }
 
 impl Circle {
-    fn new(chain: &Chain, title: &str) -> Self {
-        Self { title: title.to_owned(), chain: HEXLOWER.encode(&chain.to_bytes()), codes: Vec::new() }
+    pub(super) fn new(chain: &Chain, title: &str) -> Self {
+        Self {
+            title: title.to_owned(),
+            chain: HEXLOWER.encode(&chain.to_bytes()),
+            codes: Vec::new(),
+            founder_key: None,
+            has_recovery_text: false,
+            addresses_to_try: None,
+            addresses: OwnAddresses::default(),
+        }
+    }
+
+    /// Gives this node another place in the same circle. Of its codes, only those of the founder's key stay valid for it.
+    pub(super) fn set_chain(&mut self, chain: &Chain) -> Result<(), Error> {
+        let was_first = self.read_chain()?.steps.is_empty();
+        self.codes.iter_mut().for_each(|code| code.is_founders |= was_first);
+        self.codes.retain(|code| code.is_founders);
+        self.chain = HEXLOWER.encode(&chain.to_bytes());
+        Ok(())
+    }
+
+    /// Returns whether the chain ends at this identity. It does not if the storage has lost the first one.
+    pub(super) fn is_for(&self, identity: &Keypair) -> bool {
+        self.read_chain().is_ok_and(|chain| chain.member() == identity.public().encode_protobuf())
+    }
+
+    pub(super) fn read_own_chain(&self, identity: &Keypair) -> Result<Chain, Error> {
+        let chain = self.read_chain()?;
+        if self.is_for(identity) { Ok(chain) } else { Err(Error::NewIdentity) }
     }
 
     pub(super) fn read_chain(&self) -> Result<Chain, Error> {
@@ -75,7 +117,7 @@ impl Circle {
         Ok(circle::Circle::new(self.read_chain()?, saved.circle.clone()))
     }
 
-    /// Returns whether this node has heard that one of its codes was taken back. It checks all remembered signatures.
+    /// Returns whether this node has heard that one of its codes was taken back, or closed before it came. It checks all remembered signatures.
     pub(super) fn is_removed(&self, identity: &Keypair, saved: &SavedState) -> bool {
         self.restore(saved).is_ok_and(|circle| circle::is_removed(identity, &circle))
     }
@@ -133,9 +175,14 @@ impl Membership {
         }
         let accept_pass = |pass: &crate::code::Pass| {
             let chain = circle::accept(identity, &pass.invite).ok_or(Error::WrongSignatures)?;
-            // A member may only need the code's addresses. So it keeps its place, unless it was removed.
-            let kept = own.filter(|own| is_same_circle && !own.is_removed(identity, saved));
-            Ok::<_, Error>(kept.cloned().unwrap_or_else(|| Circle::new(&chain, &pass.title)))
+            let Some(mut own) = own.filter(|_| is_same_circle).cloned() else {
+                return Ok(Circle::new(&chain, &pass.title));
+            };
+            // A member may only need the code's addresses. So it keeps its place, unless it has lost that.
+            if !own.is_for(identity) || own.is_removed(identity, saved) {
+                own.set_chain(&chain)?;
+            }
+            Ok::<_, Error>(own)
         };
         // New addresses go first, because they are the most likely to work.
         let mut bootstrap = code.bootstrap();

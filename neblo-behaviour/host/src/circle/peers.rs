@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::swarm::address::{ip, is_circuit, is_tcp};
 
-use crate::address::Reach;
+use crate::address::{Reach, is_named};
 use crate::code::{InvitedPeer, MAX_ADDRESSES, MAX_PEERS};
 use crate::reachability::Reached;
 use crate::{Host, SavedState};
@@ -56,6 +56,13 @@ pub(super) fn choose_invited_peers(
     (reach, peers)
 }
 
+/// Lists those addresses of this node that work from farthest away.
+pub(super) fn list_own_addresses(host: &Host) -> Vec<Multiaddr> {
+    let own = judge_own(host.addresses(), &host.public_addresses());
+    let farthest = own.iter().map(|(reach, _)| *reach).max();
+    own.into_iter().filter(|(reach, _)| Some(*reach) == farthest).map(|(_, address)| address).collect()
+}
+
 /// Returns the addresses of bootstrap peers and relays. A relay states its current addresses, so older ones are left out.
 fn list_current(bootstrap: &[Multiaddr], relays: Vec<Multiaddr>) -> Vec<Multiaddr> {
     let is_current = |address: &&Multiaddr| {
@@ -96,8 +103,8 @@ fn choose_peers(candidates: Vec<Candidate>) -> (Option<Reach>, Vec<InvitedPeer>)
                 handy.push(address);
             }
         }
-        // TCP passes more firewalls than UDP.
-        handy.sort_by_key(|address| address.iter().any(|part| matches!(part, Protocol::Udp(_))));
+        // TCP passes more firewalls than UDP. A host name survives a move.
+        handy.sort_by_key(|address| (address.iter().any(|part| matches!(part, Protocol::Udp(_))), !is_named(address)));
         handy.truncate(MAX_ADDRESSES);
         InvitedPeer { id, addresses: handy }
     });

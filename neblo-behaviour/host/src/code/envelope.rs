@@ -12,7 +12,7 @@ use data_encoding::BASE32_NOPAD;
 use super::{CodeError, Scheme, pasted::clean};
 
 /// Longest text that may hold a code. A code of 4 KiB fits, with line breaks and quote marks.
-const MAX_TEXT: usize = 16 * 1024;
+pub(super) const MAX_TEXT: usize = 16 * 1024;
 /// Most bytes of a code without a length. Version 1 needs 117.
 const MAX_WITHOUT_LENGTH: usize = 1280;
 /// Most places in a text at which a code is looked for.
@@ -98,7 +98,7 @@ fn decode_start(data: &str, count: usize) -> Result<Vec<u8>, CodeError> {
     BASE32_NOPAD.decode(start.as_bytes()).map_err(|_| CodeError::Checksum)
 }
 
-fn compute_checksum(bytes: &[u8]) -> [u8; CHECKSUM] {
+pub(super) fn compute_checksum(bytes: &[u8]) -> [u8; CHECKSUM] {
     blake3::hash(bytes).as_bytes().first_chunk().copied().unwrap_or_default()
 }
 
@@ -110,6 +110,12 @@ pub(super) fn push_count(to: &mut Vec<u8>, count: usize) {
 /// Appends a length byte and the bytes.
 pub(super) fn push_field(to: &mut Vec<u8>, bytes: &[u8]) {
     push_count(to, bytes.len());
+    to.extend(bytes);
+}
+
+/// Appends a length in two bytes, and the bytes.
+pub(super) fn push_long_field(to: &mut Vec<u8>, bytes: &[u8]) {
+    to.extend(u16::try_from(bytes.len()).unwrap_or(u16::MAX).to_be_bytes());
     to.extend(bytes);
 }
 
@@ -145,6 +151,18 @@ impl<'a> Fields<'a> {
     pub(super) fn read_field(&mut self) -> Result<&'a [u8], CodeError> {
         let len = usize::from(self.read_byte()?);
         self.0.split_off(..len).ok_or(Self::ABSENT)
+    }
+
+    /// Reads a length in two bytes, and as many bytes.
+    pub(super) fn read_long_field(&mut self) -> Result<&'a [u8], CodeError> {
+        let len = usize::from(u16::from_be_bytes(self.read_array()?));
+        self.0.split_off(..len).ok_or(Self::ABSENT)
+    }
+
+    /// Reads the name or title of a network.
+    pub(super) fn read_name(&mut self, is_valid: fn(&str) -> bool) -> Result<String, CodeError> {
+        let name = std::str::from_utf8(self.read_field()?).ok().filter(|name| is_valid(name));
+        name.map(str::to_owned).ok_or(CodeError::Invalid("the name of its network is malformed"))
     }
 }
 

@@ -13,7 +13,7 @@ use neblo_behaviour::{protocol::cost::MAX_JOIN_COST, swarm::circle::Invite};
 
 use super::{
     CodeError, Scheme,
-    envelope::{self, Fields, push_count, push_field},
+    envelope::{self, Fields, push_count, push_field, push_long_field},
 };
 use crate::address::find_dialable_peer;
 use crate::circle::{Network, NetworkSecret, USUAL_SUBGROUP_SIZE, is_network_name, is_title};
@@ -96,11 +96,7 @@ impl JoinCode {
 
     /// Returns the addresses of all peers, each ending in `/p2p/<peer id>`.
     pub fn bootstrap(&self) -> Vec<Multiaddr> {
-        let of = |peer: &InvitedPeer| {
-            let id = peer.id;
-            peer.addresses.iter().cloned().map(move |address| address.with(Protocol::P2p(id))).collect::<Vec<_>>()
-        };
-        self.peers.iter().flat_map(of).collect()
+        list_addresses(&self.peers)
     }
 
     /// Drops the third peer if the QR code would become too large.
@@ -134,14 +130,7 @@ impl JoinCode {
             bytes.extend(secret);
         }
         push_field(&mut bytes, name.as_bytes());
-        push_count(&mut bytes, self.peers.len());
-        for peer in &self.peers {
-            let id = peer.id.to_bytes();
-            let key = id.strip_prefix(&ED25519).filter(|key| key.len() == KEY_LEN);
-            push_field(&mut bytes, key.unwrap_or(&id));
-            push_count(&mut bytes, peer.addresses.len());
-            peer.addresses.iter().for_each(|address| push_field(&mut bytes, address.as_ref()));
-        }
+        push_peers(&mut bytes, &self.peers);
         bytes
     }
 
@@ -156,12 +145,8 @@ impl JoinCode {
         let usual = u8::try_from(USUAL_SUBGROUP_SIZE).unwrap_or(u8::MAX);
         let subgroup_size = if flags & FLAG_SUBGROUP_SIZE == 0 { usual } else { rest.read_byte()? };
         let secret = if flags & FLAG_SECRET == 0 { None } else { Some(NetworkSecret(rest.read_array()?)) };
-        let network = rest.read_field()?;
-        let network = std::str::from_utf8(network).ok().filter(|name| is_network_name(name));
-        let mut peers = Vec::new();
-        for _ in 0..rest.read_byte()? {
-            peers.push(read_peer(&mut rest)?);
-        }
+        let name = rest.read_name(is_network_name)?;
+        let peers = read_peers(&mut rest)?;
         if !rest.0.is_empty() {
             return Err(invalid("it has more data than its version allows"));
         }
@@ -172,13 +157,34 @@ impl JoinCode {
             return Err(invalid("it names no peer to join through"));
         }
         let has_paper_policy = flags & FLAG_PAPER != 0;
-        let name = network.ok_or(invalid("the name of its network is malformed"))?.to_owned();
         let meets = flags & FLAG_IPFS != 0;
         if meets && secret.is_none() {
             return Err(invalid("no network has such settings"));
         }
         Ok(Self { network: Network { name, secret, join_cost, subgroup_size, has_paper_policy }, peers, meets, pass })
     }
+}
+
+pub(super) fn list_addresses(peers: &[InvitedPeer]) -> Vec<Multiaddr> {
+    peers
+        .iter()
+        .flat_map(|peer| peer.addresses.iter().map(|address| address.clone().with(Protocol::P2p(peer.id))))
+        .collect()
+}
+
+pub(super) fn push_peers(to: &mut Vec<u8>, peers: &[InvitedPeer]) {
+    push_count(to, peers.len());
+    for peer in peers {
+        let id = peer.id.to_bytes();
+        let key = id.strip_prefix(&ED25519).filter(|key| key.len() == KEY_LEN);
+        push_field(to, key.unwrap_or(&id));
+        push_count(to, peer.addresses.len());
+        peer.addresses.iter().for_each(|address| push_field(to, address.as_ref()));
+    }
+}
+
+pub(super) fn read_peers(fields: &mut Fields<'_>) -> Result<Vec<InvitedPeer>, CodeError> {
+    (0..fields.read_byte()?).map(|_| read_peer(fields)).collect()
 }
 
 fn read_peer(fields: &mut Fields<'_>) -> Result<InvitedPeer, CodeError> {
@@ -201,10 +207,8 @@ fn read_peer(fields: &mut Fields<'_>) -> Result<InvitedPeer, CodeError> {
 
 impl Pass {
     fn decode(fields: &mut Fields<'_>) -> Result<Self, CodeError> {
-        let title = std::str::from_utf8(fields.read_field()?).ok().filter(|title| is_title(title));
-        let title = title.ok_or(CodeError::Invalid("the name of its network is malformed"))?.to_owned();
-        let len = usize::from(u16::from_be_bytes(fields.read_array()?));
-        let invite = fields.0.split_off(..len).and_then(|bytes| Invite::from_bytes(bytes).ok());
+        let title = fields.read_name(is_title)?;
+        let invite = Invite::from_bytes(fields.read_long_field()?).ok();
         Ok(Self { title, invite: invite.ok_or(CodeError::Invalid("it does not say who invites"))? })
     }
 }
@@ -215,10 +219,10 @@ impl fmt::Display for JoinCode {
         let Some(Pass { title, invite }) = &self.pass else {
             return f.write_str(&envelope::write(Scheme::Invitation, VERSION, &way));
         };
-        let (mut bytes, invite) = (Vec::new(), invite.to_bytes());
+        let mut bytes = Vec::new();
         push_field(&mut bytes, title.as_bytes());
-        bytes.extend(u16::try_from(invite.len()).unwrap_or(u16::MAX).to_be_bytes());
-        bytes.extend(invite.into_iter().chain(way));
+        push_long_field(&mut bytes, &invite.to_bytes());
+        bytes.extend(way);
         f.write_str(&envelope::write(Scheme::Invitation, VERSION_FOR_CIRCLES, &bytes))
     }
 }

@@ -1,14 +1,19 @@
 //! The codes that people pass on.
 
+mod address_message;
 #[doc(hidden)]
 pub mod envelope;
 mod join_code;
+mod paper;
 #[doc(hidden)]
 pub mod pasted;
+mod recovery_text;
 mod scheme;
 
+pub use address_message::AddressMessage;
 pub(crate) use join_code::Pass;
 pub use join_code::{InvitedPeer, JoinCode, MAX_ADDRESSES, MAX_PEERS};
+pub use recovery_text::RecoveryText;
 pub use scheme::Scheme;
 
 /// The reason why a text is no valid code.
@@ -33,4 +38,7 @@ pub enum CodeError {
     /// It is complete, but its fields are invalid.
     #[error("the code is complete, but invalid: {0}")]
     Invalid(&'static str),
+    /// This line of a text from paper is missing, or has several slips. The first line after the prefix is 1.
+    #[error("line {0} is wrong or missing")]
+    Line(usize),
 }

@@ -14,11 +14,16 @@ pub enum Scheme {
     Follow,
     /// A link to a file or folder.
     Content,
+    /// A founder's recovery text.
+    Recovery,
+    /// A message with the present addresses of a circle.
+    Address,
 }
 
 impl Scheme {
     /// Secret kinds come first, so that a text with several counts as secret.
-    const ALL: [Self; 4] = [Self::Invitation, Self::Connect, Self::Follow, Self::Content];
+    const ALL: [Self; 6] =
+        [Self::Recovery, Self::Invitation, Self::Connect, Self::Address, Self::Follow, Self::Content];
 
     /// Returns how such a text begins.
     pub const fn prefix(self) -> &'static str {
@@ -27,6 +32,8 @@ impl Scheme {
             Self::Connect => "neblo-connect:",
             Self::Follow => "neblo-follow:",
             Self::Content => "neblo:",
+            Self::Recovery => "neblo-recovery:",
+            Self::Address => "neblo-address:",
         }
     }
 

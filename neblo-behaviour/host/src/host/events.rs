@@ -1,6 +1,6 @@
 //! Records the events of the swarm for other tasks.
 
-use libp2p::{core::ConnectedPoint, identify, mdns, swarm::SwarmEvent};
+use libp2p::{core::ConnectedPoint, identify, mdns, multiaddr::Protocol, swarm::SwarmEvent};
 use neblo_behaviour::swarm::Event;
 use neblo_behaviour::swarm::address::is_circuit;
 
@@ -41,6 +41,9 @@ pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
                 ConnectedPoint::Dialer { address, .. } => (address, true),
                 ConnectedPoint::Listener { send_back_addr, .. } => (send_back_addr, false),
             };
+            if state.anonymous_addresses.contains(&address) {
+                state.introduce(address.clone().with(Protocol::P2p(peer_id)));
+            }
             let known = state.peers.entry(peer_id);
             let connected = known.or_insert_with(|| Peer {
                 id: peer_id,

@@ -8,7 +8,7 @@ use libp2p::Multiaddr;
 use neblo_behaviour::swarm::address::is_circuit;
 use neblo_behaviour::{Handle, protocol::interface::Failure};
 
-use super::{Host, Request, Shared};
+use super::{Host, Request, Shared, circle_watch::watch_circle};
 use crate::Error;
 use crate::address::find_peer;
 use crate::name_lookup::look_up_names;
@@ -47,6 +47,7 @@ impl Host {
         let (bootstrap, shared) = (&self.membership().bootstrap, &self.0.shared);
         let naming = name_new_peers(self.handle().clone(), shared.clone(), bootstrap.clone());
         tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(naming));
+        tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(watch_circle(Arc::downgrade(&self.0))));
         let mut pause = FIRST_PAUSE;
         loop {
             let mut targets = self.wait_for_targets().await;
@@ -125,12 +126,14 @@ impl Host {
         false
     }
 
-    /// Returns the peers to join through. If mDNS is on, it gives nodes on the home network a moment to answer.
+    /// Returns the peers to join through. It gives those from mDNS or a recovery text a moment to answer.
     async fn wait_for_targets(&self) -> Vec<Multiaddr> {
         let until = self.clock().now() + NEIGHBOURS_WITHIN;
+        let to_try = self.membership().circle.and_then(|circle| circle.addresses_to_try);
+        let may_find = self.0.uses_mdns || to_try.is_some_and(|addresses| !addresses.is_empty());
         loop {
             let targets = self.list_targets();
-            if !targets.is_empty() || !self.0.uses_mdns || self.clock().now() >= until {
+            if !targets.is_empty() || !may_find || self.clock().now() >= until {
                 return targets;
             }
             self.clock().sleep(POLL_EVERY / 10).await;

@@ -14,6 +14,9 @@ use tokio_util::sync::CancellationToken;
 use crate::reachability::Reachability;
 use crate::{DialFailure, Error, SavedState, Storage, circle::Membership};
 
+/// Most addresses from the user: those of two messages. The oldest make way.
+const MAX_INTRODUCED: usize = 12;
+
 /// A connected peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -57,6 +60,10 @@ pub(super) struct SwarmState {
     pub(super) found: Vec<Multiaddr>,
     /// Nodes found on the home network.
     pub(super) neighbours: BTreeSet<Multiaddr>,
+    /// Addresses that the user has brought, the latest last.
+    pub(super) introduced: Vec<Multiaddr>,
+    /// Addresses from a recovery text. Only a connection tells their peers.
+    pub(super) anonymous_addresses: Vec<Multiaddr>,
     pub(super) paths_lost: u64,
     /// Cancelled and replaced when paths have become faster.
     pub(super) faster_paths: CancellationToken,
@@ -82,9 +89,15 @@ impl SwarmState {
         addresses
     }
 
-    /// Lists the nodes found on the home network or through IPFS.
+    /// Lists the nodes found on the home network, through IPFS, or by the user.
     pub(super) fn list_found(&self) -> Vec<Multiaddr> {
-        self.neighbours.iter().chain(&self.found).cloned().collect()
+        self.introduced.iter().rev().chain(&self.neighbours).chain(&self.found).cloned().collect()
+    }
+
+    pub(super) fn introduce(&mut self, address: Multiaddr) {
+        self.introduced.retain(|earlier| *earlier != address);
+        self.introduced.push(address);
+        self.introduced.drain(..self.introduced.len().saturating_sub(MAX_INTRODUCED));
     }
 }
 

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::Multiaddr;
+use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use tokio::sync::{mpsc, oneshot};
 
 use super::events::record_event;
 use super::state::Shared;
+use crate::address::find_peer;
 use crate::budget::PeerAccounts;
 use crate::reach::AddressManager;
 use crate::swarm::AnySwarm;
@@ -21,6 +23,8 @@ const POLL_EVERY: Duration = Duration::from_millis(500);
 pub(super) enum Request {
     /// Connect to these peers, and wait until others can reach this node.
     MakeReachable(Vec<Multiaddr>, oneshot::Sender<()>),
+    /// Dial each of these addresses once. It need not name its peer.
+    Dial(Vec<Multiaddr>, oneshot::Sender<()>),
     /// Close the ports that the router forwards.
     ClosePorts(oneshot::Sender<()>),
     /// Close all connections.
@@ -46,6 +50,7 @@ pub(super) async fn run_swarm(
             biased;
             Some(request) = requests.recv() => match request {
                 Request::MakeReachable(peers, reply) => reach.make_reachable(swarm, peers, reply),
+                Request::Dial(addresses, _done) => dial_each(swarm, addresses),
                 Request::ClosePorts(reply) => reach.close_ports(reply),
                 Request::Disconnect(reply) => {
                     disconnect_all(swarm);
@@ -86,6 +91,19 @@ fn record_reach(shared: &Shared, reach: &mut AddressManager) {
         shared.save(|saved| [&answered, &places].into_iter().for_each(|hosts| saved.add_ipfs_hosts(hosts)));
     }
     (state.public_places, state.found) = (places, reach.list_found());
+}
+
+fn dial_each(swarm: &mut dyn AnySwarm, addresses: Vec<Multiaddr>) {
+    for address in addresses {
+        let dial = match find_peer(&address) {
+            // A dial to the peer's old address may still be waiting.
+            Some(peer) => {
+                DialOpts::peer_id(peer).condition(PeerCondition::Disconnected).addresses(vec![address]).build()
+            }
+            None => address.into(),
+        };
+        let _is_connected = swarm.dial(dial);
+    }
 }
 
 fn disconnect_all(swarm: &mut dyn AnySwarm) {
