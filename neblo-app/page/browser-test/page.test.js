@@ -19,6 +19,7 @@ const guest = new Node(`${folder}/guest`, '[limits]\ndownload_rate = "512 KiB/s"
 const others = [3, 4].map(number => new Node(`${folder}/${number}`));
 const newcomer = new Node(`${folder}/newcomer`).useDefaultDirectory();
 const rejoiner = new Node(`${folder}/rejoiner`).useDefaultDirectory();
+const successor = new Node(`${folder}/successor`).useDefaultDirectory();
 const leaver = new Node(`${folder}/leaver`);
 const servers = [];
 let sharing, getting;
@@ -26,7 +27,7 @@ let sharing, getting;
 after(async () => {
   await browser.close();
   for (const network of ['our-photos', 'choir']) await newcomer.run('stop', '--network', network).catch(() => {});
-  await rejoiner.run('stop').catch(() => {});
+  for (const node of [rejoiner, successor]) await node.run('stop').catch(() => {});
   leaver.process?.kill('SIGCONT');
   servers.forEach(server => (server.close(), server.closeAllConnections()));
   await Promise.all([founder, guest, leaver, ...others].filter(node => node.process).map(node => node.stop()));
@@ -455,6 +456,29 @@ test('the page starts a second circle, restarts, switches, leaves and quits', as
   await friend.getByLabel('Invitation code').fill(await newcomer.run('invite', '--network', 'choir'));
   await click(friend, 'Join');
   await see(friend, /one other computer is here/i);
+
+  // Another computer becomes the founder, takes the friend's message, and closes the friend's code.
+  await go(page, 'Friends');
+  await click(page, 'Show the text');
+  const paper = await page.locator('code.paper').textContent();
+  const opening = successor.run('open');
+  const recovered = await visit(`file://${await successor.waitShown('.html')}`);
+  await recovered.getByLabel('Recovery text').fill(paper.split('\n').slice(1).join(' ').toLowerCase());
+  await click(recovered, 'Recover');
+  await opening;
+  await go(friend, 'Friends');
+  await click(friend, 'Show my message');
+  await click(friend, 'Copy message');
+  await see(friend, 'Copied');
+  await go(recovered, 'Friends');
+  await recovered.getByLabel('A friend’s message').fill(await readClipboard(friend));
+  await click(recovered, 'Use it');
+  await click(recovered, 'Close code');
+  await click(recovered.getByRole('group', { name: 'Close code' }), 'Close code');
+  await see(page, 'code closed');
+  await successor.run('stop');
+
+  await go(friend, 'Settings');
   await click(friend, 'Leave');
   await friend.keyboard.press('Escape');
   await friend.getByRole('group', { name: 'Leave' }).waitFor({ state: 'detached' });

@@ -41,6 +41,7 @@ pub(crate) const FILES: &[(&str, &str)] = embed![
     "views/items.js",
     "views/links.js",
     "views/look.js",
+    "views/recovery.js",
     "views/services.js",
     "views/settings.js",
     "views/share.js",

@@ -12,6 +12,7 @@ import { countActive, downloadsView, noticeOfArrivals } from './views/downloads.
 import { friendsView } from './views/friends.js';
 import { headline } from './views/headline.js';
 import { countNew, lookView } from './views/look.js';
+import { circleNotice } from './views/recovery.js';
 import { settingsView } from './views/settings.js';
 import { shareView } from './views/share.js';
 import { addDrafts } from './views/drafts.js';
@@ -43,7 +44,7 @@ function frame() {
     h('aside.side', {},
       h('div.brand', {}, h('img', { src: '/icon.svg', alt: '' }), h('div', {}, h('strong', {}, 'NEBLO'), h('span', {}, nameNetwork()))),
       h('nav', {}, VIEWS.map(tab))),
-    h('main.content', {}, headline(), h('div.view', { key: current.name }, current.view())),
+    h('main.content', {}, headline(), circleNotice(), h('div.view', { key: current.name }, current.view())),
     noticeOfArrivals(),
     chooserDialog(),
     isDragging && h('div.curtain', {}, icon('up'), h('p', {}, texts.share.release)),

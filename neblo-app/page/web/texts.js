@@ -29,6 +29,10 @@ export const texts = {
     ask_whether_running: 'Ask your friend whether NEBLO runs there. Their page shows under Friends whether others can reach it',
     use_network: 'Open the page of that circle',
     list_codes: 'Friends lists the people you invited',
+    send_address: 'Send them the message under Friends',
+    ask_for_address: 'Ask any friend for the message under Friends, and paste it there. If only your old computer was reachable, send them yours',
+    wait_for_friends: 'Check your network, or wait for the friend whose computer connects you. If that one has a new address, paste its message under Friends',
+    restore_identity: 'Paste a new code under Settings, or the recovery text if you are the founder',
     copy_whole_link: 'Copy the whole link again',
     read_query_help: 'Search for plain words',
     use_another_directory: 'Leave this circle first, under Settings',
@@ -72,6 +76,7 @@ export const texts = {
     lead: 'Share files in a circle of friends, without a server.',
     join: { title: 'Join your friends', text: 'Paste the code that a friend has sent you.', field: 'Invitation code', label: 'Join' },
     new: { title: 'Start a new circle', text: 'Give it a name. Only people whom you invite can find it.', field: 'Such as our-photos', label: 'Start' },
+    recover: { title: 'Lost your computer?', text: 'If you have founded a circle, type its recovery text. If a thief has your old computer, start a new circle instead. Any other member needs only a new code.', field: 'Recovery text', label: 'Recover' },
   },
 
   headline: {
@@ -89,6 +94,7 @@ export const texts = {
     fewNext: 'With so few, they can tell what you share and get. NEBLO waits for more, unless you trust them.',
     trust: 'I trust them',
     removed: 'Your invitation has been taken back.',
+    closed: 'Your code was closed before you came.',
     removedNext: 'Ask a friend for a new code.',
     newCode: 'Use a new code',
   },
@@ -178,7 +184,7 @@ export const texts = {
 
   circles: {
     title: 'Your circles',
-    lead: 'Paste a new code for this circle, or a code for another one. You have another identity and other files in each.',
+    lead: 'Paste a new code for this circle, a code for another one, or a recovery text. You have another identity and other files in each.',
     current: 'This page',
     running: 'Running',
     off: 'Off',
@@ -187,7 +193,7 @@ export const texts = {
     stay: 'Stay',
     leaveAnyway: 'Leave anyway',
     leaveQuestion: 'This stops sharing everything here, and deletes the copies that you keep for others. Your files and downloads stay. To return, you need a new code.',
-    leaveAsFounder: 'You have founded this circle. Without you, nobody can take your invitations back.',
+    leaveAsFounder: 'You have founded this circle. Without you or your recovery text, nobody can take your invitations back.',
   },
 
   settings: {
@@ -344,6 +350,24 @@ export const texts = {
     disconnect: 'Disconnect',
   },
 
+  recovery: {
+    title: 'Your recovery text',
+    lead: 'If you lose this computer, only this text makes another one the founder. Write it on paper.',
+    notice: 'Write down your recovery text, in case you lose this computer.',
+    steps: 'Whoever has it is the founder, for good, so send it to nobody. On a new computer, open NEBLO and type it.',
+    noFriend: 'It names no friend yet, so that computer will also need a message from one.',
+    show: 'Show the text',
+    hide: 'Hide the text',
+  },
+  address: {
+    title: 'New address',
+    lead: 'If a friend cannot find the circle any more, send this message. It lets no stranger in.',
+    moved: 'Your address has changed, and your friends know only the old one. Send all of them your message.',
+    show: 'Show my message',
+    copy: 'Copy message',
+    message: (circle, message) => `Our circle “${circle}” has a new address. Open NEBLO, and paste this whole message under Friends. If there is no field for it, ask me for the new program.\n\n${message}`,
+    paste: { field: 'A friend’s message', label: 'Use it' },
+  },
   invite: {
     title: 'Invite a friend',
     heading: 'Your invitation',
@@ -372,6 +396,14 @@ export const texts = {
     made: time => `invited ${time} ago`,
     remove: 'Take invitation back',
     removeQuestion: 'This removes everybody who joined with this code, and everybody whom they invited.',
+    closeCode: 'Close code',
+    closeQuestion: 'Everybody who joined with this code stays, and nobody else gets in. Friends with release 0.2 accept it until they upgrade.',
+    leaveOpen: 'Leave it open',
+    closed: 'code closed',
+    recovered: 'invited elsewhere, or after your backup',
+    overused: times => `${times} computers have used this code. If all are your friend’s, close it. Otherwise take it back, and invite your friend again.`,
+    overusedNotice: 'One of your codes was used a second time, or by more than you invited.',
+    identities: 'Your friends find their identity under Friends, Details.',
     copy: 'Copy invitation',
     close: 'Close',
   },

@@ -12,6 +12,7 @@ use neblo_platform::{
 };
 use tokio::time::sleep;
 
+use super::membership::CIRCLE;
 use super::memory::{Memory, Remembered};
 use crate::{
     content::sync,
@@ -76,11 +77,16 @@ impl DataDir {
     pub fn identity(&self) -> Result<Keypair, Problem> {
         let path = self.path().join(IDENTITY_FILE);
         let failed = |error: &dyn std::fmt::Display| {
-            Problem::failed(format!("cannot use the identity {}: {error}", path.display()))
-                .hint("restore the file, or delete it: the node then gets a new identity and loses nothing else")
+            Problem::failed(format!("cannot use the identity {}: {error}", path.display())).hint(match self.store.setting(CIRCLE) {
+                Ok(circle) if circle.as_deref().is_none_or(str::is_empty) => {
+                    "restore the file, or delete it: the node then gets a new identity, and keeps its files and settings"
+                }
+                _ => "restore the file from a backup. Without one, move it away: the node then keeps its files, but is outside its circle. \
+                      A member needs a new code then: neblo join CODE. A founder needs the recovery text: neblo recover",
+            })
         };
         match std::fs::read(&path) {
-            Ok(bytes) => Keypair::from_protobuf_encoding(&bytes).map_err(|error| failed(&error)),
+            Ok(bytes) => Keypair::from_protobuf_encoding(&bytes).map_err(|_| failed(&"it is damaged")),
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let key = Keypair::generate_ed25519();
                 let bytes = key.to_protobuf_encoding().map_err(|error| failed(&error))?;

@@ -79,6 +79,9 @@ impl From<neblo_host::Error> for NodeProblem {
             }
             Error::NotFounder | Error::ChainTooLong => usage.advise("ask the founder for a code"),
             Error::TooManyCodes => usage.advise("send one of them again, or let a friend invite"),
+            Error::NoFounderKey => usage.advise("you need none: a new code replaces your computer"),
+            Error::NewIdentity => problem(Code::Failed).next(NextStep::RestoreIdentity),
+            Error::NoMember => usage.advise("its code was taken back or closed; ask another friend"),
             Error::UnknownCode => problem(Code::NotFound).next(NextStep::ListCodes),
             _ => problem(Code::Failed),
         }

@@ -4,18 +4,18 @@ use std::path::Path;
 use std::sync::Arc;
 
 use libp2p::identity::Keypair;
-use neblo_host::circle::Membership;
-use neblo_host::{Builder, Error, Host, JoinCode, SavedState, Storage};
+use neblo_host::circle::{CircleStatus, Membership};
+use neblo_host::{Builder, Error, Host, SavedState, Storage};
 
 use super::{DataDir, IDENTITY_FILE};
 use crate::{
     config::{CONFIG_FILE, Overrides, Settings, settings},
     network::{Policy, check_title, shorten_title},
-    problem::{Code, NodeProblem, Problem},
+    problem::{Code, NextStep, NodeProblem, Problem},
 };
 
 /// Database setting that stores the place in a circle.
-const CIRCLE: &str = "circle";
+pub(super) const CIRCLE: &str = "circle";
 /// Database setting that names the network of an invitation, until a member has let this node in.
 const INVITED: &str = "invited";
 
@@ -101,25 +101,57 @@ pub(crate) fn found_circle(data_dir: &Path, title: &str) -> Result<(), NodeProbl
     Ok(())
 }
 
-/// Loads the host of a data directory whose node is off, so that it can accept `code`.
-pub(crate) fn prepare_to_accept(data_dir: &Path, code: &JoinCode) -> Result<Builder, NodeProblem> {
+/// Loads the host of a data directory whose node is off, so that it can accept a text for `network`.
+pub(crate) fn prepare_to_accept(data_dir: &Path, network: &str) -> Result<Builder, NodeProblem> {
     let data = Arc::new(DataDir::open(data_dir)?);
     let mut config = Settings::load(data_dir, Overrides::default())?;
     // Its publications would appear in the new network.
     let known = data.remembered().known;
-    if !known.is_empty() && !known.contains_key(&code.network.name) {
+    if !known.is_empty() && !known.contains_key(network) {
         return Err(Error::OtherNetwork.into());
     }
-    if settings::named_network(&data_dir.join(CONFIG_FILE))?.is_none() && config.network != code.network.name {
+    if settings::named_network(&data_dir.join(CONFIG_FILE))?.is_none() && config.network != network {
         // Its node may have got the name from the command line.
-        config.network.clone_from(&code.network.name);
+        network.clone_into(&mut config.network);
         config.bootstrap.clear();
     }
     Ok(open_host(data, &config)?)
 }
 
-/// Explains that this node is no member any more.
-pub(super) fn explain_removal() -> NodeProblem {
-    NodeProblem::new(Code::Unreachable, "your invitation has been taken back, or that of the friend who invited you")
-        .advise("ask for a new code, and join with it")
+/// Explains why this node is no member any more, without waiting for the protocol.
+pub(super) fn explain_lost_place(host: &Host) -> Option<NodeProblem> {
+    if host.has_new_identity() {
+        return Some(explain_new_identity());
+    }
+    let message = "your invitation has been taken back or closed, or that of the friend who invited you";
+    host.is_removed().then(|| ask_for_code(message))
+}
+
+fn explain_new_identity() -> NodeProblem {
+    NodeProblem::new(Code::Unreachable, Error::NewIdentity.to_string()).next(NextStep::RestoreIdentity)
+}
+
+fn ask_for_code(message: &str) -> NodeProblem {
+    NodeProblem::new(Code::Unreachable, message).advise("ask for a new code, and join with it")
+}
+
+/// Explains what keeps this node out of its circle, or its friends away from it.
+pub(super) fn explain_circle_trouble(circle: &CircleStatus) -> Option<NodeProblem> {
+    let problem = |message| NodeProblem::new(Code::Unreachable, message);
+    Some(match circle {
+        CircleStatus { has_new_identity: true, .. } => explain_new_identity(),
+        CircleStatus { is_latecomer: true, .. } => {
+            ask_for_code("your code was closed before you came, or that of the friend who invited you")
+        }
+        CircleStatus { is_removed: true, .. } => {
+            ask_for_code("your invitation has been taken back, or that of the friend who invited you")
+        }
+        CircleStatus { is_recovering: true, .. } => {
+            problem("this computer has not found your circle yet").next(NextStep::AskForAddress)
+        }
+        CircleStatus { has_moved: true, people_here: ..2, .. } => {
+            problem("your address has changed, and your friends know only the old one").next(NextStep::SendAddress)
+        }
+        _ => return None,
+    })
 }

@@ -25,7 +25,11 @@ pub(crate) fn find_trouble(net: &Net, data: &DataDir, config: &Settings) -> Opti
         if data.remembered().known.get(&config.network).is_none_or(Vec::is_empty) {
             return find_closed_door(net, config);
         }
-        Some(unreachable("none of your friends can be reached").advise(
+        let alone = unreachable("none of your friends can be reached");
+        if net.host().membership().circle.is_some() {
+            return Some(alone.next(NextStep::WaitForFriends));
+        }
+        Some(alone.advise(
             "check this computer's network connection. If it works, the friend whose computer connects you is away: your node joins the others by \
              itself once one of them can be reached",
         ))
@@ -120,7 +124,7 @@ pub(crate) fn find_twin(net: &Net, data: &DataDir) -> Option<NodeProblem> {
         let file = quote(&data.path().join(IDENTITY_FILE));
         unreachable("another node runs with the same identity, and the two cut each other off").advise(format!(
             "was this computer or its data directory copied? Stop one of the two nodes, delete its identity, here {file}, and start it \
-             again: it gets a new one"
+             again: it gets a new one. In a circle, it then needs a new code"
         ))
     })
 }

@@ -53,6 +53,14 @@ pub(crate) enum NextStep {
     FoundCircle,
     /// Look at the list of codes.
     ListCodes,
+    /// Send all friends the message with this node's address.
+    SendAddress,
+    /// Ask a friend for the message with the circle's addresses.
+    AskForAddress,
+    /// Check the network, and wait for the friend who connects the circle, or for that friend's new address.
+    WaitForFriends,
+    /// Restore the identity, or else take a new code or the recovery text.
+    RestoreIdentity,
 
     /// Copy the link again.
     CopyWholeLink,

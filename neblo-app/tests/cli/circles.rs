@@ -229,6 +229,71 @@ fn a_circle_counts_people_and_takes_codes_back() {
 }
 
 #[test]
+fn a_founder_recovers_from_paper_and_closes_a_code_that_was_used_twice() {
+    let dir = tempdir().unwrap();
+    let dir = dir.path();
+    let (lost, founded) = Member::start(dir, "lost", &["new", "Familie Müller"]);
+    let text = lost.ask(&["recover", "--print"])[0]["text"].as_str().unwrap().to_lowercase().replace('0', "o");
+    let code = founded[1]["code"].as_str().unwrap();
+    let (friend, second) = (Member::join(dir, "friend", code), Member::join(dir, "second", code));
+    lost.wait_for("it hears of the second use", |status| status["circle"]["overused_codes"] == 1);
+    friend.wait_for_members(3, 2);
+    friend.run(&["recover", "--print"]).expect(2);
+    drop(lost);
+    second.run(&["stop"]).expect(0);
+
+    // The text is older than all friends, so it needs the message of one.
+    let (founder, _) = Member::start(dir, "founder", &["recover", &text]);
+    assert_eq!(founder.ask(&["status"])[0]["next"]["step"], "ask_for_address");
+    let message = friend.ask(&["address"])[0]["message"].as_str().unwrap().to_owned();
+    let stranger = Member(dir.join("stranger"));
+    assert!(stranger.run(&["join", &message]).expect(2).stderr.contains("lets nobody in") && !stranger.0.exists());
+    founder.run(&["join", &message]).expect(0);
+    founder.wait_for("it knows both", |status| status["circle"]["overused_codes"] == 1);
+    let closed = founder.ask(&["invite", "--close", "1"]).remove(0);
+    assert!(closed["is_closed"] == true && closed["computers"] == 2 && closed["is_overused"] == false, "{closed}");
+
+    // The code names only the lost computer.
+    let late = Member(dir.join("late"));
+    let mut joining = crate::harness::neblo();
+    joining.args(["join", code, "--data-dir"]).arg(&late.0).args(LISTEN);
+    let _first_run = Node::start_command(joining, &late.0, |mut command| command.spawn());
+    late.run(&["join", &message]).expect(0);
+    late.wait_for("it is refused", |status| status["circle"]["is_latecomer"] == true);
+    second.run(&[&["up", "--background"][..], &LISTEN].concat()).expect(0);
+    late.run(&[&["join", &founder.invite(&[]), "--background"][..], &LISTEN].concat()).expect(0);
+    founder.wait_for_members(4, 3);
+}
+
+#[test]
+fn the_advice_for_a_damaged_identity_leads_back_into_the_circle() {
+    let dir = tempdir().unwrap();
+    let (dir, up) = (dir.path(), [&["up", "--background"][..], &LISTEN].concat());
+    let (founder, _) = Member::start(dir, "founder", &["new", "photos"]);
+    let text = founder.ask(&["recover", "--print"])[0]["text"].as_str().unwrap().to_owned();
+    let friend = Member::join(dir, "friend", &founder.invite(&["--for", "Ben"]));
+    founder.wait_for_members(2, 2);
+    let lose_identity = |member: &Member| {
+        member.run(&["stop"]).expect(0);
+        fs::write(member.0.join("identity"), "x").unwrap();
+        let advice = member.run(&up).expect(1).stderr;
+        assert!(advice.contains("neblo join CODE") && advice.contains("neblo recover"), "{advice}");
+        fs::remove_file(member.0.join("identity")).unwrap();
+        member.run(&up).expect(0);
+        assert_eq!(member.ask(&["status"])[0]["next"]["step"], "restore_identity");
+        member.run(&["invite"]).expect(1);
+    };
+    lose_identity(&friend);
+    friend.run(&[&["join", &founder.invite(&[]), "--background"][..], &LISTEN].concat()).expect(0);
+    founder.wait_for("it knows the friend's new identity", |status| status["circle"]["people_known"] == 3);
+    founder.wait_for_members(2, 2);
+    lose_identity(&founder);
+    founder.run(&[&["recover", &text][..], &LISTEN].concat()).expect(0);
+    founder.wait_for_members(2, 2);
+    assert_eq!(founder.ask(&["remove", "Ben"])[0]["number"], 2);
+}
+
+#[test]
 fn rows_that_a_circle_has_lost_return_one_by_one() {
     const FILES: usize = 40;
     let dir = tempdir().unwrap();

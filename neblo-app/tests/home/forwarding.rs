@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use crate::harness::wait_until;
+use crate::ipfs::found;
 use crate::lab::{Families, Host, Lab};
 use crate::nodes::Net;
 use crate::router::Kind;
@@ -240,4 +241,44 @@ pub(crate) fn forwarded() {
     assert!(first.starts_with(&format!("/ip4/{}/tcp/", net.hosts[1].public)), "TCP comes first: {first}");
     connect(&net, &status, net.hosts[1].public);
     net.wait_neighbours(1, 2, WITHIN);
+}
+
+/// The one reachable friend gets another address: first while all run, then while all are off. One message brings the others back.
+pub(crate) fn a_new_address() {
+    let mut lab = Lab::open();
+    let founder = lab.host(Kind::Port);
+    let mut routers = vec![Daemon::start(&founder, "PCP", ALLOW)];
+    let mut net = Net::prepare(lab, "join_cost = 0\n".to_owned());
+    let (code, _) = found(&founder, &net.make_data_dir(), &[]);
+    net.resume(founder);
+    wait_router(&net, 0, &["PCP"]);
+    net.join_with(Kind::Port, &code);
+    net.join(Kind::Cone, 0);
+    let wait_together = |net: &Net| {
+        let is_in = |circle: &serde_json::Value| circle["people_here"] == 3 && circle["has_moved"] == false;
+        let are_in = || net.nodes.iter().all(|node| is_in(&node.status()["circle"])).then_some(());
+        wait_until(3 * WITHIN, "all are together", are_in);
+    };
+    wait_together(&net);
+    for are_off in [false, true] {
+        if are_off {
+            net.restart(&[]);
+        }
+        net.move_host(0);
+        routers.push(Daemon::start(&net.hosts[0], "PCP", ALLOW));
+        if are_off {
+            net.restart(&net.all());
+        }
+        let moved = Instant::now();
+        let is_told = || (net.nodes[0].status()["next"]["step"] == "send_address").then(|| moved.elapsed());
+        let told = wait_until(3 * WITHIN, "the friend is told", is_told);
+        let message = net.ask(0, &["address"], Instant::now() + WITHIN).unwrap();
+        let sent = Instant::now();
+        for number in [1, 2] {
+            assert_eq!(net.nodes[number].status()["circle"]["has_moved"], false);
+            net.ask(number, &["join", message["message"].as_str().unwrap()], Instant::now() + WITHIN).unwrap();
+        }
+        wait_together(&net);
+        println!("told after {told:.1?}; together {:.1?} after the message", sent.elapsed());
+    }
 }

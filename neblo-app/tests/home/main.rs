@@ -72,6 +72,7 @@ fn main() -> std::process::ExitCode {
         friends::relayed_friends: [Lab],
         firewall::firewall: [Lab],
         forwarding::each_protocol: [Lab, MINIUPNPD],
+        forwarding::a_new_address: [Lab, MINIUPNPD],
         friends::friends: [Lab],
         chat::a_chat_joins_from_behind_a_router_and_returns: [Lab, Example("circle_chat")],
         quick::quick: [Lab],

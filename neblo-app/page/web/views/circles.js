@@ -18,7 +18,7 @@ export async function endNode(ending, path, request = null) {
   }
 }
 
-/** With a new code for this circle, the node restarts. A code for another circle leads to its page. */
+/** With a new code for this circle, the node restarts. A text for another circle leads to its page. */
 export async function join(code) {
   const page = await endNode('restarting', '/v1/join', code);
   if (page) (state.ending = null), location.assign(page.address);
@@ -27,6 +27,8 @@ export async function join(code) {
 const found = async name => location.assign((await post('/v1/new', name)).address);
 
 export const joinForm = look => fieldForm('join', { ...texts.welcome.join, look, submit: join });
+export const pasteForm = () => fieldForm('paste', { ...texts.address.paste, submit: join });
+export const recoverForm = () => fieldForm('recover', { ...texts.welcome.recover, submit: text => join(`neblo-recovery: ${text}`) });
 export const foundForm = () => fieldForm('new', { ...texts.welcome.new, submit: found });
 
 function otherRow([network, isRunning]) {

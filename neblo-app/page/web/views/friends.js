@@ -7,6 +7,7 @@ import { texts } from '../texts.js';
 import { adviseOnReach, button, heading } from '../widgets.js';
 import { circle } from './circle.js';
 import { codesSection, invite, inviteSection } from './invite.js';
+import { addressSection, isRecoveryDue, recoverySection } from './recovery.js';
 
 /** From this number of possible first relays on, a network hides its users well. */
 const ADVISED = 6;
@@ -59,9 +60,13 @@ function details() {
 export function friendsView() {
   const skew = Math.abs(state.status.clock_ahead);
   const { people, away } = countOthers();
+  // While nobody is here, a new address may be all that matters.
+  const isCutOff = ['send_address', 'ask_for_address', 'wait_for_friends'].includes(state.status.next?.step);
   return [
     heading(texts.views.friends, words.lead(nameNetwork()), button(texts.invite.title, invite, { look: 'main', symbol: 'friends', place: 'invite' })),
     inviteSection(),
+    isCutOff && addressSection(),
+    isRecoveryDue() && recoverySection(),
     skew > CLOCK_TOLERANCE && h('p.warning', {}, words.clock(formatDuration(skew))),
     h('section.picture', { class: 'card' },
       circle(),
@@ -70,7 +75,7 @@ export function friendsView() {
         h('dl.knowledge', {}, peopleFacts()),
         away.length > 0 && h('p.note', {}, words.away(away.length, formatDuration(away[0]))))),
     codesSection(),
-    h('div.cards', {}, hidingCard(), reachCard()),
+    h('div.cards', {}, hidingCard(), reachCard(), !isRecoveryDue() && recoverySection(), !isCutOff && addressSection()),
     h('details.details', {},
       h('summary', {}, people < HIDES_AMONG ? words.whoWillKnow : words.whoKnows),
       h('dl', {}, words.knowledge.map(([who, what]) => [h('dt', {}, who), h('dd', {}, what)]))),

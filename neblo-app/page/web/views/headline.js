@@ -14,8 +14,10 @@ function judge() {
   const words = texts.headline;
   const inviting = button(texts.invite.title, invite, { look: 'main' });
   const newCode = h('a.button', { href: '#settings' }, words.newCode);
-  if (status.circle?.is_removed) return { mood: 'bad', title: words.removed, text: words.removedNext, action: newCode };
-  if (status.trouble) return { mood: 'bad', title: formatSentence(status.trouble), text: advice(status.next_step, status.next), action: !status.ring && newCode };
+  const toAddress = location.hash !== '#friends' && h('a.button', { href: '#friends' }, texts.address.title);
+  const stepActions = { restore_identity: newCode, send_address: toAddress, ask_for_address: toAddress, wait_for_friends: toAddress };
+  if (status.circle?.is_removed) return { mood: 'bad', title: status.circle.is_latecomer ? words.closed : words.removed, text: words.removedNext, action: newCode };
+  if (status.trouble) return { mood: 'bad', title: formatSentence(status.trouble), text: advice(status.next_step, status.next), action: stepActions[status.next?.step] ?? (!status.ring && newCode) };
   if (!status.ring) return { mood: 'busy', title: words.joining };
   if (here === 0 && away.length) return { mood: 'warn', title: words.allAway, text: words.lastLeft(formatDuration(away[0])) };
   if (here === 0) return { mood: 'warn', title: words.alone, text: words.aloneNext, action: inviting };

@@ -1,5 +1,5 @@
 // Invitations. The page says where a code works before a friend tries it. In a circle, each friend gets a code of their own, which the user
-// can take back.
+// can close or take back.
 
 import { get, post } from '../api.js';
 import { h } from '../dom.js';
@@ -7,6 +7,9 @@ import { formatDuration } from '../format.js';
 import { act, nameNetwork, redraw, state } from '../state.js';
 import { texts } from '../texts.js';
 import { adviseOnReach, askFirst, button, copyButton, facts, iconButton, problemAt, row } from '../widgets.js';
+
+/** Most computers that the page names for one code. */
+const MAX_SHOWN_USERS = 5;
 
 const words = texts.invite;
 /** The friend's name while the user types it, or else `null`. */
@@ -59,17 +62,23 @@ export function inviteSection() {
     problemAt('invite'));
 }
 
-function codeRow({ number, name, age, computers, here }) {
+function codeRow({ number, name, age, computers, here, is_closed: isClosed, is_overused: isOverused, is_recovered: isRecovered, used_by: usedBy }) {
   const [title, place] = [name ?? words.unnamed(number), `code ${number}`];
   const work = () => act(place, () => post('/v1/codes/remove', { code: String(number) }));
   const remove = askFirst(place, { label: words.remove, about: title, question: words.removeQuestion, work });
+  const closeCode = () => act(place, () => post('/v1/codes/close', { code: String(number) }));
+  const close = askFirst(`${place} close`, { label: words.closeCode, question: words.closeQuestion, work: closeCode, keep: words.leaveOpen, hasText: true });
   return row({
     key: number,
     kind: 'friends',
     title: h('span.name', {}, h('bdi.stem', {}, title)),
-    details: facts(here > 0 ? h('span.good', {}, words.here) : computers > 0 ? words.away : words.unused, words.made(formatDuration(age))),
-    actions: [made.has(number) && computers === 0 && button(words.show, () => ((invitation = made.get(number)), redraw(), scrollTo(0, 0)), { about: title }), remove.button],
-    below: [remove.panel, problemAt(place)],
+    details: facts(here > 0 ? h('span.good', {}, words.here) : computers > 0 ? words.away : words.unused, isClosed && words.closed, isRecovered ? words.recovered : words.made(formatDuration(age))),
+    actions: [made.has(number) && computers === 0 && !isClosed && button(words.show, () => ((invitation = made.get(number)), redraw(), scrollTo(0, 0)), { about: title }), !isClosed && close.button, remove.button],
+    below: [
+      isOverused && h('p.warning', {}, words.overused(usedBy.length)),
+      (isOverused || isRecovered) && usedBy.length > 0 && h('p.note', {}, words.identities, usedBy.slice(0, MAX_SHOWN_USERS).map(peer => h('code', {}, peer))),
+      close.panel, remove.panel, problemAt(place),
+    ],
   });
 }
 

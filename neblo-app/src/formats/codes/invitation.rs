@@ -82,7 +82,7 @@ impl InvitationError {
 impl From<CodeError> for InvitationError {
     fn from(error: CodeError) -> Self {
         match error {
-            CodeError::Foreign(None) => Self::Other,
+            CodeError::Foreign(None | Some(Scheme::Address | Scheme::Recovery)) => Self::Other,
             CodeError::Foreign(Some(Scheme::Connect)) => Self::Service,
             CodeError::Foreign(Some(_)) => Self::Link,
             CodeError::Character(c, at) => Self::Character(c, at),

@@ -5,12 +5,14 @@
 //! | `neblo:` | a file or folder | `link` |
 //! | `neblo-follow:` | the latest version of one | `follow` |
 //! | `neblo-join:` | a network | `invitation` |
+//! | `neblo-address:`, `neblo-recovery:` | a circle that the user is in already | `circle` |
 //! | `neblo-connect:` | an exposed port | `connect` |
 //! | `/ip4/...` | a node | `address` |
 //!
 //! [`Scheme`] tells them apart, so that each command can name the right one. The host's `envelope` writes and reads the binary codes.
 
 pub mod address;
+pub(crate) mod circle;
 pub(crate) mod connect;
 pub(crate) mod follow;
 pub mod invitation;
@@ -22,6 +24,8 @@ pub(crate) use neblo_host::code::Scheme;
 pub(crate) fn name_command(scheme: Scheme) -> &'static str {
     match scheme {
         Scheme::Invitation => "`neblo join CODE` joins a friend's network",
+        Scheme::Address => "`neblo join MESSAGE` gives your node a friend's new address",
+        Scheme::Recovery => "`neblo recover` makes this computer the founder",
         Scheme::Connect => "`neblo connect LINK PORT` makes the service available on a local port",
         _ => "`neblo get LINK` downloads the file or folder",
     }

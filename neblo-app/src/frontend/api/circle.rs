@@ -1,4 +1,4 @@
-//! Requests and answers of `neblo invite` and `neblo remove` in a circle.
+//! Requests and answers of `neblo invite`, `neblo remove`, `neblo address` and `neblo recover` in a circle.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,10 +13,35 @@ pub struct Circle {
     pub people_here: usize,
     /// People that this node knows, here or not.
     pub people_known: usize,
-    /// Whether this node's user has founded it.
+    /// Whether this node has founded it, or has taken its recovery text.
     pub is_founder: bool,
-    /// Whether somebody has taken back a code through which this node came.
+    /// Whether somebody has taken back a code through which this node came, or had closed it before.
     pub is_removed: bool,
+    /// Whether it is removed because such a code was closed.
+    #[serde(default)]
+    pub is_latecomer: bool,
+    /// Whether this node has lost the identity that was a member.
+    #[serde(default)]
+    pub has_new_identity: bool,
+    /// Whether this node is the founder, and has never shown its recovery text.
+    #[serde(default)]
+    pub needs_recovery_text: bool,
+    /// Whether this node has taken a recovery text, and has not found a member yet.
+    #[serde(default)]
+    pub is_recovering: bool,
+    /// Whether friends know only an old address of this node, and no other way in.
+    #[serde(default)]
+    pub has_moved: bool,
+    /// This node's open codes that more computers have used than they have people.
+    #[serde(default)]
+    pub overused_codes: usize,
+}
+
+impl Circle {
+    /// Whether only a new code gives this node a place again.
+    pub(crate) fn needs_code(&self) -> bool {
+        self.is_removed || self.has_new_identity
+    }
 }
 
 /// Says for whom a code is.
@@ -47,14 +72,58 @@ pub(crate) struct ListedCode {
     /// Those of them that are here now.
     pub(crate) here: usize,
     pub(crate) is_removed: bool,
-    /// Whether the node had lost it, as after a restored backup. Its name, its age and its number of people are unknown then.
+    /// Whether the node had lost it, as after a restored backup or a recovery. Its name and its age are unknown then.
     #[serde(default)]
     pub(crate) is_recovered: bool,
+    /// Whether it lets no further computer in.
+    #[serde(default)]
+    pub(crate) is_closed: bool,
+    /// Whether it is open, and more computers have used it than it has people.
+    #[serde(default)]
+    pub(crate) is_overused: bool,
+    /// Peer ids of the computers that have used the code itself, the earliest first.
+    #[serde(default)]
+    pub(crate) used_by: Vec<String>,
 }
 
-/// Names the code to take back: its number, its name, or the code itself.
+/// Names the code to close or take back: its number, its name, or the code itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct RemoveRequest {
+pub(crate) struct CodeRequest {
     pub(crate) code: String,
+}
+
+/// `neblo recover --print`.
+#[derive(Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Recovery {
+    /// Whoever has it is the founder.
+    pub(crate) text: String,
+    /// The addresses of friends that it names.
+    pub(crate) addresses: Vec<String>,
+}
+
+/// `neblo address`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct AddressMessage {
+    /// The `neblo-address:` text for members.
+    pub(crate) message: String,
+    /// The addresses that it names, in the format of `--bootstrap`.
+    pub(crate) addresses: Vec<String>,
+}
+
+/// Gives a running node new addresses of its circle.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct AddressRequest {
+    /// A `neblo-address:` message, or a code for this circle.
+    pub(crate) text: String,
+}
+
+/// The addresses that a running node has taken.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct AcceptedAddresses {
+    pub(crate) addresses: Vec<String>,
 }

@@ -78,6 +78,10 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         NextStep::FoundCircle => {
             "found one that knows who invited whom: neblo new NAME; to stop sharing a file: neblo unpublish".into()
         }
+        NextStep::SendAddress => "send all your friends the message that `neblo address` prints".into(),
+        NextStep::AskForAddress => "ask any friend for the message that `neblo address` prints, or for a code, and run `neblo join MESSAGE`; if only your old computer was reachable, send your friends that message from here".into(),
+        NextStep::WaitForFriends => "check this computer's network connection. If it works, the friend whose computer connects you is away, and your node joins the others by itself when it is back. If that computer has a new address, its user sends the message of `neblo address`, and the others run `neblo join MESSAGE`".into(),
+        NextStep::RestoreIdentity => "stop the node, and restore the file `identity` from a backup; or ask for a new code: neblo join CODE; a founder takes the recovery text: neblo recover".into(),
         NextStep::ListCodes => {
             "`neblo remove` lists your codes with numbers, and takes a code that you sent; `neblo unpublish` stops sharing a file".into()
         }

@@ -9,10 +9,10 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed, FolderListing,
-    FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, KeptConnection, KnownFiles,
-    LatestRequest, ListedCode, ListedPublication, ListedTransfer, ListedWish, NodeNeed, Paths, Peer, Preferences,
-    PublishEvent, PublishOptions, RefuseRequest, RemoveRequest, SearchOptions, Transfer, TransferId, UnexposeRequest,
+    CodeRequest, CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed,
+    FolderListing, FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, KeptConnection,
+    KnownFiles, LatestRequest, ListedCode, ListedPublication, ListedTransfer, ListedWish, NodeNeed, Paths, Peer,
+    Preferences, PublishEvent, PublishOptions, RefuseRequest, SearchOptions, Transfer, TransferId, UnexposeRequest,
     UnpublishRequest, chooser, page, requests,
     responses::{Answer, ErrorResponse, Events, stream_events},
     viewing,
@@ -60,6 +60,10 @@ routes! {
     post "/v1/invitation" invite: "Makes a code, and remembers whom it is for",
     get "/v1/codes" codes: "Lists the codes that this node has made",
     post "/v1/codes/remove" remove_codes: "Takes a code back",
+    post "/v1/codes/close" close_codes: "Closes a code. Those who came with it stay",
+    post "/v1/recovery" write_recovery: "Writes the founder's recovery text",
+    post "/v1/addresses" write_addresses: "Writes a message with the circle's present addresses, for its members",
+    post "/v1/addresses/accept" accept_addresses: "Takes such a message, and dials its addresses",
 
     get "/v1/publications" publications: "Lists the publications",
     post "/v1/publish" publish: "Publishes a file or folder",
@@ -164,8 +168,27 @@ async fn codes(State(service): State<Service>) -> Answer<Vec<ListedCode>> {
     Ok(Json(service.list_codes().await?))
 }
 
-async fn remove_codes(State(service): State<Service>, Json(request): Json<RemoveRequest>) -> Answer<Vec<ListedCode>> {
+async fn remove_codes(State(service): State<Service>, Json(request): Json<CodeRequest>) -> Answer<Vec<ListedCode>> {
     Ok(Json(service.remove_codes(&request.code).await?))
+}
+
+async fn close_codes(State(service): State<Service>, Json(request): Json<CodeRequest>) -> Answer<Vec<ListedCode>> {
+    Ok(Json(service.close_codes(&request.code).await?))
+}
+
+async fn write_recovery(State(service): State<Service>) -> Answer<super::Recovery> {
+    Ok(Json(service.write_recovery_text().await?))
+}
+
+async fn write_addresses(State(service): State<Service>) -> Answer<super::AddressMessage> {
+    Ok(Json(service.write_address_message().await?))
+}
+
+async fn accept_addresses(
+    State(service): State<Service>,
+    Json(request): Json<super::AddressRequest>,
+) -> Answer<super::AcceptedAddresses> {
+    Ok(Json(service.accept_addresses(&request.text).await?))
 }
 
 async fn peers(State(service): State<Service>) -> Json<Vec<Peer>> {

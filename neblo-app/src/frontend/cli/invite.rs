@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use clap::Args;
 use qrcode::{EcLevel, QrCode, render::unicode::Dense1x2};
 
-use super::Env;
+use super::{Env, remove::note_if_alone};
 use crate::{
     api,
     codes::address::Reach,
@@ -22,13 +22,14 @@ const MAX_DRAWN: usize = 619;
 /// three peers. Anyone who has it can join, so give it only to friends.
 ///
 /// In a network from `neblo new`, all who use one code count as one person, so that nobody gains by running many nodes.
-/// The founder therefore makes a code for each friend. `neblo remove` takes one back.
+/// The founder therefore makes a code for each friend. `--close` ends one for newcomers, and `neblo remove` takes one back.
 #[derive(Debug, Default, Args)]
 #[command(after_help = "\
 Examples:
   neblo invite
   neblo invite --for Ada
   neblo invite --for 'class 7b' --people 25
+  neblo invite --close Ada        once she is in; she stays
   neblo invite --json | jq -r .code
 In a terminal, it also prints a QR code.")]
 pub(super) struct Invite {
@@ -43,10 +44,17 @@ pub(super) struct Invite {
     /// The code is for another computer of yours
     #[arg(long, conflicts_with = "people")]
     mine: bool,
+
+    /// Close a code by its name, number or text: all who came with it stay, and nobody else gets in
+    #[arg(long, value_name = "CODE", num_args = 1.., conflicts_with_all = ["name", "people", "mine"])]
+    close: Vec<String>,
 }
 
 impl Invite {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
+        if !self.close.is_empty() {
+            return close_codes(env, self.close.join(" ")).await;
+        }
         let request = api::InviteRequest { name: self.name, people: self.people.or(self.mine.then_some(0)) };
         let client = env.client()?;
         let told: api::CommandInvitation = match request {
@@ -77,6 +85,21 @@ impl Invite {
         }
         Ok(())
     }
+}
+
+async fn close_codes(env: &Env, code: String) -> Result<(), Problem> {
+    let client = env.client()?;
+    let closed: Vec<api::ListedCode> = client.post("/v1/codes/close", &api::CodeRequest { code }).await?;
+    for code in &closed {
+        env.out.data(code, |code| match (code.is_removed, code.computers) {
+            (true, _) => format!("code {} was taken back already", code.number),
+            (_, 0) => format!("closed code {}; nobody was seen with it", code.number),
+            (_, 1) => format!("closed code {}; the computer that came with it stays", code.number),
+            (_, computers) => format!("closed code {}; the {computers} computers that came with it stay", code.number),
+        });
+    }
+    env.out.say("note: friends with release 0.2 still accept it, until they upgrade");
+    note_if_alone(env, &client).await
 }
 
 /// Says where the code does not work, and the ways out.

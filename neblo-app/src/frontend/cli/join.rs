@@ -22,10 +22,10 @@ use super::{
 };
 use crate::{
     api::{self, Client},
-    codes::invitation::parse_code,
+    codes::{Scheme, circle::Pasted, name_command},
     config::{Overrides, Settings},
     frontend::foreground::readiness::{describe_circle, explain_wait},
-    node::membership::prepare_to_accept,
+    node::{IDENTITY_FILE, membership::prepare_to_accept},
     output::Output,
     problem::{Code, NextStep, NodeProblem, Problem, quote},
 };
@@ -37,16 +37,19 @@ const ENTERS_WITHIN: Duration = Duration::from_secs(15);
 ///
 /// The code is all you need. Next time, `neblo up` returns to the same network. Each network has its own data
 /// directory, and your node has a different identity in each.
+///
+/// It also takes the message of `neblo address`, by which a friend tells you a new address. A running node goes on running then.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   neblo join neblo-join:aeah4aaua...
   neblo join neblo-join:aeah4aaua... --data-dir /tmp/second
+  neblo join neblo-address:aeag...
 
 If the code contains line breaks, put it in quotes.
 Networks from `neblo up` with the same name merge once somebody is in both.")]
 pub(super) struct Join {
-    /// Code from `neblo invite`, or - to read it from standard input
+    /// Code from `neblo invite`, message from `neblo address`, or - to read it from standard input
     #[arg(value_name = "CODE", required = true)]
     code: Vec<String>,
     /// Join even if the network uses the paper's path policy, which hides less
@@ -61,37 +64,42 @@ pub(super) struct Join {
 
 impl Join {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
-        let code = if self.code == ["-"] {
+        let text = if self.code == ["-"] {
             read_input(env.out, &format!("paste the code, then press {END_OF_INPUT}"), usize::MAX).await?.concat()
         } else {
             self.code.concat()
         };
-        let code = parse_code(&code)?;
-        let network = &code.network.name;
-        if let Some(named) = env.network.as_ref().filter(|named| *named != network) {
-            return Err(Problem::usage(format!("the code is for network {network}, not for {named}"))
-                .hint("leave out --network: the code contains the name"));
-        }
-        if code.network.has_paper_policy && !self.accept_paper_policy {
-            let leaks = format!(
-                "network {network} uses the paper's path policy, which reveals more about who searches and publishes"
-            );
-            confirm(env.out, &leaks, "--accept-paper-policy")?;
-        }
+        let pasted = Pasted::parse(&text)?;
+        let network = &pasted.network().to_owned();
+        check_network_option(env, network)?;
         let data_dir = env.data_dirs.choose_for_node(Some(network))?;
-        if is_running(&data_dir) {
-            stop_newcomer(env, &data_dir, network).await?;
+        let client = Client::new(&data_dir);
+        let is_here = is_running(&data_dir) && read_network(&data_dir) == *network;
+        let only_needs_addresses = match &pasted {
+            Pasted::Recovery(_) => {
+                return Err(
+                    Problem::usage("this is a recovery text, not an invitation").hint(name_command(Scheme::Recovery))
+                );
+            }
+            Pasted::Addresses(_) if !data_dir.join(IDENTITY_FILE).exists() || read_network(&data_dir) != *network => {
+                return Err(Problem::usage(format!("this message is for members of {network}, and lets nobody in"))
+                    .hint("ask your friend for a code from `neblo invite`"));
+            }
+            Pasted::Addresses(_) => true,
+            Pasted::Invitation(_) => is_here && client.get("/v1/status").await.is_ok_and(|status| is_cut_off(&status)),
+        };
+        if is_here && only_needs_addresses {
+            let told: api::AcceptedAddresses =
+                client.post("/v1/addresses/accept", &api::AddressRequest { text }).await?;
+            env.out.data(&told, |_| "your node has the new address".to_owned());
+            return env.say_if_slow("looking for your friends", report_entry(env.out, &client)).await;
         }
-        // Reports errors in the settings before anything is written.
-        let before = Settings::load(&data_dir, Overrides::default())?;
-        let mut ipfs = before.ipfs.clone();
-        // A code does not overrule a user who has turned it off.
-        ipfs.meet = Some(self.reach.meet_through_ipfs || ipfs.meet.unwrap_or(code.meets));
-        let after = Settings { network: network.clone(), secret: code.network.secret, ipfs, ..before };
-        after.check_meeting()?;
-        claim(&data_dir, network)?;
-        accept(&data_dir, &code, self.same_network, env.out)?;
-        if after.ipfs.is_on() {
+        let meets = match &pasted {
+            Pasted::Invitation(code) => self.prepare_for(env, &data_dir, code).await?,
+            _ => self.reach.meet_through_ipfs,
+        };
+        accept(&data_dir, &pasted, self.same_network, env.out)?;
+        if meets {
             save_meeting(env, &data_dir)?;
         }
         let starts_in_background = self.reach.starts_in_background();
@@ -108,10 +116,47 @@ impl Join {
         save_reach_args(&data_dir, &write_reach_args(&over))?;
         run_node(env, &data_dir, Settings::load(&data_dir, over.clone())?, over, None).await
     }
+
+    /// Gets the user's consent and a data directory whose node is off. Returns whether the node will meet through IPFS.
+    async fn prepare_for(&self, env: &Env, data_dir: &Path, code: &JoinCode) -> Result<bool, Problem> {
+        let network = &code.network.name;
+        if code.network.has_paper_policy && !self.accept_paper_policy {
+            let leaks = format!(
+                "network {network} uses the paper's path policy, which reveals more about who searches and publishes"
+            );
+            confirm(env.out, &leaks, "--accept-paper-policy")?;
+        }
+        if is_running(data_dir) {
+            stop_newcomer(env, data_dir, network).await?;
+        }
+        // Reports errors in the settings before anything is written.
+        let before = Settings::load(data_dir, Overrides::default())?;
+        let mut ipfs = before.ipfs.clone();
+        // A code does not overrule a user who has turned it off.
+        ipfs.meet = Some(self.reach.meet_through_ipfs || ipfs.meet.unwrap_or(code.meets));
+        let after = Settings { network: network.clone(), secret: code.network.secret, ipfs, ..before };
+        after.check_meeting()?;
+        claim(data_dir, network)?;
+        Ok(after.ipfs.is_on())
+    }
+}
+
+pub(super) fn check_network_option(env: &Env, network: &str) -> Result<(), Problem> {
+    match env.network.as_ref().filter(|named| *named != network) {
+        Some(named) => Err(Problem::usage(format!("the code is for network {network}, not for {named}"))
+            .hint("leave out --network: the code contains the name")),
+        None => Ok(()),
+    }
+}
+
+/// Whether the node has a place in a circle, and reaches nobody there.
+fn is_cut_off(status: &api::CommandStatus) -> bool {
+    let is_alone = status.ring.as_ref().is_some_and(|ring| ring.successors == 0);
+    is_alone && status.circle.as_ref().is_some_and(|circle| !circle.needs_code())
 }
 
 /// Stops a node that still tries an earlier code for this network. It refuses to stop any other node.
-async fn stop_newcomer(env: &Env, data_dir: &Path, network: &str) -> Result<(), Problem> {
+pub(super) async fn stop_newcomer(env: &Env, data_dir: &Path, network: &str) -> Result<(), Problem> {
     let running = read_network(data_dir);
     let refusal = Problem::usage(format!("a node of network {running} is already running"));
     if running != network {
@@ -119,24 +164,25 @@ async fn stop_newcomer(env: &Env, data_dir: &Path, network: &str) -> Result<(), 
     }
     let client = Client::new(data_dir);
     let is_outside =
-        |status: api::CommandStatus| status.ring.is_none() || status.circle.is_some_and(|circle| circle.is_removed);
+        |status: api::CommandStatus| status.ring.is_none() || status.circle.is_some_and(|circle| circle.needs_code());
     if !client.get("/v1/status").await.is_ok_and(is_outside) {
-        return Err(refusal.hint(format!("to use this code, run `{}`, and join again", env.write_command("stop"))));
+        return Err(refusal.hint(format!("to use this code, run `{}`, and try again", env.write_command("stop"))));
     }
     env.out.say("your node has not got in with its last code, so it starts again with this one");
     stop_node(&client).await.map(drop)
 }
 
 /// Says whether the node has found the others, because its own messages go to a file.
-async fn report_entry(out: Output, client: &Client) -> Result<(), Problem> {
+pub(super) async fn report_entry(out: Output, client: &Client) -> Result<(), Problem> {
     let deadline = Instant::now() + ENTERS_WITHIN;
     loop {
         let status: api::CommandStatus = client.get("/v1/status").await?;
-        if status.ring.as_ref().is_some_and(|ring| ring.successors > 0) {
+        let is_refused = status.circle.as_ref().is_some_and(api::Circle::needs_code);
+        if !is_refused && status.ring.as_ref().is_some_and(|ring| ring.successors > 0) {
             out.say(format_args!("you are in: {}", describe_circle(&status)));
             return Ok(());
         }
-        if Instant::now() > deadline {
+        if is_refused || Instant::now() > deadline {
             out.say(format_args!("your node goes on trying: {}", explain_wait(&status)));
             return Ok(());
         }
@@ -144,10 +190,16 @@ async fn report_entry(out: Output, client: &Client) -> Result<(), Problem> {
     }
 }
 
-/// Saves the code in the data directory. Its user has agreed to its path policy.
-pub(super) fn accept(data_dir: &Path, code: &JoinCode, same_network: bool, out: Output) -> Result<(), Problem> {
-    let network = &code.network.name;
-    match prepare_to_accept(data_dir, code)?.allow_paper_policy(true).allow_merge(same_network).accept(code) {
+/// Saves a pasted text in the data directory. Its user has agreed to its path policy.
+pub(super) fn accept(data_dir: &Path, pasted: &Pasted, same_network: bool, out: Output) -> Result<(), Problem> {
+    let network = pasted.network();
+    let builder = prepare_to_accept(data_dir, network)?;
+    let accepted = match pasted {
+        Pasted::Invitation(code) => builder.allow_paper_policy(true).allow_merge(same_network).accept(code),
+        Pasted::Addresses(message) => builder.accept_addresses(message),
+        Pasted::Recovery(text) => builder.recover(text),
+    };
+    match accepted {
         Ok(_) => Ok(()),
         Err(Error::MayMerge) => {
             let merges = format!(
@@ -155,7 +207,7 @@ pub(super) fn accept(data_dir: &Path, code: &JoinCode, same_network: bool, out: 
                  both become one, and all members can find what you publish"
             );
             confirm(out, &merges, "--same-network, or keep the networks apart with --data-dir and a new folder")?;
-            accept(data_dir, code, true, out)
+            accept(data_dir, pasted, true, out)
         }
         Err(Error::OtherNetwork) => {
             let problem = NodeProblem::usage(format!("you are already in another network named {network}"));

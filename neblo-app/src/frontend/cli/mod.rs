@@ -1,5 +1,6 @@
 //! The command line.
 
+mod address;
 mod ask;
 mod autostart;
 mod background;
@@ -23,6 +24,7 @@ mod open;
 mod other_circle;
 mod peers;
 mod publish;
+mod recover;
 mod remove;
 mod running;
 mod search;
@@ -108,6 +110,8 @@ enum Command {
     Join(join::Join),
     Invite(invite::Invite),
     Remove(remove::Remove),
+    Address(address::Address),
+    Recover(recover::Recover),
     Publish(publish::Publish),
     List(list::List),
     Unpublish(unpublish::Unpublish),
@@ -140,7 +144,9 @@ impl Command {
             Self::Expose(_) => Stake::Tells("Open the port to"),
             Self::Invite(_) => Stake::Tells("Invite into"),
             Self::Remove(_) => Stake::Tells("Go on in"),
-            Self::Browse(_)
+            Self::Recover(recover) if recover.print => Stake::Misleads,
+            Self::Address(_)
+            | Self::Browse(_)
             | Self::Search(_)
             | Self::List(_)
             | Self::Unpublish(_)
@@ -285,6 +291,8 @@ fn run(cli: Cli, out: Output) -> anyhow::Result<()> {
             Command::Networks(command) => interruptible(command.run(&env)).await,
             Command::Invite(command) => interruptible(command.run(&env)).await,
             Command::Remove(command) => interruptible(command.run(&env)).await,
+            Command::Address(command) => interruptible(command.run(&env)).await,
+            Command::Recover(command) => interruptible(command.run(&env)).await,
             Command::Publish(command) => interruptible(command.run(&env)).await,
             Command::List(command) => interruptible(command.run(&env)).await,
             Command::Unpublish(command) => interruptible(command.run(&env)).await,

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     api::{Client, CommandStatus},
     config::{Overrides, Settings},
+    frontend::foreground::circle_notices::WRITE_RECOVERY_TEXT,
     network::{check_title, shorten_title},
     node::membership::{found_circle, was_used},
     problem::Problem,
@@ -28,7 +29,7 @@ const RELAY_WITHIN: Duration = Duration::from_secs(30);
 /// Found a network for your friends, run its first node, and print an invitation
 ///
 /// The node runs in the background until `neblo stop`. Only people with an invitation can find the network and join it.
-/// Members can see who invited whom.
+/// Members can see who invited whom. `neblo recover --print` shows the text that replaces this computer if you lose it.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -70,11 +71,14 @@ impl New {
         background::start(env, &data_dir, write_node_args(&data_dir, name, &over)).await?;
         env.say_if_slow("looking for an address that friends can reach", wait_for_address(&Client::new(&data_dir)))
             .await?;
-        if self.no_code {
-            return Ok(());
-        }
         let there = Env { data_dirs: env.data_dirs.clone(), network: Some(name.clone()), out: env.out };
-        Invite::default().run(&there).await
+        if !self.no_code {
+            Invite::default().run(&there).await?;
+        }
+        // The text itself would travel with the code, if the user sends all of this to a friend.
+        let selection = if env.data_dirs.list_used().len() > 1 { &there } else { env }.write_selection();
+        env.out.say(format_args!("note: {WRITE_RECOVERY_TEXT}{selection}"));
+        Ok(())
     }
 }
 

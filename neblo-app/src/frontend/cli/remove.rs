@@ -4,10 +4,13 @@ use clap::Args;
 
 use super::Env;
 use crate::{
-    api::{self, ListedCode},
+    api::{self, Client, ListedCode},
     problem::Problem,
     units::describe_time,
 };
+
+/// Most computers that the list names for one code.
+const MAX_SHOWN_USERS: usize = 5;
 
 /// Take back an invitation, or list those that you have made
 ///
@@ -19,6 +22,7 @@ Examples:
   neblo remove               list your codes, with numbers
   neblo remove 3
   neblo remove Ada           the codes from `neblo invite --for Ada`
+To end a code and keep its friend, use `neblo invite --close`.
 This works in networks that were founded with `neblo new`.
 To stop sharing a file, use `neblo unpublish`.")]
 pub(super) struct Remove {
@@ -35,11 +39,17 @@ impl Remove {
             codes.iter().for_each(|code| env.out.data(code, describe));
             env.out.say(match codes.is_empty() {
                 true => "you have invited nobody",
-                false => "to take one back: neblo remove NUMBER",
+                false => "to take one back: neblo remove NUMBER; to close one, so that its people stay: neblo invite --close NUMBER",
             });
+            if codes.iter().any(|code| code.is_overused) {
+                env.out.say("if all computers are your friend's, close the code; otherwise take it back, and invite your friend again");
+            }
+            if codes.iter().any(|code| code.is_overused || code.is_recovered && !code.is_removed) {
+                env.out.say("your friends find their peer in `neblo status --details`");
+            }
             return Ok(());
         }
-        let request = api::RemoveRequest { code: self.code.join(" ") };
+        let request = api::CodeRequest { code: self.code.join(" ") };
         let removed: Vec<ListedCode> = client.post("/v1/codes/remove", &request).await?;
         for code in &removed {
             env.out.data(code, |code| match code.computers {
@@ -53,11 +63,16 @@ impl Remove {
                 "note: keepers serve their files until their computers hear of this, or for up to 30 days; `neblo keep --refuse` ends that at once",
             );
         }
-        if status.circle.is_some_and(|circle| circle.people_here < 2) {
-            env.out.say("note: your friends learn of it once one of them meets this computer");
-        }
-        Ok(())
+        note_if_alone(env, &client).await
     }
+}
+
+pub(super) async fn note_if_alone(env: &Env, client: &Client) -> Result<(), Problem> {
+    let status: api::CommandStatus = client.get("/v1/status").await?;
+    if status.circle.is_some_and(|circle| circle.people_here < 2) {
+        env.out.say("note: your friends learn of it once one of them meets this computer");
+    }
+    Ok(())
 }
 
 fn count_computers(count: usize) -> String {
@@ -70,10 +85,20 @@ fn describe(code: &ListedCode) -> String {
         0 => "nobody seen yet".to_owned(),
         computers => format!("{}, {} here", count_computers(computers), code.here),
     };
-    if code.is_recovered {
-        return format!("{:>3}  made after the backup that you restored; {state}", code.number);
-    }
+    let state = match code {
+        ListedCode { is_overused: true, used_by, .. } => format!("USED {} TIMES; {state}", used_by.len()),
+        ListedCode { is_closed: true, is_removed: false, .. } => format!("closed; {state}"),
+        _ => state,
+    };
     let people = if code.people > 1 { format!(" for {} people", code.people) } else { String::new() };
     let name = code.name.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
-    format!("{:>3}  {name}made{people} {} ago; {state}", code.number, describe_time(code.age))
+    let made = match code.is_recovered {
+        true if code.people == 0 => "made elsewhere or after your backup, and counts as you".to_owned(),
+        true => format!("made{people} elsewhere or after your backup"),
+        false => format!("{name}made{people} {} ago", describe_time(code.age)),
+    };
+    // Only these tell who is behind a code without a name, or who is the second.
+    let users = code.used_by.iter().filter(|_| code.is_overused || code.is_recovered && !code.is_removed);
+    let users: String = users.take(MAX_SHOWN_USERS).map(|peer| format!("\n       peer {peer}")).collect();
+    format!("{:>3}  {made}; {state}{users}", code.number)
 }

@@ -10,7 +10,10 @@ use super::Env;
 use crate::{
     api::{self, Privacy, Reached, Role},
     codes::address::Reach,
-    frontend::foreground::readiness::{describe_circle, explain_wait},
+    frontend::foreground::{
+        circle_notices,
+        readiness::{describe_circle, explain_wait},
+    },
     problem::{Code, Problem},
     units::{describe_time, human},
 };
@@ -87,6 +90,7 @@ fn describe(status: &api::CommandStatus) -> String {
     if let Some(trouble) = status.trouble.as_ref().filter(|trouble| !text.contains(*trouble)) {
         text.push_str(&format!("\ntrouble     {trouble}"));
     }
+    text.extend(status.circle.iter().map(|circle| circle_notices::write_status_lines(circle, circle.people_here < 2)));
     text
 }
 

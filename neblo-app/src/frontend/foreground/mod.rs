@@ -1,5 +1,6 @@
 //! Runs a node in the foreground, as `neblo up` does, and prints its progress.
 
+pub(crate) mod circle_notices;
 pub(crate) mod joining;
 pub(crate) mod readiness;
 #[cfg(feature = "page")]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use neblo_behaviour::protocol::client::AnonymitySet;
 use tokio::time::sleep;
 
+use super::circle_notices::list_warnings;
 use crate::{
     api::{CommandStatus, Computers},
     node::{
@@ -39,7 +40,7 @@ fn explain_few_people(people: usize) -> Problem {
 /// Reports changes until the node stops.
 pub(super) async fn report_readiness(service: Service, net: Arc<Net>, data: Arc<DataDir>, out: Output) {
     let (mut was_ready, mut has_explained, mut seconds) = (false, false, 0_u64);
-    let mut had_twin = false;
+    let (mut had_twin, mut warned) = (false, Vec::new());
     loop {
         sleep(Duration::from_secs(1)).await;
         let status = match service.report_status().await {
@@ -48,6 +49,10 @@ pub(super) async fn report_readiness(service: Service, net: Arc<Net>, data: Arc<
             // The node was suspended for a minute.
             Err(_) => continue,
         };
+        let before = std::mem::replace(&mut warned, status.circle.as_ref().map(list_warnings).unwrap_or_default());
+        for (_, warning) in warned.iter().filter(|warning| !before.contains(warning)) {
+            out.say(format_args!("warning: {warning}"));
+        }
         let twin = find_twin(&net, &data).map(Problem::from);
         let has_twin = twin.is_some();
         if let Some(twin) = twin.filter(|_| !had_twin) {

@@ -55,7 +55,7 @@ pub(crate) async fn run_with_metrics(
     if node.data().detect_copy() {
         out.say(format_args!(
             "warning: this data directory was copied or restored; two nodes with one identity cut each other off\n  next: \
-             if its node runs elsewhere too, stop one of them, or delete {} and start again",
+             if its node runs elsewhere too, stop one of them, or delete {} and start again; in a circle, this node then needs a new code",
             data_dir.join(IDENTITY_FILE).display()
         ));
     }

@@ -146,8 +146,7 @@ impl Context {
         if problem.code != Code::Unreachable {
             return problem;
         }
-        let cause =
-            self.net.host().is_removed().then(super::membership::explain_removal).or_else(|| self.find_trouble());
+        let cause = super::membership::explain_lost_place(self.net.host()).or_else(|| self.find_trouble());
         cause.map_or(problem, |cause| NodeProblem { message: format!("cannot {what}: {}", cause.message), ..cause })
     }
 

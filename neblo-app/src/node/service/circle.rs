@@ -1,13 +1,15 @@
-//! Invites friends, and takes invitations back. The host does the work.
+//! Invites friends, ends invitations, and keeps the circle's founder and addresses. The host does the work.
 
+use libp2p::Multiaddr;
 use neblo_host::circle::{Invitation, InviteOptions, IssuedCode};
 use neblo_host::{Error, JoinCode, address::Reach, code::InvitedPeer};
 
 use super::Service;
 use crate::{
     api::{self, InviteRequest, ListedCode, Reached},
+    codes::circle::Pasted,
     network::{Policy, check_title},
-    node::run_blocking,
+    node::{membership::explain_circle_trouble, run_blocking},
     problem::{Code, NextStep, NodeProblem},
     spelling::fold,
 };
@@ -46,18 +48,53 @@ impl Service {
         Ok(api::CommandInvitation { invitation, next_step, people: code.people() })
     }
 
-    pub(super) async fn describe_circle(&self) -> Result<Option<api::Circle>, NodeProblem> {
+    /// Describes the circle, and the trouble that it has with this node.
+    pub(super) async fn describe_circle(&self) -> Result<(Option<api::Circle>, Option<NodeProblem>), NodeProblem> {
         let circle = match self.node.net.host().describe_circle().await {
-            Err(Error::NoCircle) => return Ok(None),
+            Err(Error::NoCircle) => return Ok((None, None)),
             described => described?,
         };
-        Ok(Some(api::Circle {
+        let trouble = explain_circle_trouble(&circle);
+        let described = api::Circle {
             is_founder: circle.is_founder,
             title: circle.title,
             people_here: circle.people_here,
             people_known: circle.people_known,
             is_removed: circle.is_removed,
-        }))
+            is_latecomer: circle.is_latecomer,
+            has_new_identity: circle.has_new_identity,
+            needs_recovery_text: circle.needs_recovery_text,
+            is_recovering: circle.is_recovering,
+            has_moved: circle.has_moved,
+            overused_codes: circle.overused_codes,
+        };
+        Ok((Some(described), trouble))
+    }
+
+    pub(crate) async fn write_recovery_text(&self) -> Result<api::Recovery, NodeProblem> {
+        let host = self.node.net.host().clone();
+        let text = run_blocking(move || host.write_recovery_text().map_err(explain_without_circle)).await?;
+        Ok(api::Recovery { text: text.to_string(), addresses: write_addresses(text.addresses()) })
+    }
+
+    pub(crate) async fn write_address_message(&self) -> Result<api::AddressMessage, NodeProblem> {
+        let host = self.node.net.host().clone();
+        let message = run_blocking(move || host.write_address_message().map_err(explain_without_circle)).await?;
+        Ok(api::AddressMessage { message: message.to_string(), addresses: write_addresses(&message.addresses()) })
+    }
+
+    /// Takes the addresses in a member's message or code.
+    pub(crate) async fn accept_addresses(&self, text: &str) -> Result<api::AcceptedAddresses, NodeProblem> {
+        let host = self.node.net.host();
+        let (accepted, addresses) = match Pasted::parse(text)? {
+            Pasted::Addresses(message) => (host.accept_addresses(&message).await, message.addresses()),
+            Pasted::Invitation(code) => (host.accept_addresses_of(&code).await, code.bootstrap()),
+            Pasted::Recovery(_) => {
+                return Err(NodeProblem::usage("this is a recovery text, not a message from a friend"));
+            }
+        };
+        accepted.map_err(explain_without_circle)?;
+        Ok(api::AcceptedAddresses { addresses: write_addresses(&addresses) })
     }
 
     /// Lists the codes that this node has made.
@@ -67,6 +104,22 @@ impl Service {
 
     /// Takes back the codes with this number, name or text. Returns them with the computers that were behind them.
     pub(crate) async fn remove_codes(&self, typed: &str) -> Result<Vec<ListedCode>, NodeProblem> {
+        let meant = self.find_codes(typed).await?;
+        for code in &meant {
+            self.node.net.host().remove(code.number).await?;
+        }
+        Ok(meant.into_iter().map(|code| ListedCode { is_removed: true, is_overused: false, ..code }).collect())
+    }
+
+    /// Closes the codes with this number, name or text. Returns them with the computers that stay.
+    pub(crate) async fn close_codes(&self, typed: &str) -> Result<Vec<ListedCode>, NodeProblem> {
+        for code in self.find_codes(typed).await? {
+            self.node.net.host().close_code(code.number).await?;
+        }
+        self.find_codes(typed).await
+    }
+
+    async fn find_codes(&self, typed: &str) -> Result<Vec<ListedCode>, NodeProblem> {
         let host = self.node.net.host();
         let pasted = typed.parse::<JoinCode>().ok();
         let number = match &pasted {
@@ -80,17 +133,27 @@ impl Service {
         };
         let (meant, others): (Vec<_>, Vec<_>) = self.list_codes().await?.into_iter().partition(is_meant);
         if meant.is_empty() && others.iter().any(|code| code.is_recovered && !code.is_removed) {
-            let message = "no code has this name; those made after your backup have lost theirs";
+            let message = "no code has this name; those made on another computer or after your backup have lost theirs";
             return Err(NodeProblem::new(Code::NotFound, message).next(NextStep::ListCodes));
         }
         if meant.is_empty() {
             return Err(Error::UnknownCode.into());
         }
-        for code in &meant {
-            host.remove(code.number).await?;
-        }
-        Ok(meant.into_iter().map(|code| ListedCode { is_removed: true, ..code }).collect())
+        Ok(meant)
     }
+}
+
+/// Words an error of a call that has nothing to do with taking codes back.
+fn explain_without_circle(error: Error) -> NodeProblem {
+    match error {
+        Error::NoCircle => NodeProblem::usage("this network is no circle").next(NextStep::FoundCircle),
+        Error::OtherNetwork => NodeProblem::usage("this is for another circle than yours"),
+        error => error.into(),
+    }
+}
+
+fn write_addresses(addresses: &[Multiaddr]) -> Vec<String> {
+    addresses.iter().map(ToString::to_string).collect()
 }
 
 fn describe_peer(peer: &InvitedPeer) -> api::InvitedPeer {
@@ -101,6 +164,9 @@ fn describe_peer(peer: &InvitedPeer) -> api::InvitedPeer {
 }
 
 fn describe_code(code: IssuedCode) -> ListedCode {
-    let IssuedCode { number, name, people, age, computers, here, is_removed, is_recovered, .. } = code;
-    ListedCode { number, name, people, age: age.as_secs(), computers, here, is_removed, is_recovered }
+    let IssuedCode {
+        number, name, people, age, computers, here, is_removed, is_recovered, is_closed, is_overused, ..
+    } = code;
+    let (age, used_by) = (age.as_secs(), code.used_by.iter().map(ToString::to_string).collect());
+    ListedCode { number, name, people, age, computers, here, is_removed, is_recovered, is_closed, is_overused, used_by }
 }

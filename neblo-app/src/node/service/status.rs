@@ -10,7 +10,6 @@ use crate::{
         peer_name,
         small_circle::{count_nodes, judge_privacy},
     },
-    node::membership::explain_removal,
     node::net,
     problem::NodeProblem,
 };
@@ -37,9 +36,9 @@ impl Service {
         });
         let paths = path_state(&status);
         let net = &self.node.net;
-        let circle = self.describe_circle().await?;
+        let (circle, trouble) = self.describe_circle().await?;
         let is_removed = circle.as_ref().is_some_and(|circle| circle.is_removed);
-        let trouble = if is_removed { Some(explain_removal()) } else { self.node.find_trouble() };
+        let trouble = trouble.or_else(|| self.node.find_trouble());
         let next = trouble.as_ref().and_then(|trouble| trouble.next.clone());
         let (publications, publications_held) =
             self.publications.count_publications(status.publications, status.publications_held);

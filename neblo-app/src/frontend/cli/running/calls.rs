@@ -5,21 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::{Json, Router, extract::State};
-use neblo_host::JoinCode;
 use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::{commands::Commands, leaving::take_all_back};
 use crate::{
     api::{
-        Client, CommandStatus, ErrorResponse, KeepRequest, KeeperStatus, ListedPublication, NodeNeed, PageAddress,
+        AcceptedAddresses, AddressRequest, Client, CommandStatus, ErrorResponse, KeepRequest, KeeperStatus,
+        ListedPublication, NodeNeed, PageAddress,
         requests::{get, post},
     },
     cli::{
         autostart::Autostart,
         data_dir::{DataDirs, is_running, read_network},
     },
-    codes::invitation::parse_code,
+    codes::circle::Pasted,
     config::{Overrides, Settings},
     problem::Problem,
     tasks,
@@ -33,8 +33,8 @@ type Answer<T> = Result<Json<T>, ErrorResponse>;
 #[derive(Debug)]
 pub(super) enum AfterStop {
     Restart,
-    /// Takes a new code for the same circle, and restarts.
-    Accept(Box<JoinCode>),
+    /// Takes a new code or a recovery text for the same circle, and restarts.
+    Accept(Box<Pasted>),
     Leave,
 }
 
@@ -126,27 +126,37 @@ async fn restart(State(calls): State<Arc<PageCalls>>) -> Answer<()> {
     Ok(Json(calls.stop_for(AfterStop::Restart).await?))
 }
 
-/// Returns no address if this node takes the code. It restarts then.
+/// Returns no address if this node takes the code. It restarts then. After a friend's new address, the page stays.
 async fn join(State(calls): State<Arc<PageCalls>>, Json(text): Json<String>) -> Answer<Option<PageAddress>> {
-    let code = parse_code(&text)?;
-    if code.network.name != read_network(&calls.data_dir) {
+    let pasted = Pasted::parse(&text)?;
+    if pasted.network() != read_network(&calls.data_dir) {
         return Ok(Json(Some(calls.prepare_commands()?.join(&text).await?)));
     }
-    let status: CommandStatus = Client::new(&calls.data_dir).get("/v1/status").await?;
-    if code.network.secret != Settings::load(&calls.data_dir, Overrides::default())?.secret {
+    let client = Client::new(&calls.data_dir);
+    let (network, is_code) = match &pasted {
+        Pasted::Invitation(code) => (&code.network, true),
+        Pasted::Recovery(text) => (text.network(), false),
+        Pasted::Addresses(_) => {
+            client.post::<AcceptedAddresses>("/v1/addresses/accept", &AddressRequest { text }).await?;
+            return Ok(Json(Some(PageAddress { address: "#friends".to_owned() })));
+        }
+    };
+    let status: CommandStatus = client.get("/v1/status").await?;
+    if network.secret != Settings::load(&calls.data_dir, Overrides::default())?.secret {
         return Err(Problem::usage("this code is for another circle with the same name")
             .hint("leave this one first")
             .into());
     }
-    if code.network.has_paper_policy {
+    if is_code && network.has_paper_policy {
         return Err(Problem::usage("this network uses the paper's path policy, which hides less")
             .hint("use `neblo join`")
             .into());
     }
-    if status.ring.is_some_and(|ring| ring.successors > 0) && status.circle.is_none_or(|circle| !circle.is_removed) {
+    let is_in = status.ring.is_some_and(|ring| ring.successors > 0) && status.circle.is_none_or(|it| !it.needs_code());
+    if is_code && is_in {
         return Err(Problem::usage("you are in this circle already").into());
     }
-    calls.stop_for(AfterStop::Accept(Box::new(code))).await?;
+    calls.stop_for(AfterStop::Accept(Box::new(pasted))).await?;
     Ok(Json(None))
 }
 

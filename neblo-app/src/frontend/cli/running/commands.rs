@@ -1,4 +1,4 @@
-//! Runs `neblo join`, `neblo new` and `neblo open` for a page, and returns the address of the other node's page.
+//! Runs `neblo join`, `neblo recover`, `neblo new` and `neblo open` for a page, and returns the address of the other node's page.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -8,7 +8,7 @@ use tokio::{io::AsyncWriteExt, process::Command};
 use crate::{
     api::PageAddress,
     cli::{background::DETACHED, data_dir::DataDirs},
-    codes::invitation::parse_code,
+    codes::circle::Pasted,
     network::shorten_title,
     problem::{ErrorObject, Problem},
 };
@@ -27,10 +27,11 @@ impl Commands {
     }
 
     pub(in crate::frontend::cli) async fn join(&self, code: &str) -> Result<PageAddress, Problem> {
-        let network = parse_code(code)?.network.name;
+        let pasted = Pasted::parse(code)?;
+        let command = if matches!(pasted, Pasted::Recovery(_)) { "recover" } else { "join" };
         // Other users could read the code in a command line.
-        self.run(&["join", "-", "--background"], code).await?;
-        self.open(&network).await
+        self.run(&[command, "-", "--background"], code).await?;
+        self.open(pasted.network()).await
     }
 
     pub(in crate::frontend::cli) async fn found(&self, title: &str) -> Result<PageAddress, Problem> {

@@ -47,7 +47,7 @@ pub(super) async fn run_node(
         match next {
             AfterStop::Leave => return put_aside(data_dir),
             AfterStop::Restart => {}
-            AfterStop::Accept(code) => calls.record_problem(accept(data_dir, &code, false, Output::discard()).err()),
+            AfterStop::Accept(text) => calls.record_problem(accept(data_dir, &text, false, Output::discard()).err()),
         }
         config = Settings::load(data_dir, over.clone())?;
     }

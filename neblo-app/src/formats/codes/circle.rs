@@ -1,0 +1,62 @@
+//! The texts that lead to a circle: invitations, messages with addresses, and recovery texts. The host reads and writes them.
+
+use neblo_host::code::CodeError;
+use neblo_host::{AddressMessage, JoinCode, RecoveryText};
+
+use super::{Scheme, invitation::parse_code, name_command};
+use crate::problem::Problem;
+
+/// A text that a user has pasted to reach a circle.
+#[derive(Debug)]
+pub(crate) enum Pasted {
+    Invitation(JoinCode),
+    Addresses(AddressMessage),
+    Recovery(RecoveryText),
+}
+
+impl Pasted {
+    pub(crate) fn parse(text: &str) -> Result<Self, Problem> {
+        match Scheme::find(text) {
+            Some(Scheme::Address) => parse_addresses(text).map(Self::Addresses),
+            Some(Scheme::Recovery) => parse_recovery(text).map(Self::Recovery),
+            // People leave out the prefix when they copy from paper.
+            None if !matches!(text.parse::<RecoveryText>(), Err(CodeError::Foreign(_) | CodeError::Line(1))) => {
+                parse_recovery(text).map(Self::Recovery)
+            }
+            _ => parse_code(text).map(Self::Invitation),
+        }
+    }
+
+    /// Returns the name of its network.
+    pub(crate) fn network(&self) -> &str {
+        match self {
+            Self::Invitation(code) => &code.network.name,
+            Self::Addresses(message) => message.network(),
+            Self::Recovery(text) => &text.network().name,
+        }
+    }
+}
+
+fn parse_addresses(text: &str) -> Result<AddressMessage, Problem> {
+    text.parse().map_err(|error| match error {
+        CodeError::Newer => explain_newer(),
+        _ => Problem::usage("the message is damaged, or its end is missing")
+            .hint("copy the whole message again, as your friend sent it"),
+    })
+}
+
+pub(crate) fn parse_recovery(text: &str) -> Result<RecoveryText, Problem> {
+    text.parse().map_err(|error| match error {
+        CodeError::Newer => explain_newer(),
+        CodeError::Foreign(Some(scheme)) => Problem::usage("this is not a recovery text").hint(name_command(scheme)),
+        CodeError::Foreign(None) => Problem::usage("this is not a recovery text")
+            .hint(format!("type all lines below {} on your paper", Scheme::Recovery.prefix())),
+        CodeError::Line(number) => Problem::usage(format!("line {number} of the recovery text is wrong or missing"))
+            .hint("compare it with your paper; each line has eight groups of four characters"),
+        error => Problem::usage(error.to_string()).hint("take all lines from one recovery text"),
+    })
+}
+
+fn explain_newer() -> Problem {
+    Problem::usage("the text comes from a newer version of neblo").hint("install the newest neblo, then try again")
+}

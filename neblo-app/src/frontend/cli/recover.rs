@@ -1,0 +1,120 @@
+//! `neblo recover`.
+
+use std::io::IsTerminal;
+
+use clap::Args;
+use neblo_host::{RecoveryText, code::CodeError};
+
+use super::{
+    Env, background,
+    data_dir::{claim, is_running},
+    input::read_input,
+    join::{accept, check_network_option, report_entry, stop_newcomer, write_node_args},
+    up::{ReachArgs, save_announced, save_meeting},
+};
+use crate::{
+    api::{self, Client},
+    codes::{
+        Scheme,
+        circle::{Pasted, parse_recovery},
+    },
+    config::{Overrides, Settings},
+    frontend::foreground::readiness::explain_wait,
+    output::Output,
+    problem::Problem,
+};
+
+/// Make this computer the founder of your circle, with the recovery text from your paper
+///
+/// Write that text down while you have your computer: `neblo recover --print` shows it. Whoever has it is the founder, for good.
+///
+/// On the new computer, the node then runs in the background. It sees, removes and invites, as the old one did. If it cannot find
+/// the circle, it needs the message of `neblo address` from any friend.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  neblo recover --print      today, on the founder's computer
+  neblo recover              on a new one; it asks for the text
+
+Case and spaces do not matter, and each line may have one slip.
+The text cannot lock out a thief. If the old computer was stolen, found a new
+circle.")]
+pub(super) struct Recover {
+    /// The recovery text; without it, the command reads it from standard input, where other users cannot see it
+    #[arg(value_name = "TEXT")]
+    text: Vec<String>,
+    /// Print the recovery text of this computer's circle
+    #[arg(long, conflicts_with_all = ["text", "ReachArgs"])]
+    pub(super) print: bool,
+    #[command(flatten)]
+    reach: ReachArgs,
+}
+
+impl Recover {
+    pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
+        if self.print {
+            return print_text(env).await;
+        }
+        let is_typed = self.text.is_empty() || self.text == ["-"];
+        let text = if is_typed { read_text(env.out).await? } else { parse_recovery(&self.text.join(" "))? };
+        let network = text.network().name.clone();
+        check_network_option(env, &network)?;
+        let data_dir = env.data_dirs.choose_for_node(Some(&network))?;
+        if is_running(&data_dir) {
+            stop_newcomer(env, &data_dir, &network).await?;
+        }
+        // Reports errors in the settings before anything is written.
+        let before = Settings::load(&data_dir, Overrides::default())?;
+        let meets = self.reach.meet_through_ipfs || before.ipfs.meet.unwrap_or(text.meets());
+        let has_way = meets || !text.addresses().is_empty();
+        claim(&data_dir, &network)?;
+        accept(&data_dir, &Pasted::Recovery(text), false, env.out)?;
+        if meets {
+            save_meeting(env, &data_dir)?;
+        }
+        save_announced(&data_dir, self.reach.announced())?;
+        background::start(env, &data_dir, write_node_args(&data_dir, &network, &self.reach.overrides())).await?;
+        env.out.say(format_args!("this computer is the founder of {network} now"));
+        env.out.say("note: the old computer stays a founder too; if it was stolen, found a new circle");
+        let client = Client::new(&data_dir);
+        let status: api::CommandStatus = client.get("/v1/status").await?;
+        if !has_way && status.circle.as_ref().is_some_and(|circle| circle.is_recovering) {
+            env.out.say(explain_wait(&status));
+            return Ok(());
+        }
+        env.say_if_slow("looking for your friends", report_entry(env.out, &client)).await
+    }
+}
+
+async fn print_text(env: &Env) -> Result<(), Problem> {
+    let told: api::Recovery = env.client()?.post("/v1/recovery", &()).await?;
+    env.out.say("write this on paper, and send it to nobody: whoever has it is the founder, for good");
+    env.out.data(&told, |told| told.text.clone());
+    env.out.say("on a new computer, run `neblo recover`, and type it");
+    if told.addresses.is_empty() {
+        env.out.say("note: it names no friend yet, so the new computer will also need a message from one");
+    }
+    Ok(())
+}
+
+/// Reads the text from standard input. In a terminal, it checks each line at once, so that nobody types all lines twice.
+async fn read_text(out: Output) -> Result<RecoveryText, Problem> {
+    if !std::io::stdin().is_terminal() {
+        return parse_recovery(&read_input(out, "pass the recovery text", usize::MAX).await?.join("\n"));
+    }
+    let (mut typed, mut number) = (String::new(), 1);
+    loop {
+        let line = read_input(out, &format!("type line {number} of your recovery text:"), 1).await?.concat();
+        let longer = format!("{typed}{line}\n");
+        match longer.parse::<RecoveryText>() {
+            Err(CodeError::Line(next)) if next > number => (typed, number) = (longer, next),
+            Err(CodeError::Line(_)) if Scheme::find(&line).is_some() => {}
+            // An earlier line has passed its own check by chance.
+            Err(CodeError::Line(earlier)) if earlier < number => return parse_recovery(&longer),
+            Err(CodeError::Line(_) | CodeError::Foreign(None)) => {
+                out.say("that line is wrong; it has eight groups of four characters");
+            }
+            _ => return parse_recovery(&longer),
+        }
+    }
+}

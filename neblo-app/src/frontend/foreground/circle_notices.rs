@@ -1,0 +1,25 @@
+//! Words what a circle needs from its user, for `neblo status` and the node's messages.
+
+use crate::api::Circle;
+
+pub(crate) const WRITE_RECOVERY_TEXT: &str = "if you lose this computer, only your recovery text makes another one the founder; write it down: neblo recover --print";
+
+/// Lists warnings, each with its label in the status.
+pub(crate) fn list_warnings(circle: &Circle) -> Vec<(&'static str, String)> {
+    let moved =
+        "your address has changed, and your friends know only the old one; send them the message from `neblo address`";
+    let codes = match circle.overused_codes {
+        1 => "one of your codes was".to_owned(),
+        more => format!("{more} of your codes were"),
+    };
+    let overused = format!("{codes} used a second time, or by more than you invited; `neblo remove` shows which");
+    let all = [(circle.has_moved, "address", moved.to_owned()), (circle.overused_codes > 0, "codes", overused)];
+    all.into_iter().filter(|(is_due, ..)| *is_due).map(|(_, label, text)| (label, text)).collect()
+}
+
+/// Writes the lines of the status. `is_alone` says that its first line has named a new address already.
+pub(crate) fn write_status_lines(circle: &Circle, is_alone: bool) -> String {
+    let warnings = list_warnings(circle).into_iter().filter(|(label, _)| !is_alone || *label != "address");
+    let recovery = circle.needs_recovery_text.then(|| ("recovery", WRITE_RECOVERY_TEXT.to_owned()));
+    warnings.chain(recovery).map(|(label, text)| format!("\n{label:<12}{text}")).collect()
+}
