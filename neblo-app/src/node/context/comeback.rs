@@ -113,7 +113,8 @@ impl Context {
             let members: BTreeSet<_> = details.unwrap_or_default().members.into_iter().collect();
             polled_at = SystemTime::now();
             let before = self.attendance.borrow().clone();
-            let now = if self.net.host().describe_circle().await.is_ok_and(|circle| circle.is_removed) {
+            // A latecomer keeps its copies, because a member may still vouch for it.
+            let now = if self.net.host().describe_circle().await.is_ok_and(|it| it.is_removed && !it.is_latecomer) {
                 Attendance::Removed
             } else if members.len() > 1 {
                 met_at = polled_at;
