@@ -72,9 +72,9 @@ impl Context {
         })
     }
 
-    /// Returns whether the node has lost its circle. A row that it offered now would appear when it is back.
+    /// Returns whether the node is in a circle, but reaches none of its members.
     pub(in crate::node) fn is_cut_off(&self) -> bool {
-        self.delays_returns() && self.attendance.borrow().session().is_none_or(|session| session.count_members() < 2)
+        self.is_in_circle() && self.attendance.borrow().session().is_none_or(|session| session.count_members() < 2)
     }
 
     /// Lists the keys of all rows, once the catalogue has loaded. A listed row can be taken over at once, because nobody sees that.

@@ -52,15 +52,21 @@ const MAX_FAILED_VISITS: u32 = 3;
 
 type Visit = (PublicationRow, LeaseId, PeerId);
 
+/// A publication that has no row, because it is handed over.
+#[derive(Default)]
+struct Wait {
+    /// The keepers that had it when it was last covered in this session, and have been here since.
+    trusted: Option<Vec<PeerId>>,
+    /// When it returns, since no keeper with a copy is here.
+    returns_at: Option<Instant>,
+    /// When it returns, since these keepers have dropped it.
+    refused_until: Option<Instant>,
+}
+
 /// The state of the rounds.
 #[derive(Default)]
 struct Handover {
-    /// When each publication without a keeper returns.
-    returns_at: BTreeMap<PublicationRow, Instant>,
-    /// The keepers that had each publication when it was last covered, and have been here since.
-    trusted: BTreeMap<PublicationRow, Vec<PeerId>>,
-    /// When each publication returns that these keepers have dropped.
-    refused_until: BTreeMap<PublicationRow, Instant>,
+    waits: BTreeMap<PublicationRow, Wait>,
     /// Copies that were unchecked when the session began. Their visit ends a row, so it waits like a new one.
     postponed: BTreeSet<Visit>,
     renews_at: BTreeMap<PublicationRow, Instant>,
@@ -112,8 +118,8 @@ impl Publications {
                     let began = Instant::now();
                     self.run_round(&mut state).await;
                     earliest = Instant::now() + began.elapsed().saturating_mul(10).clamp(LEAST_PAUSE, ROUND_EVERY);
-                    let waiting = state.returns_at.values().chain(state.failures.values().map(|(_, at)| at));
-                    let waiting = waiting.copied().filter(|at| *at > began).min();
+                    let returns = state.waits.values().filter_map(|wait| wait.returns_at);
+                    let waiting = returns.chain(state.failures.values().map(|(_, at)| *at)).filter(|at| *at > began).min();
                     next_round = waiting.unwrap_or(began + ROUND_EVERY).min(began + ROUND_EVERY).max(earliest);
                     continue;
                 }
@@ -133,7 +139,7 @@ impl Publications {
             state.joined_at.take_if(|(before, _)| *before != session).is_some() || state.joined_at.is_none();
         let (_, joined_at) = *state.joined_at.get_or_insert((session, Instant::now()));
         if is_first_round {
-            state.trusted.clear();
+            state.waits.clear();
             state.postponed.clear();
         }
         if is_idle {
@@ -141,20 +147,15 @@ impl Publications {
         }
         let Ok(lessors) = self.node.store().run(Lessor::read_all).await else { return };
         let (today, now) = (self.node.today(), self.node.now());
-        let mut last = Handover {
-            returns_at: std::mem::take(&mut state.returns_at),
-            trusted: std::mem::take(&mut state.trusted),
-            refused_until: std::mem::take(&mut state.refused_until),
-            failures: std::mem::take(&mut state.failures),
-            ..Handover::default()
-        };
+        let (mut last_waits, mut last_failures) =
+            (std::mem::take(&mut state.waits), std::mem::take(&mut state.failures));
         state.due.clear();
         for (row, lessor) in lessors {
             let is_held = self.offers.holds.contains(row);
             let (mut holders, mut listing) = (Vec::new(), Vec::new());
             for (holder, hit) in self.node.catalogue.leases.read().holders(lessor.id()) {
                 let visit = (row, lessor.id(), holder.keeper);
-                state.failures.extend(last.failures.remove_entry(&visit));
+                state.failures.extend(last_failures.remove_entry(&visit));
                 listing.push(holder.keeper);
                 if is_first_round && is_held && holder.is_whole {
                     state.postponed.insert(visit);
@@ -172,29 +173,20 @@ impl Publications {
                 }
             }
             if is_covered(&lessor, &holders, &keepers, now) {
-                state.trusted.insert(row, holders);
+                state.waits.insert(row, Wait { trusted: Some(holders), ..Wait::default() });
                 self.hand_over(row, &lessor).await;
             } else if self.offers.handed_over.lock().contains(&row) {
-                let was_covered = last.trusted.contains_key(&row);
-                let mut trusted = last.trusted.remove(&row).unwrap_or_default();
-                // A keeper that still lists its copy wants it mended.
-                trusted.retain(|keeper| keepers.present.contains(keeper) && !listing.contains(keeper));
-                let soon = Instant::now() + RETURN_AFTER;
-                let at = if !trusted.is_empty() && self.node.config().paths.return_within > 0 {
-                    let draw = || Instant::now() + rand::random_range(RETURN_AFTER_REFUSAL);
-                    *state.refused_until.entry(row).or_insert(last.refused_until.remove(&row).unwrap_or_else(draw))
-                } else {
-                    let may_be_starting = !was_covered && !keepers.listed.is_empty();
-                    let first = if may_be_starting { soon.max(joined_at + FIRST_RETURN_AFTER) } else { soon };
-                    *state.returns_at.entry(row).or_insert(last.returns_at.remove(&row).unwrap_or(first))
-                };
-                state.trusted.extend(was_covered.then_some((row, trusted)));
+                let wait = last_waits.remove(&row).unwrap_or_default();
+                let (wait, at) = self.choose_return_time(wait, &listing, &keepers, joined_at);
+                // A row that the node offered while it is cut off would appear when it is back.
                 if at <= Instant::now() && !self.node.is_cut_off() {
-                    // The row then returns because a keeper has left, and not because this node has joined.
-                    if was_covered {
+                    // It returns because a keeper has left, and not because this node has joined.
+                    if wait.trusted.is_some() {
                         self.offers.holds.release_row(row);
                     }
                     self.take_over_again(row).await;
+                } else {
+                    state.waits.insert(row, wait);
                 }
             }
             if lessor.is_renewal_due(today) && !is_held && !keepers.present.is_empty() {
@@ -204,7 +196,35 @@ impl Publications {
                 state.renews_at.remove(&row);
             }
         }
-        *self.offers.refused.lock() = state.refused_until.keys().copied().collect();
+        *self.offers.refused.lock() =
+            state.waits.iter().filter(|(_, wait)| wait.refused_until.is_some()).map(|(row, _)| *row).collect();
+    }
+
+    /// Chooses when a publication returns that is no longer covered. `listing` are the keepers that have a row for it.
+    fn choose_return_time(
+        &self,
+        mut wait: Wait,
+        listing: &[PeerId],
+        keepers: &Keepers,
+        joined_at: Instant,
+    ) -> (Wait, Instant) {
+        // A keeper that still lists its copy wants it mended.
+        let has_refused = |keeper: &PeerId| keepers.present.contains(keeper) && !listing.contains(keeper);
+        wait.trusted.iter_mut().for_each(|trusted| trusted.retain(has_refused));
+        let is_refused = wait.trusted.as_ref().is_some_and(|trusted| !trusted.is_empty());
+        if is_refused && self.node.config().paths.return_within > 0 {
+            let at =
+                *wait.refused_until.get_or_insert_with(|| Instant::now() + rand::random_range(RETURN_AFTER_REFUSAL));
+            return (wait, at);
+        }
+        let soon = Instant::now() + RETURN_AFTER;
+        let may_be_starting = wait.trusted.is_none() && !keepers.listed.is_empty();
+        let at = *wait.returns_at.get_or_insert(if may_be_starting {
+            soon.max(joined_at + FIRST_RETURN_AFTER)
+        } else {
+            soon
+        });
+        (Wait { refused_until: None, ..wait }, at)
     }
 
     /// Leaves the serving to the keepers, and takes the earlier versions back from them.

@@ -92,7 +92,10 @@ impl Publications {
                 undecided: !upkeep.follow && !upkeep.declined && has_user_files,
                 original: original.map(|path| path.display().to_string()),
                 note: self.find_note(saved.row, upkeep.follow).or(upkeep.note),
-                kept_until: lessor.as_ref().filter(|it| !it.is_revoked).and_then(|it| self.find_last_kept_day(it)),
+                kept_until: lessor
+                    .as_ref()
+                    .filter(|it| self.may_be_kept(it))
+                    .and_then(|it| self.find_last_kept_day(it)),
                 is_dropped: !has_user_files,
                 awaits_previews: upkeep.has_previews
                     && publication.reason.is_none()
@@ -152,6 +155,12 @@ impl Publications {
             self.describe_publication(publication, &look)
         };
         all.iter().enumerate().map(describe).collect()
+    }
+
+    /// Returns whether keepers serve a publication or an earlier version. A node that is cut off knows only that they did.
+    fn may_be_kept(&self, lessor: &Lessor) -> bool {
+        let has_row = self.node.catalogue.leases.read().holders(lessor.id()).next().is_some();
+        !lessor.is_revoked && (has_row || !lessor.predecessors.is_empty() || self.node.is_cut_off())
     }
 
     /// Says why a source has no new version.
