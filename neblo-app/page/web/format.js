@@ -66,7 +66,11 @@ export function formatDay(day) {
   return formatDate(day);
 }
 
-export const formatDate = day => new Date(day * DAY).toLocaleDateString(texts.language, { dateStyle: 'medium', timeZone: 'UTC' });
+/** Writes the date of such a day. The last day of an adopted copy lies beyond all dates. */
+export function formatDate(day) {
+  const date = new Date(day * DAY);
+  return Number.isNaN(date.getTime()) ? texts.furtherNotice : date.toLocaleDateString(texts.language, { dateStyle: 'medium', timeZone: 'UTC' });
+}
 
 /** Turns a message of the node into a sentence. */
 export const formatSentence = text => text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? '' : '.');

@@ -35,26 +35,31 @@ pub fn sync_all_below(folder: &Path) -> io::Result<()> {
     {
         File::open(folder).map_or(Ok(()), |folder| accept_unsupported(rustix::fs::syncfs(folder).map_err(Into::into)))
     }
-    #[cfg(all(unix, not(target_os = "linux")))]
+    // macOS may return from that before the data are written. On Windows, only an administrator may do it.
+    #[cfg(not(target_os = "linux"))]
     {
-        if folder.exists() {
-            rustix::fs::sync();
-        }
-        Ok(())
+        sync_each_below(folder)
     }
-    // Only an administrator may do that here.
-    #[cfg(windows)]
-    {
-        for entry in std::fs::read_dir(folder).into_iter().flatten() {
-            let entry = entry?;
-            if entry.file_type()?.is_dir() {
-                sync_all_below(&entry.path())?;
-            } else {
-                sync(&crate::refusals::repeat_while_held(|| File::options().write(true).open(entry.path()))?)?;
-            }
+}
+
+#[cfg(any(test, not(target_os = "linux")))]
+fn sync_each_below(folder: &Path) -> io::Result<()> {
+    for entry in std::fs::read_dir(folder).into_iter().flatten() {
+        let entry = entry?;
+        let kind = entry.file_type()?;
+        if kind.is_dir() {
+            sync_each_below(&entry.path())?;
+        } else if kind.is_file() {
+            #[cfg(unix)]
+            accept_unsupported(rustix::fs::fsync(File::open(entry.path())?).map_err(Into::into))?;
+            #[cfg(windows)]
+            sync(&crate::refusals::repeat_while_held(|| File::options().write(true).open(entry.path()))?)?;
         }
-        Ok(())
     }
+    // This also empties the cache of the disk, which would take too long for each file.
+    #[cfg(unix)]
+    File::open(folder).map_or(Ok(()), |folder| sync(&folder))?;
+    Ok(())
 }
 
 #[cfg(test)]
@@ -72,5 +77,7 @@ mod tests {
             crate::rename::rename_new(&folder.join("a.part"), &folder.join("a")).unwrap();
         }
         sync_all_below(dir.path()).unwrap();
+        sync_each_below(dir.path()).unwrap();
+        sync_each_below(&dir.path().join("missing")).unwrap();
     }
 }

@@ -25,6 +25,24 @@ pub fn create_private_folder(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Lets only its owner open an existing folder. Fails on a disk without rights, as most USB sticks are.
+pub fn make_folder_private(path: &Path) -> io::Result<()> {
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::PermissionsExt;
+        let is_private = || fs::metadata(path).map(|found| found.permissions().mode() & 0o077 == 0);
+        if !is_private()? {
+            fs::set_permissions(path, fs::Permissions::from_mode(0o700))?;
+        }
+        if is_private()? { Ok(()) } else { Err(io::ErrorKind::Unsupported.into()) }
+    }
+    #[cfg(windows)]
+    {
+        let is_private = crate::desktop::find_data_folder().is_some_and(|private| path.starts_with(private));
+        if is_private { Ok(()) } else { keep_others_out(path) }
+    }
+}
+
 /// Replaces the access list of a folder by one that names only the owner.
 #[cfg(windows)]
 fn keep_others_out(folder: &Path) -> io::Result<()> {

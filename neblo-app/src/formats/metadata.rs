@@ -2,6 +2,7 @@
 
 pub(crate) mod inside;
 pub(crate) mod keeper;
+pub(crate) mod kept_copy;
 pub(crate) mod lease;
 pub(crate) mod previews;
 pub(crate) mod revocation;

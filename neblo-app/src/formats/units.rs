@@ -98,10 +98,10 @@ pub(crate) fn describe_time(seconds: u64) -> String {
     format!("{count} {unit}{}", if count == 1 { "" } else { "s" })
 }
 
-/// Describes a day, given in days since 1970: `2027-01-31`.
+/// Describes a day, given in days since 1970: `2027-01-31`. An adopted copy has no last day, so it lasts until `further notice`.
 pub(crate) fn describe_day(day: u32) -> String {
     let date = time::OffsetDateTime::from_unix_timestamp(i64::from(day) * 86_400);
-    date.map_or(time::Date::MAX, time::OffsetDateTime::date).to_string()
+    date.map_or_else(|_| "further notice".to_owned(), |date| date.date().to_string())
 }
 
 /// Describes the last day of a copy, to follow "until". An adopted one has none.

@@ -1,7 +1,9 @@
 //! The files of a keeper's copies. All methods block on the disk.
 //!
 //! ```text
-//! KEPT/<key of the leases>/<root>              a file, or the list of a folder
+//! KEPT/.neblo-kept                             the label: whose folder it is
+//!      <key of the leases>/<serial>.copy       the record of a version, with its lease
+//!                          <root>              a file, or the list of a folder
 //!                          <root>.attributes   the dates that its publisher has told
 //!                          outboards/          hash trees
 //! ```
@@ -9,93 +11,45 @@
 //! All versions of a publication share a folder, so a new one needs only its changed files. Publications share nothing. Otherwise,
 //! somebody could prolong another's copy by a lease of their own.
 
+mod folder;
+
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use neblo_platform::durable::sync;
+use neblo_platform::{
+    durable::{sync, sync_folder_of},
+    rename::rename,
+};
 
+#[cfg(test)]
+pub(crate) use self::folder::CAPACITY;
+pub(crate) use self::folder::KeptFolder;
 use crate::{
     cbor,
     content::{
-        Attributes, Content, ContentError, Fingerprint, MAX_ATTRIBUTES, MAX_MANIFEST, MAX_SMALL, Manifest, Outboards,
-        PartError, PartFile, Root, Sink, find_root, hash_file, open_folder_file,
+        Attributes, Content, ContentError, Fingerprint, MAX_ATTRIBUTES, MAX_MANIFEST, MAX_SMALL, MAX_WINDOW, Manifest,
+        Outboards, PartError, PartFile, Root, Sink, find_root, hash_file, open_folder_file,
     },
-    metadata::lease::LeaseKey,
+    metadata::{
+        kept_copy::{KeptCopy, MAX_RECORD},
+        lease::LeaseId,
+    },
 };
 
 /// Space that the file system takes for a file or folder besides its content.
 const BLOCK: u64 = 4096;
-/// A keeper leaves a twentieth of its disk free, but no more than this.
-const MOST_RESERVE: u64 = 4 << 30;
+/// The extension of records.
+const RECORD: &str = "copy";
 
 /// Estimates the disk space of a copy with so many bytes and files. Hash trees take 0.4 %.
 pub(crate) fn estimate_space(bytes: u64, files: usize) -> u64 {
     let blocks = (files as u64).saturating_add(4).saturating_mul(BLOCK);
     bytes.saturating_add(bytes / 128).saturating_add(blocks)
-}
-
-/// The folder with all copies.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct KeptFolder(pub(crate) PathBuf);
-
-impl KeptFolder {
-    pub(crate) fn find(&self, key: &LeaseKey) -> KeptFiles {
-        KeptFiles(self.0.join(hex::encode(key)))
-    }
-
-    /// Returns whether so many more bytes leave the reserve free. Some network drives report no sizes.
-    pub(crate) fn has_space_for(&self, bytes: u64) -> bool {
-        let Ok(sizes) = fs4::statvfs(&self.0) else { return true };
-        let reserve = (sizes.total_space() / 20).min(MOST_RESERVE);
-        sizes.total_space() == 0 || sizes.available_space() >= bytes.saturating_add(reserve)
-    }
-
-    fn list_keys(&self) -> io::Result<Vec<LeaseKey>> {
-        let names = fs::read_dir(&self.0)?.filter_map(|entry| Some(entry.ok()?.file_name()));
-        Ok(names.filter(|name| name.len() == 64).filter_map(|name| parse_hash(&name)).collect())
-    }
-
-    /// Deletes the files of all publications except these.
-    pub(crate) fn retain(&self, keys: &BTreeSet<LeaseKey>) -> io::Result<()> {
-        self.list_keys()?.iter().filter(|key| !keys.contains(*key)).try_for_each(|key| self.find(key).remove())
-    }
-
-    /// Deletes all copies, and the folder unless somebody has put something else there.
-    pub(crate) fn remove(&self) -> io::Result<()> {
-        ignore_missing(self.retain(&BTreeSet::new()))?;
-        let _is_not_empty = fs::remove_dir(&self.0);
-        Ok(())
-    }
-
-    /// Moves all copies into another folder. After a crash, some lack files, and the keeper fetches those again.
-    pub(crate) fn move_into(&self, other: &Self) -> io::Result<()> {
-        for key in self.list_keys().unwrap_or_default() {
-            let (from, to) = (self.find(&key), other.find(&key));
-            if fs::rename(&from.0, &to.0).is_err() {
-                copy_folder(&from.0, &to.0, other)?;
-                from.remove()?;
-            }
-        }
-        self.remove()
-    }
-}
-
-fn copy_folder(from: &Path, to: &Path, disk: &KeptFolder) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let (entry, found) = entry.and_then(|entry| entry.metadata().map(|found| (entry, found)))?;
-        match found.is_dir() {
-            true => copy_folder(&entry.path(), &to.join(entry.file_name()), disk)?,
-            false if !disk.has_space_for(found.len()) => return Err(ErrorKind::StorageFull.into()),
-            false => drop(fs::copy(entry.path(), to.join(entry.file_name()))?),
-        }
-    }
-    Ok(())
 }
 
 /// The files of all versions of one publication.
@@ -129,11 +83,42 @@ impl KeptFiles {
         self.locate(root).exists()
     }
 
-    /// Returns whether it has a file. It reads small files, because a crash may have emptied them. `is_thorough` reads all.
-    pub(crate) fn has(&self, root: &Root, len: u64, is_thorough: bool) -> bool {
-        let path = self.locate(root);
-        let has_length = len == 0 || fs::metadata(&path).is_ok_and(|found| found.len() == len);
-        has_length && (len == 0 || len > MAX_SMALL && !is_thorough || find_root(&path) == Some(*root))
+    pub(crate) fn measure(&self, root: &Root) -> Option<u64> {
+        fs::metadata(self.locate(root)).ok().map(|found| found.len())
+    }
+
+    pub(crate) fn has_length(&self, root: &Root, len: u64) -> bool {
+        self.measure(root) == Some(len)
+    }
+
+    /// Returns whether it has a file. It reads small files, because a crash may have emptied them.
+    pub(crate) fn has(&self, root: &Root, len: u64) -> bool {
+        self.has_length(root, len) && (len > MAX_SMALL || find_root(&self.locate(root)) == Some(*root))
+    }
+
+    /// Reads a whole file as a requester would, and mends its hash tree. Returns whether its bytes are right, or `None` if it has stopped.
+    pub(crate) fn verify(&self, root: &Root, len: u64, is_stopped: &dyn Fn() -> bool) -> Option<bool> {
+        if len <= MAX_SMALL || !self.has_length(root, len) {
+            return (!is_stopped()).then(|| self.has(root, len));
+        }
+        let mut slice = Vec::new();
+        let reading = self.open(root).and_then(|content| {
+            (0..len).step_by(MAX_WINDOW as usize).try_for_each(|start| {
+                slice.clear();
+                let window = start..start.saturating_add(MAX_WINDOW).min(len);
+                if is_stopped() { Err(ContentError::Cancelled) } else { content.encode(window, &mut slice) }
+            })
+        });
+        match reading {
+            Ok(()) => Some(true),
+            Err(ContentError::Cancelled) => None,
+            Err(ContentError::SourceChanged { .. }) => Some(false),
+            // The tree is damaged, or the disk has failed to read. A second try tells which.
+            Err(_) => {
+                self.discard_tree(root);
+                Some(self.build_tree(root, len).unwrap_or_else(|_| find_root(&self.locate(root)) == Some(*root)))
+            }
+        }
     }
 
     /// Counts the bytes of a large file that an earlier try has fetched.
@@ -146,18 +131,14 @@ impl KeptFiles {
         open_folder_file(self.locate(&root), root, len, Some(Attributes::default()))
     }
 
-    /// Builds the hash tree of a file, unless it has or needs none. Fails if the file has other bytes.
-    pub(crate) fn build_tree(&self, root: &Root, len: u64) -> io::Result<()> {
-        let (path, outboards) = (self.locate(root), self.outboards());
+    /// Builds the hash tree of a file, unless it has or needs none. Returns false if the file has other bytes.
+    pub(crate) fn build_tree(&self, root: &Root, len: u64) -> io::Result<bool> {
+        let outboards = self.outboards();
         if outboards.has_tree(root, len) {
-            return Ok(());
+            return Ok(true);
         }
-        let hashed = hash_file(&path, &outboards, &mut |_| ControlFlow::Continue(())).map_err(io::Error::other)?;
-        if hashed.root != *root {
-            self.discard(root);
-            return Err(io::Error::other("a file has changed on the disk"));
-        }
-        Ok(())
+        let hashed = hash_file(&self.locate(root), &outboards, &mut |_| ControlFlow::Continue(()));
+        Ok(hashed.map_err(io::Error::other)?.root == *root)
     }
 
     /// Opens a file to be served. Each slice is checked against the root, so a damaged one is never sent.
@@ -167,23 +148,27 @@ impl KeptFiles {
         self.outboards().open_source(&path, root, Fingerprint::of(&found))
     }
 
-    /// Deletes a damaged file.
-    pub(crate) fn discard(&self, root: &Root) {
-        let _gone_already = (fs::remove_file(self.locate(root)), self.outboards().remove(root));
+    /// Deletes a file, so that it can be fetched again.
+    pub(crate) fn discard(&self, root: &Root) -> io::Result<()> {
+        self.discard_tree(root);
+        ignore_missing(fs::remove_file(self.locate(root)))
     }
 
-    pub(crate) fn save_manifest(&self, root: &Root, bytes: &[u8]) -> io::Result<()> {
-        fs::write(self.locate(root), bytes)?;
-        sync(&fs::File::options().write(true).open(self.locate(root))?)
+    pub(crate) fn discard_tree(&self, root: &Root) {
+        let _is_read_only = self.outboards().remove(root);
+    }
+
+    pub(crate) fn read_content(&self, root: &Root) -> Option<Vec<u8>> {
+        read_file(&self.locate(root), MAX_MANIFEST).filter(|bytes| blake3::hash(bytes).as_bytes() == root)
+    }
+
+    /// Saves the list of a folder, or an empty file.
+    pub(crate) fn save_content(&self, root: &Root, bytes: &[u8]) -> io::Result<()> {
+        replace_file(&self.locate(root), bytes, true)
     }
 
     pub(crate) fn read_manifest(&self, root: &Root) -> Option<Manifest> {
-        let path = self.locate(root);
-        let bytes = fs::metadata(&path)
-            .ok()
-            .filter(|found| found.len() <= MAX_MANIFEST as u64)
-            .and_then(|_| fs::read(path).ok())?;
-        Manifest::decode_and_free(Some(bytes).filter(|bytes| blake3::hash(bytes).as_bytes() == root)?).ok()
+        Manifest::decode_and_free(self.read_content(root)?).ok()
     }
 
     pub(crate) fn save_attributes(&self, root: &Root, attributes: &[Attributes]) -> io::Result<()> {
@@ -192,26 +177,82 @@ impl KeptFiles {
     }
 
     pub(crate) fn read_attributes(&self, root: &Root) -> Vec<Attributes> {
-        let bytes = fs::read(self.locate(root).with_extension("attributes")).unwrap_or_default();
+        let bytes = read_file(&self.locate(root).with_extension("attributes"), MAX_ATTRIBUTES).unwrap_or_default();
         cbor::decode(&bytes, MAX_ATTRIBUTES).unwrap_or_default()
     }
 
-    /// Deletes all files that none of these versions needs. Each comes with whether it is a folder.
-    pub(crate) fn retain(&self, versions: &[(Root, bool)]) -> io::Result<()> {
-        let mut needed: BTreeSet<Root> = versions.iter().map(|(root, _)| *root).collect();
-        for manifest in
-            versions.iter().filter(|(_, is_folder)| *is_folder).filter_map(|(root, _)| self.read_manifest(root))
-        {
-            needed.extend(manifest.files().iter().map(|file| file.root));
-        }
+    fn locate_record(&self, id: LeaseId) -> PathBuf {
+        self.0.join(format!("{:016x}.{RECORD}", id.serial))
+    }
+
+    /// Reads the records of all versions, without the damaged ones.
+    pub(crate) fn read_records(&self) -> io::Result<Vec<KeptCopy>> {
+        let mut copies = Vec::new();
         for entry in fs::read_dir(&self.0)? {
-            let entry = entry?;
-            if parse_hash(&entry.file_name()).is_some_and(|root| !needed.contains(&root)) {
-                ignore_missing(fs::remove_file(entry.path()))?;
+            let path = entry?.path();
+            if path.extension().is_some_and(|extension| extension == RECORD) {
+                copies.extend(read_file(&path, MAX_RECORD).and_then(|bytes| KeptCopy::decode(&bytes)));
             }
         }
-        self.outboards().retain(|root| needed.contains(root)).map(drop).map_err(io::Error::other)
+        Ok(copies)
     }
+
+    /// Saves the record of a version, unless it is there. Without `is_synced`, the caller syncs the folder.
+    pub(crate) fn save_record(&self, copy: &KeptCopy, is_synced: bool) -> io::Result<()> {
+        let (path, bytes) = (self.locate_record(copy.id()), copy.encode().map_err(io::Error::other)?);
+        if read_file(&path, MAX_RECORD).is_some_and(|saved| saved == bytes) {
+            return Ok(());
+        }
+        self.create().and_then(|()| replace_file(&path, &bytes, is_synced))
+    }
+
+    pub(crate) fn remove_record(&self, id: LeaseId) -> io::Result<()> {
+        ignore_missing(fs::remove_file(self.locate_record(id)))
+    }
+
+    /// Lists the files, also unfinished ones, each with its root.
+    fn list_contents(&self) -> io::Result<Vec<(Root, fs::DirEntry)>> {
+        let entries = match fs::read_dir(&self.0) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            entries => entries?.collect::<io::Result<_>>()?,
+        };
+        Ok(entries.into_iter().filter_map(|entry| Some((parse_hash(&entry.file_name())?, entry))).collect())
+    }
+
+    /// Estimates the space of all files but these. `None` if it has no others.
+    pub(crate) fn measure_others(&self, known: &BTreeSet<Root>) -> io::Result<Option<u64>> {
+        let others: Vec<_> = self.list_contents()?.into_iter().filter(|(root, _)| !known.contains(root)).collect();
+        let lengths = others.iter().filter_map(|(_, entry)| entry.metadata().ok()).map(|found| found.len());
+        Ok((!others.is_empty()).then(|| estimate_space(lengths.fold(0, u64::saturating_add), others.len())))
+    }
+
+    /// Deletes the files that `is_needed` rejects.
+    pub(crate) fn retain(&self, is_needed: impl Fn(&Root) -> bool) -> io::Result<()> {
+        for (_, entry) in self.list_contents()?.into_iter().filter(|(root, _)| !is_needed(root)) {
+            ignore_missing(fs::remove_file(entry.path()))?;
+        }
+        self.outboards().retain(is_needed).map(drop).map_err(io::Error::other)
+    }
+}
+
+fn read_file(path: &Path, max_len: usize) -> Option<Vec<u8>> {
+    fs::metadata(path).ok().filter(|found| found.is_file() && found.len() <= max_len as u64)?;
+    fs::read(path).ok()
+}
+
+/// Writes a file in one step, so that a crash leaves the old or the new one.
+fn replace_file(path: &Path, bytes: &[u8], is_synced: bool) -> io::Result<()> {
+    let temporary = path.with_extension("new");
+    let write = || {
+        let mut file = fs::File::create(&temporary)?;
+        file.write_all(bytes)?;
+        if is_synced { sync(&file) } else { Ok(()) }
+    };
+    write().and_then(|()| rename(&temporary, path)).inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+    if is_synced {
+        sync_folder_of(path);
+    }
+    Ok(())
 }
 
 /// Reads the hash with which a name begins.

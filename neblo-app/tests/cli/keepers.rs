@@ -1,5 +1,6 @@
 //! Tests keepers: a circle of a publisher, a keeper and friends who download.
 
+mod lasting;
 mod publisher;
 
 use std::fs;

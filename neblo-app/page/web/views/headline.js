@@ -18,6 +18,8 @@ function judge() {
   const stepActions = { restore_identity: newCode, send_address: toAddress, ask_for_address: toAddress, wait_for_friends: toAddress };
   if (status.circle?.is_removed) return { mood: 'bad', title: status.circle.is_latecomer ? words.closed : words.removed, text: words.removedNext, action: newCode };
   if (status.trouble) return { mood: 'bad', title: formatSentence(status.trouble), text: advice(status.next_step, status.next), action: stepActions[status.next?.step] ?? (!status.ring && newCode) };
+  const showCopies = h('a.button', { href: '#settings' }, words.showCopies);
+  if (status.keeping?.trouble) return { mood: 'bad', title: words.keeperTrouble, action: showCopies };
   if (!status.ring) return { mood: 'busy', title: words.joining };
   if (here === 0 && away.length) return { mood: 'warn', title: words.allAway, text: words.lastLeft(formatDuration(away[0])) };
   if (here === 0) return { mood: 'warn', title: words.alone, text: words.aloneNext, action: inviting };
@@ -26,6 +28,7 @@ function judge() {
     return { mood: 'warn', title: people < here ? words.fewPeople(people + 1) : words.few(here), text: words.fewNext, action: button(words.trust, allow, { look: 'main', place: 'weak' }) };
   }
   if (!status.ready) return { mood: 'busy', title: words.preparing };
+  if (status.keeping?.ending) return { mood: 'warn', title: words.connected, text: words.keeperEnding(status.keeping.ending), action: showCopies };
   return { mood: 'good', title: words.connected, text: [words.here(here), ' ', people < HIDES_AMONG && words.visible] };
 }
 

@@ -2,8 +2,8 @@
 
 import { get, post } from '../api.js';
 import { h } from '../dom.js';
-import { formatSize } from '../format.js';
 import { act, forgetViewed, listen, redraw, state } from '../state.js';
+import { formatDate, formatSentence, formatSize } from '../format.js';
 import { texts } from '../texts.js';
 import { askFirst, button, fieldForm, heading, problemAt, toggle } from '../widgets.js';
 import { choosePath } from './chooser.js';
@@ -54,30 +54,46 @@ function computerCard() {
     h('div.buttons', {}, quit.button), quit.panel, problemAt('quit'));
 }
 
+function describeCopy({ state, last_day: lastDay, is_adopted: isAdopted }) {
+  if (state === 'replaced') return words.copyStates.replaced;
+  if (state === 'ended') return words.ended(formatDate(lastDay));
+  return [words.copyStates[state], isAdopted ? words.forGood : words.until(formatDate(lastDay))].filter(Boolean).join(', ');
+}
+
 function keeperCard() {
-  const { size, used, dir, copies, trouble, no_room: noRoom } = known.keeper;
+  const { size, used, dir, copies, trouble, no_room: noRoom, is_exposed: isExposed, left_behind: leftBehind } = known.keeper;
   const submit = text => save('/v1/keeper', { size: Math.round(readNumber(text) * GIGABYTE) });
   const move = async () => {
     const chosen = await choosePath(words.keepWhere);
-    if (chosen) act('keeper', () => save('/v1/keeper', { size, dir: chosen.path }));
+    if (chosen) act('keeper', () => save('/v1/keeper', { dir: chosen.path }));
   };
-  const work = () => act('keeper', () => save('/v1/keeper', { size: null }));
+  const work = () => act('keeper', () => save('/v1/keeper', { off: true }));
   const stop = askFirst('keeper', { label: words.stopKeeping, question: words.stopKeepingQuestion, work, keep: words.keepThem, hasText: true });
   const refuse = (target, refuse) => () => act('keeper', () => save('/v1/keeper/refuse', { target, refuse }));
-  const line = (name, action) => h('li', { key: name }, h('bdi.stem', {}, name), action);
+  const adopt = target => () => act('keeper', () => save('/v1/keeper/adopt', { target }));
+  const line = (key, name, ...more) => h('li', { key }, h('bdi.stem', {}, name), more);
+  const isEnding = copy => copy.ends_soon || copy.state === 'ended';
+  const showCopy = (copy, nth) => line(`${nth} ${copy.link}`, copy.name, h('span.note', {}, describeCopy(copy)),
+    isEnding(copy) && button(words.adopt, adopt(copy.link), { look: 'quiet', about: copy.name }),
+    button(words.refuse, refuse(copy.link, true), { look: 'quiet', about: copy.name }));
+  const [ending, others] = [copies.filter(isEnding), copies.filter(copy => !isEnding(copy))];
+  const damaged = copies.filter(copy => copy.state === 'damaged').length;
+  const warn = text => text && h('p.warning', {}, text);
   return card(words.keep,
     note([words.keepNote, ' ', !state.status.circle && words.keepStrangers]),
     fieldForm('keep', { field: words.gigabytes, label: size ? words.change : words.keepThem, initial: size ? String(size / GIGABYTE) : '', inputmode: 'decimal', submit }),
     size && [
       h('progress', { max: size, value: used, 'aria-label': words.keep }),
       note([words.used(formatSize(used), formatSize(size), dir), ' ', noRoom > 0 && words.noRoom(noRoom)]),
-      trouble && h('p.warning', {}, words.troubles[trouble.kind] ?? trouble.reason),
+      warn(trouble && (words.troubles[trouble.kind] ?? formatSentence(trouble.reason))),
+      warn(damaged > 0 && words.damaged(damaged)), warn(ending.length > 0 && words.ending(ending.length)), warn(isExposed && words.exposed),
       h('details.details', {}, h('summary', {}, words.kept(copies.length)),
-        h('ul.plain', {},
-          copies.slice(0, MAX_LISTED).map(({ name, link }) => line(name, button(words.refuse, refuse(link, true), { look: 'quiet', about: name }))),
-          known.keeper.refused.map(name => line(name, button(words.accept, refuse(name, false), { look: 'quiet', about: name }))))),
+        h('ul.plain.copies', {},
+          [...ending, ...others].slice(0, MAX_LISTED).map(showCopy),
+          known.keeper.refused.map(name => line(name, name, button(words.accept, refuse(name, false), { look: 'quiet', about: name }))))),
       h('div.buttons', {}, button(words.otherDisk, move), stop.button), stop.panel,
     ],
+    leftBehind.map(({ dir, moves }) => warn(words.leftBehind(dir, moves))),
     problemAt('keeper'));
 }
 

@@ -1,15 +1,41 @@
 //! Requests and answers of `neblo keep`.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
-/// Makes a node a keeper, or ends that.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+/// Makes a node a keeper, changes its settings, or ends that. A setting that is left out stays as it is.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct KeepRequest {
-    /// Most bytes of all copies. Without it, the node deletes them.
-    pub(crate) size: Option<u64>,
-    /// Absolute path of a folder. The node keeps the copies in a new folder inside it.
-    pub(crate) dir: Option<String>,
+    /// Most bytes of all copies.
+    #[serde(default, deserialize_with = "read_present", skip_serializing_if = "Option::is_none")]
+    pub(crate) size: Option<Option<u64>>,
+    /// Absolute path of a folder. The node goes on with the kept folder inside it, or makes a new one. Null for its data directory.
+    #[serde(default, deserialize_with = "read_present", skip_serializing_if = "Option::is_none")]
+    pub(crate) dir: Option<Option<String>>,
+    /// Ends the keeper, and deletes all copies. For earlier programs, so do an empty request and a size of null.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) off: Option<bool>,
+}
+
+/// Tells null from a field that is left out.
+fn read_present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(from).map(Some)
+}
+
+impl KeepRequest {
+    pub(crate) const OFF: Self = Self { size: None, dir: None, off: Some(true) };
+
+    pub(crate) fn new(size: Option<u64>, dir: Option<String>) -> Self {
+        Self { size: size.map(Some), dir: dir.map(Some), off: None }
+    }
+}
+
+/// Keeps a publication for good, although its publisher no longer renews it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct AdoptRequest {
+    /// Its name, link or root.
+    pub(crate) target: String,
 }
 
 /// Refuses to keep a publication, or accepts it again.
@@ -39,6 +65,52 @@ pub(crate) struct KeeperStatus {
     pub(crate) copies: Vec<KeptPublication>,
     /// The names of the publications that its user has refused.
     pub(crate) refused: Vec<String>,
+    /// Copies that it has yet to read again, after an unclean stop or after a month.
+    #[serde(default)]
+    pub(crate) unchecked: usize,
+    /// Whether other users of this computer can read the copies, because their disk has no rights.
+    #[serde(default)]
+    pub(crate) is_exposed: bool,
+    /// Earlier folders that still hold copies.
+    #[serde(default)]
+    pub(crate) left_behind: Vec<LeftFolder>,
+}
+
+/// A folder whose disk was missing or has failed when the user chose another one, or ended the keeper.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct LeftFolder {
+    pub(crate) dir: String,
+    /// Whether its copies move to the keeper's folder when it is back. Otherwise, the node then deletes them.
+    pub(crate) moves: bool,
+}
+
+/// A keeper's copies in numbers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct KeeperSummary {
+    pub(crate) trouble: Option<KeeperTrouble>,
+    pub(crate) kept: usize,
+    /// Those of `kept` that it has yet to read again.
+    pub(crate) unchecked: usize,
+    pub(crate) damaged: usize,
+    /// Those that end within a week.
+    pub(crate) ending: usize,
+    pub(crate) ended: usize,
+    /// Publications for which its size has no room.
+    pub(crate) no_room: usize,
+}
+
+/// Says whether one of the keepers that are online will take a publication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum KeeperAnswer {
+    /// None has room for it, can save it, or wants it.
+    Declined,
+    /// They do not say. Keepers of release 0.2.2 never do.
+    Unknown,
+    Expected,
 }
 
 /// The reason why a keeper cannot do its work.
@@ -61,8 +133,17 @@ pub(crate) struct KeptPublication {
     pub(crate) collection: bool,
     pub(crate) link: String,
     pub(crate) state: KeptState,
-    /// It ends after this day unless its publisher renews it, in days since 1970.
+    /// It ends after this day unless it is renewed or adopted, in days since 1970.
     pub(crate) last_day: u32,
+    /// Whether it ends within a week.
+    #[serde(default)]
+    pub(crate) ends_soon: bool,
+    /// Whether the keeper holds it for good.
+    #[serde(default)]
+    pub(crate) is_adopted: bool,
+    /// Whether its publisher has changed it since. It stays until the next version is whole.
+    #[serde(default)]
+    pub(crate) is_changed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,4 +156,6 @@ pub(crate) enum KeptState {
     Damaged,
     /// Nobody can fetch it. Its files wait for the next version.
     Replaced,
+    /// Its lease has ended. Its files stay until their room is needed.
+    Ended,
 }

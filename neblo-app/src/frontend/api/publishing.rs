@@ -238,6 +238,9 @@ pub(crate) struct ListedPublication {
     /// The last day on which keepers serve it unless this node is online before, counted from 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kept_until: Option<u32>,
+    /// Whether a keeper will take it. Missing if none is online, or if keepers must not hold a copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) keeper_answer: Option<super::KeeperAnswer>,
     /// Whether the node has only a copy that it got from the page or from standard input. Unpublishing deletes that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_dropped: bool,

@@ -75,6 +75,7 @@ routes! {
 
     get "/v1/keeper" keeper: "Reports what the node keeps for others",
     post "/v1/keeper" keep: "Makes the node a keeper, or deletes its copies",
+    post "/v1/keeper/adopt" adopt: "Keeps a publication for good, and returns its name",
     post "/v1/keeper/refuse" refuse_to_keep: "Refuses to keep a publication, or accepts it again, and returns its name",
     post "/v1/drafts" page::begin_draft: "Begins a copy that is not published yet, and returns its number",
     put "/v1/drafts/{draft}" page::add_to_draft: "Adds the body to a draft, as one file",
@@ -244,6 +245,10 @@ async fn keep(service: State<Service>, Json(request): Json<KeepRequest>) -> Answ
     let configured = service.keeper.clone();
     tasks::spawn(async move { configured.configure(request).await }).await.map_err(Problem::from)??;
     keeper(service).await
+}
+
+async fn adopt(State(service): State<Service>, Json(request): Json<super::AdoptRequest>) -> Answer<String> {
+    Ok(Json(service.keeper.adopt(request).await?))
 }
 
 async fn refuse_to_keep(State(service): State<Service>, Json(request): Json<RefuseRequest>) -> Answer<Vec<String>> {

@@ -24,6 +24,9 @@ pub(crate) struct CommandStatus {
     /// Whether this node keeps copies for others.
     #[serde(default)]
     pub(crate) is_keeper: bool,
+    /// Its copies, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) keeping: Option<super::KeeperSummary>,
     /// Other computers that do, and those of them that are here now.
     #[serde(default)]
     pub(crate) keepers: usize,

@@ -6,21 +6,26 @@ use clap::Args;
 
 use super::{Env, absolute};
 use crate::{
-    api::{Client, CommandStatus, KeepRequest, KeeperStatus, KeeperTrouble, KeptPublication, KeptState, RefuseRequest},
+    api::{
+        AdoptRequest, Client, CommandStatus, KeepRequest, KeeperStatus, KeeperSummary, KeeperTrouble, KeptPublication,
+        KeptState, LeftFolder, RefuseRequest,
+    },
     problem::Problem,
-    units::{Cap, human},
+    units::{Cap, describe_day, human},
 };
 
 /// Keep copies of what your friends share, so that they can close their laptops
 ///
 /// Use it on a computer that is always on. Your node fetches what is listed and allows it, and serves it while its publisher is away.
-/// It deletes a copy when its publisher takes it back, or has been away for 30 days. Everybody sees that you are a keeper.
+/// It deletes a copy when its publisher takes it back. If the publisher stays away for a month, the copy is no longer served, but stays
+/// until its room is needed. Everybody sees that you are a keeper.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   neblo keep 200GB
   neblo keep 2TB --dir /mnt/disk       on another disk
-  neblo keep                           show what is kept
+  neblo keep                           show what is kept, and until when
+  neblo keep --adopt holiday           serve it for good, although its publisher is gone
   neblo keep --refuse film.mkv         delete one copy for good
   neblo keep off                       delete all copies
 The node leaves a twentieth of the disk free, or 4 GiB on a large one.")]
@@ -28,9 +33,12 @@ pub(super) struct Keep {
     /// Most space for all copies, such as 200GB, or off
     #[arg(value_name = "SIZE|off", value_parser = parse_size)]
     size: Option<Size>,
-    /// Keep the copies in a new folder inside this one; existing ones move there
+    /// Keep the copies in a folder inside this one; existing ones move there, and those that are there are found
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+    /// Keep this publication for good, under its link; only its publisher or --refuse ends that
+    #[arg(long, value_name = "NAME|LINK")]
+    adopt: Vec<String>,
     /// Do not keep this publication, or its later versions
     #[arg(long, value_name = "NAME|LINK")]
     refuse: Vec<String>,
@@ -63,27 +71,33 @@ impl Keep {
             env.out.say(format_args!("{}: {}", if refuse { "refused" } else { "accepted again" }, names.join(", ")));
         }
         let mut status: KeeperStatus = client.get("/v1/keeper").await?;
-        let (was_on, dir) = (status.size.is_some(), self.dir.as_deref().map(absolute).transpose()?);
-        let size = match (self.size, status.size, &dir) {
-            (Some(Size::Off), _, Some(_)) => {
-                return Err(Problem::usage("`off` deletes the copies, so --dir makes no sense"));
+        let (before, dir) = (status.clone(), self.dir.as_deref().map(absolute).transpose()?);
+        let request = match (self.size, dir) {
+            (Some(Size::Off), dir) if dir.is_some() || !self.adopt.is_empty() => {
+                return Err(Problem::usage("`off` deletes the copies, so --dir and --adopt make no sense"));
             }
-            (Some(Size::Off), ..) => Some(None),
-            (Some(Size::Bytes(bytes)), ..) | (None, Some(bytes), Some(_)) => Some(Some(bytes)),
-            (None, None, Some(_)) => {
-                return Err(Problem::usage("the size is missing")
-                    .hint(format!("for example: {}", env.write_command("keep 200GB --dir DIR"))));
-            }
-            (None, _, None) => None,
+            (Some(Size::Off), _) => Some(KeepRequest::OFF),
+            (Some(Size::Bytes(bytes)), dir) => Some(KeepRequest::new(Some(bytes), dir)),
+            // Without a size, a node of release 0.2.2 would delete its copies.
+            (None, Some(dir)) => Some(KeepRequest::new(status.size, Some(dir))),
+            (None, None) => None,
         };
-        if let Some(size) = size {
-            let (freed, request) = (status.used, KeepRequest { size, dir });
+        if let Some(request) = request {
             status = env.say_if_slow("moving or deleting the copies", client.post("/v1/keeper", &request)).await?;
-            match size {
-                None if was_on => env.out.say(format_args!("the copies are deleted: {} are free again", human(freed))),
-                Some(_) if !was_on => warn_of_strangers(env, &client).await?,
+            let is_left = status.left_behind.iter().any(|it| Some(&it.dir) == before.dir.as_ref());
+            match (before.size, status.size) {
+                (Some(_), None) if !is_left => {
+                    env.out.say(format_args!("the copies are deleted: {} are free again", human(before.used)));
+                }
+                (None, Some(_)) => warn_of_strangers(env, &client).await?,
                 _ => {}
             }
+        }
+        for target in self.adopt {
+            let adopting = async { client.post::<String>("/v1/keeper/adopt", &AdoptRequest { target }).await };
+            let name = env.say_if_slow("asking the others whether it is withdrawn", adopting).await?;
+            env.out.say(format_args!("adopted: {name}; every member can see that this node keeps it for good"));
+            status = client.get("/v1/keeper").await?;
         }
         env.out.data(&status, |status| describe(env, status));
         Ok(())
@@ -98,29 +112,77 @@ async fn warn_of_strangers(env: &Env, client: &Client) -> Result<(), Problem> {
 }
 
 fn describe(env: &Env, status: &KeeperStatus) -> String {
+    let left_behind = status.left_behind.iter().map(describe_left_folder);
     let Some((size, dir)) = status.size.zip(status.dir.as_ref()) else {
-        return format!(
-            "this node keeps no copies; on a computer that is always on: {}",
-            env.write_command("keep 200GB")
-        );
+        let off =
+            format!("this node keeps no copies; on a computer that is always on: {}", env.write_command("keep 200GB"));
+        return [off].into_iter().chain(left_behind).collect::<Vec<_>>().join("\n");
     };
     let mut lines: Vec<_> = status.copies.iter().map(describe_copy).collect();
-    lines.extend(status.refused.iter().map(|name| format!("{:<9} {:>10}  {name}", "refused", "")));
+    lines.extend(status.refused.iter().map(|name| format!("{:<9} {:>10}  {:<16}  {name}", "refused", "", "")));
     let size = bytesize::ByteSize::b(size).display().si();
     lines.push(format!("this node keeps copies: {} of {size} are used, in {dir}", human(status.used)));
     lines
         .extend((status.waiting > 0).then(|| format!("{} more follow when their publishers are here", status.waiting)));
-    lines.extend(
-        (status.no_room > 0).then(|| format!("{} more have no room; next: name a larger size", status.no_room)),
-    );
-    lines.extend(status.trouble.as_ref().map(|trouble| match trouble {
-        KeeperTrouble::DiskMissing => {
-            "its folder is not there, so it serves nothing; next: connect the disk, or use --dir".to_owned()
-        }
-        KeeperTrouble::DiskFull => "the disk is nearly full, so it fetches no more; next: free some space".to_owned(),
-        KeeperTrouble::Failed { reason } => format!("it cannot save a copy: {reason}"),
-    }));
+    let count = |state| status.copies.iter().filter(|copy| copy.state == state).count();
+    let summary = KeeperSummary {
+        trouble: status.trouble.clone(),
+        kept: count(KeptState::Kept),
+        unchecked: status.unchecked,
+        damaged: count(KeptState::Damaged),
+        ending: status.copies.iter().filter(|copy| copy.ends_soon).count(),
+        ended: count(KeptState::Ended),
+        no_room: status.no_room,
+    };
+    lines.extend(list_warnings(&summary));
+    let exposed =
+        "other users of this computer can read the copies, because their disk has no rights; next: use another one";
+    lines.extend(status.is_exposed.then(|| exposed.to_owned()));
+    lines.extend(left_behind);
     lines.join("\n")
+}
+
+fn describe_left_folder(LeftFolder { dir, moves }: &LeftFolder) -> String {
+    let then = if *moves { "moves" } else { "deletes" };
+    format!("warning: copies are still in {dir}, which is missing or has failed; the node {then} them when it is back")
+}
+
+/// Describes a keeper for `neblo status`. Each line begins with a line break.
+pub(super) fn describe_keeping(summary: Option<&KeeperSummary>) -> String {
+    let Some(summary) = summary else { return String::new() };
+    let warnings: String = list_warnings(summary).iter().map(|warning| format!("\n            {warning}")).collect();
+    format!("\nkeeping     {} for friends{warnings}", count_copies(summary.kept))
+}
+
+fn count_copies(count: usize) -> String {
+    if count == 1 { "1 copy".to_owned() } else { format!("{count} copies") }
+}
+
+fn list_warnings(summary: &KeeperSummary) -> Vec<String> {
+    let trouble = summary.trouble.iter().map(|trouble| match trouble {
+        KeeperTrouble::DiskMissing => {
+            "trouble: its folder is missing, so it serves nothing; next: connect the disk, or name \
+            its new place with `neblo keep --dir`; if it is lost, `neblo keep off` lets you begin again"
+                .to_owned()
+        }
+        KeeperTrouble::DiskFull => {
+            "trouble: the disk is nearly full, so it fetches no more; next: free some space".to_owned()
+        }
+        KeeperTrouble::Failed { reason } => format!("trouble: {reason}"),
+    });
+    let counted = [
+        (summary.damaged, "damaged", "the keeper mends that when a publisher or another keeper is online"),
+        (
+            summary.ending,
+            "ending within a week",
+            "if a publisher is gone, `neblo keep --adopt NAME` keeps the copy for good",
+        ),
+        (summary.ended, "no longer served", "a publisher's return or `neblo keep --adopt NAME` revives a copy"),
+        (summary.no_room, "without room", "next: name a larger size"),
+        (summary.unchecked, "not checked lately", "the keeper is reading them"),
+    ];
+    let counted = counted.into_iter().filter(|(count, ..)| *count > 0);
+    trouble.chain(counted.map(|(count, what, next)| format!("{what}: {}; {next}", count_copies(count)))).collect()
 }
 
 fn describe_copy(copy: &KeptPublication) -> String {
@@ -129,6 +191,15 @@ fn describe_copy(copy: &KeptPublication) -> String {
         KeptState::Fetching => "fetching",
         KeptState::Damaged => "damaged",
         KeptState::Replaced => "replaced",
+        KeptState::Ended => "ended",
     };
-    format!("{state:<9} {:>10}  {}{}", human(copy.size), copy.name, if copy.collection { "/" } else { "" })
+    let end = match copy.state {
+        KeptState::Replaced => String::new(),
+        _ if copy.is_adopted => "for good".to_owned(),
+        KeptState::Ended => format!("on {}", describe_day(copy.last_day)),
+        _ => format!("until {}", describe_day(copy.last_day)),
+    };
+    let (slash, note) =
+        (if copy.collection { "/" } else { "" }, if copy.is_changed { "  (changed since)" } else { "" });
+    format!("{state:<9} {:>10}  {end:<16}  {}{slash}{note}", human(copy.size), copy.name)
 }

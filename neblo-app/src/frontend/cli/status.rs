@@ -87,6 +87,7 @@ fn describe(status: &api::CommandStatus) -> String {
     // While everything works, an open port is no task. `neblo invite` names it to those who need it.
     text.push_str(&format!("\n{}", describe_reachability(status, !status.ready)));
     text.push_str(&describe_clock(status.clock_ahead));
+    text.push_str(&super::keep::describe_keeping(status.keeping.as_ref()));
     if let Some(trouble) = status.trouble.as_ref().filter(|trouble| !text.contains(*trouble)) {
         text.push_str(&format!("\ntrouble     {trouble}"));
     }
@@ -180,6 +181,7 @@ fn describe_details(status: &api::CommandStatus) -> String {
         text.push_str(&describe_odds(odds, status.anonymity_set, others));
     }
     text.push_str(&describe_clock(status.clock_ahead));
+    text.push_str(&super::keep::describe_keeping(status.keeping.as_ref()));
     let services = status.services;
     if services != api::Services::default() {
         let api::Services { exposed, incoming, outgoing } = services;

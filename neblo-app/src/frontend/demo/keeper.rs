@@ -52,7 +52,7 @@ pub(super) async fn outlive_publisher(
     let &(keeper, _) =
         free.ok_or_else(|| Problem::failed("no node is left to keep a copy").hint("use more --nodes"))?;
     let size = Some(hit.size.saturating_mul(2));
-    fleet.node(keeper)?.service().keeper.configure(KeepRequest { size, dir: None }).await?;
+    fleet.node(keeper)?.service().keeper.configure(KeepRequest::new(size, None)).await?;
     let publications = fleet.node(publisher)?.service().publications.clone();
     let keeping = async {
         while !publications.list_only_here().await?.is_empty() {

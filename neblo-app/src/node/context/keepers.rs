@@ -9,6 +9,10 @@ use neblo_behaviour::swarm::Hit;
 use tokio::time::sleep;
 
 use super::Context;
+use crate::{
+    api::KeeperAnswer,
+    metadata::{keeper::Declined, lease::LeaseId},
+};
 
 /// Interval at which a node looks for keepers in the member list.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -42,6 +46,22 @@ impl Context {
             } else if changes.changed().await.is_err() {
                 return;
             }
+        }
+    }
+
+    /// Returns a function that says whether another keeper will take a version. That gives `None` while none is here.
+    pub(in crate::node) fn read_keeper_answers(&self) -> impl Fn(LeaseId) -> Option<KeeperAnswer> + use<> {
+        let (present, me) = (self.keepers.borrow().present.clone(), self.net.peer_id());
+        let leases = self.catalogue.leases.read();
+        let rows = leases.keepers().filter(|(keeper, _)| *keeper != me && present.contains(keeper));
+        let lists: Vec<_> = rows.map(|(_, hit)| Declined::read(&hit.payload, &hit.key)).collect();
+        move |id| {
+            let answer = |list: &Option<Declined>| match list {
+                Some(list) if list.contains(id) => KeeperAnswer::Declined,
+                Some(list) if !list.is_cut => KeeperAnswer::Expected,
+                _ => KeeperAnswer::Unknown,
+            };
+            lists.iter().map(answer).max()
         }
     }
 

@@ -1,176 +1,522 @@
-//! Adds, renews and deletes copies: in memory, in the database and on the disk.
+//! Carries out what the ledger decides: in memory, in the database and in the kept folder.
+//!
+//! | a keeper | in |
+//! |---|---|
+//! | finds its folder, and reads what that says | `attach` |
+//! | chooses another folder, and moves or deletes its copies | `place` |
+//! | checks the files of a copy, and finishes it | `check` |
+//! | opens them for a requester | `read` |
+//!
+//! All methods may block on the disk, and none uses the network or a clock. The caller runs one change at a time.
+
+mod attach;
+mod check;
+mod place;
+mod read;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
 
-use super::{Keeper, State, room::Room};
+use parking_lot::{Mutex, MutexGuard, RwLock};
+use serde::{Deserialize, Serialize};
+
+use self::place::{KeeperSettings, Leftover};
+pub(super) use self::{
+    place::KeepOrder,
+    read::{CopyReader, Fault},
+};
+use super::{
+    duty::Duty,
+    ledger::{Holding, Ledger, read_standing},
+};
 use crate::{
     api::KeeperTrouble,
+    content::{Attributes, Manifest, Root},
+    index::Leases,
+    kept_files::{KeptFolder, estimate_space},
     metadata::{
-        Metadata,
+        kept_copy::{CopyState, KeptCopy, Owner, Standing},
         lease::{Lease, LeaseId, LeaseKey},
     },
     problem::NodeProblem,
-    store::{CopyState, KeptCopy, RefusedCopy, Store},
+    store::{RefusedCopy, Store, StoreError},
 };
 
-/// Days for which the files of a replaced version wait for the next one.
-const REPLACED_FOR_DAYS: u32 = 7;
+/// The names of the user's choices and of `SavedState` in the database.
+const SETTINGS: &str = "keeper";
+const STATE: &str = "keeper state";
 
-impl State {
-    /// Returns the versions of one publication.
-    pub(super) fn list_versions(&self, key: LeaseKey) -> impl Iterator<Item = &KeptCopy> {
-        self.copies.range(LeaseId { key, serial: 0 }..=LeaseId { key, serial: u64::MAX }).map(|(_, copy)| copy)
-    }
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct SavedState {
+    leftovers: Vec<Leftover>,
+    duty: Duty,
+    check_round: u32,
+    /// Whether the node has stopped in order, with its disk.
+    is_clean: bool,
+}
 
-    pub(super) fn measure_room(&self, today: u32) -> Room {
-        Room::new(self.settings.as_ref().map_or(0, |settings| settings.size), self.copies.values(), today)
+/// Where the copies are.
+#[derive(Debug, Default)]
+struct Place {
+    /// `None` unless this node is a keeper.
+    settings: Option<KeeperSettings>,
+    leftovers: Vec<Leftover>,
+    /// The folder, while it is there and the ledger knows what it holds.
+    attached: Option<KeptFolder>,
+    /// What is wrong with the folder, and what has kept it from matching the ledger.
+    trouble: Option<KeeperTrouble>,
+    tidy_trouble: Option<KeeperTrouble>,
+    /// Whether other users of this computer can read the folder.
+    is_exposed: bool,
+    /// Grows whenever work that has failed is worth another try.
+    generation: u64,
+    /// Copies that have had no row for a while, so that nobody has told this node about their revocations.
+    unlisted: BTreeSet<LeaseId>,
+    /// Whether the folder can be trusted without a check when it is attached.
+    is_clean: bool,
+    /// The keys whose folders may differ from the ledger.
+    untidy: BTreeSet<LeaseKey>,
+    /// Revocations from the records, which the catalogue may not know.
+    unrestored: Vec<Vec<u8>>,
+}
+
+#[derive(Debug)]
+pub(super) struct Copies {
+    store: Store,
+    data_dir: PathBuf,
+    owner: Owner,
+    /// Take the locks in this order.
+    leases: Arc<RwLock<Leases>>,
+    place: Mutex<Place>,
+    ledger: Mutex<Ledger>,
+}
+
+/// The beginning of a copy, from a source that has answered.
+pub(super) struct Beginning {
+    /// The encoded list of a folder.
+    pub(super) list: Option<Vec<u8>>,
+    pub(super) attributes: Vec<Attributes>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum CopyError {
+    /// No source has answered, or none has all files.
+    Unavailable,
+    /// The row says other things than the content.
+    Invalid,
+    /// It would take this space, for which the keeper's size has no room.
+    NoRoom(u64),
+    DiskFull,
+    Local(String),
+}
+
+impl From<io::Error> for CopyError {
+    fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::StorageFull { Self::DiskFull } else { Self::Local(error.to_string()) }
     }
 }
 
-/// The keys and roots that the user has refused.
-pub(super) struct Refused(BTreeSet<[u8; 32]>);
-
-impl Refused {
-    pub(super) fn new(refused: &[RefusedCopy]) -> Self {
-        Self(refused.iter().flat_map(|it| [it.key, it.root]).collect())
-    }
-
-    pub(super) fn contains(&self, id: LeaseId, root: &[u8; 32]) -> bool {
-        self.0.contains(&id.key) || self.0.contains(root)
+impl From<StoreError> for CopyError {
+    fn from(error: StoreError) -> Self {
+        Self::Local(error.to_string())
     }
 }
 
-impl Keeper {
-    /// Adds a copy in the place of the versions that it replaces, and of others if it needs their room. Returns false without room.
-    ///
-    /// `prepare` saves its first files, so that those of earlier versions stay.
-    pub(super) async fn admit(
-        &self,
-        mut copy: KeptCopy,
-        payload: Vec<u8>,
-        prepare: impl Future<Output = Result<(), NodeProblem>>,
-    ) -> Result<bool, NodeProblem> {
-        let _changing = self.shared.changing.lock().await;
-        let (mut evicted, size) = {
-            let state = self.state();
-            let versions = || state.list_versions(copy.id.key).filter(|it| it.is_folder == copy.is_folder);
-            copy.admitted = versions().map(|it| it.admitted).fold(copy.admitted, u64::min);
-            let replaced: Vec<_> = versions().filter(|it| it.state == CopyState::Replaced).map(|it| it.id).collect();
-            (replaced, state.settings.as_ref().map_or(0, |settings| settings.size))
+impl Copies {
+    pub(super) fn open(
+        store: Store,
+        data_dir: PathBuf,
+        owner: Owner,
+        leases: Arc<RwLock<Leases>>,
+    ) -> Result<Self, StoreError> {
+        let saved = store.setting(STATE)?.and_then(|saved| serde_json::from_str(&saved).ok());
+        let SavedState { leftovers, duty, check_round, is_clean } = saved.unwrap_or_default();
+        let settings = match store.setting(SETTINGS)? {
+            Some(saved) => serde_json::from_str(&saved).unwrap_or_default(),
+            None => KeeperSettings::recover(&data_dir, &owner),
         };
-        let room =
-            Room::new(size, self.state().copies.values().filter(|it| !evicted.contains(&it.id)), self.node.today());
-        let Some(others) = room.admit(copy.space) else { return Ok(false) };
-        evicted.extend(others);
-        prepare.await?;
-        self.node.store().run(move |store| store.add_kept_copy(&copy, &payload)).await?;
-        self.state().copies.insert(copy.id, copy);
-        self.remove_copies(evicted).await.map(|()| true)
+        let ledger = Ledger {
+            size: settings.as_ref().map_or(0, |settings| settings.size),
+            copies: store.kept_copies()?.into_iter().map(|copy| (copy.id(), Arc::new(copy))).collect(),
+            duty,
+            check_round,
+            ..Ledger::default()
+        };
+        let unrestored = ledger.copies.values().flat_map(|copy| copy.revocations.clone()).collect();
+        let place = Place { settings, leftovers, is_clean, unrestored, ..Place::default() };
+        let copies = Self { store, data_dir, owner, leases, place: place.into(), ledger: ledger.into() };
+        copies.read_refused()?;
+        Ok(copies)
     }
 
-    /// Changes a copy, if the keeper still has it. A full disk loses the change only over a restart.
-    pub(super) async fn update(&self, id: LeaseId, payload: Option<Vec<u8>>, change: impl FnOnce(&mut KeptCopy)) {
-        let changed = self.state().copies.get_mut(&id).map(|copy| {
-            change(copy);
-            *copy
-        });
-        let Some(copy) = changed else { return };
-        self.shared.wake.notify_one();
-        if let Err(error) = self.node.store().run(move |store| store.update_kept_copy(&copy, payload.as_deref())).await
-        {
+    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock()
+    }
+
+    fn place(&self) -> MutexGuard<'_, Place> {
+        self.place.lock()
+    }
+
+    pub(super) fn find(&self, id: LeaseId) -> Option<Arc<KeptCopy>> {
+        self.ledger().copies.get(&id).cloned()
+    }
+
+    pub(super) fn attached(&self) -> Option<KeptFolder> {
+        self.place().attached.clone()
+    }
+
+    pub(super) fn generation(&self) -> u64 {
+        self.place().generation
+    }
+
+    pub(super) fn is_exposed(&self) -> bool {
+        self.place().is_exposed
+    }
+
+    pub(super) fn list_leftovers(&self) -> Vec<Leftover> {
+        self.place().leftovers.clone()
+    }
+
+    pub(super) fn find_trouble(&self) -> Option<KeeperTrouble> {
+        let place = self.place();
+        place.trouble.clone().or_else(|| place.tidy_trouble.clone().filter(|_| place.attached.is_some()))
+    }
+
+    pub(super) fn has_unlisted(&self) -> bool {
+        !self.place().unlisted.is_empty()
+    }
+
+    /// Records that a copy has a row. Returns whether members have yet to tell this node about its revocations.
+    pub(super) fn note_listed(&self, id: LeaseId) -> bool {
+        self.place().unlisted.remove(&id)
+    }
+
+    /// Returns the revocations that the caller must restore before the next change.
+    pub(super) fn take_unrestored(&self) -> Vec<Vec<u8>> {
+        std::mem::take(&mut self.place().unrestored)
+    }
+
+    /// Saves the user's choices together with the keeper's state.
+    fn save_state(
+        &self,
+        settings: Option<&KeeperSettings>,
+        leftovers: &[Leftover],
+        is_clean: bool,
+    ) -> Result<(), StoreError> {
+        let state = {
+            let ledger = self.ledger();
+            SavedState {
+                leftovers: leftovers.to_vec(),
+                duty: ledger.duty.clone(),
+                check_round: ledger.check_round,
+                is_clean,
+            }
+        };
+        // Paths come from JSON or from the data directory's, and only the latter may be no text.
+        let [settings, state] =
+            [serde_json::to_string(&settings), serde_json::to_string(&state)].map(Result::unwrap_or_default);
+        self.store.set_settings(&[(SETTINGS, &settings), (STATE, &state)])
+    }
+
+    fn save_state_again(&self, is_clean: bool) -> Result<(), StoreError> {
+        let (settings, leftovers) = {
+            let place = self.place();
+            (place.settings.clone(), place.leftovers.clone())
+        };
+        self.save_state(settings.as_ref(), &leftovers, is_clean)
+    }
+
+    /// Changes copies, even if no disk takes the change. [`Self::tidy`] brings their folders up to date.
+    fn note(&self, changed: Vec<KeptCopy>) {
+        if changed.is_empty() {
+            return;
+        }
+        self.ledger().copies.extend(changed.iter().map(|copy| (copy.id(), Arc::new(copy.clone()))));
+        self.place().untidy.extend(changed.iter().map(|copy| copy.id().key));
+        if let Err(error) = self.store.save_kept_copies(&changed) {
             tracing::warn!(target: "neblo", %error, "cannot save the state of a copy");
         }
     }
 
-    /// Takes an untrusted lease for a copy. Returns whether that now lasts as long as the lease says.
-    pub(super) async fn renew(&self, id: LeaseId, lease: Lease) -> bool {
-        let saved = self.node.store().run(move |store| store.kept_payload(id)).await.ok().flatten().unwrap_or_default();
-        let Ok(metadata) = Metadata::decode(&saved) else { return false };
-        let copy = self.state().copies.get(&id).copied().filter(|copy| copy.state != CopyState::Replaced);
-        let is_valid = lease.id == id && lease.is_current(self.node.today()) && lease.is_signed_for(&metadata);
-        let Some(copy) = copy.filter(|_| is_valid) else { return false };
-        if lease.last_day > copy.last_day {
-            let payload = write_payload(&metadata, &saved, &lease);
-            self.state().offered.note_renewal(id, self.node.today());
-            self.update(id, payload, |copy| copy.last_day = copy.last_day.max(lease.last_day)).await;
+    /// Changes a copy, if the keeper still has it.
+    pub(super) fn update(&self, id: LeaseId, change: impl FnOnce(&mut KeptCopy)) {
+        let Some(before) = self.find(id) else { return };
+        let mut copy = KeptCopy::clone(&before);
+        change(&mut copy);
+        self.note(Vec::from_iter((copy != *before).then_some(copy)));
+    }
+
+    /// Adds or changes a copy, once folder and database have it for good.
+    fn commit(&self, folder: &KeptFolder, copy: KeptCopy) -> Result<(), CopyError> {
+        folder.find(&copy.id().key).save_record(&copy, true)?;
+        self.store.save_kept_copies(std::slice::from_ref(&copy))?;
+        self.place().untidy.insert(copy.id().key);
+        self.ledger().copies.insert(copy.id(), Arc::new(copy));
+        Ok(())
+    }
+
+    fn evict(&self, holdings: Vec<Holding>) {
+        let remove = |copy: &Arc<KeptCopy>| KeptCopy { standing: Standing::Removed, ..KeptCopy::clone(copy) };
+        let removed = {
+            let ledger = self.ledger();
+            holdings.iter().flat_map(|it| ledger.list_evicted(*it)).map(remove).collect()
+        };
+        self.note(removed);
+        for holding in holdings {
+            if let Holding::Strays(key) = holding {
+                self.ledger().strays.remove(&key);
+                self.place().untidy.insert(key);
+            }
         }
+    }
+
+    /// Takes over newer leases, and deletes what is withdrawn, refused, replaced or too much.
+    pub(super) fn settle(&self, today: u32) {
+        let (changed, withdrawn) = {
+            let (leases, ledger) = (self.leases.read(), self.ledger());
+            let is_over = |key: &&LeaseKey| leases.has_final_revocation(**key) || ledger.refused.contains(*key);
+            (
+                ledger.review(&leases, today),
+                ledger.strays.keys().filter(is_over).copied().map(Holding::Strays).collect(),
+            )
+        };
+        self.note(changed);
+        self.evict(withdrawn);
+        self.tidy(true);
+        // Only now does each version count with its real space.
+        if self.attached().is_some() && self.place().untidy.is_empty() {
+            let surplus = {
+                let ledger = self.ledger();
+                (ledger.count_used() > ledger.size).then(|| ledger.measure_room(today, None).find_surplus())
+            };
+            self.evict(surplus.unwrap_or_default());
+            self.tidy(true);
+        }
+    }
+
+    /// Takes an untrusted lease from a visitor. Returns whether the copy now lasts as long as that says.
+    pub(super) fn renew(&self, lease: Lease, today: u32) -> bool {
+        let is_valid = |copy: Arc<KeptCopy>| copy.is_shared() && lease.is_signed_for(&copy.metadata);
+        if !lease.is_current(today) || !self.find(lease.id).is_some_and(is_valid) {
+            return false;
+        }
+        let renewed = self.ledger().renew(lease, true, today);
+        self.note(Vec::from_iter(renewed));
+        self.tidy(true);
         true
     }
 
-    /// Deletes the copies that are revoked, expired, refused or too many. Returns what the user has refused.
-    pub(super) async fn remove_ended(&self) -> Result<Refused, NodeProblem> {
-        let refused = Refused::new(&self.node.store().run(Store::refused_copies).await?);
-        let (today, mut ended, mut replaced) = (self.node.today(), BTreeSet::new(), Vec::new());
+    /// Adds a version in the place of what must make way for it.
+    pub(super) fn admit(&self, mut copy: KeptCopy, beginning: &Beginning, today: u32) -> Result<(), CopyError> {
+        let (folder, key) = (self.attached().ok_or(CopyError::Unavailable)?, copy.id().key);
+        let files = folder.find(&key);
+        let manifest = beginning.list.as_ref().map(|list| Manifest::decode(list)).transpose();
+        let manifest = manifest.map_err(|_| CopyError::Invalid)?;
+        if manifest.as_ref().map_or(copy.metadata.len, Manifest::size) != copy.metadata.size {
+            return Err(CopyError::Invalid);
+        }
+        copy.standing = read_standing(&copy, &self.leases.read(), today);
+        if !copy.is_shared() {
+            return Err(CopyError::Unavailable);
+        }
+        self.add_withdrawn(&mut copy, manifest.as_ref());
+        let (predecessors, mut counted) = (self.ledger().list_predecessors(&copy), BTreeSet::new());
+        for it in &predecessors {
+            measure(it, files.read_manifest(&it.root()).as_ref(), &mut counted);
+        }
+        let added = measure(&copy, manifest.as_ref(), &mut counted);
+        copy.space = measure(&copy, manifest.as_ref(), &mut BTreeSet::new());
+        let evicted = self.ledger().plan_admission(&copy, added, today).ok_or(CopyError::NoRoom(copy.space))?;
         {
-            let (leases, mut state) = (self.node.catalogue.leases.read(), self.state());
-            for copy in state.copies.values() {
-                let revocation = leases.find_revocation(copy.id);
-                let relatives = || state.list_versions(copy.id.key).filter(|it| it.is_folder == copy.is_folder);
-                if copy.last_day < today || refused.contains(copy.id, &copy.root) {
-                    ended.insert(copy.id);
-                } else if revocation.is_some_and(|revocation| revocation.is_final) {
-                    ended.extend(
-                        relatives().filter(|it| it.state == CopyState::Replaced).map(|it| it.id).chain([copy.id]),
-                    );
-                } else if revocation.is_some() && relatives().any(|it| leases.find_revocation(it.id).is_none()) {
-                    // The next version is here, and names the files that it needs.
-                    ended.insert(copy.id);
-                } else if revocation.is_some() && copy.state != CopyState::Replaced {
-                    replaced.push(copy.id);
-                }
+            // It uses their files without reading them, so it is checked no better than they are.
+            let ledger = self.ledger();
+            copy.check_round = if ledger.strays.contains_key(&key) { 0 } else { ledger.check_round };
+            copy.is_adopted = ledger.list_versions(key).any(|it| it.is_adopted && it.standing != Standing::Removed);
+            for it in ledger.list_relatives(key, copy.is_previews()) {
+                copy.admitted = copy.admitted.min(it.admitted);
+                copy.sequence = copy.sequence.max(it.sequence.saturating_add(1));
+                copy.checked_day = copy.checked_day.min(it.checked_day);
+                copy.check_round = copy.check_round.min(it.check_round);
+                copy.corrupt.extend(&it.corrupt);
             }
-            ended.extend(state.measure_room(today).find_surplus().into_iter().filter(|_| state.settings.is_some()));
-            ended.iter().chain(&replaced).for_each(|id| state.offered.remove(*id));
         }
-        for id in replaced {
-            let last_day = today.saturating_add(REPLACED_FOR_DAYS);
-            self.update(id, None, |copy| {
-                (copy.state, copy.last_day) = (CopyState::Replaced, copy.last_day.min(last_day))
-            })
-            .await;
+        self.make_space(key, beginning.list.as_ref().map_or(0, |list| list.len() as u64), today)?;
+        // If this fails halfway, nothing is left.
+        self.place().untidy.insert(key);
+        self.save_label(&folder)?;
+        self.save_beginning(&folder, &copy, beginning)?;
+        let is_previews = copy.is_previews();
+        self.commit(&folder, copy)?;
+        if !is_previews {
+            self.ledger().strays.remove(&key);
         }
-        if !ended.is_empty() {
-            let _changing = self.shared.changing.lock().await;
-            self.remove_copies(ended.into_iter().collect()).await?;
-        }
-        Ok(refused)
+        self.evict(evicted);
+        self.tidy(true);
+        Ok(())
     }
 
-    /// Deletes copies. The caller holds the lock for changes.
-    async fn remove_copies(&self, ids: Vec<LeaseId>) -> Result<(), NodeProblem> {
-        if ids.is_empty() {
-            return Ok(());
-        }
-        let remaining: BTreeMap<LeaseKey, Vec<_>> = {
-            let mut state = self.state();
-            for id in &ids {
-                state.offered.remove(*id);
-                state.copies.remove(id);
+    fn save_beginning(&self, folder: &KeptFolder, copy: &KeptCopy, beginning: &Beginning) -> io::Result<()> {
+        let (files, root) = (folder.find(&copy.id().key), copy.root());
+        files.create()?;
+        match &beginning.list {
+            Some(list) => {
+                files.save_content(&root, list).and_then(|()| files.build_tree(&root, copy.metadata.len).map(drop))?
             }
-            let list = |key| state.list_versions(key).map(|copy| (copy.root, copy.is_folder)).collect();
-            ids.iter().map(|id| (id.key, list(id.key))).collect()
-        };
-        self.shared.wake.notify_one();
-        // The files go first. After a crash, the next round finds the revocation again.
-        if let Some(folder) = self.folder().filter(|_| self.state().trouble != Some(KeeperTrouble::DiskMissing)) {
-            let at = folder.0.clone();
-            let deleting = self.node.run_at(&at, move || {
-                let delete = |(key, versions): (&LeaseKey, &Vec<_>)| match versions.is_empty() {
-                    true => folder.find(key).remove(),
-                    false => folder.find(key).retain(versions),
-                };
-                Ok(remaining.iter().map(delete).filter(Result::is_err).count())
-            });
-            if deleting.await != Ok(0) {
-                tracing::warn!(target: "neblo", "cannot delete the files of a copy");
+            None if copy.metadata.len == 0 => files.save_content(&root, &[])?,
+            None => {}
+        }
+        files.save_attributes(&root, &beginning.attributes)
+    }
+
+    /// Saves the beginning of a copy that has lost it.
+    pub(super) fn mend_beginning(&self, id: LeaseId, beginning: &Beginning) -> Result<(), CopyError> {
+        let (folder, copy) = self.attached().zip(self.find(id)).ok_or(CopyError::Unavailable)?;
+        self.save_beginning(&folder, &copy, beginning)?;
+        self.update(id, |copy| copy.check_round = 0);
+        self.tidy_key(id.key);
+        Ok(())
+    }
+
+    /// Fails unless the disk has space for so many bytes of a publication. Spare copies make way for them.
+    pub(super) fn make_space(&self, key: LeaseKey, bytes: u64, today: u32) -> Result<(), CopyError> {
+        let folder = self.attached().ok_or(CopyError::Unavailable)?;
+        let lacking = folder.count_lacking(bytes);
+        if lacking > 0 {
+            let spare = self.ledger().measure_room(today, Some(key)).find_spare(lacking);
+            self.evict(spare);
+            self.tidy(true);
+        }
+        if lacking == 0 || folder.count_lacking(bytes) == 0 { Ok(()) } else { Err(CopyError::DiskFull) }
+    }
+
+    /// Keeps all versions with this key for good.
+    pub(super) fn adopt(&self, key: LeaseKey, today: u32) -> Result<(), NodeProblem> {
+        let folder = self.attached().ok_or_else(|| NodeProblem::failed("the folder with the copies is not there"))?;
+        let versions: Vec<_> = self.ledger().list_versions(key).filter(|it| it.is_shared()).cloned().collect();
+        for copy in versions {
+            let has_ended = !self.ledger().is_live(&copy, today);
+            self.place().unlisted.extend(has_ended.then_some(copy.id()));
+            self.commit(&folder, KeptCopy { is_adopted: true, ..KeptCopy::clone(&copy) }).map_err(|error| {
+                let why = if let CopyError::Local(reason) = &error { reason } else { "the disk is full" };
+                NodeProblem::failed(format!("cannot adopt it: {why}"))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Refuses publications, or accepts them again.
+    pub(super) fn set_refused(&self, meant: &[RefusedCopy], is_refused: bool) -> Result<(), StoreError> {
+        meant.iter().try_for_each(|it| self.store.set_refused(it, is_refused))?;
+        self.read_refused()
+    }
+
+    fn read_refused(&self) -> Result<(), StoreError> {
+        let refused = self.store.refused_copies()?.iter().flat_map(|it| [it.key, it.root]).collect();
+        self.ledger().refused = refused;
+        Ok(())
+    }
+
+    fn add_withdrawn(&self, copy: &mut KeptCopy, manifest: Option<&Manifest>) {
+        let Some(changes) = self.leases.read().find_changes(copy.id()).cloned() else { return };
+        let roots = manifest.iter().flat_map(|it| it.files()).map(|file| file.root);
+        copy.withdrawn.extend(roots.filter(|root| changes.is_withdrawn(root)));
+    }
+
+    /// Deletes what a job may have written too late.
+    pub(super) fn tidy_key(&self, key: LeaseKey) {
+        self.place().untidy.insert(key);
+        self.tidy(true);
+    }
+
+    /// Makes the folder match the ledger. What fails is tried again with the next change. Without `is_synced`, the caller syncs.
+    fn tidy(&self, is_synced: bool) {
+        let Some(folder) = self.attached().filter(|_| !self.place().untidy.is_empty()) else { return };
+        let (untidy, mut deleted, mut trouble) = (std::mem::take(&mut self.place().untidy), Vec::new(), None);
+        for key in untidy {
+            match self.tidy_versions(&folder, key, is_synced) {
+                Ok(ids) => deleted.extend(ids),
+                Err(error) => {
+                    self.place().untidy.insert(key);
+                    trouble = Some(attach::describe_trouble(&error));
+                }
             }
         }
-        Ok(self.node.store().run(move |store| store.remove_kept_copies(&ids)).await?)
+        self.place().tidy_trouble = trouble;
+        // On a disk that has just gone, each file seems to be deleted.
+        if !self.is_there(&folder) {
+            return self.detach(KeeperTrouble::DiskMissing);
+        }
+        if !deleted.is_empty() {
+            for id in &deleted {
+                self.place().unlisted.remove(id);
+                self.ledger().copies.remove(id);
+            }
+            if let Err(error) = self.store.remove_kept_copies(&deleted) {
+                tracing::warn!(target: "neblo", %error, "cannot save the state of a copy");
+            }
+        }
+        if self.ledger().copies.is_empty() && folder.list_keys().is_ok_and(|keys| keys.is_empty()) {
+            let _is_read_only = folder.remove_label();
+        }
+    }
+
+    /// Saves the records of one key, and deletes the files that none of its versions needs. Returns the versions that are gone.
+    fn tidy_versions(&self, folder: &KeptFolder, key: LeaseKey, is_synced: bool) -> io::Result<Vec<LeaseId>> {
+        let files = folder.find(&key);
+        let mut versions: Vec<_> = self.ledger().list_versions(key).cloned().collect();
+        // A file counts for the version that stays longest.
+        versions.sort_by_key(|it| (it.state == CopyState::Fetching, !it.is_shared()));
+        let (mut needed, mut unneeded, mut counted) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let (mut removed, mut changed, mut saved) = (Vec::new(), Vec::new(), Ok(()));
+        let mut knows_all = !self.ledger().strays.contains_key(&key);
+        for before in &versions {
+            let mut copy = KeptCopy::clone(before);
+            let manifest = copy.is_folder().then(|| files.read_manifest(&copy.root())).flatten();
+            self.add_withdrawn(&mut copy, manifest.as_ref());
+            let roots = manifest.iter().flat_map(|it| it.files()).map(|file| file.root).chain([copy.root()]);
+            if copy.standing == Standing::Removed {
+                removed.push(copy.id());
+                unneeded.extend(roots);
+            } else {
+                needed.extend(roots.filter(|root| !copy.withdrawn.contains(root)));
+                unneeded.extend(&copy.withdrawn);
+                // Without its list, any file may be the last one of this version.
+                knows_all &= manifest.is_some() || !copy.is_folder();
+                if manifest.is_some() || !copy.is_folder() {
+                    copy.space = measure(&copy, manifest.as_ref(), &mut counted);
+                }
+            }
+            // The record comes first, so that a crash leaves no half copy that is served. A full disk must not keep files from going.
+            let record = files.save_record(&copy, is_synced);
+            saved = saved.and(record.or_else(|error| if removed.contains(&copy.id()) { Ok(()) } else { Err(error) }));
+            changed.extend((copy != **before).then_some(copy));
+        }
+        self.note(changed);
+        self.place().untidy.remove(&key);
+        if knows_all && removed.len() == versions.len() {
+            return files.retain(|_| false).and_then(|()| files.remove()).map(|()| removed);
+        }
+        files.retain(|root| needed.contains(root) || !knows_all && !unneeded.contains(root))?;
+        removed.iter().try_for_each(|id| files.remove_record(*id))?;
+        saved.map(|()| removed)
     }
 }
 
-/// Writes the publisher's row with this lease. `row` may be another keeper's.
-pub(super) fn write_payload(metadata: &Metadata, row: &[u8], lease: &Lease) -> Option<Vec<u8>> {
-    let plain = Metadata::decode_since(row).map_or_else(|| metadata.encode(), |day| metadata.encode_since(day));
-    lease.add_to(&plain.ok()?)
+/// Lists root and length of each file that a version needs, once. A folder's list and its empty files are not among them.
+fn list_needed(copy: &KeptCopy, manifest: Option<&Manifest>) -> BTreeMap<Root, u64> {
+    let Some(manifest) = manifest else { return [(copy.root(), copy.metadata.len)].into() };
+    let files = manifest.files().iter().filter(|file| file.len > 0 && !copy.withdrawn.contains(&file.root));
+    files.map(|file| (file.root, file.len)).collect()
+}
+
+/// Estimates the space of a version without the files that are `counted`, and adds its own to those.
+fn measure(copy: &KeptCopy, manifest: Option<&Manifest>, counted: &mut BTreeSet<Root>) -> u64 {
+    let mut files = list_needed(copy, manifest);
+    files.retain(|root, _| counted.insert(*root));
+    // The attributes take less than the list.
+    let list = if manifest.is_some() { copy.metadata.len.saturating_mul(2) } else { 0 };
+    estimate_space(files.values().copied().fold(list, u64::saturating_add), files.len())
 }

@@ -1,22 +1,22 @@
-//! Makes one copy whole: takes it on, checks the files that are there, and fetches the others.
+//! The work on one copy: takes it on, checks the files that are there, and fetches the others.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_platform::durable::sync_all_below;
 use tokio::{sync::mpsc, time::sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{Keeper, copies::write_payload, sources::CopySources};
+use super::{
+    Keeper,
+    copies::{Beginning, Copies, CopyError},
+    sources::CopySources,
+};
 use crate::{
-    codes::link::Kind,
-    content::{MAX_MANIFEST, MAX_SMALL, Manifest, PartError, Root, Sample, Sink},
+    content::{MAX_MANIFEST, MAX_SMALL, PartError, Root, Sample, Sink},
     index::LeasedRow,
     kept_files::{KeptFiles, KeptFolder, estimate_space},
-    metadata::{Metadata, lease::LeaseId},
-    node::run_blocking,
+    metadata::{Metadata, kept_copy::KeptCopy, lease::LeaseId},
     problem::NodeProblem,
-    store::{CopyState, KeptCopy},
     transfer::{FetchError, FetchOptions, Fetcher, Progress, fetch_with_attributes},
 };
 
@@ -27,18 +27,6 @@ const CHECK_SPACE_EVERY: Duration = Duration::from_secs(1);
 /// Most files, and most bytes of small ones, that are open together.
 const GROUP_FILES: usize = 64;
 const GROUP_BYTES: u64 = 4 * MAX_SMALL;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum CopyError {
-    /// No source has answered, or none has all files.
-    Unavailable,
-    /// The row says other things than the content.
-    Invalid,
-    /// It would take this space, for which the keeper's size has no room.
-    NoRoom(u64),
-    DiskFull,
-    Local(String),
-}
 
 impl From<NodeProblem> for CopyError {
     fn from(problem: NodeProblem) -> Self {
@@ -57,12 +45,16 @@ impl From<FetchError> for CopyError {
     }
 }
 
-fn explain(error: impl std::fmt::Display) -> NodeProblem {
-    NodeProblem::failed(error.to_string())
+#[derive(Debug)]
+pub(super) enum Task {
+    /// Takes on the version of this row, and fetches it.
+    Take(Box<LeasedRow>),
+    /// Fetches what a copy lacks.
+    Complete,
+    Check,
 }
 
-/// The work on one copy.
-pub(super) struct CopyJob {
+struct CopyJob {
     keeper: Keeper,
     id: LeaseId,
     folder: KeptFolder,
@@ -71,159 +63,152 @@ pub(super) struct CopyJob {
     cancel: CancellationToken,
 }
 
-impl CopyJob {
-    pub(super) fn new(keeper: Keeper, id: LeaseId, folder: KeptFolder, cancel: CancellationToken) -> Self {
+impl Keeper {
+    pub(super) async fn run_job(self, id: LeaseId, task: Task, cancel: CancellationToken) -> Result<(), CopyError> {
+        let _working = self.shared.working.read().await;
+        let folder = self.copies().attached().ok_or(CopyError::Unavailable)?;
         let options =
-            FetchOptions { no_progress: GIVE_UP_AFTER, download: keeper.download.clone(), ..FetchOptions::default() };
-        let fetcher = Fetcher::new(CopySources::new(keeper.clone(), id), options);
+            FetchOptions { no_progress: GIVE_UP_AFTER, download: self.download.clone(), ..FetchOptions::default() };
+        let fetcher = Fetcher::new(CopySources::new(self.clone(), id), options);
         // The padding hides the exact length from the publisher's relays.
-        let fetcher = fetcher.with_padding(false).with_disk(keeper.node.disks.find(&folder.0));
-        Self { files: folder.find(&id.key), keeper, id, folder, fetcher, cancel }
-    }
-
-    async fn use_files<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&KeptFiles) -> Result<T, NodeProblem> + Send + 'static,
-    ) -> Result<T, NodeProblem> {
-        let files = self.files.clone();
-        self.keeper.node.run_at(self.files.path(), move || work(&files)).await
-    }
-
-    /// `row` is that of a publication which the keeper has not taken on yet.
-    pub(super) async fn run(mut self, row: Option<LeasedRow>) -> Result<(), CopyError> {
-        let id = self.id;
-        let payload = match &row {
-            Some(row) => row.hit.payload.to_vec(),
-            None => self
-                .keeper
-                .node
-                .store()
-                .run(move |store| store.kept_payload(id))
-                .await
-                .map_err(explain)?
-                .unwrap_or_default(),
-        };
-        let metadata = Metadata::decode(&payload).map_err(|_| CopyError::Invalid)?;
-        let mut needed = self.list_needed(&metadata, row.as_ref()).await?;
-        let was_whole = self.keeper.state().copies.get(&id).is_some_and(|copy| copy.state == CopyState::Whole);
-        let all = needed.clone();
-        let checking = self.use_files(move |files| {
-            needed.retain(|(root, len)| !files.has(root, *len, was_whole));
-            Ok(needed)
-        });
-        let missing = checking.await?;
-        if !missing.is_empty() {
-            if was_whole {
-                self.keeper.mark_damaged(id).await;
-            }
-            self.fetch_files(missing).await?;
+        let fetcher = fetcher.with_padding(false).with_disk(self.node.disks.find(&folder.0));
+        let job = CopyJob { files: folder.find(&id.key), keeper: self.clone(), id, folder, fetcher, cancel };
+        let is_check = matches!(task, Task::Check);
+        let done = if is_check { job.check().await } else { job.complete(task).await };
+        if !is_check {
+            // It may have written a file that was withdrawn meanwhile.
+            self.change(move |copies| copies.tidy_key(id.key)).await?;
         }
-        let list = (metadata.root, metadata.len);
-        let finishing = self.use_files(move |files| {
-            all.iter().chain([&list]).try_for_each(|(root, len)| files.build_tree(root, *len)).map_err(explain)?;
-            sync_all_below(files.path()).map_err(explain)
-        });
-        finishing.await?;
-        let today = self.keeper.node.today();
-        let finish = |copy: &mut KeptCopy| {
-            if copy.state != CopyState::Replaced {
-                (copy.state, copy.checked_day) = (CopyState::Whole, today);
+        done
+    }
+}
+
+impl CopyJob {
+    /// Reads from the disk, beside other work.
+    async fn read<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Copies, LeaseId) -> Result<T, CopyError> + Send + 'static,
+    ) -> Result<T, CopyError> {
+        let (copies, id) = (self.keeper.copies().clone(), self.id);
+        self.keeper.node.run_at(self.files.path(), move || Ok(work(&copies, id))).await?
+    }
+
+    async fn change(
+        &self,
+        work: impl FnOnce(&Copies, LeaseId, u32) -> Result<(), CopyError> + Send + 'static,
+    ) -> Result<(), CopyError> {
+        let (id, today) = (self.id, self.keeper.node.today());
+        let changed = self.keeper.change(move |copies| work(copies, id, today)).await;
+        self.keeper.shared.wake.notify_one();
+        changed?
+    }
+
+    fn find_copy(&self) -> Result<Arc<KeptCopy>, CopyError> {
+        self.keeper.copies().find(self.id).filter(|copy| copy.is_shared()).ok_or(CopyError::Unavailable)
+    }
+
+    /// Reads all files of the copy, if that is due.
+    async fn check(&self) -> Result<(), CopyError> {
+        let (copy, cancel) = (self.find_copy()?, self.cancel.clone());
+        if !self.keeper.copies().ledger().is_check_due(&copy, self.keeper.node.today()) {
+            return Ok(());
+        }
+        let findings = self.read(move |copies, id| copies.check(id, &|| cancel.is_cancelled())).await?;
+        self.change(move |copies, _, today| copies.record_check(findings, today)).await
+    }
+
+    async fn complete(mut self, task: Task) -> Result<(), CopyError> {
+        if let Task::Take(row) = task {
+            let metadata = Metadata::decode(&row.hit.payload).map_err(|_| CopyError::Invalid)?;
+            let copy =
+                KeptCopy::new(metadata, Metadata::decode_since(&row.hit.payload), row.lease, self.keeper.node.now());
+            let beginning = self.fetch_beginning(&copy).await?;
+            self.change(move |copies, _, today| copies.admit(copy, &beginning, today)).await?;
+        }
+        self.check().await?;
+        if self.find_copy()?.is_whole() {
+            return Ok(());
+        }
+        let missing = match self.read(Copies::list_missing).await? {
+            Some(missing) => missing,
+            None => {
+                let beginning = self.fetch_beginning(&*self.find_copy()?).await?;
+                self.change(move |copies, id, _| copies.mend_beginning(id, &beginning)).await?;
+                self.check().await?;
+                self.read(Copies::list_missing).await?.ok_or(CopyError::Unavailable)?
             }
         };
-        self.keeper.update(id, None, finish).await;
+        self.fetch_files(missing).await?;
+        let findings = self.read(Copies::prepare_finish).await?;
+        self.change(move |copies, _, _| copies.finish(findings)).await?;
         crate::tasks::spawn(self.fetcher.finish());
         Ok(())
     }
 
-    /// Returns root and length of each file. A new publication is admitted only after its source has answered.
-    async fn list_needed(
-        &mut self,
-        metadata: &Metadata,
-        row: Option<&LeasedRow>,
-    ) -> Result<Vec<(Root, u64)>, CopyError> {
-        let (root, len, is_folder) = (metadata.root, metadata.len, metadata.kind == Kind::Collection);
-        if row.is_none() {
-            let saved = self.use_files(move |files| {
-                files.create().map_err(explain)?;
-                Ok(if is_folder {
-                    files.read_manifest(&root).map(|it| list_distinct(&it))
-                } else {
-                    Some(vec![(root, len)])
-                })
-            });
-            match saved.await? {
-                Some(needed) => return Ok(needed),
-                None => self.keeper.mark_damaged(self.id).await,
-            }
+    /// Gets the list of a folder, or a piece of a file. So a publication takes room only after its source has answered.
+    async fn fetch_beginning(&mut self, copy: &KeptCopy) -> Result<Beginning, CopyError> {
+        let (root, len, is_folder, files) = (copy.root(), copy.metadata.len, copy.is_folder(), self.files.clone());
+        // Its files may have outlasted their record.
+        let saved = self.read(move |_, _| {
+            let list = if is_folder {
+                files.read_content(&root).map(Some)
+            } else {
+                files.has_length(&root, len).then_some(None)
+            };
+            Ok(list.map(|list| Beginning { list, attributes: files.read_attributes(&root) }))
+        });
+        if let Some(beginning) = saved.await? {
+            return Ok(beginning);
         }
-        let (list, attributes, needed) = if is_folder {
+        if is_folder {
             let (list, attributes) =
                 fetch_with_attributes(&mut self.fetcher, root, len, MAX_MANIFEST, &self.cancel).await?;
-            let size = metadata.size;
-            let reading = run_blocking(move || {
-                let needed = Manifest::decode(&list).ok().filter(|it| it.size() == size).map(|it| list_distinct(&it));
-                Ok((list, needed))
-            });
-            let (list, needed) = reading.await?;
-            (Some(list), attributes, needed.ok_or(CopyError::Invalid)?)
-        } else {
-            if metadata.size != len {
-                return Err(CopyError::Invalid);
-            }
-            let sample = Arc::new(Sample::draw(root, len));
-            self.fetcher.fetch(sample.clone(), &self.cancel, &mut |_| {}).await?;
-            (None, sample.attributes(), vec![(root, len)])
-        };
-        // The attributes take less than the list.
-        let bytes = needed
-            .iter()
-            .map(|(_, len)| *len)
-            .fold(if is_folder { len.saturating_mul(2) } else { 0 }, u64::saturating_add);
-        let space = estimate_space(bytes, needed.len());
-        let prepare = self.use_files(move |files| {
-            files
-                .create()
-                .and_then(|()| list.map_or(Ok(()), |list| files.save_manifest(&root, &list)))
-                .map_err(explain)?;
-            if len == 0 {
-                std::fs::write(files.path().join(hex::encode(root)), []).map_err(explain)?;
-            }
-            files.save_attributes(&root, &attributes).map_err(explain)
-        });
-        let Some(row) = row else { return Ok(prepare.await.map(|()| needed)?) };
-        let (node, last_day, state) = (&self.keeper.node, row.lease.last_day, CopyState::Fetching);
-        let copy = KeptCopy {
-            id: self.id,
-            root,
-            is_folder,
-            last_day,
-            space,
-            state,
-            admitted: node.now(),
-            checked_day: node.today(),
-        };
-        let payload = write_payload(metadata, &row.hit.payload, &row.lease).ok_or(CopyError::Invalid)?;
-        self.check_space(len.min(MAX_MANIFEST as u64)).await?;
-        if self.keeper.admit(copy, payload, prepare).await? { Ok(needed) } else { Err(CopyError::NoRoom(space)) }
+            return Ok(Beginning { list: Some(list), attributes });
+        }
+        Ok(Beginning { list: None, attributes: self.fetch_sample(root, len).await?.attributes() })
     }
 
-    async fn check_space(&self, bytes: u64) -> Result<(), CopyError> {
-        check_space(&self.keeper, &self.folder, bytes).await
+    async fn fetch_sample(&mut self, root: Root, len: u64) -> Result<Arc<Sample>, CopyError> {
+        let sample = Arc::new(Sample::draw(root, len));
+        self.fetcher.fetch(sample.clone(), &self.cancel, &mut |_| {}).await?;
+        Ok(sample)
     }
 
-    async fn fetch_files(&mut self, missing: Vec<(Root, u64)>) -> Result<(), CopyError> {
-        let counted = missing.clone();
-        let counting = self.use_files(move |files| {
-            Ok(counted
-                .iter()
-                .map(|(root, len)| len.saturating_sub(files.count_fetched(root, *len)))
-                .fold(0, u64::saturating_add))
-        });
-        self.check_space(estimate_space(counting.await?, missing.len())).await?;
-        let Self { keeper, folder, files, fetcher, cancel, id } = self;
+    async fn fetch_files(&mut self, mut missing: Vec<(Root, u64)>) -> Result<(), CopyError> {
+        if missing.is_empty() {
+            return Ok(());
+        }
+        // A film with one wrong byte may be the last copy. It goes only when a source has the right one.
+        let corrupt = self.find_copy()?.corrupt.clone();
+        for (root, len) in missing.clone().into_iter().filter(|(root, _)| corrupt.contains(root)) {
+            if self.fetch_sample(root, len).await.is_err() {
+                break;
+            }
+            self.change(move |copies, id, _| copies.discard_corrupt(id, &root)).await?;
+        }
+        let corrupt = self.find_copy()?.corrupt.clone();
+        missing.retain(|(root, _)| !corrupt.contains(root));
+        let (counted, files) = (missing.clone(), self.files.clone());
+        let count = move |(root, len): &(Root, u64)| len.saturating_sub(files.count_fetched(root, *len));
+        let bytes = self.read(move |_, _| Ok(counted.iter().map(count).fold(0, u64::saturating_add))).await?;
+        let space = estimate_space(bytes, missing.len());
+        self.change(move |copies, id, today| copies.make_space(id.key, space, today)).await?;
+        let (fetched, has_progress) = self.fetch_groups(&missing).await;
+        if has_progress && fetched.is_err() {
+            let (id, today) = (self.id, self.keeper.node.today());
+            self.keeper.change(move |copies| copies.update(id, |copy| copy.active_day = today)).await?;
+            // With their hash trees, the finished files can be served.
+            let _is_tried_again = self.cancel.run_until_cancelled(self.read(Copies::prepare_finish)).await;
+        }
+        fetched
+    }
+
+    /// Also returns whether any data has arrived.
+    async fn fetch_groups(&mut self, missing: &[(Root, u64)]) -> (Result<(), CopyError>, bool) {
+        let Self { keeper, folder, files, fetcher, cancel, .. } = self;
         let (sender, groups) = mpsc::channel(1);
         let opening = async {
-            for group in list_groups(&missing) {
+            for group in list_groups(missing) {
                 let (group, files, at) = (group.to_vec(), files.clone(), files.path());
                 let open = move || Ok(group.into_iter().map(|(root, len)| files.open_sink(root, len)).collect());
                 let sinks: Result<Vec<Option<Arc<dyn Sink>>>, PartError> = keeper.node.run_at(at, open).await?;
@@ -245,33 +230,19 @@ impl CopyJob {
         // Other programs and other copies may fill the disk meanwhile.
         let guarding = async {
             while stop.run_until_cancelled(sleep(CHECK_SPACE_EVERY)).await.is_some() {
-                check_space(keeper, folder, 0).await.inspect_err(|_| stop.cancel())?;
+                let asked = folder.clone();
+                let asking = keeper.node.run_at(&folder.0, move || Ok(asked.count_lacking(0) == 0));
+                if !asking.await.inspect_err(|_| stop.cancel())? {
+                    stop.cancel();
+                    return Err(CopyError::DiskFull);
+                }
             }
-            Ok::<_, CopyError>(())
+            Ok(())
         };
         let (opened, fetched, guarded) = tokio::join!(opening, fetching, guarding);
-        if has_progress {
-            let today = keeper.node.today();
-            keeper.update(*id, None, |copy| copy.checked_day = today).await;
-        }
-        guarded.and(opened)?;
-        if fetched?.is_empty() { Ok(()) } else { Err(CopyError::Unavailable) }
+        let has_all = |skipped: Vec<_>| if skipped.is_empty() { Ok(()) } else { Err(CopyError::Unavailable) };
+        (guarded.and(opened).and_then(|()| has_all(fetched?)), has_progress)
     }
-}
-
-async fn check_space(keeper: &Keeper, folder: &KeptFolder, bytes: u64) -> Result<(), CopyError> {
-    let asked = folder.clone();
-    let has_space = keeper.node.run_at(&folder.0, move || Ok(asked.has_space_for(bytes))).await?;
-    if has_space { Ok(()) } else { Err(CopyError::DiskFull) }
-}
-
-/// Lists each content of a folder once, without empty files.
-fn list_distinct(manifest: &Manifest) -> Vec<(Root, u64)> {
-    let mut files: Vec<_> =
-        manifest.files().iter().filter(|file| file.len > 0).map(|file| (file.root, file.len)).collect();
-    files.sort_unstable();
-    files.dedup_by_key(|(root, _)| *root);
-    files
 }
 
 fn list_groups(files: &[(Root, u64)]) -> impl Iterator<Item = &[(Root, u64)]> {

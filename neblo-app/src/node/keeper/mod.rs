@@ -2,42 +2,54 @@
 //!
 //! | a keeper | in |
 //! |---|---|
-//! | takes its user's choices, and reports its state | `settings`, `report` |
+//! | takes its user's choices, and reports its state | `choices`, `report` |
 //! | compares its copies with the catalogue, in rounds | `rounds` |
-//! | remembers them, and decides which have room | `copies`, `room` |
-//! | fetches and checks them | `fetch`, `sources` |
+//! | decides which it serves, takes and deletes | `ledger`, `duty`, `room` |
+//! | does that in its folder and its database | `copies` |
+//! | fetches them | `fetch`, `sources` |
 //! | announces and serves them | `rows`, `serve` |
 //!
 //! It knows nothing of its user's downloads and publications. So what it keeps says nothing about them.
 
+mod choices;
 mod copies;
+mod duty;
 mod fetch;
+mod ledger;
 mod report;
 mod room;
 mod rounds;
 mod rows;
 mod serve;
-mod settings;
 mod sources;
+#[cfg(test)]
+mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use libp2p::identity::ed25519::Keypair;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
-use self::{rows::OfferedCopies, settings::KeeperSettings};
-use super::{context::Context, served_streams::ServedStreams, uploads::Uploads};
+use self::{copies::Copies, rows::OfferedCopies};
+use super::{context::Context, run_blocking, served_streams::ServedStreams, uploads::Uploads};
 use crate::{
     api::KeeperTrouble,
-    metadata::lease::LeaseId,
+    kept_files::KeptFolder,
+    metadata::{keeper::Declined, kept_copy::Owner},
     problem::NodeProblem,
-    store::{KeptCopy, Store},
+    tasks,
     transfer::RateLimiter,
 };
 
+/// Time that a stopping node waits for its keeper. Otherwise, the next start checks all copies.
+const CLOSE_WITHIN: Duration = Duration::from_secs(2);
+/// Time in which the members that are here tell a keeper what was revoked. They do so when they see its rows.
+const REVOCATIONS_ARRIVE_WITHIN: Duration = Duration::from_secs(6);
 /// Rounds come every three seconds, so a longer pause means that the computer has slept.
 const SLEPT_AFTER: Duration = Duration::from_secs(10);
 
@@ -53,9 +65,12 @@ pub(crate) struct Keeper {
 #[derive(Debug)]
 struct Shared {
     identity: Keypair,
+    copies: Arc<Copies>,
     state: Mutex<State>,
-    /// Held while copies are added, deleted or moved.
+    /// Held during each change of `copies`.
     changing: tokio::sync::Mutex<()>,
+    /// Each job holds it for reading, so that no folder moves under it. Take it before `changing`.
+    working: tokio::sync::RwLock<()>,
     /// Starts the next round early.
     wake: Notify,
     /// Apart from those to the user's own publications. Otherwise, somebody could fill these and see which others refuse.
@@ -64,17 +79,19 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct State {
-    /// `None` unless this node is a keeper.
-    settings: Option<KeeperSettings>,
-    copies: BTreeMap<LeaseId, KeptCopy>,
     offered: OfferedCopies,
     /// False after a start, until members have had time to tell what was revoked meanwhile.
     may_serve: bool,
     /// The time of the last round. It is on the wall clock, which also runs while the computer sleeps.
     awake_at: Option<SystemTime>,
+    /// Cancels all jobs.
+    jobs: CancellationToken,
+    /// Why a job has failed, if that is the keeper's fault.
     trouble: Option<KeeperTrouble>,
-    /// Publications that it has no room for.
-    left_out: BTreeSet<LeaseId>,
+    /// The versions that it does not take while their publishers offer them.
+    declined: Declined,
+    /// Number of publications that it has no room for.
+    left_out: usize,
     /// Number of those that it wants, but has not begun.
     waiting: usize,
 }
@@ -89,28 +106,99 @@ impl State {
 impl Keeper {
     pub(super) async fn open(node: Arc<Context>, uploads: Uploads, download: RateLimiter) -> Result<Self, NodeProblem> {
         let identity = node.data.identity()?.try_into_ed25519().unwrap_or_else(|_| Keypair::generate());
-        let read = |store: &Store| Ok((KeeperSettings::read(store)?, store.kept_copies()?));
-        let (settings, copies) = node.store().run(read).await?;
-        let copies = copies.into_iter().map(|copy| (copy.id, copy)).collect();
-        let state = Mutex::new(State { settings, copies, ..State::default() });
-        let (changing, wake, served_streams) = Default::default();
-        Ok(Self {
-            node,
-            uploads,
-            download,
-            shared: Arc::new(Shared { identity, state, changing, wake, served_streams }),
-        })
+        let (config, data_dir) = (node.config(), node.data.path().to_owned());
+        let secret = config.describe_network().secret.map(|secret| secret.to_string()).unwrap_or_default();
+        let network = blake3::derive_key("neblo 1 kept folder", format!("{} {secret}", config.network).as_bytes());
+        let (peer, network) = (node.net.peer_id().to_string(), hex::encode(network));
+        let owner = Owner { network, peer, data_dir: data_dir.display().to_string() };
+        let (store, leases) = (node.store().clone(), node.catalogue.leases.clone());
+        let copies = Arc::new(run_blocking(move || Ok(Copies::open(store, data_dir, owner, leases)?)).await?);
+        let (state, changing, working, wake, served_streams) = Default::default();
+        let shared = Arc::new(Shared { identity, copies, state, changing, working, wake, served_streams });
+        Ok(Self { node, uploads, download, shared })
     }
 
     pub(super) fn is_on(&self) -> bool {
-        self.state().settings.is_some()
+        self.copies().folder().is_some()
+    }
+
+    /// Returns the folder that the user has chosen for the copies. Its disk may be missing.
+    pub(super) fn folder(&self) -> Option<KeptFolder> {
+        self.copies().folder()
+    }
+
+    /// Records that the node stops in order.
+    pub(super) async fn close(&self) {
+        self.state().jobs.cancel();
+        let _is_checked_then = timeout(CLOSE_WITHIN, self.change(Copies::close)).await;
     }
 
     pub(super) fn served_streams(&self) -> &ServedStreams {
         &self.shared.served_streams
     }
 
+    /// Take this lock last.
     fn state(&self) -> parking_lot::MutexGuard<'_, State> {
         self.shared.state.lock()
+    }
+
+    fn copies(&self) -> &Arc<Copies> {
+        &self.shared.copies
+    }
+
+    /// Changes the copies, on a thread that may block.
+    async fn change<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Copies) -> T + Send + 'static,
+    ) -> Result<T, NodeProblem> {
+        self.change_at(None, work).await
+    }
+
+    /// Does the same on the drive of `path`, which may not answer. It goes on if the caller is dropped.
+    async fn change_at<T: Send + 'static>(
+        &self,
+        path: Option<PathBuf>,
+        work: impl FnOnce(&Copies) -> T + Send + 'static,
+    ) -> Result<T, NodeProblem> {
+        let keeper = self.clone();
+        let changing = tasks::spawn(async move {
+            let _changing = keeper.shared.changing.lock().await;
+            let (node, copies) = (&keeper.node, keeper.copies().clone());
+            let path = path.or_else(|| Some(copies.attached()?.0)).unwrap_or_else(|| node.store().path().to_owned());
+            let changed = node.run_at(&path, move || Ok(work(&copies))).await;
+            let rows = keeper.copies().take_unrestored();
+            if !rows.is_empty() {
+                node.restore_revocations(rows).await;
+            }
+            changed
+        });
+        changing.await.map_err(|error| NodeProblem::failed(format!("a task stopped: {error}")))?
+    }
+
+    /// Does the same while no job runs.
+    async fn change_folder<T: Send + 'static>(
+        &self,
+        path: Option<PathBuf>,
+        work: impl FnOnce(&Copies) -> T + Send + 'static,
+    ) -> Result<T, NodeProblem> {
+        // Asking first keeps new jobs out.
+        let mut pausing = std::pin::pin!(self.shared.working.write());
+        let paused = futures::poll!(pausing.as_mut());
+        std::mem::take(&mut self.state().jobs).cancel();
+        let _paused = match paused {
+            std::task::Poll::Ready(paused) => paused,
+            std::task::Poll::Pending => pausing.await,
+        };
+        let mut changing = std::pin::pin!(self.change_at(path, work));
+        let changed = match timeout(SLEPT_AFTER / 2, &mut changing).await {
+            Ok(changed) => changed,
+            Err(_) => {
+                // Rounds wait for it, and without them the keeper serves nobody. Publishers take over.
+                self.state().offered.clear();
+                changing.await
+            }
+        };
+        self.shared.wake.notify_one();
+        changed
     }
 }

@@ -1,59 +1,91 @@
 //! Tells the user what this node keeps.
 
-use super::Keeper;
+use super::{Keeper, ledger::Ledger};
 use crate::{
-    api::{KeeperStatus, KeptPublication, KeptState},
-    codes::link::Kind,
-    metadata::Metadata,
+    api::{KeeperStatus, KeeperSummary, KeeperTrouble, KeptPublication, KeptState, LeftFolder},
+    metadata::kept_copy::{CopyState, KeptCopy, Standing},
     problem::NodeProblem,
-    store::{CopyState, KeptCopy, Store},
+    store::Store,
 };
 
+/// Days before its end on which a copy gets a warning. A publisher who is online renews it earlier.
+const WARN_DAYS: u32 = 7;
+
+pub(super) fn describe_state(ledger: &Ledger, copy: &KeptCopy, today: u32) -> KeptState {
+    match copy.state {
+        _ if !copy.is_shared() => KeptState::Replaced,
+        _ if !ledger.is_live(copy, today) => KeptState::Ended,
+        CopyState::Fetching => KeptState::Fetching,
+        CopyState::Whole => KeptState::Kept,
+        CopyState::Damaged => KeptState::Damaged,
+    }
+}
+
+fn ends_soon(ledger: &Ledger, copy: &KeptCopy, today: u32) -> bool {
+    let is_served = !copy.is_adopted && copy.state != CopyState::Fetching && ledger.is_live(copy, today);
+    is_served && ledger.find_end_day(copy, today) < today.saturating_add(WARN_DAYS)
+}
+
 impl Keeper {
+    fn find_trouble(&self) -> Option<KeeperTrouble> {
+        let (trouble, is_attached) = (self.copies().find_trouble(), self.copies().attached());
+        trouble.or_else(|| is_attached.and(self.state().trouble.clone()))
+    }
+
+    /// Counts the copies that need the user's attention. `None` unless this node is a keeper.
+    pub(in crate::node) fn summarize(&self) -> Option<KeeperSummary> {
+        self.folder()?;
+        let (today, no_room) = (self.node.today(), self.state().left_out);
+        let mut summary = KeeperSummary { trouble: self.find_trouble(), no_room, ..KeeperSummary::default() };
+        let ledger = self.copies().ledger();
+        for copy in ledger.copies.values().filter(|it| !it.is_previews()) {
+            let state = describe_state(&ledger, copy, today);
+            summary.kept += usize::from(state == KeptState::Kept);
+            summary.damaged += usize::from(state == KeptState::Damaged);
+            summary.ended += usize::from(state == KeptState::Ended);
+            summary.ending += usize::from(ends_soon(&ledger, copy, today));
+            summary.unchecked += usize::from(state == KeptState::Kept && ledger.is_check_due(copy, today));
+        }
+        Some(summary)
+    }
+
     pub(crate) async fn report(&self) -> Result<KeeperStatus, NodeProblem> {
-        let dir = self.folder().map(|folder| folder.0.display().to_string());
-        let (copies, status) = {
-            let state = self.state();
-            let copies: Vec<KeptCopy> = state.copies.values().copied().collect();
-            let status = KeeperStatus {
-                size: state.settings.as_ref().map(|settings| settings.size),
-                used: copies.iter().map(|copy| copy.space).sum(),
-                trouble: state.trouble.clone().filter(|_| dir.is_some()),
-                waiting: if dir.is_some() { state.waiting } else { 0 },
-                no_room: if dir.is_some() { state.left_out.len() } else { 0 },
-                dir,
-                ..KeeperStatus::default()
-            };
-            (copies, status)
+        let refused = self.node.store().run(Store::refused_copies).await?;
+        let mut refused: Vec<_> = refused.into_iter().map(|it| it.name).collect();
+        refused.sort();
+        refused.dedup();
+        let leftovers = self.copies().list_leftovers();
+        let left_behind =
+            leftovers.into_iter().map(|it| LeftFolder { dir: it.path.display().to_string(), moves: it.is_wanted });
+        let status = KeeperStatus { refused, left_behind: left_behind.collect(), ..KeeperStatus::default() };
+        let Some((folder, summary)) = self.folder().zip(self.summarize()) else { return Ok(status) };
+        let (today, waiting) = (self.node.today(), self.state().waiting);
+        let is_exposed = self.copies().is_exposed();
+        let ledger = self.copies().ledger();
+        let describe = |copy: &KeptCopy| KeptPublication {
+            name: copy.metadata.name.clone(),
+            size: copy.metadata.size,
+            collection: copy.is_folder(),
+            link: copy.metadata.link(&self.node.config().network).to_string(),
+            state: describe_state(&ledger, copy, today),
+            last_day: ledger.find_end_day(copy, today),
+            ends_soon: ends_soon(&ledger, copy, today),
+            is_adopted: copy.is_adopted,
+            is_changed: copy.standing == Standing::Changed,
         };
-        let network = self.node.config().network.clone();
-        let describe = move |store: &Store| {
-            let describe_copy = |copy: KeptCopy| {
-                let metadata =
-                    Metadata::decode(&store.kept_payload(copy.id).ok()??).ok().filter(Metadata::is_listed)?;
-                let state = match copy.state {
-                    CopyState::Fetching => KeptState::Fetching,
-                    CopyState::Whole => KeptState::Kept,
-                    CopyState::Damaged => KeptState::Damaged,
-                    CopyState::Replaced => KeptState::Replaced,
-                };
-                let (link, collection) = (metadata.link(&network).to_string(), metadata.kind == Kind::Collection);
-                Some(KeptPublication {
-                    name: metadata.name,
-                    size: metadata.size,
-                    collection,
-                    link,
-                    state,
-                    last_day: copy.last_day,
-                })
-            };
-            let mut copies: Vec<_> = copies.into_iter().filter_map(describe_copy).collect();
-            copies.sort_by(|one, other| one.name.cmp(&other.name));
-            let mut refused: Vec<_> = store.refused_copies()?.into_iter().map(|it| it.name).collect();
-            refused.sort();
-            refused.dedup();
-            Ok(KeeperStatus { copies, refused, ..status })
-        };
-        Ok(self.node.store().run(describe).await?)
+        let mut copies: Vec<_> = ledger.copies.values().filter(|it| !it.is_previews()).map(|it| describe(it)).collect();
+        copies.sort_by(|one, other| (&one.name, !one.is_changed).cmp(&(&other.name, !other.is_changed)));
+        Ok(KeeperStatus {
+            size: Some(ledger.size),
+            used: ledger.count_used(),
+            dir: Some(folder.0.display().to_string()),
+            trouble: summary.trouble,
+            waiting,
+            no_room: summary.no_room,
+            unchecked: summary.unchecked,
+            is_exposed,
+            copies,
+            ..status
+        })
     }
 }

@@ -5,48 +5,55 @@
 
 use std::cmp::Reverse;
 
-use crate::{
-    metadata::lease::LeaseId,
-    store::{CopyState, KeptCopy},
-};
+/// Says when something makes way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    /// Nobody can fetch it, so it makes way for any other. Those that have ended on an earlier day go first.
+    Spare(u32),
+    Fetching,
+    /// It was admitted at this time.
+    Served(u64),
+    /// It never makes way.
+    Pinned,
+}
 
-/// Days without a new byte after which an unfinished copy makes way for any other.
-const STALLED_AFTER_DAYS: u32 = 3;
-
-/// The copies in the order in which they make way.
+/// What a keeper holds, with its space, in the order in which it makes way.
 #[derive(Debug)]
-pub(super) struct Room {
+pub(super) struct Room<T> {
     size: u64,
     used: u64,
-    /// Copies that nobody can fetch.
-    spare: Vec<(LeaseId, u64)>,
+    spare: Vec<(T, u64)>,
     /// The largest first.
-    unprotected: Vec<(LeaseId, u64)>,
+    unprotected: Vec<(T, u64)>,
     /// The youngest first.
-    protected: Vec<(LeaseId, u64)>,
+    protected: Vec<(T, u64)>,
     /// The space of `spare`.
     spare_space: u64,
 }
 
-impl Room {
-    pub(super) fn new<'a>(size: u64, copies: impl Iterator<Item = &'a KeptCopy>, today: u32) -> Self {
-        let mut copies: Vec<_> = copies.collect();
-        copies.sort_by_key(|copy| (copy.admitted, copy.id));
+impl<T: Copy> Room<T> {
+    pub(super) fn new(size: u64, mut held: Vec<(T, u64, Rank)>) -> Self {
+        held.sort_by_key(|(.., rank)| match *rank {
+            Rank::Spare(day) => day.into(),
+            Rank::Served(admitted) => admitted,
+            Rank::Fetching | Rank::Pinned => 0,
+        });
         let (spare, unprotected, protected) = Default::default();
         let mut room = Self { size, used: 0, spare, unprotected, protected, spare_space: 0 };
         let mut protected_space = 0u64;
-        for copy in copies {
-            room.used = room.used.saturating_add(copy.space);
-            let is_fetching = copy.state == CopyState::Fetching;
-            let is_stalled = is_fetching && today > copy.checked_day.saturating_add(STALLED_AFTER_DAYS);
-            if is_stalled || copy.state == CopyState::Replaced {
-                room.spare_space = room.spare_space.saturating_add(copy.space);
-                room.spare.push((copy.id, copy.space));
-            } else if !is_fetching && protected_space.saturating_add(copy.space) <= size / 2 {
-                protected_space = protected_space.saturating_add(copy.space);
-                room.protected.push((copy.id, copy.space));
-            } else {
-                room.unprotected.push((copy.id, copy.space));
+        for (it, space, rank) in held {
+            room.used = room.used.saturating_add(space);
+            match rank {
+                Rank::Spare(_) => {
+                    room.spare_space = room.spare_space.saturating_add(space);
+                    room.spare.push((it, space));
+                }
+                Rank::Served(_) if protected_space.saturating_add(space) <= size / 2 => {
+                    protected_space = protected_space.saturating_add(space);
+                    room.protected.push((it, space));
+                }
+                Rank::Served(_) | Rank::Fetching => room.unprotected.push((it, space)),
+                Rank::Pinned => {}
             }
         }
         room.unprotected.sort_by_key(|(_, space)| Reverse(*space));
@@ -54,55 +61,65 @@ impl Room {
         room
     }
 
-    fn find_larger(&self, space: u64) -> Option<&(LeaseId, u64)> {
+    fn find_larger(&self, space: u64) -> Option<&(T, u64)> {
         self.unprotected.first().filter(|(_, largest)| *largest > space)
     }
 
-    pub(super) fn can_admit(&self, space: u64) -> bool {
-        let freed = self.spare_space.saturating_add(self.find_larger(space).map_or(0, |(_, larger)| *larger));
-        self.used.saturating_sub(freed).saturating_add(space) <= self.size
+    /// Returns whether a publication of this `space` has room for `added` bytes. It may have the others already.
+    pub(super) fn can_admit(&self, added: u64, space: u64) -> bool {
+        self.count_missing(added) <= self.spare_space.saturating_add(self.find_larger(space).map_or(0, |it| it.1))
     }
 
-    /// Returns the copies that make way for a new one, or `None` if that has no room.
-    pub(super) fn admit(&self, space: u64) -> Option<Vec<LeaseId>> {
-        self.can_admit(space).then(|| self.free(space, self.spare.iter().chain(self.find_larger(space))))
+    /// Returns whether spare room is enough for these bytes.
+    pub(super) fn has_spare(&self, added: u64) -> bool {
+        self.can_admit(added, u64::MAX)
     }
 
-    /// Returns the copies that must go because the user has lowered the size.
-    pub(super) fn find_surplus(&self) -> Vec<LeaseId> {
-        self.free(0, self.spare.iter().chain(&self.unprotected).chain(&self.protected))
+    /// Returns what makes way for these bytes, or `None` if they have no room.
+    pub(super) fn admit(&self, added: u64, space: u64) -> Option<Vec<T>> {
+        // Spare copies may be the last ones, so they stay if a larger one must go anyway.
+        let larger = self.find_larger(space).filter(|_| !self.has_spare(added));
+        self.can_admit(added, space).then(|| free(self.count_missing(added), larger.into_iter().chain(&self.spare)))
     }
 
-    fn free<'a>(&self, space: u64, order: impl Iterator<Item = &'a (LeaseId, u64)>) -> Vec<LeaseId> {
-        let mut missing = self.used.saturating_add(space).saturating_sub(self.size);
-        let needed = order.take_while(|(_, space)| {
-            let rest = missing.saturating_sub(*space);
-            std::mem::replace(&mut missing, rest) > 0
-        });
-        needed.map(|(id, _)| *id).collect()
+    /// Returns the spare copies that free so many bytes, or none if they are too few.
+    pub(super) fn find_spare(&self, bytes: u64) -> Vec<T> {
+        free(if bytes <= self.spare_space { bytes } else { 0 }, self.spare.iter())
     }
+
+    /// Returns what must go because the user has lowered the size.
+    pub(super) fn find_surplus(&self) -> Vec<T> {
+        free(self.count_missing(0), self.spare.iter().chain(&self.unprotected).chain(&self.protected))
+    }
+
+    fn count_missing(&self, added: u64) -> u64 {
+        self.used.saturating_add(added).saturating_sub(self.size)
+    }
+}
+
+fn free<'a, T: Copy + 'a>(mut missing: u64, order: impl Iterator<Item = &'a (T, u64)>) -> Vec<T> {
+    let needed = order.take_while(|(_, space)| {
+        let rest = missing.saturating_sub(*space);
+        std::mem::replace(&mut missing, rest) > 0
+    });
+    needed.map(|(it, _)| *it).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn create_copy(serial: u64, space: u64) -> KeptCopy {
-        let (id, state) = (LeaseId { key: [0; 32], serial }, CopyState::Whole);
-        KeptCopy { id, root: [0; 32], is_folder: false, last_day: 30, space, state, admitted: serial, checked_day: 0 }
-    }
-
-    /// Offers copies of these sizes in turn to a keeper of size 100. Returns the serial numbers of those that it ends with.
+    /// Offers copies of these sizes in turn to a keeper of size 100. Returns the numbers of those that it ends with.
     fn offer_in_turn(spaces: impl IntoIterator<Item = u64>) -> Vec<u64> {
-        let mut copies = Vec::<KeptCopy>::new();
-        for (serial, space) in (0..).zip(spaces) {
-            if let Some(evicted) = Room::new(100, copies.iter(), 0).admit(space) {
-                copies.retain(|copy| !evicted.contains(&copy.id));
-                copies.push(create_copy(serial, space));
+        let mut copies = Vec::<(u64, u64, Rank)>::new();
+        for (number, space) in (0..).zip(spaces) {
+            if let Some(evicted) = Room::new(100, copies.clone()).admit(space, space) {
+                copies.retain(|(number, ..)| !evicted.contains(number));
+                copies.push((number, space, Rank::Served(number)));
             }
-            assert!(copies.iter().map(|copy| copy.space).sum::<u64>() <= 100);
+            assert!(copies.iter().map(|(_, space, _)| space).sum::<u64>() <= 100);
         }
-        copies.iter().map(|copy| copy.id.serial).collect()
+        copies.iter().map(|(number, ..)| *number).collect()
     }
 
     #[test]
@@ -118,13 +135,16 @@ mod tests {
     }
 
     #[test]
-    fn copies_that_nobody_can_fetch_go_first() {
-        let [old, replaced, stalled] = [(0, CopyState::Whole), (1, CopyState::Replaced), (2, CopyState::Fetching)]
-            .map(|(serial, state)| KeptCopy { state, ..create_copy(serial, 30) });
-        let copies = [old, replaced, stalled];
-        assert_eq!(Room::new(100, copies.iter(), 0).admit(70), None);
-        assert_eq!(Room::new(100, copies.iter(), 4).admit(70), Some(vec![replaced.id, stalled.id]));
-        assert_eq!(Room::new(60, copies.iter(), 0).find_surplus(), [replaced.id]);
-        assert_eq!(Room::new(10, copies.iter(), 0).find_surplus().len(), 3);
+    fn spare_copies_go_first_and_pinned_ones_never() {
+        let held =
+            [("served", Rank::Served(0)), ("late", Rank::Spare(9)), ("early", Rank::Spare(2)), ("own", Rank::Pinned)];
+        let measure = |size| Room::new(size, held.map(|(name, rank)| (name, 20, rank)).to_vec());
+        assert_eq!(measure(100).admit(20, 20), Some(vec![]));
+        assert_eq!(measure(100).admit(30, 30), Some(vec!["early"]));
+        assert_eq!(measure(100).admit(60, 60), Some(vec!["early", "late"]));
+        assert_eq!(measure(100).admit(61, 61), None);
+        assert_eq!((measure(100).find_spare(21), measure(100).find_spare(41)), (vec!["early", "late"], vec![]));
+        assert_eq!(measure(60).find_surplus(), ["early"]);
+        assert_eq!(measure(10).find_surplus(), ["early", "late", "served"]);
     }
 }

@@ -6,37 +6,34 @@ use std::time::{Duration, SystemTime};
 use neblo_behaviour::{protocol::backoff::Backoff, swarm::CatalogueState};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::DropGuard;
 
 use super::{
-    Keeper,
-    copies::Refused,
-    fetch::{CopyError, CopyJob},
+    Keeper, REVOCATIONS_ARRIVE_WITHIN,
+    copies::{Copies, CopyError},
+    fetch::Task,
+    ledger::Ledger,
 };
 use crate::{
     api::KeeperTrouble,
-    index::LeasedRow,
+    index::{LeasedRow, Leases},
     kept_files::{KeptFolder, estimate_space},
-    metadata::lease::{LeaseId, LeaseKey},
+    metadata::{
+        keeper::Declined,
+        lease::{LeaseId, LeaseKey},
+    },
     problem::NodeProblem,
-    store::{CopyState, KeptCopy},
 };
 
 /// Interval of rounds without a change. Pauses between them take four times as long as the last one, and at least `LEAST_PAUSE`.
 const ROUND_EVERY: Duration = Duration::from_secs(3);
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
-/// Time in which the members that are here tell a returning keeper what was revoked.
-const REVOCATIONS_ARRIVE_WITHIN: Duration = Duration::from_secs(6);
 /// Copies that a keeper works on at once. Some of their publishers may be away or slow.
 const MAX_JOBS: usize = 4;
 /// Most copies that a round queues. The next round queues further ones.
 const MAX_QUEUED: usize = 128;
-/// Most copies. Leaders and the protocol hold 100,000 rows of a node, and folders need several.
-const MAX_COPIES: usize = 50_000;
 /// Pauses after a failed try. A new row or member ends them, because the publisher may be back.
 const RETRY: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(600) };
-/// Days after which a keeper reads a whole copy again, to find damage before a requester does.
-const CHECK_AFTER_DAYS: u32 = 30;
 
 /// A publication whose last try has failed.
 #[derive(Debug)]
@@ -48,19 +45,47 @@ struct Failure {
     rows: usize,
 }
 
+struct RunningJob {
+    id: LeaseId,
+    is_check: bool,
+    /// Dropping it cancels the work.
+    guard: Option<DropGuard>,
+}
+
 /// The state of the rounds.
 #[derive(Default)]
 struct Rounds {
-    /// The next work comes last. A row stands for a publication that the keeper has not taken on yet.
-    queue: Vec<(LeaseId, Option<LeasedRow>)>,
-    /// One version of a publication at a time, because they share their files. Dropping the guard cancels the work.
-    running: BTreeMap<LeaseKey, (LeaseId, Option<DropGuard>)>,
+    /// The next work comes last.
+    queue: Vec<(LeaseId, Task)>,
+    /// The same for checks. One runs at a time, so that they leave the disk to others.
+    checks: Vec<LeaseId>,
+    /// One version of a publication at a time, because they share their files.
+    running: BTreeMap<LeaseKey, RunningJob>,
     failures: BTreeMap<LeaseId, Failure>,
+    /// The folder and its generation in the last round.
+    place: (Option<KeptFolder>, u64),
+    /// When the keeper may try again to clear an earlier folder.
+    clear_at: Option<Instant>,
     members: BTreeSet<Vec<u8>>,
     /// Since when other members are here.
     connected_at: Option<Instant>,
-    /// The folder whose files match the database.
-    checked: Option<KeptFolder>,
+}
+
+impl Rounds {
+    fn pop(&mut self) -> Option<(LeaseId, Task)> {
+        let checks = self.running.values().filter(|job| job.is_check).count();
+        if checks == 0
+            && let Some(id) = self.checks.pop()
+        {
+            return Some((id, Task::Check));
+        }
+        if self.running.len().saturating_sub(checks) < MAX_JOBS { self.queue.pop() } else { None }
+    }
+
+    fn is_due(&self, id: LeaseId, leases: &Leases) -> bool {
+        let is_over = |failure: &Failure| failure.retry_at <= Instant::now() || leases.rows(id).count() > failure.rows;
+        self.failures.get(&id).is_none_or(is_over)
+    }
 }
 
 impl Keeper {
@@ -70,15 +95,12 @@ impl Keeper {
         let mut jobs = JoinSet::new();
         let (mut next_round, mut earliest) = (Instant::now(), Instant::now());
         loop {
-            while jobs.len() < MAX_JOBS
-                && let Some(folder) = rounds.checked.clone()
-                && let Some((id, row)) = rounds.queue.pop()
-            {
+            while let Some((id, task)) = rounds.pop() {
                 if let std::collections::btree_map::Entry::Vacant(free) = rounds.running.entry(id.key) {
-                    let cancel = CancellationToken::new();
-                    let job = CopyJob::new(self.clone(), id, folder, cancel.clone());
-                    free.insert((id, Some(cancel.drop_guard())));
-                    jobs.spawn(futures::FutureExt::boxed(async move { (id, job.run(row).await) }));
+                    let (keeper, cancel) = (self.clone(), self.state().jobs.child_token());
+                    let (is_check, guard) = (matches!(task, Task::Check), Some(cancel.clone().drop_guard()));
+                    free.insert(RunningJob { id, is_check, guard });
+                    jobs.spawn(futures::FutureExt::boxed(async move { (id, keeper.run_job(id, task, cancel).await) }));
                 }
             }
             tokio::select! {
@@ -91,7 +113,8 @@ impl Keeper {
                         tracing::debug!(target: "neblo", %problem, "a keeper's round has failed");
                     }
                     earliest = Instant::now() + began.elapsed().saturating_mul(4).clamp(LEAST_PAUSE, ROUND_EVERY);
-                    let is_idle = !self.is_on() && !self.state().offered.has_stale();
+                    let has_work = self.is_on() || !self.copies().list_leftovers().is_empty();
+                    let is_idle = !has_work && !self.state().offered.has_stale();
                     next_round = (began + ROUND_EVERY * if is_idle { 1_000 } else { 1 }).max(earliest);
                     continue;
                 }
@@ -101,69 +124,62 @@ impl Keeper {
     }
 
     async fn run_round(&self, rounds: &mut Rounds) -> Result<(), NodeProblem> {
-        rounds.queue.clear();
-        let folder = self.folder();
-        let is_there = match &folder {
-            Some(folder) => self.check_folder(rounds, folder).await,
-            None => false,
-        };
-        if !is_there {
-            rounds.checked = None;
-            rounds.running.values_mut().for_each(|(_, guard)| *guard = None);
+        (rounds.queue, rounds.checks) = Default::default();
+        if let Some(folder) = self.folder()
+            && self.change_at(Some(folder.0), Copies::look_at_folder).await.is_err()
+        {
+            self.copies().detach(KeeperTrouble::DiskMissing);
+        }
+        self.clear_leftovers(rounds).await;
+        let place = (self.copies().attached(), self.copies().generation());
+        let before = std::mem::replace(&mut rounds.place, place.clone());
+        if before != place {
+            rounds.failures.clear();
+        }
+        if before.0 != place.0 {
+            rounds.running.values_mut().for_each(|job| job.guard = None);
+        }
+        if place.0.is_none() {
             self.state().offered.clear();
         }
-        // A node that is alone knows neither the date nor the revocations.
-        if self.node.catalogue.state() == CatalogueState::Loading {
-            return Ok(());
+        let is_loaded = self.node.catalogue.state() != CatalogueState::Loading;
+        if self.is_on() {
+            if is_loaded {
+                self.note_members(rounds).await;
+            }
+            let (today, has_company) = (self.node.today(), rounds.connected_at.is_some());
+            let settle = move |copies: &Copies| {
+                copies.record_duty(today, has_company);
+                copies.settle(today);
+            };
+            self.change(settle).await?;
         }
-        if folder.is_some() {
-            self.note_members(rounds).await;
-            let refused = self.remove_ended().await?;
-            if let Some(folder) = folder.filter(|_| is_there) {
-                self.plan_work(rounds, &refused).await;
+        if let Some(folder) = self.copies().attached() {
+            self.plan_work(rounds);
+            if is_loaded {
                 self.announce_copies(&folder).await?;
             }
         }
-        self.withdraw_stale_rows();
+        if is_loaded {
+            self.withdraw_stale_rows();
+        }
         Ok(())
     }
 
-    /// Returns whether the folder is there. When it appears, the keeper compares it with the database.
-    async fn check_folder(&self, rounds: &mut Rounds, folder: &KeptFolder) -> bool {
-        let _changing = self.shared.changing.lock().await;
-        let is_new = rounds.checked.as_ref() != Some(folder);
-        let (is_elsewhere, copies) = {
-            let state = self.state();
-            let copies: Vec<KeptCopy> = state.copies.values().take_while(|_| is_new).copied().collect();
-            (state.settings.as_ref().is_none_or(|settings| settings.is_elsewhere()), copies)
-        };
-        let looked_at = folder.clone();
-        let looking = self.node.run_at(&folder.0, move || {
-            if !looked_at.0.is_dir() {
-                // The next round finds it empty.
-                let _has_failed = (!is_elsewhere).then(|| std::fs::create_dir(&looked_at.0));
-                return Ok(None);
+    /// Moves in or deletes the copies in earlier folders whose disks are back.
+    async fn clear_leftovers(&self, rounds: &mut Rounds) {
+        let (leftovers, may_move) = (self.copies().list_leftovers(), self.copies().attached().is_some());
+        let is_due = rounds.clear_at.is_none_or(|at| at <= Instant::now());
+        for leftover in leftovers.into_iter().filter(|it| is_due && (may_move || !it.is_wanted)) {
+            let (path, asked) = (leftover.path.clone(), leftover.clone());
+            if self.node.run_at(&path, move || Ok(asked.is_back())).await == Ok(true)
+                && self.change_folder(Some(path), move |copies| copies.clear_leftover(&leftover.path)).await
+                    != Ok(Ok(()))
+            {
+                tracing::warn!(target: "neblo", "cannot move or delete the copies in an earlier folder");
+                rounds.clear_at = Some(Instant::now() + RETRY.longest);
             }
-            if is_new && looked_at.retain(&copies.iter().map(|copy| copy.id.key).collect()).is_err() {
-                tracing::warn!(target: "neblo", "cannot delete the files of a copy");
-            }
-            Ok(Some(copies.into_iter().filter(|it| !looked_at.find(&it.id.key).exists(&it.root)).collect::<Vec<_>>()))
-        });
-        let Ok(Some(gone)) = looking.await else {
-            if self.state().trouble.replace(KeeperTrouble::DiskMissing) != Some(KeeperTrouble::DiskMissing) {
-                tracing::warn!(target: "neblo", "the folder with the copies for others is not there");
-            }
-            return false;
-        };
-        self.state().trouble.take_if(|trouble| *trouble == KeeperTrouble::DiskMissing);
-        if is_new {
-            rounds.running.values_mut().for_each(|(_, guard)| *guard = None);
         }
-        for copy in gone {
-            self.mark_damaged(copy.id).await;
-        }
-        rounds.checked = Some(folder.clone());
-        true
     }
 
     async fn note_members(&self, rounds: &mut Rounds) {
@@ -174,6 +190,7 @@ impl Keeper {
             let unavailable = rounds.failures.values_mut().filter(|failure| failure.error == CopyError::Unavailable);
             unavailable.for_each(|failure| (failure.count, failure.retry_at) = (0, failure.retry_at.min(soon)));
         }
+        let is_empty = self.copies().ledger().copies.is_empty();
         let mut state = self.state();
         if state.has_slept() {
             (state.may_serve, rounds.connected_at) = (false, None);
@@ -182,80 +199,72 @@ impl Keeper {
         rounds.connected_at = (members.len() > 1).then(|| rounds.connected_at.unwrap_or_else(Instant::now));
         rounds.members = members;
         match rounds.connected_at {
-            Some(since) => state.may_serve |= state.copies.is_empty() || since.elapsed() >= REVOCATIONS_ARRIVE_WITHIN,
+            Some(since) => state.may_serve |= is_empty || since.elapsed() >= REVOCATIONS_ARRIVE_WITHIN,
             // Its network may have been down.
             None => state.may_serve = false,
         }
     }
 
-    /// Queues the copies that need work, previews and small ones first, and takes over newer leases.
-    async fn plan_work(&self, rounds: &mut Rounds, refused: &Refused) {
-        let (today, mut renewals, mut work) = (self.node.today(), Vec::new(), BTreeSet::new());
-        {
-            let (leases, mut state) = (self.node.catalogue.leases.read(), self.state());
-            let (room, mut left_out) = (state.measure_room(today), BTreeSet::new());
-            let mut wanted = BTreeMap::<LeaseId, &LeasedRow>::new();
-            for row in leases.iter().filter(|row| row.lease.is_current(today)) {
-                let (id, last_day) = (row.lease.id, row.lease.last_day);
-                match state.copies.get(&id) {
-                    _ if leases.find_revocation(id).is_some() || refused.contains(id, &row.root) => {}
-                    Some(copy) => renewals.extend((last_day > copy.last_day).then_some(row.lease)),
-                    None if wanted.get(&id).is_some_and(|other| other.lease.last_day >= last_day) => {}
-                    None => drop(wanted.insert(id, row)),
-                }
+    /// Queues the copies that need work, previews and small ones first.
+    fn plan_work(&self, rounds: &mut Rounds) {
+        let (today, me) = (self.node.today(), self.node.net.peer_id());
+        let (leases, ledger) = (self.node.catalogue.leases.read(), self.copies().ledger());
+        let wanted = ledger.list_wanted(&leases, today);
+        let is_needed =
+            |id: &LeaseId| wanted.contains_key(id) || ledger.copies.get(id).is_some_and(|it| it.is_shared());
+        rounds.failures.retain(|id, _| is_needed(id));
+        rounds.running.values_mut().filter(|job| !is_needed(&job.id)).for_each(|job| job.guard = None);
+        let (mut work, mut checks, mut left_out) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        // Those whose publishers are away must not hold up the others.
+        let queue = |queue: &mut BTreeSet<_>, order: (bool, u64), id: LeaseId| {
+            if rounds.is_due(id, &leases) && !rounds.running.contains_key(&id.key) {
+                queue.insert((rounds.failures.get(&id).map_or(0, |failure| failure.count), order, id));
             }
-            let is_needed = |id: &LeaseId| {
-                wanted.contains_key(id) || state.copies.get(id).is_some_and(|copy| copy.state != CopyState::Replaced)
-            };
-            rounds.failures.retain(|id, _| is_needed(id));
-            rounds.running.values_mut().filter(|(id, _)| !is_needed(id)).for_each(|(_, guard)| *guard = None);
-            let is_due = |id: &LeaseId| {
-                let is_over =
-                    |failure: &Failure| failure.retry_at <= Instant::now() || leases.rows(*id).count() > failure.rows;
-                rounds.failures.get(id).is_none_or(is_over)
-            };
-            // Those whose publishers are away must not hold up the others.
-            let mut queue = |order: (bool, u64), id: LeaseId| {
-                work.insert((rounds.failures.get(&id).map_or(0, |failure| failure.count), order, id));
-                if work.len() > MAX_QUEUED {
-                    work.pop_last();
-                }
-            };
-            for (id, row) in &wanted {
-                let space = match rounds.failures.get(id).map(|failure| &failure.error) {
-                    Some(CopyError::NoRoom(space)) => *space,
-                    _ => estimate_space(row.bytes, 0),
-                };
-                if !room.can_admit(space) || state.copies.len() >= MAX_COPIES {
-                    left_out.insert(*id);
-                } else if is_due(id) {
-                    queue((row.is_listed, space), *id);
-                }
+            if queue.len() > MAX_QUEUED {
+                queue.pop_last();
             }
-            for copy in state.copies.values().filter(|copy| copy.state != CopyState::Replaced && is_due(&copy.id)) {
-                if copy.state != CopyState::Whole {
-                    queue((true, copy.space), copy.id);
-                } else if today >= copy.checked_day.saturating_add(CHECK_AFTER_DAYS) {
-                    queue((true, u64::MAX), copy.id);
-                }
-            }
-            rounds.queue =
-                work.into_iter().rev().map(|(.., id)| (id, wanted.get(&id).map(|row| (*row).clone()))).collect();
-            let find_trouble = |failure: &Failure| match &failure.error {
-                CopyError::DiskFull => Some(KeeperTrouble::DiskFull),
-                CopyError::Local(reason) => Some(KeeperTrouble::Failed { reason: reason.clone() }),
+        };
+        let room = (!wanted.is_empty()).then(|| ledger.measure_room(today, None));
+        for (id, row) in &wanted {
+            let space = match rounds.failures.get(id).map(|failure| &failure.error) {
+                Some(CopyError::NoRoom(space)) => Some(*space),
                 _ => None,
             };
-            state.trouble = rounds.failures.values().find_map(find_trouble);
-            (state.waiting, state.left_out) = (wanted.len().saturating_sub(left_out.len()), left_out);
+            let may_admit = room.as_ref().is_some_and(|room| ledger.may_admit(room, row, space));
+            left_out.extend((!may_admit || space.is_some()).then_some(*id));
+            if may_admit {
+                queue(&mut work, (row.is_listed, estimate_space(row.bytes, 0)), *id);
+            }
         }
-        for lease in renewals {
-            self.renew(lease.id, lease).await;
+        for (id, copy) in &ledger.copies {
+            let has_source = || leases.rows(*id).any(|row| row.holder.is_none_or(|holder| holder.keeper != me));
+            let is_in_vain =
+                || rounds.failures.get(id).is_some_and(|it| it.error == CopyError::Unavailable) && !has_source();
+            if ledger.is_check_due(copy, today) {
+                queue(&mut checks, (true, copy.space), *id);
+            } else if !copy.is_whole() && ledger.is_live(copy, today) && !is_in_vain() {
+                queue(&mut work, (true, copy.space), *id);
+            }
         }
+        let to_task = |id| wanted.get(&id).map_or(Task::Complete, |row| Task::Take(Box::new(LeasedRow::clone(row))));
+        rounds.queue = work.into_iter().rev().map(|(.., id)| (id, to_task(id))).collect();
+        rounds.checks = checks.into_iter().rev().map(|(.., id)| id).collect();
+        let find_trouble = |failure: &Failure| match &failure.error {
+            CopyError::DiskFull => Some(KeeperTrouble::DiskFull),
+            CopyError::Local(reason) => {
+                Some(KeeperTrouble::Failed { reason: format!("it cannot save a copy: {reason}") })
+            }
+            _ => None,
+        };
+        let mut state = self.state();
+        state.trouble = rounds.failures.values().find_map(find_trouble);
+        state.declined = list_declined(rounds, &leases, &ledger, &left_out);
+        (state.waiting, state.left_out) = (wanted.len().saturating_sub(left_out.len()), left_out.len());
     }
 
     fn record_result(&self, rounds: &mut Rounds, id: LeaseId, result: Result<(), CopyError>) {
         rounds.running.remove(&id.key);
+        rounds.checks.retain(|queued| *queued != id);
         rounds.queue.retain(|(queued, _)| *queued != id);
         let count = rounds.failures.remove(&id).map_or(0, |failure| failure.count);
         let Err(error) = result else { return };
@@ -266,13 +275,15 @@ impl Keeper {
             .failures
             .insert(id, Failure { count: count.saturating_add(1), retry_at: Instant::now() + pause, error, rows });
     }
+}
 
-    /// Records that a whole copy lacks a file. The keeper fetches it again, and its publisher returns meanwhile.
-    pub(super) async fn mark_damaged(&self, id: LeaseId) {
-        let is_whole = self.state().copies.get(&id).is_some_and(|copy| copy.state == CopyState::Whole);
-        if is_whole {
-            tracing::warn!(target: "neblo", "a copy for others is damaged, and is fetched again");
-            self.update(id, None, |copy| copy.state = CopyState::Damaged).await;
-        }
-    }
+/// Lists the versions that their publishers offer in vain.
+fn list_declined(rounds: &Rounds, leases: &Leases, ledger: &Ledger, left_out: &BTreeSet<LeaseId>) -> Declined {
+    let is_declined = |row: &&LeasedRow| {
+        let id = row.lease.id;
+        let has_failed = rounds.failures.get(&id).is_some_and(|failure| failure.error != CopyError::Unavailable);
+        let is_kept = ledger.copies.get(&id).is_some_and(|copy| copy.is_whole());
+        row.holder.is_none() && !is_kept && (has_failed || left_out.contains(&id) || ledger.is_refused(id, &row.root))
+    };
+    Declined::new(leases.iter().filter(is_declined).map(|row| row.lease.id))
 }

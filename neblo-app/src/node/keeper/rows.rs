@@ -1,22 +1,24 @@
 //! Announces the keeper and its copies in the open, and withdraws rows that an earlier run has left.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::swarm::{Announcement, Handle, Hit, Offer, PublicationId};
+use neblo_behaviour::swarm::{Announcement, Handle, Hit, Offer, OfferState, PublicationId};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::Keeper;
+use super::{Keeper, REVOCATIONS_ARRIVE_WITHIN, copies::Fault, ledger::CopyRow};
 use crate::{
+    content::Root,
     kept_files::KeptFolder,
     metadata::{
         inside::FileList,
-        keeper::{CopyMark, KeeperMark},
+        keeper::{CopyMark, Declined, KeeperMark},
+        kept_copy::KeptCopy,
         lease::LeaseId,
     },
     problem::NodeProblem,
-    store::{CopyState, KeptCopy},
     tasks,
 };
 
@@ -26,39 +28,44 @@ const AT_ONCE: usize = 256;
 const STALE_AFTER: Duration = Duration::from_secs(2);
 /// Time between two tries to withdraw it.
 const WITHDRAW_EVERY: Duration = Duration::from_secs(30);
+/// Least time between two rows of the keeper itself. Any publisher can change what it declines.
+const KEEPER_ROW_EVERY: Duration = Duration::from_secs(2);
 
 /// The rows of one copy. Dropping this withdraws them, and ends their streams.
 #[derive(Debug)]
 struct OfferedCopy {
     /// The first is the one that streams lead to. The others list a folder's files.
     offers: Vec<Offer>,
-    is_whole: bool,
-    last_day: u32,
-    /// The day of its last renewal. The row follows a day later, so that its time shows nobody when the publisher was online.
-    renewed_day: u32,
+    row: CopyRow,
+    serves_from: Instant,
     ended: CancellationToken,
     _guard: DropGuard,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct OfferedCopies {
-    /// Says that this node is a keeper.
-    keeper: Option<Offer>,
+    /// Says that this node is a keeper, what it declines, and since when.
+    keeper: Option<(Offer, Declined, Instant)>,
+    /// The row before that one, until a leader holds the next. Without any, publishers would take the keeper for gone.
+    earlier_keeper: Option<Offer>,
     copies: BTreeMap<LeaseId, OfferedCopy>,
     ids: BTreeMap<PublicationId, LeaseId>,
     /// Listed rows of this keeper without an offer, each with the time of the next try to withdraw it.
     stale: BTreeMap<PublicationId, Instant>,
+    /// Folders whose lists from an earlier run may name withdrawn files.
+    unswept: BTreeSet<Root>,
     /// Whether some copies still wait for their rows.
     is_behind: bool,
 }
 
 impl OfferedCopies {
-    pub(super) fn find(&self, publication: &PublicationId) -> Option<(LeaseId, CancellationToken)> {
-        let id = *self.ids.get(publication)?;
-        Some((id, self.copies.get(&id)?.ended.clone()))
+    /// Finds the copy of a row, and the token that ends its streams. There is none while members may still revoke it.
+    pub(super) fn find(&self, publication: &PublicationId) -> Option<(LeaseId, Option<CancellationToken>)> {
+        let (id, copy) = self.copies.get_key_value(self.ids.get(publication)?)?;
+        Some((*id, (copy.serves_from <= Instant::now()).then(|| copy.ended.clone())))
     }
 
-    pub(super) fn remove(&mut self, id: LeaseId) {
+    fn remove(&mut self, id: LeaseId) {
         if let Some(offer) = self.copies.remove(&id).as_ref().and_then(|copy| copy.offers.first()) {
             self.ids.remove(&offer.id());
         }
@@ -68,35 +75,26 @@ impl OfferedCopies {
         *self = Self { stale: std::mem::take(&mut self.stale), ..Self::default() };
     }
 
-    pub(super) fn note_renewal(&mut self, id: LeaseId, today: u32) {
-        self.copies.get_mut(&id).into_iter().for_each(|copy| copy.renewed_day = today);
-    }
-
     pub(super) fn has_stale(&self) -> bool {
         !self.stale.is_empty()
     }
 
-    fn is_current(&self, copy: &KeptCopy, today: u32) -> bool {
-        self.copies.get(&copy.id).is_some_and(|offered| {
-            let has_lease = offered.last_day == copy.last_day || offered.renewed_day == today;
-            has_lease && offered.is_whole == (copy.state == CopyState::Whole)
-        })
-    }
-
-    fn insert(&mut self, copy: &KeptCopy, offers: Vec<Offer>) {
-        let before = self.copies.remove(&copy.id);
+    fn insert(&mut self, copy: &KeptCopy, row: CopyRow, offers: Vec<Offer>, was_unlisted: bool) {
+        let before = self.copies.remove(&copy.id());
         before.iter().filter_map(|it| it.offers.first()).for_each(|offer| _ = self.ids.remove(&offer.id()));
-        self.ids.extend(offers.first().map(|offer| (offer.id(), copy.id)));
+        self.ids.extend(offers.first().map(|offer| (offer.id(), copy.id())));
+        self.unswept.extend((before.is_none() && row.withdrawn > 0).then_some(copy.root()));
+        let wait = if was_unlisted { REVOCATIONS_ARRIVE_WITHIN } else { Duration::ZERO };
+        let serves_from = before.as_ref().map_or(Instant::now() + wait, |before| before.serves_from);
         // Streams to the last row go on.
         let ended = before.map(|before| before._guard.disarm()).unwrap_or_default();
-        let (is_whole, last_day, _guard) = (copy.state == CopyState::Whole, copy.last_day, ended.clone().drop_guard());
-        self.copies.insert(copy.id, OfferedCopy { offers, is_whole, last_day, renewed_day: 0, ended, _guard });
+        let _guard = ended.clone().drop_guard();
+        self.copies.insert(copy.id(), OfferedCopy { offers, row, serves_from, ended, _guard });
     }
-}
 
-/// A damaged folder still serves its other files.
-fn is_served(copy: &KeptCopy) -> bool {
-    copy.state == CopyState::Whole || copy.state == CopyState::Damaged && copy.is_folder
+    fn is_keepers_row(&self, id: PublicationId) -> bool {
+        self.keeper.iter().map(|(offer, ..)| offer).chain(&self.earlier_keeper).any(|offer| offer.id() == id)
+    }
 }
 
 impl Keeper {
@@ -110,58 +108,81 @@ impl Keeper {
         *blake3::keyed_hash(&seed, name).as_bytes()
     }
 
-    fn describe_keeper(&self) -> Announcement {
+    /// Announces that this node is a keeper, with what it declines.
+    fn announce_keeper(&self) {
+        let state = &mut *self.state();
+        let (offered, identity) = (&mut state.offered, &self.shared.identity);
+        if let Some((offer, declined, since)) = &offered.keeper {
+            if offer.state() != OfferState::Held {
+                return;
+            }
+            offered.earlier_keeper = None;
+            if *declined == state.declined || since.elapsed() < KEEPER_ROW_EVERY {
+                return;
+            }
+        }
         let row = Announcement { secret: self.derive_secret(&[]), payload: Vec::new(), expiry_day: u32::MAX };
-        Announcement { payload: KeeperMark::encode(&self.shared.identity, &row.key()), ..row }
+        let payload = state.declined.add_to(KeeperMark::encode(identity, &row.key()), identity, &row.key());
+        let keeper =
+            (self.open_handle().offer(Announcement { payload, ..row }), state.declined.clone(), Instant::now());
+        offered.earlier_keeper = offered.keeper.replace(keeper).map(|(offer, ..)| offer);
     }
 
-    /// Writes the rows of a copy. `None` if it lacks its list of files. Blocks on the disk.
-    fn describe_copy(&self, copy: &KeptCopy, folder: &KeptFolder) -> Option<Vec<Announcement>> {
+    /// Writes the rows of a copy. `None` if it counts as whole, but lacks its list of files. Blocks on the disk.
+    fn describe_copy(&self, copy: &KeptCopy, row: CopyRow, folder: &KeptFolder) -> Option<Vec<Announcement>> {
         let announce = |name: &[u8], payload| Announcement {
             secret: self.derive_secret(name),
             payload,
-            expiry_day: copy.last_day,
+            expiry_day: row.expiry_day,
         };
-        let row = announce(&copy.id.to_bytes(), Vec::new());
-        let mark = CopyMark::sign(&self.shared.identity, &row.key(), copy.id, copy.state == CopyState::Whole);
-        let mut rows =
-            vec![Announcement { payload: mark.add_to(&self.node.store().kept_payload(copy.id).ok()??)?, ..row }];
-        if copy.is_folder {
-            let manifest = folder.find(&copy.id.key).read_manifest(&copy.root)?;
-            let (lists, _) =
-                FileList::encode_all(copy.root, manifest.files().iter().map(|it| (it.path.as_str(), it.len)));
+        let first = announce(&copy.id().to_bytes(), Vec::new());
+        let mark = CopyMark::sign(&self.shared.identity, &first.key(), copy.id(), row.is_whole);
+        let mut rows = vec![Announcement { payload: mark.add_to(&copy.write_row(&row.lease)?)?, ..first }];
+        if copy.is_folder() {
+            let Some(manifest) = folder.find(&copy.id().key).read_manifest(&copy.root()) else {
+                return (!row.is_whole).then_some(rows);
+            };
+            let files = manifest.files().iter().filter(|it| !copy.withdrawn.contains(&it.root));
+            let (lists, _) = FileList::encode_all(copy.root(), files.map(|it| (it.path.as_str(), it.len)));
             rows.extend(lists.into_iter().map(|list| announce(&list.clone(), list)));
         }
         Some(rows)
     }
 
-    /// Gives each copy the rows that its state calls for.
+    /// Gives each copy the rows that the ledger calls for.
     pub(super) async fn announce_copies(&self, folder: &KeptFolder) -> Result<(), NodeProblem> {
         let (handle, today) = (self.open_handle(), self.node.today());
-        let due: Vec<KeptCopy> = {
-            let state = &mut *self.state();
-            if state.settings.is_none() {
-                return Ok(());
+        self.announce_keeper();
+        let due: Vec<(Arc<KeptCopy>, CopyRow)> = {
+            let (ledger, offered) = (self.copies().ledger(), &mut self.state().offered);
+            let rows =
+                ledger.copies.iter().filter_map(|(id, copy)| Some((*id, (copy, ledger.describe_row(copy, today)?))));
+            let rows: BTreeMap<_, _> = rows.collect();
+            let unlisted: Vec<_> = offered.copies.keys().filter(|id| !rows.contains_key(id)).copied().collect();
+            let has_ended = |id| ledger.copies.get(id).is_some_and(|it| it.is_shared() && !ledger.is_live(it, today));
+            if unlisted.iter().any(has_ended) {
+                tracing::warn!(target: "neblo", "a copy for others is no longer served, because nobody has renewed it");
             }
-            state.offered.keeper.get_or_insert_with(|| handle.offer(self.describe_keeper()));
-            state.copies.values().filter(|copy| !is_served(copy)).for_each(|copy| state.offered.remove(copy.id));
-            let due = state.copies.values().filter(|copy| is_served(copy) && !state.offered.is_current(copy, today));
-            due.take(AT_ONCE).copied().collect()
+            unlisted.into_iter().for_each(|id| offered.remove(id));
+            let due = rows.into_iter().filter(|(id, (_, row))| offered.copies.get(id).is_none_or(|it| it.row != *row));
+            due.take(AT_ONCE).map(|(_, (copy, row))| (copy.clone(), row)).collect()
         };
         let (keeper, read_from) = (self.clone(), folder.clone());
-        let describe =
-            move || Ok(due.into_iter().map(|copy| (copy, keeper.describe_copy(&copy, &read_from))).collect());
-        let described: Vec<(KeptCopy, Option<Vec<Announcement>>)> = self.node.run_at(&folder.0, describe).await?;
-        let is_behind = described.len() == AT_ONCE && described.iter().any(|(_, rows)| rows.is_some());
-        for (copy, rows) in described {
-            let Some(rows) = rows else {
-                self.state().offered.remove(copy.id);
-                self.mark_damaged(copy.id).await;
-                continue;
-            };
-            let mut state = self.state();
-            if state.copies.get(&copy.id) == Some(&copy) {
-                state.offered.insert(&copy, rows.into_iter().map(|row| handle.offer(row)).collect());
+        let describe = move || {
+            Ok(due.into_iter().map(|(copy, row)| (keeper.describe_copy(&copy, row, &read_from), copy, row)).collect())
+        };
+        let described: Vec<(Option<Vec<Announcement>>, _, _)> = self.node.run_at(&folder.0, describe).await?;
+        let is_behind = described.len() == AT_ONCE && described.iter().any(|(rows, ..)| rows.is_some());
+        for (rows, copy, row) in described {
+            match rows {
+                Some(rows) => {
+                    let was_unlisted = self.copies().note_listed(copy.id());
+                    let offers = rows.into_iter().map(|it| handle.offer(it)).collect();
+                    self.state().offered.insert(&copy, row, offers, was_unlisted);
+                }
+                None => {
+                    self.change(move |copies| copies.record_failure(copy.id(), &copy.root(), Fault::Missing)).await?
+                }
             }
         }
         self.state().offered.is_behind = is_behind;
@@ -174,15 +195,16 @@ impl Keeper {
     /// Withdraws this keeper's listed rows that have no offer. A circle would list them for a week.
     pub(super) fn withdraw_stale_rows(&self) {
         let me = self.node.net.peer_id();
-        let (mut rows, mut folders) = (Vec::new(), BTreeSet::new());
+        let (mut rows, mut folders);
         {
             let (leases, offered) = (self.node.catalogue.leases.read(), &mut self.state().offered);
             if offered.is_behind {
                 return;
             }
+            (rows, folders) = (Vec::new(), std::mem::take(&mut offered.unswept));
             let copies = leases.iter().filter(|row| row.holder.is_some_and(|holder| holder.keeper == me));
             let copies = copies.map(|row| (&row.hit, row.lease.id.to_bytes(), Some(row.root)));
-            let own = leases.keepers().filter(|(keeper, _)| *keeper == me && offered.keeper.is_none());
+            let own = leases.keepers().filter(|(keeper, hit)| *keeper == me && !offered.is_keepers_row(hit.id()));
             let mut stale = BTreeMap::new();
             for (hit, name, root) in copies.chain(own.map(|(_, hit)| (hit, Vec::new(), None))) {
                 let (id, now) = (hit.id(), Instant::now());

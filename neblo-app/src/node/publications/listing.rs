@@ -72,7 +72,9 @@ impl Publications {
         let all: Vec<Version> = self.node.store().run(read).await?;
         let (previews, all): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|it| it.publication.metadata.find_previewed().is_some());
-        let is_kept = |it: &&Version| it.lessor.as_ref().is_none_or(|lessor| self.count_copies(lessor) > 0);
+        let ask = self.node.read_keeper_answers();
+        let is_settled = |it: &Lessor| self.count_copies(it) > 0 || ask(it.id()) == Some(api::KeeperAnswer::Declined);
+        let is_kept = |it: &&Version| it.lessor.as_ref().is_none_or(is_settled);
         let mut settled: BTreeSet<_> =
             previews.iter().filter(is_kept).filter_map(|it| it.publication.metadata.find_previewed()).collect();
         settled.extend(self.offers.previews.failed.lock().iter());
@@ -102,6 +104,7 @@ impl Publications {
                     && !settled.contains(&saved.metadata.root),
                 publication,
                 follow: upkeep.follow,
+                keeper_answer: lessor.as_ref().and_then(|lessor| ask(lessor.id())),
                 copies: lessor.map(|lessor| self.count_copies(&lessor)),
             }
         };

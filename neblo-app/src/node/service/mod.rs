@@ -120,6 +120,7 @@ impl Service {
         self.node.stopping.cancel();
         // Each saves the data that has arrived.
         self.downloads.wait_for_downloads().await;
+        self.keeper.close().await;
         self.node.save_catalogue().await;
     }
 

@@ -67,6 +67,7 @@ impl Service {
             publications,
             publications_held,
             is_keeper: self.keeper.is_on(),
+            keeping: self.keeper.summarize(),
             keepers: keepers.listed.iter().filter(|keeper| **keeper != me).count(),
             keepers_here: keepers.present.iter().filter(|keeper| **keeper != me).count(),
             paths,

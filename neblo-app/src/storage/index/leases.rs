@@ -11,7 +11,7 @@ use crate::{
     metadata::{
         Metadata,
         keeper::{CopyMark, Holder, KeeperMark},
-        lease::{LEASE_DAYS, Lease, LeaseId, Revocation},
+        lease::{LEASE_DAYS, Lease, LeaseId, LeaseKey, Revocation},
         revocation::RevocationRow,
     },
 };
@@ -115,6 +115,11 @@ impl Leases {
     /// Returns the revocation of a version if nothing of it may be served.
     pub(crate) fn find_revocation(&self, id: LeaseId) -> Option<Revocation> {
         self.revocations.find_revocation(id)
+    }
+
+    /// Returns whether any version with this key is revoked for good.
+    pub(crate) fn has_final_revocation(&self, key: LeaseKey) -> bool {
+        self.revocations.has_final(key)
     }
 
     /// Returns the withdrawn files of a version that has changed, but is not revoked.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{
     content::Root,
     metadata::{
-        lease::{LeaseId, Revocation},
+        lease::{LeaseId, LeaseKey, Revocation},
         revocation::{RevocationRow, RootPrefix, Scope, to_prefix},
     },
 };
@@ -109,6 +109,11 @@ impl Revocations {
 
     pub(super) fn find_revocation(&self, id: LeaseId) -> Option<Revocation> {
         self.versions.get(&id)?.whole
+    }
+
+    pub(super) fn has_final(&self, key: LeaseKey) -> bool {
+        let mut versions = self.versions.range(LeaseId { key, serial: 0 }..=LeaseId { key, serial: u64::MAX });
+        versions.any(|(_, known)| known.whole.is_some_and(|revocation| revocation.is_final))
     }
 
     pub(super) fn find_changes(&self, id: LeaseId) -> Option<&Changes> {

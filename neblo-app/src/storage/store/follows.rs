@@ -89,7 +89,9 @@ impl Store {
         self.read_value("SELECT written FROM downloads WHERE id = ?", [id])
     }
 
+    /// Saves that list. If a power cut undid this, the follower's own files would count as edits.
     pub(crate) fn set_written_files(&self, id: DownloadId, written: &[u8]) -> Result<(), StoreError> {
-        self.execute("UPDATE downloads SET written = ? WHERE id = ?", params![written, id]).map(drop)
+        let sql = "UPDATE downloads SET written = ? WHERE id = ?";
+        self.write_durably(|tx| tx.execute(sql, params![written, id])).map(drop)
     }
 }

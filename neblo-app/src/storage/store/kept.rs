@@ -5,35 +5,12 @@ use rusqlite::{Row, params};
 use super::{Store, StoreError};
 use crate::{
     content::Root,
-    metadata::lease::{LeaseId, LeaseKey},
+    metadata::{
+        Metadata,
+        kept_copy::{CopyState, KeptCopy, REPLACED_FOR_DAYS, Standing},
+        lease::{Lease, LeaseId, LeaseKey},
+    },
 };
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CopyState {
-    /// It was never complete.
-    Fetching = 0,
-    Whole = 1,
-    /// Some files are damaged or gone.
-    Damaged = 2,
-    /// Nobody may fetch it. Its files wait for the next version.
-    Replaced = 3,
-}
-
-/// A copy of one version of a publication.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct KeptCopy {
-    pub(crate) id: LeaseId,
-    pub(crate) root: Root,
-    pub(crate) is_folder: bool,
-    pub(crate) last_day: u32,
-    /// Bytes that it takes on the disk when it is whole.
-    pub(crate) space: u64,
-    pub(crate) state: CopyState,
-    /// When the keeper took its first version, in seconds since 1970.
-    pub(crate) admitted: u64,
-    /// The day on which its files were last checked, or some of them arrived.
-    pub(crate) checked_day: u32,
-}
 
 /// A publication that the user does not want to keep, in any version.
 #[derive(Clone, Debug)]
@@ -43,60 +20,52 @@ pub(crate) struct RefusedCopy {
     pub(crate) name: String,
 }
 
-const COLUMNS: &str = "key, serial, root, is_folder, last_day, space, state, admitted, checked_day";
-const IS_MEANT: &str = "key = ?1 AND serial = ?2";
-
-fn read_copy(row: &Row<'_>) -> rusqlite::Result<KeptCopy> {
-    let states = [CopyState::Whole, CopyState::Damaged, CopyState::Replaced];
-    let code: u8 = row.get(6)?;
-    Ok(KeptCopy {
-        id: LeaseId { key: row.get(0)?, serial: row.get::<_, i64>(1)?.cast_unsigned() },
-        root: row.get(2)?,
-        is_folder: row.get(3)?,
-        last_day: row.get(4)?,
-        space: row.get::<_, i64>(5)?.cast_unsigned(),
-        state: states.into_iter().find(|state| *state as u8 == code).unwrap_or(CopyState::Fetching),
-        admitted: row.get::<_, i64>(7)?.cast_unsigned(),
-        checked_day: row.get(8)?,
-    })
+/// Reads a copy of release 0.2.2. `None` if its publisher's row is damaged.
+fn read_released_copy(row: &Row<'_>) -> rusqlite::Result<Option<KeptCopy>> {
+    let (payload, last_day): (Vec<u8>, u32) = (row.get("payload")?, row.get("last_day")?);
+    let Ok(metadata) = Metadata::decode(&payload) else { return Ok(None) };
+    let Some(lease) = Lease::read(&payload, &metadata) else { return Ok(None) };
+    let (state, standing) = match row.get("state")? {
+        1 => (CopyState::Whole, Standing::Current),
+        2 => (CopyState::Damaged, Standing::Current),
+        3 => (CopyState::Fetching, Standing::Replaced(last_day.saturating_sub(REPLACED_FOR_DAYS))),
+        _ => (CopyState::Fetching, Standing::Current),
+    };
+    let admitted = row.get::<_, i64>("admitted")?.cast_unsigned();
+    Ok(Some(KeptCopy {
+        state,
+        standing,
+        space: row.get::<_, i64>("space")?.cast_unsigned(),
+        active_day: row.get("checked_day")?,
+        checked_day: row.get("checked_day")?,
+        ..KeptCopy::new(metadata, Metadata::decode_since(&payload), lease, admitted)
+    }))
 }
 
 impl Store {
+    /// Returns the copies. It converts those of release 0.2.2 first.
     pub(crate) fn kept_copies(&self) -> Result<Vec<KeptCopy>, StoreError> {
-        self.read(|db| db.prepare(&format!("SELECT {COLUMNS} FROM kept_copies"))?.query_map([], read_copy)?.collect())
+        let released: Vec<_> =
+            self.read(|db| db.prepare("SELECT * FROM kept_copies")?.query_map([], read_released_copy)?.collect())?;
+        if !released.is_empty() {
+            self.write_durably(|tx| {
+                released.iter().flatten().try_for_each(|copy| insert_copy(tx, copy))?;
+                tx.execute("DELETE FROM kept_copies", [])
+            })?;
+        }
+        let read = |row: &Row<'_>| Ok(KeptCopy::decode(&row.get::<_, Vec<u8>>(0)?));
+        let saved: Vec<_> =
+            self.read(|db| db.prepare("SELECT record FROM kept_records")?.query_map([], read)?.collect())?;
+        Ok(saved.into_iter().flatten().collect())
     }
 
-    /// Returns the publisher's row of a copy.
-    pub(crate) fn kept_payload(&self, id: LeaseId) -> Result<Option<Vec<u8>>, StoreError> {
-        let sql = format!("SELECT payload FROM kept_copies WHERE {IS_MEANT}");
-        self.read_value(&sql, params![id.key, id.serial.cast_signed()])
-    }
-
-    pub(crate) fn add_kept_copy(&self, copy: &KeptCopy, payload: &[u8]) -> Result<(), StoreError> {
-        let KeptCopy { id, root, is_folder, last_day, space, state, admitted, checked_day } = *copy;
-        let [serial, space, admitted] = [id.serial, space, admitted].map(u64::cast_signed);
-        let sql =
-            format!("INSERT OR REPLACE INTO kept_copies ({COLUMNS}, payload) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
-        let values =
-            params![id.key, serial, root, is_folder, last_day, space, state as u8, admitted, checked_day, payload];
-        self.execute(&sql, values).map(drop)
-    }
-
-    /// Saves state, last day and day of the last check, and perhaps a row with a newer lease.
-    pub(crate) fn update_kept_copy(&self, copy: &KeptCopy, payload: Option<&[u8]>) -> Result<(), StoreError> {
-        let KeptCopy { id, state, last_day, checked_day, .. } = *copy;
-        let sql = format!(
-            "UPDATE kept_copies SET state = ?3, last_day = ?4, checked_day = ?5, payload = coalesce(?6, payload) WHERE {IS_MEANT}"
-        );
-        self.execute(&sql, params![id.key, id.serial.cast_signed(), state as u8, last_day, checked_day, payload])
-            .map(drop)
+    pub(crate) fn save_kept_copies(&self, copies: &[KeptCopy]) -> Result<(), StoreError> {
+        self.write_durably(|tx| copies.iter().try_for_each(|copy| insert_copy(tx, copy)))
     }
 
     pub(crate) fn remove_kept_copies(&self, ids: &[LeaseId]) -> Result<(), StoreError> {
-        let sql = format!("DELETE FROM kept_copies WHERE {IS_MEANT}");
-        self.write(|tx| {
-            ids.iter().try_for_each(|id| tx.execute(&sql, params![id.key, id.serial.cast_signed()]).map(drop))
-        })?;
+        let sql = "DELETE FROM kept_records WHERE lease = ?";
+        self.write(|tx| ids.iter().try_for_each(|id| tx.execute(sql, [id.to_bytes()]).map(drop)))?;
         self.wipe()
     }
 
@@ -106,13 +75,16 @@ impl Store {
     }
 
     pub(crate) fn set_refused(&self, copy: &RefusedCopy, is_refused: bool) -> Result<(), StoreError> {
-        match is_refused {
-            true => self.execute(
-                "INSERT OR REPLACE INTO refused_copies VALUES (?, ?, ?)",
-                params![copy.key, copy.root, copy.name],
-            ),
-            false => self.execute("DELETE FROM refused_copies WHERE key = ? OR root = ?", [copy.key, copy.root]),
-        }
+        let RefusedCopy { key, root, name } = copy;
+        self.write_durably(|tx| match is_refused {
+            true => tx.execute("INSERT OR REPLACE INTO refused_copies VALUES (?, ?, ?)", params![key, root, name]),
+            false => tx.execute("DELETE FROM refused_copies WHERE key = ? OR root = ?", [key, root]),
+        })
         .map(drop)
     }
+}
+
+fn insert_copy(db: &rusqlite::Connection, copy: &KeptCopy) -> rusqlite::Result<()> {
+    let record = copy.encode().map_err(|error| rusqlite::Error::ToSqlConversionFailure(error.into()))?;
+    db.execute("INSERT OR REPLACE INTO kept_records VALUES (?, ?)", [copy.id().to_bytes(), record]).map(drop)
 }

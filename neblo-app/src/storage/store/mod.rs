@@ -32,7 +32,7 @@ use crate::tasks;
 
 pub use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
 pub(crate) use follows::Follow;
-pub(crate) use kept::{CopyState, KeptCopy, RefusedCopy};
+pub(crate) use kept::RefusedCopy;
 pub(crate) use lock::is_locked;
 pub use lock::{DataDirLock, LockError};
 pub(crate) use publications::Details;
@@ -170,8 +170,22 @@ impl Store {
 
     /// Runs a transaction.
     fn write<T>(&self, work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>) -> Result<T, StoreError> {
+        self.write_with("NORMAL", work)
+    }
+
+    /// Runs a transaction that outlasts a power cut. It waits for the disk, so use it where something else relies on the write.
+    fn write_durably<T>(&self, work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>) -> Result<T, StoreError> {
+        self.write_with("FULL", work)
+    }
+
+    fn write_with<T>(
+        &self,
+        synchronous: &str,
+        work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>,
+    ) -> Result<T, StoreError> {
         let mut connection = self.connection();
         let begin = || -> rusqlite::Result<T> {
+            connection.pragma_update(None, "synchronous", synchronous)?;
             let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
             let value = work(&transaction)?;
             transaction.commit()?;

@@ -166,6 +166,8 @@ pub(super) const MIGRATIONS: &[&str] = &[
     ) STRICT;
     CREATE TABLE refused_copies (key BLOB NOT NULL, root BLOB NOT NULL, name TEXT NOT NULL, PRIMARY KEY (key, root)) STRICT;
 ",
+    // The same records as in the kept folder, whose disk may be missing. The keeper moves the rows of `kept_copies` here.
+    "CREATE TABLE kept_records (lease BLOB PRIMARY KEY, record BLOB NOT NULL) STRICT;",
 ];
 
 /// Checks an opened database and migrates its schema.

@@ -5,15 +5,15 @@ use rusqlite::OptionalExtension;
 use super::{Store, StoreError};
 
 impl Store {
-    /// Saves a setting.
+    /// Saves a setting. It outlasts a power cut.
     pub fn set_setting(&self, key: &str, value: &str) -> Result<(), StoreError> {
-        self.write(|tx| {
-            tx.execute(
-                "INSERT INTO settings (key, value) VALUES (?1, ?2) ON CONFLICT (key) DO UPDATE SET value = ?2",
-                [key, value],
-            )
-        })
-        .map(drop)
+        self.set_settings(&[(key, value)])
+    }
+
+    /// Saves all of these settings, or none.
+    pub(crate) fn set_settings(&self, settings: &[(&str, &str)]) -> Result<(), StoreError> {
+        let sql = "INSERT INTO settings (key, value) VALUES (?1, ?2) ON CONFLICT (key) DO UPDATE SET value = ?2";
+        self.write_durably(|tx| settings.iter().try_for_each(|(key, value)| tx.execute(sql, [key, value]).map(drop)))
     }
 
     /// Deletes those settings with this prefix that `keeps` rejects by name and value. Nothing that was deleted stays in the log.

@@ -2,19 +2,44 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::Env;
 use crate::{
-    api::{Client, CommandStatus, ListedPublication},
+    api::{Client, CommandStatus, KeeperAnswer, ListedPublication, NodeUse},
     problem::{Code, Problem},
 };
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
+/// Returns how long the command waits while keepers answer so. `sent_for` is the time for which the node has been sending.
+fn choose_patience(answer: Option<KeeperAnswer>, sent_for: Duration) -> Duration {
+    match answer {
+        // The keeper tries again after a failure, and its row follows a moment later.
+        Some(KeeperAnswer::Declined) => Duration::from_secs(8),
+        // The keeper may be restarting.
+        None => Duration::from_secs(60),
+        // After the last byte, it reads all again.
+        Some(KeeperAnswer::Unknown) => Duration::from_secs(75).saturating_add(sent_for),
+        // It may be busy with others' films.
+        Some(KeeperAnswer::Expected) => Duration::from_secs(3_600).saturating_add(sent_for),
+    }
+}
+
+fn explain(name: &str, answer: Option<KeeperAnswer>) -> Problem {
+    let (code, why) = match answer {
+        Some(KeeperAnswer::Declined) => (Code::Failed, "no keeper that is online can take it"),
+        None => (Code::Unreachable, "no keeper is online"),
+        Some(_) => (Code::Unreachable, "no keeper fetches it"),
+    };
+    Problem::new(code, format!("{name} is published, but only this computer has it: {why}"))
+        .hint("`neblo keep` on the keeper shows its room and its trouble; it gets a copy later if you stay online")
+}
+
 /// Waits until another computer has a copy of each of these publications, or of its next version.
 pub(super) async fn wait_until_kept(env: &Env, client: &Client, links: &[String]) -> Result<(), Problem> {
     let (mut paths, mut said) = (Vec::new(), "");
+    let (mut last_answer, mut since, mut sent_for) = (None, Instant::now(), Duration::ZERO);
     loop {
         let mut listed: Vec<ListedPublication> = client.get("/v1/publications").await?;
         let is_new_version = |it: &ListedPublication| it.follow && paths.iter().any(|path| path == it.source_path());
@@ -32,13 +57,28 @@ pub(super) async fn wait_until_kept(env: &Env, client: &Client, links: &[String]
             return Ok(());
         }
         let status: CommandStatus = client.get("/v1/status").await?;
-        let news = match (status.keepers, status.keepers_here) {
-            (0, _) => {
-                return Err(Problem::new(Code::NotFound, "it is published, but no other computer keeps copies")
-                    .hint("on a computer that is always on: neblo keep 200GB"));
-            }
-            (_, 0) => "waiting for a keeper: none is online now",
-            _ => "waiting until a keeper has a copy; if this takes long, `neblo keep` there shows whether it has room",
+        if status.keepers == 0 {
+            return Err(Problem::new(Code::NotFound, "it is published, but no other computer keeps copies")
+                .hint("on a computer that is always on: neblo keep 200GB"));
+        }
+        // It waits for those that a keeper takes, and names another one at the end.
+        listed.retain(|it| it.copies == Some(0) || it.awaits_previews);
+        // A node of release 0.2.2 does not tell.
+        let read =
+            |it: &ListedPublication| it.keeper_answer.or((status.keepers_here > 0).then_some(KeeperAnswer::Unknown));
+        let Some((answer, name)) = listed.iter().map(|it| (read(it), &it.publication.name)).max() else { continue };
+        let is_sending = answer > Some(KeeperAnswer::Declined) && client.get::<NodeUse>("/v1/use").await?.uploads > 0;
+        if std::mem::replace(&mut last_answer, answer) != answer || is_sending {
+            since = Instant::now();
+            sent_for += if is_sending { LOOK_EVERY } else { Duration::ZERO };
+        }
+        if since.elapsed() > choose_patience(answer, sent_for) {
+            return Err(explain(name, answer));
+        }
+        let news = if answer.is_some() {
+            "waiting until a keeper has a copy"
+        } else {
+            "waiting for a keeper: none is online now"
         };
         if std::mem::replace(&mut said, news) != news {
             env.out.say(news);

@@ -183,9 +183,13 @@ async fn leave(calls: Arc<PageCalls>, is_forced: bool) -> Answer<()> {
     let leaving = tasks::spawn(async move {
         let client = Client::new(&calls.data_dir);
         let listed: Vec<ListedPublication> = client.get("/v1/publications").await?;
+        let keeper: KeeperStatus = client.get("/v1/keeper").await?;
+        if !is_forced {
+            super::leaving::refuse_if_left_behind(&keeper)?;
+        }
         take_all_back(&client, &listed, is_forced).await?;
-        let was_keeper = client.get::<KeeperStatus>("/v1/keeper").await?.size.is_some();
-        client.post::<KeeperStatus>("/v1/keeper", &KeepRequest { size: None, dir: None }).await?;
+        let was_keeper = keeper.size.is_some();
+        client.post::<KeeperStatus>("/v1/keeper", &KeepRequest::OFF).await?;
         let switching = calls.clone();
         tasks::spawn_blocking(move || {
             switching.find_autostart().ok().filter(Autostart::is_on).map_or(Ok(()), |it| it.switch(false))

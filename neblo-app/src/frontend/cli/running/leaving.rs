@@ -1,7 +1,10 @@
 //! Takes all publications back before a node leaves its circle for good.
 
 use crate::{
-    api::{Client, CommandStatus, KeptCause, ListedPublication, UnpublishRequest, UnpublishResult},
+    api::{
+        Client, CommandStatus, KeeperStatus, KeeperTrouble, KeptCause, ListedPublication, UnpublishRequest,
+        UnpublishResult,
+    },
     problem::{Code, Problem},
     traces::list_examples,
     units::describe_last_day,
@@ -31,6 +34,16 @@ pub(super) async fn take_all_back(
         false => "this node cannot take that copy back; ask the keeper to refuse it",
     };
     refuse_if_kept(kept.into_iter().filter(|_| !is_forced).map(|it| (it.name, it.last_day)).collect(), hint)
+}
+
+/// Fails if copies for others lie on a disk that is missing. After leaving, nobody would delete them.
+pub(super) fn refuse_if_left_behind(status: &KeeperStatus) -> Result<(), Problem> {
+    let is_missing = status.trouble == Some(KeeperTrouble::DiskMissing) && !status.copies.is_empty();
+    let mut dirs = status.dir.iter().filter(|_| is_missing).chain(status.left_behind.iter().map(|it| &it.dir));
+    dirs.next().map_or(Ok(()), |dir| {
+        let message = format!("you have not left: your friends' files are still in {dir}, which is missing");
+        Err(Problem::new(Code::Partial, message).hint("connect that disk, so that your node can delete them"))
+    })
 }
 
 /// Fails if there are any copies. Each has a name and a last day.
