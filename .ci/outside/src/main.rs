@@ -17,3 +17,11 @@ async fn ask_oracle(neblo: &Handle) -> Result<String, Failure> {
     let answer = neblo.ask("oracle", 2000, "will it rain?").await?;
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
+
+#[test]
+fn nobody_answers_for_the_oracle() {
+    neblo_testing::run(async |net| {
+        let nodes = net.start_nodes(2).await;
+        assert_eq!(ask_oracle(nodes[0].handle()).await, Err(Failure::NoReceiver));
+    });
+}

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
-use example_nodes::{Node, network, until};
+use example_nodes::{Node, Wiring, network, until};
 use neblo_behaviour::{Config, OverlayAddr, Ownership};
 use tokio::sync::mpsc;
 
@@ -57,12 +57,12 @@ async fn deliver(places: &mut [Place], group: OverlayAddr, all: &mut BTreeSet<u6
     Ok(())
 }
 
-async fn run(Options { nodes, renew }: Options) -> Result<()> {
+async fn run(wiring: &Wiring, Options { nodes, renew }: Options) -> Result<()> {
     let group = OverlayAddr::hash(&[b"multicast group", b"news"]);
     // All nodes share this computer, so they join without a proof of work.
     let config = Config::default().with_network("multicast example").with_subgroups(false).with_join_cost(0);
     let (mut trees, mut all) = (Vec::new(), BTreeSet::new());
-    let nodes = network(nodes, &config, async |at, node: &Node| {
+    let nodes = network(wiring, nodes, &config, async |at, node: &Node| {
         trees.push(Tree::install(&node.handle, group, at % 2 == 0, Duration::from_millis(renew)).await?);
         Ok(())
     })
@@ -96,10 +96,12 @@ async fn run(Options { nodes, renew }: Options) -> Result<()> {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    run(Options::parse()).await
+    run(&Wiring::Tcp, Options::parse()).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn members_get_each_message_once_although_nodes_die() {
-    run(Options { nodes: 24, renew: 300 }).await.unwrap();
+#[test]
+fn members_get_each_message_once_although_nodes_die() {
+    neblo_testing::run(async |net| {
+        run(&Wiring::Testnet(net), Options { nodes: 24, renew: 300 }).await.unwrap();
+    });
 }

@@ -115,10 +115,10 @@ impl Tree {
         tokio::spawn(async move {
             while let (Some(tree), Ok(me)) = (this.upgrade(), node.address().await) {
                 tree.state().me = me;
-                tree.state().children.retain(|_, renewed| renewed.elapsed() <= renew_every * MISSED);
+                tree.state().children.retain(|_, renewed| node.clock().elapsed(*renewed) <= renew_every * MISSED);
                 tree.join(&node);
                 drop(tree);
-                tokio::time::sleep(renew_every).await;
+                node.clock().sleep(renew_every).await;
             }
         });
         Ok((tree, messages))
@@ -149,7 +149,7 @@ impl Tree {
             return false;
         }
         let is_new = !state.member && state.children.is_empty();
-        state.children.insert(child, Instant::now());
+        state.children.insert(child, node.clock().now());
         let missed: Vec<Item> = state.recent.iter().filter(|item| !recent.contains(item)).cloned().collect();
         drop(state);
         if is_new {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Parser;
-use example_nodes::{Node, network};
+use example_nodes::{Node, Wiring, network};
 use libp2p::identity::Keypair;
 use neblo_behaviour::Config;
 
@@ -28,16 +28,16 @@ struct Options {
 }
 
 /// Starts a ring of nodes with the naming service.
-async fn start(nodes: usize, time_to_live: Duration) -> Result<Vec<Node>> {
+async fn start(wiring: &Wiring, nodes: usize, time_to_live: Duration) -> Result<Vec<Node>> {
     // All nodes share this computer, so they join without a proof of work.
     let config = Config::default().with_network("naming example").with_subgroups(false).with_join_cost(0);
-    network(nodes, &config, async |_, node: &Node| install(&node.handle, time_to_live).await).await
+    network(wiring, nodes, &config, async |_, node: &Node| install(&node.handle, time_to_live).await).await
 }
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let Options { nodes, time_to_live } = Options::parse();
-    let nodes = start(nodes, Duration::from_secs(time_to_live)).await?;
+    let nodes = start(&Wiring::Tcp, nodes, Duration::from_secs(time_to_live)).await?;
     for (number, node) in nodes.iter().take(10).enumerate() {
         let name = format!("shop-{number}.example");
         let record = Record::sign(&Keypair::generate_ed25519(), &name, &format!("192.0.2.{number}"), 1)?;

@@ -58,22 +58,22 @@ pub(crate) async fn install(handle: &Handle, time_to_live: Duration) -> Result<(
 
     let cache = Arc::new(Mutex::new(Cache::new()));
     let filled = cache.clone();
-    let forwarder = move |_: &Handle, transit: Transit| {
+    let forwarder = move |node: &Handle, transit: Transit| {
         let cache = cache.lock().unwrap_or_else(PoisonError::into_inner);
         match (serde_json::from_slice(&transit.payload), cache.get(&transit.to)) {
-            (Ok(Question::Resolve), Some((expires, record))) if *expires > Instant::now() => {
+            (Ok(Question::Resolve), Some((expires, record))) if *expires > node.clock().now() => {
                 Passage::Answer(bytes(&Reply::Found(Found { record: record.clone(), cached: true })))
             }
             _ => Passage::Forward(transit.payload),
         }
     };
     handle.set_request_forwarder(PORT, forwarder).await?;
-    let forwarder = move |_: &Handle, transit: Transit| {
+    let forwarder = move |node: &Handle, transit: Transit| {
         // A record from another cache could live forever.
         if let Ok(Reply::Found(Found { record, cached: false })) = serde_json::from_slice(&transit.payload)
             && record.check(transit.to).is_ok()
         {
-            let (mut cache, now) = (filled.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+            let (mut cache, now) = (filled.lock().unwrap_or_else(PoisonError::into_inner), node.clock().now());
             cache.retain(|_, (expires, _)| *expires > now);
             if cache.len() < MAX_CACHED {
                 cache.insert(transit.to, (now + time_to_live, record));

@@ -6,6 +6,6 @@ mod shelf;
 mod wait;
 
 pub use ask::ask;
-pub use node::{Node, network};
+pub use node::{Node, Wiring, network};
 pub use shelf::Shelf;
 pub use wait::{until, whole};

@@ -1,13 +1,46 @@
 //! A node in this process: a swarm with only NEBLO, driven by a task.
 
 use anyhow::{Context, Result};
-use futures::{StreamExt, future::BoxFuture};
+use futures::{StreamExt, future::LocalBoxFuture};
 use libp2p::swarm::SwarmEvent;
 use libp2p::{Multiaddr, Swarm, SwarmBuilder, noise, tcp, yamux};
 use neblo_behaviour::{Behaviour, Config, Handle, OverlayAddr};
 use tokio::task::JoinHandle;
 
 use crate::whole;
+
+/// How the nodes reach each other.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Wiring {
+    /// Each listens on a free TCP port on loopback.
+    Tcp,
+    /// They run in the virtual network of a test.
+    #[cfg(feature = "testnet")]
+    Testnet(neblo_testing::Testnet),
+}
+
+impl Wiring {
+    fn create_swarm(&self, config: Config) -> Result<Swarm<Behaviour>> {
+        match self {
+            Self::Tcp => {
+                let mut swarm = SwarmBuilder::with_new_identity()
+                    .with_tokio()
+                    .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)?
+                    .with_behaviour(|key| Behaviour::new(key, config))?
+                    .build();
+                swarm.listen_on("/ip4/127.0.0.1/tcp/0".parse()?).context("cannot listen on loopback")?;
+                Ok(swarm)
+            }
+            #[cfg(feature = "testnet")]
+            Self::Testnet(net) => {
+                net.configure(|_| config);
+                let machine = net.add_machine();
+                Ok(machine.create_swarm(machine.create_behaviour()))
+            }
+        }
+    }
+}
 
 /// A node whose swarm is driven by a task. Dropping it closes all its connections at once, like a crash.
 #[derive(Debug)]
@@ -26,33 +59,19 @@ impl Drop for Node {
 }
 
 impl Node {
-    /// Starts a node on a free TCP port on loopback. Set its handlers, then let it [`join`](Self::join) a ring.
+    /// Starts a node. Set its handlers, then let it [`join`](Self::join) a ring.
     ///
     /// # Errors
     ///
     /// Fails if no port is available.
-    pub async fn start(config: Config) -> Result<Self> {
-        Self::start_on("/ip4/127.0.0.1/tcp/0".parse()?, config).await
-    }
-
-    /// Starts a node that listens on this TCP address.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the address is in use or belongs to another machine.
-    pub fn start_on(listen: Multiaddr, config: Config) -> BoxFuture<'static, Result<Self>> {
+    pub fn start(wiring: &Wiring, config: Config) -> LocalBoxFuture<'_, Result<Self>> {
         // In a box, the swarm compiles once and not for each example.
-        Box::pin(Self::run_swarm(listen, config))
+        Box::pin(Self::run_swarm(wiring, config))
     }
 
-    async fn run_swarm(listen: Multiaddr, config: Config) -> Result<Self> {
-        let mut swarm = SwarmBuilder::with_new_identity()
-            .with_tokio()
-            .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)?
-            .with_behaviour(|key| Behaviour::new(key, config))?
-            .build();
-        swarm.listen_on(listen.clone()).with_context(|| format!("cannot listen on {listen}: try another address"))?;
-        let address = listening(&mut swarm).await.with_context(|| format!("cannot listen on {listen}"))?;
+    async fn run_swarm(wiring: &Wiring, config: Config) -> Result<Self> {
+        let mut swarm = wiring.create_swarm(config)?;
+        let address = listening(&mut swarm).await.context("cannot listen on loopback")?;
         let handle = swarm.behaviour().handle();
         let swarm = tokio::spawn(async move {
             loop {
@@ -94,6 +113,7 @@ async fn listening(swarm: &mut Swarm<Behaviour>) -> Result<Multiaddr> {
 ///
 /// Fails if a node cannot start or join, or if the ring is incomplete after a minute.
 pub async fn network(
+    wiring: &Wiring,
     n: usize,
     config: &Config,
     mut set_up: impl AsyncFnMut(usize, &Node) -> Result<()>,
@@ -101,7 +121,7 @@ pub async fn network(
     allow_many_sockets(n);
     let mut nodes: Vec<Node> = Vec::with_capacity(n);
     for at in 0..n {
-        let node = Node::start(config.clone()).await?;
+        let node = Node::start(wiring, config.clone()).await?;
         set_up(at, &node).await?;
         node.join(nodes.first()).await.with_context(|| format!("node {at} of {n} was not let in"))?;
         nodes.push(node);

@@ -1,9 +1,10 @@
 //! Waits for a condition, with a deadline.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, bail};
 use neblo_behaviour::AddrRange;
+use tokio::time::Instant;
 
 use crate::Node;
 

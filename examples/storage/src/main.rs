@@ -13,6 +13,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use clap::Parser;
+use example_nodes::Wiring;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
@@ -50,7 +51,7 @@ struct Options {
 }
 
 /// Returns the number of lost blocks.
-async fn run(options: &Options) -> Result<usize> {
+async fn run(wiring: &Wiring, options: &Options) -> Result<usize> {
     let Options { nodes, blocks, size, copies, kill, rounds, seed } = *options;
     ensure!((1..=8).contains(&copies), "--copies {copies}: an address has 1 to 8 owners");
     ensure!(size < 64 * 1024, "--size {size}: a block and the byte before it must fit in a message of 65536 bytes");
@@ -59,7 +60,7 @@ async fn run(options: &Options) -> Result<usize> {
         "--kill {kill} could kill all owners of a block: use fewer than --copies {copies}"
     );
     ensure!(nodes > kill + 1, "--nodes {nodes}: too few to kill {kill} of them and go on");
-    let mut world = World::start(nodes, copies, StdRng::seed_from_u64(seed)).await?;
+    let mut world = World::start(wiring, nodes, copies, StdRng::seed_from_u64(seed)).await?;
     world.store(blocks, size).await?;
     println!("stored     {blocks} blocks of {size} bytes on {nodes} nodes, {copies} copies each");
     for round in 1..=rounds {
@@ -84,7 +85,7 @@ async fn run(options: &Options) -> Result<usize> {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    match run(&Options::parse()).await {
+    match run(&Wiring::Tcp, &Options::parse()).await {
         Ok(0) => {
             println!("OK         no block was lost");
             ExitCode::SUCCESS

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use example_nodes::{Node, Shelf, network, until};
+use example_nodes::{Node, Shelf, Wiring, network, until};
 use futures::StreamExt;
 use neblo_behaviour::protocol::messaging::placement;
 use neblo_behaviour::{AddrRange, Config, Handle, OverlayAddr};
@@ -21,6 +21,7 @@ const REPAIR: Duration = Duration::from_secs(60);
 /// All nodes of the network, in this process.
 #[derive(Debug)]
 pub(crate) struct World {
+    wiring: Wiring,
     nodes: Vec<Node>,
     shelves: Vec<Arc<Shelf>>,
     blocks: Vec<OverlayAddr>,
@@ -35,14 +36,14 @@ fn config() -> Config {
 
 impl World {
     /// Starts a ring of `nodes` nodes.
-    pub(crate) async fn start(nodes: usize, copies: u8, rng: StdRng) -> Result<Self> {
+    pub(crate) async fn start(wiring: &Wiring, nodes: usize, copies: u8, rng: StdRng) -> Result<Self> {
         let mut shelves = Vec::new();
-        let nodes = network(nodes, &config(), async |_, node: &Node| {
+        let nodes = network(wiring, nodes, &config(), async |_, node: &Node| {
             shelves.push(store::install(&node.handle, copies).await?);
             Ok(())
         })
         .await?;
-        Ok(Self { nodes, shelves, blocks: Vec::new(), copies, rng })
+        Ok(Self { wiring: wiring.clone(), nodes, shelves, blocks: Vec::new(), copies, rng })
     }
 
     fn any(&mut self) -> Handle {
@@ -105,7 +106,7 @@ impl World {
     /// Lets new nodes join, each through a random one.
     pub(crate) async fn join(&mut self, count: usize) -> Result<()> {
         for _ in 0..count {
-            let node = Node::start(config()).await?;
+            let node = Node::start(&self.wiring, config()).await?;
             let shelf = store::install(&node.handle, self.copies).await?;
             let known = self.rng.random_range(0..self.nodes.len());
             node.join(Some(&self.nodes[known])).await?;

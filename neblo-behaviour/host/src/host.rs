@@ -128,7 +128,8 @@ impl Host {
         }
         let (peer_id, handle) = (*swarm.local_peer_id(), swarm.behaviour().neblo.handle());
         let (requests, received) = mpsc::channel(4);
-        let running = run_swarm(swarm, shared.clone(), reach, PeerAccounts::new(budget.clone()), received);
+        let running =
+            run_swarm(swarm, shared.clone(), reach, PeerAccounts::new(budget.clone()), received, builder.uses_sockets);
         let task = tokio::spawn(async move {
             let _storage = storage;
             running.await;

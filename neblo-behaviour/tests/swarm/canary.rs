@@ -10,11 +10,10 @@ use std::task::{Context, Poll};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::Transport;
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, SubstreamBox};
-use libp2p::core::upgrade::Version;
 use neblo_behaviour::protocol::interface::Announcement;
 use neblo_behaviour::swarm::DirectoryEvent;
 
-use super::anonymous::{find, members_with_paths};
+use super::search::{find, members_with_paths};
 use super::*;
 
 const NAME: &[u8] = b"canary-in-the-name-5f3a";
@@ -109,25 +108,14 @@ impl AsyncWrite for TapedSubstream {
     }
 }
 
-/// A host over TCP, Noise and Yamux that records its links.
-async fn taped(config: Config, tape: Tape) -> Host {
-    let swarm = SwarmBuilder::with_new_identity()
-        .with_tokio()
-        .with_other_transport(|key| {
-            let muxers = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
-                .upgrade(Version::V1Lazy)
-                .authenticate(noise::Config::new(key).unwrap())
-                .multiplex(yamux::Config::default());
-            Transport::map(muxers, move |(peer, muxer), _| {
-                (peer, TapedMuxer { inner: StreamMuxerBox::new(muxer), tape: tape.clone() })
-            })
-        })
-        .unwrap()
-        .with_behaviour(|key| Behaviour::new(key, config))
-        .unwrap()
-        .with_swarm_config(|config| config.with_substream_upgrade_protocol_override(Version::V1Lazy))
-        .build();
-    Host::run(listen(swarm).await)
+/// Creates a swarm that records its links.
+fn taped(net: &Testnet, tape: Tape) -> Swarm<Behaviour> {
+    let machine = net.add_machine();
+    let record = move |(peer, inner), _| (peer, StreamMuxerBox::new(TapedMuxer { inner, tape: tape.clone() }));
+    let transport = Transport::boxed(Transport::map(machine.create_transport(machine.peer_id()), record));
+    let mut swarm = Swarm::new(transport, machine.create_behaviour(), machine.peer_id(), machine.swarm_config());
+    swarm.listen_on(machine.address()).unwrap();
+    swarm
 }
 
 /// Answers every search with all rows.
@@ -147,88 +135,86 @@ fn answer_with_all_rows(handle: &Handle) {
     });
 }
 
-async fn leaders(hosts: &[Host]) -> BTreeSet<usize> {
+async fn leaders(hosts: &[Handle]) -> BTreeSet<usize> {
     let mut leaders = BTreeSet::new();
     for (at, host) in hosts.iter().enumerate() {
-        leaders.extend(host.handle.status().await.unwrap().is_leader.then_some(at));
+        leaders.extend(host.status().await.unwrap().is_leader.then_some(at));
     }
     leaders
 }
 
-#[tokio::test]
-async fn no_relay_reads_name_query_or_content() {
-    let config = Config::default().with_subgroup_size(5).with_join_cost(JOIN_COST);
-    let network = config.network_hash();
-    let mut tapes = Vec::new();
-    let hosts = network_of(10, async || {
-        let tape = Tape::default();
-        tapes.push(tape.clone());
-        taped(config.clone(), tape).await
-    })
-    .await;
-    hosts.iter().for_each(|host| answer_with_all_rows(&host.handle));
-    let members = members_with_paths(&hosts).await;
-    let (publisher, home) = members[0];
-    let (requester, _) = *members.iter().find(|(_, subgroup)| *subgroup != home).expect("two subgroups");
-    let mut led = leaders(&hosts).await;
+#[test]
+fn no_relay_reads_name_query_or_content() {
+    run(async |net| {
+        let config = Config::default().with_subgroup_size(5).with_join_cost(JOIN_COST);
+        let network = config.network_hash();
+        net.configure(|_| config);
+        let tapes: Vec<_> = (0..10).map(|_| Tape::default()).collect();
+        let hosts = join_swarms(tapes.iter().map(|tape| taped(&net, tape.clone())).collect()).await;
+        hosts.iter().for_each(answer_with_all_rows);
+        let members = members_with_paths(&hosts).await;
+        let (publisher, home) = members[0];
+        let (requester, _) = *members.iter().find(|(_, subgroup)| *subgroup != home).expect("two subgroups");
+        let mut led = leaders(&hosts).await;
 
-    let announcement = Announcement { secret: [9; 32], payload: NAME.to_vec(), expiry_day: 40_000 };
-    in_time(hosts[publisher].handle.announce(announcement, true)).await.unwrap();
-    let mut hits = Vec::new();
-    eventually(async || {
-        hits = find(&hosts[requester].handle, QUERY).await;
-        !hits.is_empty()
-    })
-    .await;
-    assert_eq!(&hits[0].payload[..], NAME);
+        let announcement = Announcement { secret: [9; 32], payload: NAME.to_vec(), expiry_day: 40_000 };
+        hosts[publisher].announce(announcement, true).await.unwrap();
+        let mut hits = Vec::new();
+        eventually(&net, async || {
+            hits = find(&hosts[requester], QUERY).await;
+            !hits.is_empty()
+        })
+        .await;
+        assert_eq!(&hits[0].payload[..], NAME);
 
-    // Long enough to put the word at every position of a record.
-    let content = CONTENT.repeat(10_007);
-    let mut incoming = hosts[publisher].handle.incoming();
-    let expected = content.clone();
-    let server = tokio::spawn(async move {
-        let mut stream = in_time(incoming.next()).await.unwrap().accept().await.unwrap();
-        let mut got = vec![0; expected.len()];
-        stream.read_exact(&mut got).await.unwrap();
-        assert!(got == expected);
-        stream.write_all(&got).await.unwrap();
-        stream.close().await.unwrap();
-    });
-    let mut stream = in_time(hosts[requester].handle.connect(&hits[0], true)).await.unwrap();
-    in_time(stream.write_all(&content)).await.unwrap();
-    in_time(stream.flush()).await.unwrap();
-    let mut got = Vec::new();
-    in_time(stream.read_to_end(&mut got)).await.unwrap();
-    assert!(got == content);
-    in_time(server).await.unwrap();
-    led.extend(leaders(&hosts).await);
-    // The next candidate has a copy of the leader's table (paths paper §4), but cannot read it.
-    eventually(async || {
-        for (at, host) in hosts.iter().enumerate() {
-            if host.handle.status().await.unwrap().copied_rows > 0 && !led.contains(&at) {
-                return true;
+        // Long enough to put the word at every position of a record.
+        let content = CONTENT.repeat(10_007);
+        let mut incoming = hosts[publisher].incoming();
+        let expected = content.clone();
+        let server = tokio::spawn(async move {
+            let mut stream = incoming.next().await.unwrap().accept().await.unwrap();
+            let mut got = vec![0; expected.len()];
+            stream.read_exact(&mut got).await.unwrap();
+            assert!(got == expected);
+            stream.write_all(&got).await.unwrap();
+            stream.close().await.unwrap();
+        });
+        let mut stream = hosts[requester].connect(&hits[0], true).await.unwrap();
+        stream.write_all(&content).await.unwrap();
+        stream.flush().await.unwrap();
+        let mut got = Vec::new();
+        stream.read_to_end(&mut got).await.unwrap();
+        assert!(got == content);
+        server.await.unwrap();
+        led.extend(leaders(&hosts).await);
+        // The next candidate has a copy of the leader's table (paths paper §4), but cannot read it.
+        eventually(&net, async || {
+            for (at, host) in hosts.iter().enumerate() {
+                if host.status().await.unwrap().copied_rows > 0 && !led.contains(&at) {
+                    return true;
+                }
             }
-        }
-        false
-    })
-    .await;
+            false
+        })
+        .await;
 
-    // The records do contain clear text: protocol names, and the query that leaders exchange.
-    let urgent = format!("/neblo/1/{network}/urgent");
-    for (at, tape) in tapes.iter().enumerate() {
-        assert!(tape.holds(b"/multistream/1.0.0") && tape.holds(urgent.as_bytes()), "{at}: {} bytes", tape.len());
-    }
-    assert!(led.iter().any(|at| tapes[*at].holds(QUERY)), "the leaders' multicast was not taped");
-    // Only the two ends may read the content. Leaders may also read names and queries.
-    for (at, tape) in tapes.iter().enumerate() {
-        assert!(!tape.holds(CONTENT), "{at} read content");
-        assert!(led.contains(&at) || !tape.holds(NAME), "{at} is no leader and read the name");
-        assert!(led.contains(&at) || !tape.holds(QUERY), "{at} is no leader and read the query");
-    }
-    let ends = [publisher, requester];
-    let relays = (0..hosts.len()).filter(|at| !ends.contains(at) && !led.contains(at));
-    let carried: Vec<_> = relays.map(|at| (hosts[at].handle.relayed_bytes(), tapes[at].len())).collect();
-    // The relay that carried the stream recorded it twice, once from each side.
-    let most = carried.iter().max().unwrap();
-    assert!(most.0 >= 2 * content.len() as u64 && most.1 >= 2 * content.len(), "{carried:?}");
+        // The records do contain clear text: protocol names, and the query that leaders exchange.
+        let urgent = format!("/neblo/1/{network}/urgent");
+        for (at, tape) in tapes.iter().enumerate() {
+            assert!(tape.holds(b"/multistream/1.0.0") && tape.holds(urgent.as_bytes()), "{at}: {} bytes", tape.len());
+        }
+        assert!(led.iter().any(|at| tapes[*at].holds(QUERY)), "the leaders' multicast was not taped");
+        // Only the two ends may read the content. Leaders may also read names and queries.
+        for (at, tape) in tapes.iter().enumerate() {
+            assert!(!tape.holds(CONTENT), "{at} read content");
+            assert!(led.contains(&at) || !tape.holds(NAME), "{at} is no leader and read the name");
+            assert!(led.contains(&at) || !tape.holds(QUERY), "{at} is no leader and read the query");
+        }
+        let ends = [publisher, requester];
+        let relays = (0..hosts.len()).filter(|at| !ends.contains(at) && !led.contains(at));
+        let carried: Vec<_> = relays.map(|at| (hosts[at].relayed_bytes(), tapes[at].len())).collect();
+        // The relay that carried the stream recorded it twice, once from each side.
+        let most = carried.iter().max().unwrap();
+        assert!(most.0 >= 2 * content.len() as u64 && most.1 >= 2 * content.len(), "{carried:?}");
+    });
 }

@@ -1,5 +1,6 @@
 use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{identify, ping};
+use neblo_testing::Machine;
 
 use super::*;
 
@@ -11,52 +12,42 @@ struct Composed {
     identify: identify::Behaviour,
 }
 
-async fn composed(neblo: bool) -> (Swarm<Composed>, Multiaddr) {
-    listening(|key| Composed {
-        neblo: Toggle::from(neblo.then(|| Behaviour::new(key, Config::default()))),
+fn composed(machine: &Machine, neblo: bool) -> Swarm<Composed> {
+    machine.create_swarm(Composed {
+        neblo: Toggle::from(neblo.then(|| machine.create_behaviour())),
         ping: ping::Behaviour::default(),
-        identify: identify::Behaviour::new(identify::Config::new("/test/1".into(), key.public())),
+        identify: identify::Behaviour::new(identify::Config::new("/test/1".into(), machine.identity().public())),
     })
-    .await
 }
 
-fn spawn(mut swarm: Swarm<Composed>) -> tokio::sync::mpsc::Receiver<ComposedEvent> {
-    let (events, receiver) = tokio::sync::mpsc::channel(1000);
-    tokio::spawn(async move {
-        loop {
-            if let SwarmEvent::Behaviour(event) = swarm.select_next_some().await {
-                let _ = events.try_send(event);
+#[test]
+fn neblo_works_beside_other_behaviours() {
+    run(async |net| {
+        let mut swarm = composed(&net.add_machine(), true);
+        let handle = swarm.behaviour().neblo.as_ref().unwrap().handle();
+        let plain = net.start_nodes(1).await;
+        let reported = async {
+            loop {
+                if let SwarmEvent::Behaviour(ComposedEvent::Neblo(neblo_behaviour::Event::Subscribed {
+                    address, ..
+                })) = swarm.select_next_some().await
+                {
+                    tokio::spawn(swarm.for_each(async |_| ()));
+                    return address;
+                }
             }
-        }
+        };
+        let (address, reported) = futures::join!(handle.subscribe(vec![plain[0].address()]), reported);
+        assert_eq!(address, Ok(reported));
     });
-    receiver
 }
 
-#[tokio::test]
-async fn neblo_works_beside_other_behaviours() {
-    let (swarm, _) = composed(true).await;
-    let handle = swarm.behaviour().neblo.as_ref().unwrap().handle();
-    let mut events = spawn(swarm);
-    let plain = Host::start(Config::default()).await;
-    plain.join(&[]).await.unwrap();
-    let address = in_time(handle.subscribe(vec![plain.address.clone()])).await.unwrap();
-    let subscribed = in_time(async {
-        loop {
-            if let ComposedEvent::Neblo(neblo_behaviour::Event::Subscribed { address, .. }) =
-                events.recv().await.unwrap()
-            {
-                return address;
-            }
-        }
-    })
-    .await;
-    assert_eq!(subscribed, address);
-}
-
-#[tokio::test]
-async fn a_node_whose_neblo_is_switched_off_cannot_be_a_bootstrap() {
-    let (swarm, address) = composed(false).await;
-    let _events = spawn(swarm);
-    let host = Host::start(Config::default()).await;
-    assert_eq!(in_time(host.handle.subscribe(vec![address])).await, Err(Failure::NoBootstrap));
+#[test]
+fn a_node_whose_neblo_is_switched_off_cannot_be_a_bootstrap() {
+    run(async |net| {
+        let machine = net.add_machine();
+        tokio::spawn(composed(&machine, false).for_each(async |_| ()));
+        let node = net.start_unjoined_node().await;
+        assert_eq!(node.handle().subscribe(vec![machine.address()]).await, Err(Failure::NoBootstrap));
+    });
 }

@@ -1,126 +1,68 @@
-//! Tests the libp2p binding with real nodes and sockets.
+//! Tests the libp2p binding with real nodes, through its public API. All but `quic` and `released` run in a testnet.
 
-mod anonymous;
 mod canary;
 mod compose;
 mod handlers;
 mod messaging;
+mod quic;
 mod released;
+mod search;
 mod services;
 
 use std::time::Duration;
 
 use futures::StreamExt;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, Swarm, SwarmBuilder, noise, tcp, yamux};
-use neblo_behaviour::{Behaviour, Clock, Config, Failure, Handle, OverlayAddr};
-use tokio::task::JoinHandle;
+use libp2p::{Multiaddr, PeerId, Swarm};
+use neblo_behaviour::{Behaviour, Config, Failure, Handle, OverlayAddr};
+use neblo_testing::{Node, Testnet, run};
 
-/// Join cost in networks of many nodes. By default, each proof takes 0.3 s of processor time.
+/// A proof of work that is quick to find. By default, each takes 0.3 s of processor time.
 const JOIN_COST: u8 = 3;
+const MINUTE: Duration = Duration::from_secs(60);
+/// Ends a test that hangs in real time. It says nothing about speed.
+const HANG_LIMIT: Duration = Duration::from_secs(180);
 
-/// A node whose swarm runs in a task. Dropping it stops the node.
-struct Host {
-    handle: Handle,
-    address: Multiaddr,
-    swarm: JoinHandle<()>,
+/// Starts nodes with these options, and waits until they form one ring.
+async fn network(net: &Testnet, count: usize, config: Config) -> Vec<Node> {
+    net.configure(|_| config.with_join_cost(JOIN_COST));
+    net.start_nodes(count).await
 }
 
-impl Drop for Host {
-    fn drop(&mut self) {
-        self.swarm.abort();
-    }
-}
-
-/// Creates a swarm that listens on TCP, and returns its address.
-async fn listening<B: NetworkBehaviour>(
-    behaviour: impl FnOnce(&libp2p::identity::Keypair) -> B,
-) -> (Swarm<B>, Multiaddr) {
-    let swarm = SwarmBuilder::with_new_identity()
-        .with_tokio()
-        .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)
-        .unwrap()
-        .with_behaviour(behaviour)
-        .unwrap()
-        .build();
-    listen(swarm).await
-}
-
-async fn listen<B: NetworkBehaviour>(swarm: Swarm<B>) -> (Swarm<B>, Multiaddr) {
-    listen_on(swarm, "/ip4/127.0.0.1/tcp/0").await
-}
-
-async fn listen_on<B: NetworkBehaviour>(mut swarm: Swarm<B>, address: &str) -> (Swarm<B>, Multiaddr) {
-    swarm.listen_on(address.parse().unwrap()).unwrap();
-    loop {
-        if let SwarmEvent::NewListenAddr { address, .. } = swarm.select_next_some().await {
-            let address = address.with_p2p(*swarm.local_peer_id()).unwrap();
-            return (swarm, address);
-        }
-    }
-}
-
-impl Host {
-    async fn start(config: Config) -> Self {
-        Self::run(listening(|key| Behaviour::new(key, config)).await)
-    }
-
-    /// Starts a host that only uses QUIC.
-    async fn start_on_quic(config: Config) -> Self {
-        let swarm = SwarmBuilder::with_new_identity()
-            .with_tokio()
-            .with_quic()
-            .with_behaviour(|key| Behaviour::new(key, config))
-            .unwrap()
-            .build();
-        Self::run(listen_on(swarm, "/ip4/127.0.0.1/udp/0/quic-v1").await)
-    }
-
-    fn run((mut swarm, address): (Swarm<Behaviour>, Multiaddr)) -> Self {
-        let handle = swarm.behaviour().handle();
-        let task = tokio::spawn(async move {
-            loop {
-                swarm.next().await;
+/// Runs swarms with transports of their own, each on a task, and waits until they form one ring.
+async fn join_swarms(swarms: Vec<Swarm<Behaviour>>) -> Vec<Handle> {
+    let (mut handles, mut known) = (Vec::<Handle>::new(), Vec::<Multiaddr>::new());
+    for mut swarm in swarms {
+        let address = loop {
+            if let SwarmEvent::NewListenAddr { address, .. } = swarm.select_next_some().await {
+                break address.with_p2p(*swarm.local_peer_id()).unwrap();
             }
-        });
-        Self { handle, address, swarm: task }
+        };
+        let handle = swarm.behaviour().handle();
+        tokio::spawn(swarm.for_each(async |_| ()));
+        handle.subscribe(known.first().cloned().into_iter().collect()).await.unwrap();
+        known.push(address);
+        handles.push(handle);
     }
-
-    async fn join(&self, known: &[&Host]) -> Result<OverlayAddr, Failure> {
-        let known = known.iter().map(|host| host.address.clone()).collect();
-        in_time(self.handle.subscribe(known)).await
+    for handle in &handles {
+        wait_on_clock_of(handle, async || handle.status().await.unwrap().successors == 8.min(handles.len() - 1)).await;
     }
+    handles
 }
 
-/// Starts `n` hosts and waits until they form one ring.
-async fn network(n: usize, config: Config) -> Vec<Host> {
-    let config = config.with_join_cost(JOIN_COST);
-    network_of(n, async || Host::start(config.clone()).await).await
+/// Checks that a condition comes true within a virtual minute.
+async fn eventually(net: &Testnet, condition: impl AsyncFnMut() -> bool) {
+    let took = net.wait_until(condition).await;
+    assert!(took <= MINUTE, "{took:?}");
 }
 
-async fn network_of(n: usize, mut start: impl AsyncFnMut() -> Host) -> Vec<Host> {
-    let mut hosts: Vec<Host> = Vec::new();
-    for at in 0..n {
-        let host = start().await;
-        host.join(&hosts.first().into_iter().collect::<Vec<_>>()).await.unwrap_or_else(|error| panic!("{at}: {error}"));
-        hosts.push(host);
-    }
-    let expected = 8.min(n - 1);
-    for host in &hosts {
-        eventually(async || host.handle.status().await.unwrap().successors == expected).await;
-    }
-    hosts
-}
-
-async fn in_time<T>(work: impl Future<Output = T>) -> T {
-    Clock::system().timeout(Duration::from_secs(60), work).await.expect("in time")
-}
-
-async fn eventually(mut done: impl AsyncFnMut() -> bool) {
-    in_time(async {
-        while !done().await {
-            Clock::system().sleep(Duration::from_millis(100)).await;
+/// Waits for a condition, on a real or a virtual clock.
+async fn wait_on_clock_of(handle: &Handle, mut condition: impl AsyncFnMut() -> bool) {
+    let waiting = async {
+        while !condition().await {
+            handle.clock().sleep(Duration::from_millis(100)).await;
         }
-    })
-    .await;
+    };
+    let limit = if handle.clock().is_system() { HANG_LIMIT } else { MINUTE };
+    handle.clock().timeout(limit, waiting).await.expect("in time");
 }

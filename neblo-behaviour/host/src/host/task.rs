@@ -2,21 +2,27 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use libp2p::Multiaddr;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
+use libp2p::{Multiaddr, swarm::SwarmEvent};
 use tokio::sync::{mpsc, oneshot};
 
 use super::events::record_event;
 use super::state::Shared;
 use crate::address::find_peer;
+use crate::behaviour::BehaviourEvent;
 use crate::budget::PeerAccounts;
 use crate::reach::AddressManager;
 use crate::swarm::AnySwarm;
 
 /// Interval between checks of the node's reachability. Swarm events trigger further checks.
 const POLL_EVERY: Duration = Duration::from_millis(500);
+/// The same over a program's own transport, while no check waits for a time. They would be half the work of an idle node in a test.
+const IDLE_POLL_EVERY: Duration = Duration::from_secs(30);
+/// Bytes of frames for one peer that end the idle time, so that the memory budget learns of them. It is more than an idle node sends.
+const BACKLOG: usize = 16 * 1024;
 
 /// A request to the task. It drops the sender when it is done.
 #[derive(Debug)]
@@ -38,9 +44,11 @@ pub(super) async fn run_swarm(
     mut reach: AddressManager,
     mut accounts: PeerAccounts,
     mut requests: mpsc::Receiver<Request>,
+    uses_sockets: bool,
 ) {
     let swarm = &mut *swarm;
-    let mut timer = shared.clock.interval(POLL_EVERY);
+    let mut timer = shared.clock.sleep(Duration::ZERO);
+    let mut is_idle = false;
     let mut sleeps = 0;
     let mut disconnecting = None;
     loop {
@@ -57,8 +65,8 @@ pub(super) async fn run_swarm(
                     disconnecting = Some(reply);
                 }
             },
-            () = timer.tick() => {}
-            event = poll_fn(|cx| swarm.poll_event(cx)) => {
+            () = &mut timer => {}
+            event = poll_fn(|cx| poll_swarm(swarm, cx, is_idle)) => if let Some(event) = event {
                 let changes = reach.on_swarm_event(swarm, &event);
                 record_event(&shared, event);
                 if !changes {
@@ -75,7 +83,25 @@ pub(super) async fn run_swarm(
         reach.maintain(swarm);
         accounts.update(swarm, reach.list_members());
         record_reach(&shared, &mut reach);
+        is_idle = !uses_sockets && reach.is_idle() && !has_backlog(swarm);
+        timer.reset(if is_idle { IDLE_POLL_EVERY } else { POLL_EVERY });
     }
+}
+
+/// Polls for the next event. Returns `None` if a node that was idle has got a backlog.
+fn poll_swarm(
+    swarm: &mut dyn AnySwarm,
+    cx: &mut Context<'_>,
+    is_idle: bool,
+) -> Poll<Option<SwarmEvent<BehaviourEvent>>> {
+    match swarm.poll_event(cx) {
+        Poll::Pending if is_idle && has_backlog(swarm) => Poll::Ready(None),
+        polled => polled.map(Some),
+    }
+}
+
+fn has_backlog(swarm: &dyn AnySwarm) -> bool {
+    swarm.behaviour().neblo.list_queued().any(|(_, bytes)| bytes > BACKLOG)
 }
 
 fn record_reach(shared: &Shared, reach: &mut AddressManager) {

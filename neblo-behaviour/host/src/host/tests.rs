@@ -1,7 +1,5 @@
-//! Tests hosts on loopback, as a program uses them.
+//! Tests hosts on loopback, as a program uses them. Those in `tests/hosts.rs` run in a testnet.
 
-use futures::StreamExt;
-use libp2p::gossipsub;
 use neblo_behaviour::Config;
 use tempfile::{TempDir, tempdir};
 
@@ -44,76 +42,6 @@ async fn wait_until(holds: impl Fn() -> bool) {
 
 fn invite(host: &Host) -> JoinCode {
     host.invite(InviteOptions::default()).unwrap().code.to_string().parse().unwrap()
-}
-
-fn make_chat(identity: &Keypair) -> gossipsub::Behaviour {
-    let signed = gossipsub::MessageAuthenticity::Signed(identity.clone());
-    gossipsub::Behaviour::new(signed, gossipsub::Config::default()).unwrap()
-}
-
-#[tokio::test]
-async fn own_behaviours_talk_in_the_swarms_of_hosts() {
-    let test = async {
-        let [(first, _one), (second, _other)] = [(); 2].map(|()| open_builder());
-        let [one, other] = [&first, &second].map(|builder| make_chat(builder.identity()));
-        let (first, mut writer) = first.with_open_network(name_network(), []).start_with(one).await.unwrap();
-        first.join(|| ()).await.unwrap();
-        let (second, mut reader) = second.accept(&invite(&first)).unwrap().start_with(other).await.unwrap();
-        assert_eq!(second.join(|| ()).await, Ok(Joined::Others));
-        let topic = gossipsub::IdentTopic::new("moves");
-        reader.with(|chat| chat.subscribe(&topic)).unwrap();
-        while !matches!(writer.next().await.unwrap(), gossipsub::Event::Subscribed { .. }) {}
-        writer.with(|chat| chat.publish(topic, *b"e4")).unwrap();
-        loop {
-            if let gossipsub::Event::Message { message, .. } = reader.next().await.unwrap() {
-                break assert_eq!(message.data, b"e4");
-            }
-        }
-        second.leave().await;
-        while reader.next().await.is_some() {}
-    };
-    Clock::system().timeout(SOON, test).await.expect("in time");
-}
-
-#[tokio::test]
-async fn a_host_returns_to_its_friends_without_an_address() {
-    let test = async {
-        let [one, two, three] = [(); 3].map(|()| tempdir().unwrap());
-        let (first, joined) = start(configure(&one).with_open_network(name_network(), [])).await;
-        assert_eq!(joined, Joined::Founded);
-        let (second, _) = start(configure(&two).with_open_network(name_network(), first.addresses())).await;
-        let _third = start(configure(&three).with_open_network(name_network(), first.addresses())).await;
-        wait_until(|| !second.copy_saved().known.is_empty()).await;
-        stop(second, &two).await;
-        assert_eq!(start(configure(&two).with_open_network(name_network(), [])).await.1, Joined::Others);
-    };
-    Clock::system().timeout(SOON, test).await.expect("in time");
-}
-
-#[tokio::test]
-async fn a_friend_joins_a_circle_resumes_and_is_removed() {
-    let test = async {
-        let [one, two, three] = [(); 3].map(|()| tempdir().unwrap());
-        assert_eq!(configure(&one).start().await.unwrap_err(), Error::NoNetwork);
-        assert_eq!(configure(&one).found("two words").unwrap_err(), Error::InvalidName);
-        let (founder, _) = start(configure(&one).found_as(name_network(), "Chess club").unwrap()).await;
-        let code = invite(&founder);
-        let (friend, joined) = start(configure(&two).accept(&code).unwrap()).await;
-        assert_eq!((joined, &*friend.describe_circle().await.unwrap().title), (Joined::Others, "Chess club"));
-        stop(friend, &two).await;
-
-        let (stranger, _) = start(configure(&three).found_as(name_network(), "Chess club").unwrap()).await;
-        assert_eq!(configure(&two).accept(&invite(&stranger)).unwrap_err(), Error::OtherNetwork);
-        assert_eq!(configure(&two).found("another").unwrap_err(), Error::OtherNetwork);
-        assert_eq!(stranger.find_code(&code).await, Err(Error::UnknownCode));
-
-        let (friend, joined) = start(configure(&two)).await;
-        assert!(joined == Joined::Others && !friend.is_removed());
-        founder.remove(founder.find_code(&code).await.unwrap()).await.unwrap();
-        assert!(founder.list_codes().await.unwrap()[0].is_removed);
-        wait_until(|| friend.is_removed()).await;
-    };
-    Clock::system().timeout(SOON, test).await.expect("in time");
 }
 
 async fn wait_for_circle(host: &Host, holds: impl Fn(&CircleStatus) -> bool) {

@@ -31,6 +31,10 @@ impl Callers {
         self.0.push(Caller { reply, deadline, peers, peers_deadline: deadline });
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn record_answer(&mut self, peer: &PeerId, now: Instant) {
         for caller in &mut self.0 {
             caller.peers_deadline = caller.peers_deadline.min(now + OTHERS_WITHIN);

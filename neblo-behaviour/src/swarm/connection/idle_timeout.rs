@@ -19,19 +19,27 @@ pub(crate) struct IdleTimeouts {
     usual: Duration,
     /// The time once the peer has sent a probe, which shows that it holds the connection. It may probe six times as rarely.
     held_by_peer: Duration,
+    /// Whether the time runs before the peer's Hello too. The swarm then needs no idle time-out, which would count real time.
+    #[cfg(test)]
+    runs_at_once: bool,
 }
 
 impl IdleTimeouts {
     /// Returns the time-outs for this idle time of neighbours.
     pub(crate) fn new(probe_after: Duration) -> Self {
         let after = |factor| probe_after.saturating_mul(factor).saturating_add(Duration::from_secs(10)).min(LONGEST);
-        Self { usual: after(7), held_by_peer: after(38) }
+        Self {
+            usual: after(7),
+            held_by_peer: after(38),
+            #[cfg(test)]
+            runs_at_once: false,
+        }
     }
 
     /// Returns the same time-out for all connections.
     #[cfg(test)]
     pub(crate) fn fixed(time: Duration) -> Self {
-        Self { usual: time, held_by_peer: time }
+        Self { usual: time, held_by_peer: time, runs_at_once: true }
     }
 }
 
@@ -46,7 +54,10 @@ pub(super) struct IdleTimeout {
 
 impl IdleTimeout {
     pub(super) fn new(times: IdleTimeouts, clock: Clock) -> Self {
-        Self { times, time: times.usual, used: clock.now(), delay: None, clock }
+        let delay = None;
+        #[cfg(test)]
+        let delay = delay.or(times.runs_at_once.then(|| clock.sleep(times.usual)));
+        Self { times, time: times.usual, used: clock.now(), delay, clock }
     }
 
     /// Keeps the connection longer, because the peer holds it.

@@ -120,7 +120,16 @@ impl Multicast {
     /// Returns the neighbours to which this leader forwards messages.
     #[cfg(test)]
     pub(crate) fn mesh(&self) -> Vec<PeerId> {
-        self.inner.mesh_peers(&self.topic.hash()).copied().collect()
+        let topic = self.topic.hash();
+        if self.floods {
+            return self
+                .inner
+                .all_peers()
+                .filter(|(_, topics)| topics.contains(&&topic))
+                .map(|(peer, _)| *peer)
+                .collect();
+        }
+        self.inner.mesh_peers(&topic).copied().collect()
     }
 
     /// Takes the requests that the other methods have queued. [`poll`](Self::poll) returns its own.

@@ -1,12 +1,13 @@
 //! Peers that reach each other through a relay (libp2p circuits).
 
 use futures::StreamExt;
-use libp2p::{identity::Keypair, noise, relay, tcp, yamux};
+use libp2p::{noise, relay, yamux};
 use libp2p_core::{Multiaddr, multiaddr::Protocol};
 use libp2p_identity::PeerId;
 use libp2p_swarm::{NetworkBehaviour, Swarm};
 
 use super::streams::open_early;
+use super::testnet::script_on;
 use super::*;
 
 /// A node that can use relays.
@@ -17,39 +18,44 @@ struct Home {
 }
 
 /// Starts a relay and returns it with its address.
-async fn relay() -> (Swarm<relay::Behaviour>, Multiaddr) {
-    let mut swarm = tcp_with(|key| relay::Behaviour::new(key.public().to_peer_id(), relay::Config::default())).await;
+async fn relay(net: &Testnet) -> (Swarm<relay::Behaviour>, Multiaddr) {
+    let machine = net.add_machine();
+    let mut swarm = machine.create_swarm(relay::Behaviour::new(machine.peer_id(), relay::Config::default()));
     swarm.behaviour_mut().set_status(Some(relay::Status::Enable));
-    let address = swarm.external_addresses().next().unwrap().clone();
-    let address = address.with(Protocol::P2p(*swarm.local_peer_id()));
-    (swarm, address)
+    swarm.add_external_address(machine.address());
+    (swarm, machine.address())
 }
 
-async fn home(listens: bool) -> Swarm<Home> {
-    let mut swarm = libp2p::SwarmBuilder::with_existing_identity(Keypair::generate_ed25519())
+async fn home(net: &Testnet, listens: bool) -> Swarm<Home> {
+    let machine = net.add_machine();
+    let mut swarm = libp2p::SwarmBuilder::with_existing_identity(machine.identity().clone())
         .with_tokio()
-        .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)
+        .with_other_transport(|_| machine.create_transport(machine.peer_id()))
         .unwrap()
         .with_relay_client(noise::Config::new, yamux::Config::default)
         .unwrap()
-        .with_behaviour(|key, relay| Home { neblo: scripted(key, Config::default(), SwarmConfig::default()), relay })
+        .with_behaviour(|key, relay| Home { neblo: script_on(&machine, key, Config::default()), relay })
         .unwrap()
+        .with_swarm_config(|_| machine.swarm_config())
         .build();
     if listens {
-        listen(&mut swarm, "/ip4/127.0.0.1/tcp/0".parse().unwrap()).await;
+        listen(&mut swarm, machine.address()).await;
     }
     swarm
 }
 
 /// Starts a relay and two nodes. The first node can reach the second only through the relay.
-async fn start_apart(listen_too: bool) -> (Swarm<relay::Behaviour>, Swarm<Home>, Swarm<Home>, Contact<PeerId>) {
-    let (mut relay, at) = relay().await;
-    let (one, mut other) = (home(listen_too).await, home(listen_too).await);
+async fn start_apart(
+    net: &Testnet,
+    listen_too: bool,
+) -> (Swarm<relay::Behaviour>, Swarm<Home>, Swarm<Home>, Contact<PeerId>) {
+    let (mut relay, at) = relay(net).await;
+    let (one, mut other) = (home(net, listen_too).await, home(net, listen_too).await);
     let circuit = at.with(Protocol::P2pCircuit);
     {
         let reserved = std::pin::pin!(listen(&mut other, circuit.clone()));
         let relaying = std::pin::pin!(async { while relay.next().await.is_some() {} });
-        Clock::system().timeout(PATIENCE, select(reserved, relaying)).await.expect("in time");
+        in_time(select(reserved, relaying)).await;
     }
     let contact = Contact::new(*other.local_peer_id(), vec![circuit.to_vec()]);
     (relay, one, other, contact)
@@ -83,93 +89,108 @@ fn is_direct(node: &Swarm<Home>, peer: PeerId) -> bool {
     node.behaviour().neblo.peers.get(&peer).is_some_and(|state| state.direct_frame_connection().is_some())
 }
 
-#[tokio::test]
-async fn frames_leave_a_circuit_for_a_direct_connection_as_soon_as_there_is_one() {
-    let (mut relay, mut one, mut other, contact) = start_apart(true).await;
-    send_probe(&mut one, &contact, 1);
-    run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1]).await;
-    // Each node tells the other where it listens, and the frames move to a direct connection.
-    let peer = contact.peer;
-    run_apart((&mut relay, &mut one, &mut other), |one, _| is_direct(one, peer)).await;
-    send_probe(&mut one, &contact, 2);
-    run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1, 2]).await;
-    let circuit = one.behaviour().neblo.peers[&peer].any_circuit();
-    assert!(circuit.is_none_or(|circuit| !one.behaviour().neblo.uses(&peer, circuit)));
+#[test]
+fn frames_leave_a_circuit_for_a_direct_connection_as_soon_as_there_is_one() {
+    neblo_testing::run(async |net| {
+        let (mut relay, mut one, mut other, contact) = start_apart(&net, true).await;
+        send_probe(&mut one, &contact, 1);
+        run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1]).await;
+        // Each node tells the other where it listens, and the frames move to a direct connection.
+        let peer = contact.peer;
+        run_apart((&mut relay, &mut one, &mut other), |one, _| is_direct(one, peer)).await;
+        send_probe(&mut one, &contact, 2);
+        run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1, 2]).await;
+        let circuit = one.behaviour().neblo.peers[&peer].any_circuit();
+        assert!(circuit.is_none_or(|circuit| !one.behaviour().neblo.uses(&peer, circuit)));
+    });
 }
 
-#[tokio::test]
-async fn a_dead_relay_does_not_make_the_peers_behind_it_dead() {
-    let (mut relay, mut one, mut other, contact) = start_apart(false).await;
-    let peer = contact.peer;
-    send_probe(&mut one, &contact, 1);
-    let has_greeted = |one: &Swarm<Home>| {
-        one.behaviour()
-            .neblo
-            .recorded_inputs
-            .iter()
-            .flatten()
-            .any(|input| matches!(input, Input::Connected(of) if *of == peer))
-    };
-    run_apart((&mut relay, &mut one, &mut other), |one, _| has_greeted(one)).await;
-    assert!(!is_direct(&one, peer));
-    drop(relay);
-    let find_end = |one: &Swarm<Home>| {
-        let is_end = |input: &&Input<PeerId>| matches!(input, Input::ConnectionLost(lost) | Input::Disconnected(lost) if *lost == peer);
-        one.behaviour().neblo.recorded_inputs.iter().flatten().find(is_end).cloned()
-    };
-    let mut both = (one, other);
-    until(&mut both, |both, cx| both.0.turn(cx) | both.1.turn(cx), |both| find_end(&both.0).is_some()).await;
-    assert!(matches!(find_end(&both.0), Some(Input::ConnectionLost(_))));
+#[test]
+fn a_dead_relay_does_not_make_the_peers_behind_it_dead() {
+    neblo_testing::run(async |net| {
+        let (mut relay, mut one, mut other, contact) = start_apart(&net, false).await;
+        let peer = contact.peer;
+        send_probe(&mut one, &contact, 1);
+        let has_greeted = |one: &Swarm<Home>| {
+            one.behaviour()
+                .neblo
+                .recorded_inputs
+                .iter()
+                .flatten()
+                .any(|input| matches!(input, Input::Connected(of) if *of == peer))
+        };
+        run_apart((&mut relay, &mut one, &mut other), |one, _| has_greeted(one)).await;
+        assert!(!is_direct(&one, peer));
+        drop(relay);
+        let find_end = |one: &Swarm<Home>| {
+            let is_end = |input: &&Input<PeerId>| matches!(input, Input::ConnectionLost(lost) | Input::Disconnected(lost) if *lost == peer);
+            one.behaviour().neblo.recorded_inputs.iter().flatten().find(is_end).cloned()
+        };
+        let mut both = (one, other);
+        until(&mut both, |both, cx| both.0.turn(cx) | both.1.turn(cx), |both| find_end(&both.0).is_some()).await;
+        assert!(matches!(find_end(&both.0), Some(Input::ConnectionLost(_))));
+    });
 }
 
 /// Relays end connections after some bytes. A download goes on at once.
-#[tokio::test]
-async fn streams_wait_for_a_direct_connection_only_once() {
-    let (mut relay, mut one, mut other, contact) = start_apart(false).await;
-    let count_requests = |other: &Swarm<Home>| {
-        let inputs = other.behaviour().neblo.recorded_inputs.iter().flatten();
-        inputs.filter(|input| matches!(input, Input::StreamAsked { .. })).count()
-    };
-    let mut took = Vec::new();
-    for requests in 1..=2 {
-        let began = Clock::system().now();
-        let _opened = open_early(&mut one.behaviour_mut().neblo, &contact, [9; 32], b"");
-        run_apart((&mut relay, &mut one, &mut other), |_, other| count_requests(other) == requests).await;
-        took.push(Clock::system().elapsed(began));
-        one.disconnect_peer_id(contact.peer).unwrap();
-        run_apart((&mut relay, &mut one, &mut other), |one, _| !one.is_connected(&contact.peer)).await;
-    }
-    assert!(took[0] > 2 * took[1], "{took:?}");
+#[test]
+fn streams_wait_for_a_direct_connection_only_once() {
+    neblo_testing::run(async |net| {
+        let (mut relay, mut one, mut other, contact) = start_apart(&net, false).await;
+        let count_requests = |other: &Swarm<Home>| {
+            let inputs = other.behaviour().neblo.recorded_inputs.iter().flatten();
+            inputs.filter(|input| matches!(input, Input::StreamAsked { .. })).count()
+        };
+        let mut took = Vec::new();
+        for requests in 1..=2 {
+            let began = net.elapsed();
+            let _opened = open_early(&mut one.behaviour_mut().neblo, &contact, [9; 32], b"");
+            run_apart((&mut relay, &mut one, &mut other), |_, other| count_requests(other) == requests).await;
+            took.push(net.elapsed() - began);
+            one.disconnect_peer_id(contact.peer).unwrap();
+            run_apart((&mut relay, &mut one, &mut other), |one, _| !one.is_connected(&contact.peer)).await;
+        }
+        assert!(took[0] > 2 * took[1], "{took:?}");
+    });
 }
 
-#[tokio::test]
-async fn a_spared_circuit_carries_frames_and_no_streams() {
-    let (mut relay, mut one, mut other, contact) = start_apart(false).await;
-    send_probe(&mut one, &contact, 1);
-    run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1]).await;
-    let neblo = &mut one.behaviour_mut().neblo;
-    let circuit = neblo.peers[&contact.peer].any_circuit().unwrap();
-    neblo.spare_circuit(&contact.peer, circuit);
-    let _opened = open_early(neblo, &contact, [9; 32], b"");
-    send_probe(&mut one, &contact, 2);
-    // The stream waits for a better connection, and fails.
-    let is_refused = |one: &Swarm<Home>| {
-        one.behaviour().neblo.recorded_inputs.iter().flatten().any(|input| matches!(input, Input::StreamRefused { .. }))
-    };
-    run_apart((&mut relay, &mut one, &mut other), |one, _| is_refused(one)).await;
-    assert_eq!(list_nonces(&other), [1, 2]);
-    let mut inputs = other.behaviour().neblo.recorded_inputs.iter().flatten();
-    assert!(!inputs.any(|input| matches!(input, Input::StreamAsked { .. })));
+#[test]
+fn a_spared_circuit_carries_frames_and_no_streams() {
+    neblo_testing::run(async |net| {
+        let (mut relay, mut one, mut other, contact) = start_apart(&net, false).await;
+        send_probe(&mut one, &contact, 1);
+        run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1]).await;
+        let neblo = &mut one.behaviour_mut().neblo;
+        let circuit = neblo.peers[&contact.peer].any_circuit().unwrap();
+        neblo.spare_circuit(&contact.peer, circuit);
+        let _opened = open_early(neblo, &contact, [9; 32], b"");
+        send_probe(&mut one, &contact, 2);
+        // The stream waits for a better connection, and fails.
+        let is_refused = |one: &Swarm<Home>| {
+            one.behaviour()
+                .neblo
+                .recorded_inputs
+                .iter()
+                .flatten()
+                .any(|input| matches!(input, Input::StreamRefused { .. }))
+        };
+        run_apart((&mut relay, &mut one, &mut other), |one, _| is_refused(one)).await;
+        assert_eq!(list_nonces(&other), [1, 2]);
+        let mut inputs = other.behaviour().neblo.recorded_inputs.iter().flatten();
+        assert!(!inputs.any(|input| matches!(input, Input::StreamAsked { .. })));
+    });
 }
 
-#[tokio::test]
-async fn a_node_that_has_slept_closes_its_connections_to_other_nodes_alone() {
-    let (mut relay, mut one, mut other, contact) = start_apart(false).await;
-    let (me, relay_id) = (*other.local_peer_id(), *relay.local_peer_id());
-    send_probe(&mut one, &contact, 1);
-    run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1]).await;
-    other.behaviour_mut().neblo.sleep.pretend_sleep(std::time::Duration::from_secs(3600));
-    run_apart((&mut relay, &mut one, &mut other), |one, _| !one.is_connected(&me)).await;
-    assert_eq!([&one, &other].map(|node| node.behaviour().neblo.count_sleeps()), [0, 1]);
-    assert!(other.is_connected(&relay_id));
+#[test]
+fn a_node_that_has_slept_closes_its_connections_to_other_nodes_alone() {
+    neblo_testing::run(async |net| {
+        let (mut relay, mut one, mut other, contact) = start_apart(&net, false).await;
+        let (me, relay_id) = (*other.local_peer_id(), *relay.local_peer_id());
+        send_probe(&mut one, &contact, 1);
+        run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1]).await;
+        other.behaviour_mut().neblo.sleep.pretend_sleep(std::time::Duration::from_secs(3600));
+        run_apart((&mut relay, &mut one, &mut other), |one, _| !one.is_connected(&me)).await;
+        assert_eq!([&one, &other].map(|node| node.behaviour().neblo.count_sleeps()), [0, 1]);
+        assert!(other.is_connected(&relay_id));
+    });
 }

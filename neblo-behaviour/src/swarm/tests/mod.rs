@@ -1,4 +1,4 @@
-//! The libp2p binding over real swarms, with a script instead of the node.
+//! The libp2p binding in swarms, with a script instead of the node. Only tests of TCP, QUIC and libp2p's own timers run in real time.
 
 mod address_change;
 mod circuits;
@@ -11,6 +11,7 @@ mod offers;
 mod open;
 mod paused_streams;
 mod streams;
+mod testnet;
 
 use std::task::Poll;
 use std::time::Duration;
@@ -22,8 +23,9 @@ use libp2p_core::Multiaddr;
 use libp2p_core::upgrade::Version;
 use libp2p_identity::{Keypair, PeerId};
 use libp2p_swarm::{NetworkBehaviour, Swarm};
-use libp2p_swarm_test::SwarmExt;
+use neblo_testing::Testnet;
 
+use self::testnet::{start, start_as, start_lazy};
 use super::{Behaviour, Clock, QuicWindows, SwarmConfig};
 use crate::protocol::Config;
 use crate::protocol::context::Contact;
@@ -31,7 +33,10 @@ use crate::protocol::interface::Lane;
 use crate::protocol::link::LinkMessage;
 use crate::protocol::node::{Frame, Input, Output};
 
+/// Virtual time in which each step of a test must be done.
 const PATIENCE: Duration = Duration::from_secs(20);
+/// Ends a test that hangs in real time. It says nothing about speed.
+const HANG_LIMIT: Duration = Duration::from_secs(180);
 
 fn scripted(keypair: &Keypair, config: Config, swarm: SwarmConfig) -> Behaviour {
     let mut behaviour = Behaviour::with_swarm_config(keypair, config, swarm);
@@ -39,27 +44,13 @@ fn scripted(keypair: &Keypair, config: Config, swarm: SwarmConfig) -> Behaviour 
     behaviour
 }
 
-/// Starts a listening node over the memory transport.
-async fn memory() -> Swarm<Behaviour> {
-    let mut swarm = Swarm::new_ephemeral_tokio(|key| scripted(&key, Config::default(), SwarmConfig::default()));
-    swarm.listen().with_memory_addr_external().await;
-    swarm
-}
-
 /// Starts a listening node over TCP, Noise and Yamux with lazy negotiation.
 async fn tcp() -> Swarm<Behaviour> {
-    tcp_with(|key| scripted(key, Config::default(), SwarmConfig::default())).await
+    let script = |key: &Keypair| scripted(key, Config::default(), SwarmConfig::default());
+    tcp_idle(Keypair::generate_ed25519(), script, HANG_LIMIT, Version::V1Lazy).await
 }
 
-async fn tcp_with<B: NetworkBehaviour>(behaviour: impl FnOnce(&Keypair) -> B) -> Swarm<B> {
-    tcp_as(Keypair::generate_ed25519(), behaviour).await
-}
-
-async fn tcp_as<B: NetworkBehaviour>(key: Keypair, behaviour: impl FnOnce(&Keypair) -> B) -> Swarm<B> {
-    tcp_idle(key, behaviour, Duration::from_secs(10), Version::V1Lazy).await
-}
-
-/// Like `tcp_as`, but closes unused connections after `idle`, and negotiates substreams in this way.
+/// Starts a swarm over TCP that closes unused connections after `idle`, and negotiates substreams in this way.
 async fn tcp_idle<B: NetworkBehaviour>(
     key: Keypair,
     behaviour: impl FnOnce(&Keypair) -> B,
@@ -133,6 +124,11 @@ impl<B: NetworkBehaviour> Polled for Swarm<B> {
     }
 }
 
+async fn in_time<T>(work: impl Future<Output = T>) -> T {
+    let clock = testnet::find_clock();
+    clock.timeout(if clock.is_system() { HANG_LIMIT } else { PATIENCE }, work).await.expect("in time")
+}
+
 /// Polls all swarms until `done`.
 async fn until<T>(
     swarms: &mut T,
@@ -150,7 +146,7 @@ async fn until<T>(
             }
         }
     });
-    Clock::system().timeout(PATIENCE, work).await.expect("in time");
+    in_time(work).await;
 }
 
 /// Polls all nodes until `done`.
@@ -172,7 +168,7 @@ async fn while_running<T>(nodes: &mut [Swarm<Behaviour>], work: impl Future<Outp
         while nodes.iter_mut().fold(false, |progress, node| node.turn(cx) | progress) {}
         Poll::<()>::Pending
     }));
-    match Clock::system().timeout(PATIENCE, select(work, nodes)).await.expect("in time") {
+    match in_time(select(work, nodes)).await {
         futures::future::Either::Left((done, _)) => done,
         futures::future::Either::Right(((), _)) => unreachable!(),
     }

@@ -16,7 +16,8 @@ async fn set_link(nodes: &mut [Swarm<Behaviour>], [a, b]: [usize; 2], on: bool) 
     for (node, peer) in [(a, peers[1]), (b, peers[0])] {
         nodes[node].behaviour_mut().execute(Output::MulticastLink { peer, on });
         // In practice the two ends never act at the same moment.
-        while_running(nodes, Clock::system().sleep(Duration::from_millis(100))).await;
+        let pause = nodes[node].behaviour().shared.clock.sleep(Duration::from_millis(100));
+        while_running(nodes, pause).await;
     }
 }
 
@@ -53,13 +54,16 @@ fn judge(node: &mut Swarm<Behaviour>, bytes: &[u8], verdict: Verdict) {
     node.behaviour_mut().execute(Output::MulticastVerdict { message, from, verdict });
 }
 
-#[tokio::test]
-async fn multicast_reaches_only_leaders_and_only_after_a_verdict() {
-    reach_only_leaders(vec![memory().await, memory().await, memory().await, memory().await]).await;
+#[test]
+fn multicast_reaches_only_leaders_and_only_after_a_verdict() {
+    neblo_testing::run(async |net| {
+        reach_only_leaders(vec![start(&net).await, start(&net).await, start(&net).await, start(&net).await]).await;
+    });
 }
 
+/// gossipsub keeps a mesh only in real time.
 #[tokio::test]
-async fn the_multicast_works_with_lazy_negotiation() {
+async fn the_multicast_works_with_a_mesh_and_lazy_negotiation() {
     reach_only_leaders(vec![tcp().await, tcp().await, tcp().await, tcp().await]).await;
 }
 
@@ -95,30 +99,32 @@ async fn reach_only_leaders(mut nodes: Vec<Swarm<Behaviour>>) {
     assert!(!inputs(&mut nodes[3]).iter().any(|input| matches!(input, Input::Multicast { .. })));
 }
 
-#[tokio::test]
-async fn a_neighbour_that_sends_rejected_messages_is_silenced_alone() {
-    let mut nodes = vec![memory().await, memory().await, memory().await];
-    for node in &mut nodes {
-        node.behaviour_mut().execute(Output::MulticastMember(true));
-    }
-    link(&mut nodes, &[[0, 1], [1, 2]]).await;
-    let mut judged = 0;
-    for nth in 0..6u8 {
-        let (bad, good) = ([nth; 40], [nth; 50]);
-        publish(&mut nodes[0], &bad);
-        publish(&mut nodes[2], &good);
-        run(&mut nodes, |nodes| find_message(&mut nodes[1], &good).is_some()).await;
-        if nth < 2 {
-            run(&mut nodes, |nodes| find_message(&mut nodes[1], &bad).is_some()).await;
-        } else {
-            while_running(&mut nodes, Clock::system().sleep(Duration::from_millis(100))).await;
+#[test]
+fn a_neighbour_that_sends_rejected_messages_is_silenced_alone() {
+    neblo_testing::run(async |net| {
+        let mut nodes = vec![start(&net).await, start(&net).await, start(&net).await];
+        for node in &mut nodes {
+            node.behaviour_mut().execute(Output::MulticastMember(true));
         }
-        if let Some((_, from)) = find_message(&mut nodes[1], &bad) {
-            assert_eq!(from, *nodes[0].local_peer_id());
-            judge(&mut nodes[1], &bad, Verdict::Reject);
-            judged += 1;
+        link(&mut nodes, &[[0, 1], [1, 2]]).await;
+        let mut judged = 0;
+        for nth in 0..6u8 {
+            let (bad, good) = ([nth; 40], [nth; 50]);
+            publish(&mut nodes[0], &bad);
+            publish(&mut nodes[2], &good);
+            run(&mut nodes, |nodes| find_message(&mut nodes[1], &good).is_some()).await;
+            if nth < 2 {
+                run(&mut nodes, |nodes| find_message(&mut nodes[1], &bad).is_some()).await;
+            } else {
+                while_running(&mut nodes, net.advance(Duration::from_millis(100))).await;
+            }
+            if let Some((_, from)) = find_message(&mut nodes[1], &bad) {
+                assert_eq!(from, *nodes[0].local_peer_id());
+                judge(&mut nodes[1], &bad, Verdict::Reject);
+                judged += 1;
+            }
+            judge(&mut nodes[1], &good, Verdict::Accept);
         }
-        judge(&mut nodes[1], &good, Verdict::Accept);
-    }
-    assert!((2..=4).contains(&judged), "{judged} of six bad messages arrived");
+        assert!((2..=4).contains(&judged), "{judged} of six bad messages arrived");
+    });
 }

@@ -48,95 +48,103 @@ fn hit(key: [u8; 32], subgroup: u128, registration: u64) -> Hit {
 }
 
 /// A leader still lists a service under its former path, which never answers.
-#[tokio::test]
-async fn a_service_that_has_moved_opens_while_its_former_path_is_silent() {
-    let mut nodes = [memory().await, memory().await];
-    let mut incoming = nodes[1].behaviour().handle().incoming();
-    let (secret, key) = SwarmKeys::new(Keypair::generate_ed25519()).generate(&mut rand::rng());
-    let handle = nodes[0].behaviour().handle();
-    let opening = tokio::spawn(async move { handle.open_key("clock", key).await });
+#[test]
+fn a_service_that_has_moved_opens_while_its_former_path_is_silent() {
+    neblo_testing::run(async |net| {
+        let mut nodes = [start(&net).await, start(&net).await];
+        let mut incoming = nodes[1].behaviour().handle().incoming();
+        let (secret, key) = SwarmKeys::new(Keypair::generate_ed25519()).generate(&mut rand::rng());
+        let handle = nodes[0].behaviour().handle();
+        let opening = tokio::spawn(async move { handle.open_key("clock", key).await });
 
-    answer_ready(&mut nodes).await;
-    let Command::Lookup { token: lookup, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
-    let stale = vec![hit(key, 1, 1), hit(key, 1, 2)];
-    answer(&mut nodes, lookup, Answer::Hits { hits: stale, answered: 1, asked: 2 });
-    let Command::Connect { hit: first, .. } = next_command(&mut nodes).await else { panic!("no stream") };
-    assert_eq!(first.subgroup, OverlayAddr(1));
-    answer(&mut nodes, lookup, Answer::Hits { hits: vec![hit(key, 2, 1)], answered: 2, asked: 2 });
+        answer_ready(&mut nodes).await;
+        let Command::Lookup { token: lookup, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
+        let stale = vec![hit(key, 1, 1), hit(key, 1, 2)];
+        answer(&mut nodes, lookup, Answer::Hits { hits: stale, answered: 1, asked: 2 });
+        let Command::Connect { hit: first, .. } = next_command(&mut nodes).await else { panic!("no stream") };
+        assert_eq!(first.subgroup, OverlayAddr(1));
+        answer(&mut nodes, lookup, Answer::Hits { hits: vec![hit(key, 2, 1)], answered: 2, asked: 2 });
 
-    // The first attempt still runs. The other leader has its turn before the second hit of the first one.
-    let Command::Connect { token, hit: second, .. } = next_command(&mut nodes).await else {
-        panic!("no second stream")
-    };
-    assert_eq!(second.subgroup, OverlayAddr(2));
-    let header = StreamHeader { link: Some(1), ticket: [1; 16], version: 1, download: None, early: false };
-    let next = contact(&nodes[1]);
-    nodes[0].behaviour_mut().execute(Output::StreamOpen { token, stream: token, next, header });
-    let stream = wait_for_request(&mut nodes, 1).await;
-    let accepted = Output::StreamAccepted { stream, publication: second.id(), secret };
-    nodes[1].behaviour_mut().execute(accepted);
-    let serving = async { incoming.next().await.unwrap().accept().await };
-    let (opened, served) = while_running(&mut nodes, futures::future::join(opening, serving)).await;
-    assert!(opened.unwrap().is_ok() && served.is_ok());
+        // The first attempt still runs. The other leader has its turn before the second hit of the first one.
+        let Command::Connect { token, hit: second, .. } = next_command(&mut nodes).await else {
+            panic!("no second stream")
+        };
+        assert_eq!(second.subgroup, OverlayAddr(2));
+        let header = StreamHeader { link: Some(1), ticket: [1; 16], version: 1, download: None, early: false };
+        let next = contact(&nodes[1]);
+        nodes[0].behaviour_mut().execute(Output::StreamOpen { token, stream: token, next, header });
+        let stream = wait_for_request(&mut nodes, 1).await;
+        let accepted = Output::StreamAccepted { stream, publication: second.id(), secret };
+        nodes[1].behaviour_mut().execute(accepted);
+        let serving = async { incoming.next().await.unwrap().accept().await };
+        let (opened, served) = while_running(&mut nodes, futures::future::join(opening, serving)).await;
+        assert!(opened.unwrap().is_ok() && served.is_ok());
+    });
 }
 
 /// All leaders have answered, and their only hit leads nowhere.
-#[tokio::test]
-async fn a_service_whose_only_stream_fails_is_looked_up_again() {
-    let mut nodes = [memory().await];
-    let handle = nodes[0].behaviour().handle();
-    tokio::spawn(async move { handle.open("clock").await });
-    answer_ready(&mut nodes).await;
-    for _ in 0..2 {
-        let Command::Lookup { token, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
-        answer(&mut nodes, token, Answer::Hits { hits: vec![hit([7; 32], 1, 1)], answered: 1, asked: 1 });
-        answer(&mut nodes, token, Answer::LookupEnded { answered: 1, asked: 1 });
-        let Command::Connect { token, .. } = next_command(&mut nodes).await else { panic!("no stream") };
-        answer(&mut nodes, token, Answer::Failed(Failure::StreamRefused(Refusal::Full)));
-    }
-}
-
-#[tokio::test]
-async fn a_link_is_searched_by_its_key_first_and_then_by_its_name() {
-    let mut nodes = [memory().await];
-    let handle = nodes[0].behaviour().handle();
-    let opening = tokio::spawn(async move { handle.open_key("clock", [7; 32]).await });
-    answer_ready(&mut nodes).await;
-    // A leader is silent in the first round, so only the other four count.
-    for answered in [1, 2, 2, 2, 2] {
-        for wanted in [key_query(&[7; 32]), b"clock".to_vec()] {
-            let Command::Lookup { token, query, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
-            assert_eq!(query, wanted);
-            answer(&mut nodes, token, Answer::Hits { hits: vec![hit([8; 32], 1, 1)], answered: 1, asked: 2 });
-            answer(&mut nodes, token, Answer::LookupEnded { answered, asked: 2 });
+#[test]
+fn a_service_whose_only_stream_fails_is_looked_up_again() {
+    neblo_testing::run(async |net| {
+        let mut nodes = [start(&net).await];
+        let handle = nodes[0].behaviour().handle();
+        tokio::spawn(async move { handle.open("clock").await });
+        answer_ready(&mut nodes).await;
+        for _ in 0..2 {
+            let Command::Lookup { token, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
+            answer(&mut nodes, token, Answer::Hits { hits: vec![hit([7; 32], 1, 1)], answered: 1, asked: 1 });
+            answer(&mut nodes, token, Answer::LookupEnded { answered: 1, asked: 1 });
+            let Command::Connect { token, .. } = next_command(&mut nodes).await else { panic!("no stream") };
+            answer(&mut nodes, token, Answer::Failed(Failure::StreamRefused(Refusal::Full)));
         }
-    }
-    assert_eq!(while_running(&mut nodes, opening).await.unwrap().err(), Some(Failure::NotFound));
-}
-
-#[tokio::test]
-async fn a_finder_opens_ahead_and_keeps_a_hit_while_its_own_path_is_missing() {
-    let mut nodes = [memory().await];
-    let mut finder = nodes[0].behaviour().handle().find(b"clock".to_vec(), 20, |hit| hit.key == [7; 32]);
-    let finding = tokio::spawn(async move {
-        finder.look_up(PATIENCE).await.unwrap();
-        finder.connect_ahead(&[]);
-        finder.collect().await;
-        assert_eq!((finder.found().hits.len(), finder.found().others.len()), (1, 1));
-        let mut failures = Vec::new();
-        while let Some((_, opened)) = finder.connect(&[]).await {
-            failures.extend(opened.err());
-        }
-        failures
     });
-    let Command::Lookup { token, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
-    let hits = vec![hit([8; 32], 1, 1), hit([7; 32], 1, 2), hit([7; 32], 1, 2)];
-    answer(&mut nodes, token, Answer::Hits { hits, answered: 1, asked: 2 });
-    let failures = [Failure::NoPath, Failure::Gone];
-    for failure in failures.clone() {
-        let Command::Connect { token, hit, .. } = next_command(&mut nodes).await else { panic!("no stream") };
-        assert_eq!(hit.key, [7; 32]);
-        answer(&mut nodes, token, Answer::Failed(failure));
-    }
-    assert_eq!(while_running(&mut nodes, finding).await.unwrap(), failures);
+}
+
+#[test]
+fn a_link_is_searched_by_its_key_first_and_then_by_its_name() {
+    neblo_testing::run(async |net| {
+        let mut nodes = [start(&net).await];
+        let handle = nodes[0].behaviour().handle();
+        let opening = tokio::spawn(async move { handle.open_key("clock", [7; 32]).await });
+        answer_ready(&mut nodes).await;
+        // A leader is silent in the first round, so only the other four count.
+        for answered in [1, 2, 2, 2, 2] {
+            for wanted in [key_query(&[7; 32]), b"clock".to_vec()] {
+                let Command::Lookup { token, query, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
+                assert_eq!(query, wanted);
+                answer(&mut nodes, token, Answer::Hits { hits: vec![hit([8; 32], 1, 1)], answered: 1, asked: 2 });
+                answer(&mut nodes, token, Answer::LookupEnded { answered, asked: 2 });
+            }
+        }
+        assert_eq!(while_running(&mut nodes, opening).await.unwrap().err(), Some(Failure::NotFound));
+    });
+}
+
+#[test]
+fn a_finder_opens_ahead_and_keeps_a_hit_while_its_own_path_is_missing() {
+    neblo_testing::run(async |net| {
+        let mut nodes = [start(&net).await];
+        let mut finder = nodes[0].behaviour().handle().find(b"clock".to_vec(), 20, |hit| hit.key == [7; 32]);
+        let finding = tokio::spawn(async move {
+            finder.look_up(PATIENCE).await.unwrap();
+            finder.connect_ahead(&[]);
+            finder.collect().await;
+            assert_eq!((finder.found().hits.len(), finder.found().others.len()), (1, 1));
+            let mut failures = Vec::new();
+            while let Some((_, opened)) = finder.connect(&[]).await {
+                failures.extend(opened.err());
+            }
+            failures
+        });
+        let Command::Lookup { token, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
+        let hits = vec![hit([8; 32], 1, 1), hit([7; 32], 1, 2), hit([7; 32], 1, 2)];
+        answer(&mut nodes, token, Answer::Hits { hits, answered: 1, asked: 2 });
+        let failures = [Failure::NoPath, Failure::Gone];
+        for failure in failures.clone() {
+            let Command::Connect { token, hit, .. } = next_command(&mut nodes).await else { panic!("no stream") };
+            assert_eq!(hit.key, [7; 32]);
+            answer(&mut nodes, token, Answer::Failed(failure));
+        }
+        assert_eq!(while_running(&mut nodes, finding).await.unwrap(), failures);
+    });
 }

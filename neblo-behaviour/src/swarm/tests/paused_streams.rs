@@ -24,7 +24,7 @@ async fn frames_pass(mut nodes: Vec<Swarm<Behaviour>>) {
     let fill = streams.iter_mut().map(async |(from, _unread)| {
         let mut taken = 0;
         // A busy machine may pause before the stream is full.
-        let patience = |taken: usize| Duration::from_secs(if taken < TAKEN { 30 } else { 1 });
+        let patience = |taken: usize| Duration::from_secs(if taken < TAKEN { 60 } else { 1 });
         while let Ok(written) = Clock::system().timeout(patience(taken), from.write_all(&chunk)).await {
             written.unwrap();
             taken += chunk.len();

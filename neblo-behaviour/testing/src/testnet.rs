@@ -1,0 +1,170 @@
+//! The virtual network of one test: its machines, links and time.
+
+use std::cell::{Cell, RefCell};
+use std::panic::Location;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use neblo_behaviour::{Config, Handle};
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::Machine;
+use crate::clock::MachineClock;
+use crate::wire::{Endpoint, Wire, to_link};
+
+/// Virtual time for which a test may wait outside [`Testnet::advance`]. It is longer than any time limit of a call.
+const TIME_LIMIT: Duration = Duration::from_secs(3600);
+/// Virtual time in which a condition must come true, and the interval at which it is checked.
+const CONDITION_TIMEOUT: Duration = Duration::from_secs(600);
+const CONDITION_INTERVAL: Duration = Duration::from_millis(100);
+/// The number of the first machine. It is also the port in its address.
+const FIRST_MACHINE: u16 = 4001;
+/// Successors that a member of a large ring knows.
+const SUCCESSORS: usize = 8;
+
+/// The virtual network of one test. [`run`](crate::run()) creates it. Clones share it.
+///
+/// Its methods panic where a test cannot go on.
+#[derive(Clone, Debug)]
+pub struct Testnet(Rc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    seed: u64,
+    rng: RefCell<StdRng>,
+    config: RefCell<Config>,
+    wire: Arc<Wire>,
+    next_machine: Cell<u16>,
+    clock: MachineClock,
+    start: Instant,
+    time_limit: Cell<Instant>,
+}
+
+/// # Settings and machines
+impl Testnet {
+    pub(crate) fn new(seed: u64) -> Self {
+        let start = Instant::now();
+        Self(Rc::new(Inner {
+            seed,
+            rng: StdRng::seed_from_u64(seed).into(),
+            config: Config::default().with_join_cost(0).into(),
+            wire: Arc::new(Wire::new()),
+            next_machine: FIRST_MACHINE.into(),
+            clock: MachineClock::new(tokio::runtime::Handle::current(), start),
+            start,
+            time_limit: (start + TIME_LIMIT).into(),
+        }))
+    }
+
+    /// Returns the seed of this run. Use it for the test's own random choices too.
+    pub fn seed(&self) -> u64 {
+        self.0.seed
+    }
+
+    /// Changes the protocol's options for the nodes and members that are added from now on.
+    ///
+    /// At first they are the defaults, but joining costs no proof of work.
+    pub fn configure(&self, change: impl FnOnce(Config) -> Config) {
+        let changed = change(self.0.config.borrow().clone());
+        self.0.config.replace(changed);
+    }
+
+    /// Adds a machine on which nothing runs yet.
+    pub fn add_machine(&self) -> Machine {
+        let Inner { rng, config, wire, next_machine, start, .. } = &*self.0;
+        let machine = next_machine.replace(next_machine.get().checked_add(1).expect("a test has fewer machines"));
+        let clock = MachineClock::new(tokio::runtime::Handle::current(), *start);
+        let rng = StdRng::from_rng(&mut *rng.borrow_mut());
+        Machine::new(Endpoint { wire: wire.clone(), machine, clock }, config.borrow().clone(), rng)
+    }
+}
+
+/// # Links
+///
+/// Pass a [`Node`](crate::Node) or [`Member`](crate::Member) wherever a method takes a machine.
+impl Testnet {
+    /// Cuts the link between two machines, in both directions. Neither is told: bytes wait, and dials time out.
+    pub fn cut(&self, one: &Machine, other: &Machine) {
+        self.0.wire.change(|links| _ = links.cut.insert(to_link(one.number(), other.number())));
+    }
+
+    /// Undoes [`cut`](Self::cut). The bytes that have waited arrive.
+    pub fn heal(&self, one: &Machine, other: &Machine) {
+        self.0.wire.change(|links| _ = links.cut.remove(&to_link(one.number(), other.number())));
+    }
+
+    /// Cuts all links of a machine, also those to later ones. To the others, it has died without a word.
+    pub fn isolate(&self, machine: &Machine) {
+        self.0.wire.change(|links| _ = links.isolated.insert(machine.number()));
+    }
+
+    /// Undoes [`isolate`](Self::isolate).
+    pub fn reconnect(&self, machine: &Machine) {
+        self.0.wire.change(|links| _ = links.isolated.remove(&machine.number()));
+    }
+
+    /// Sets the one-way delay of all links that have none of their own. Default: 5 ms. Timers count whole milliseconds.
+    pub fn set_delay(&self, delay: Duration) {
+        self.0.wire.change(|links| links.usual_delay = delay);
+    }
+
+    /// Sets the one-way delay between two machines.
+    pub fn set_link_delay(&self, one: &Machine, other: &Machine, delay: Duration) {
+        self.0.wire.change(|links| _ = links.delays.insert(to_link(one.number(), other.number()), delay));
+    }
+}
+
+/// # Time
+impl Testnet {
+    /// Lets virtual time pass. All nodes and tasks run meanwhile.
+    pub async fn advance(&self, time: Duration) {
+        self.0.time_limit.set(self.0.time_limit.get() + time);
+        sleep(time).await;
+    }
+
+    /// Returns the virtual time since the test began.
+    pub fn elapsed(&self) -> Duration {
+        self.0.clock.read() - self.0.start
+    }
+
+    /// Checks a condition ten times in each virtual second until it holds. Returns the virtual time that took.
+    ///
+    /// # Panics
+    ///
+    /// If it does not hold within ten virtual minutes.
+    #[track_caller]
+    pub fn wait_until(&self, mut condition: impl AsyncFnMut() -> bool) -> impl Future<Output = Duration> {
+        let caller = Location::caller();
+        async move {
+            let began = Instant::now();
+            while !condition().await {
+                let is_late = began.elapsed() >= CONDITION_TIMEOUT;
+                assert!(!is_late, "the condition at {caller} has not come true in ten virtual minutes");
+                self.advance(CONDITION_INTERVAL).await;
+            }
+            began.elapsed()
+        }
+    }
+
+    /// Waits until these nodes form one ring, and each is in a subgroup if the network has those.
+    pub(crate) async fn wait_until_joined(&self, nodes: &[&Handle]) {
+        let (successors, has_subgroups) =
+            (nodes.len().saturating_sub(1).min(SUCCESSORS), self.0.config.borrow().subgroups);
+        for node in nodes {
+            let is_joined = async || {
+                let status = node.status().await.expect("a new node runs");
+                status.successors >= successors && (status.subgroup.is_some() || !has_subgroups)
+            };
+            self.wait_until(is_joined).await;
+        }
+    }
+
+    pub(crate) async fn wait_for_time_limit(&self) {
+        while Instant::now() < self.0.time_limit.get() {
+            sleep_until(self.0.time_limit.get()).await;
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Tests the kit as a program's tests use it.
+
+mod circles;
+mod links;
+mod nodes;
+mod readme;
+mod seeds;
+mod slow_nodes;
+mod speed;
+mod time;
+
+use std::time::Duration;
+
+use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
+use neblo_behaviour::{Failure, Handle};
+use neblo_testing::{Node, Testnet, run, run_seeds};
+
+const SECOND: Duration = Duration::from_secs(1);
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// Offers a service that says hello.
+async fn serve_greeting(server: &Handle) {
+    let service = server.serve("greet", async |mut stream| {
+        stream.write_all(b"hello").await?;
+        stream.close().await
+    });
+    tokio::spawn(service.await.unwrap());
+}
+
+async fn expect_greeting(caller: &Handle) {
+    let mut greeting = String::new();
+    caller.open("greet").await.unwrap().read_to_string(&mut greeting).await.unwrap();
+    assert_eq!(greeting, "hello");
+}
+
+async fn count_successors(node: &Handle) -> usize {
+    node.status().await.unwrap().successors
+}
+
+/// Waits until these nodes, and no others, form a ring. Returns the virtual time that took.
+async fn wait_for_ring<'a>(net: &Testnet, nodes: impl IntoIterator<Item = &'a Handle>) -> Duration {
+    let (began, nodes) = (net.elapsed(), Vec::from_iter(nodes));
+    for node in &nodes {
+        net.wait_until(async || count_successors(node).await == nodes.len() - 1).await;
+    }
+    net.elapsed() - began
+}
+
+#[test]
+fn the_readme_has_its_test_in_25_lines() {
+    let test = include_str!("readme.rs");
+    assert!(include_str!("../../README.md").contains(test) && test.lines().count() <= 25);
+}

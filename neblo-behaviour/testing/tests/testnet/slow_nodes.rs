@@ -1,0 +1,67 @@
+//! A node that is slow itself does not blame its peers.
+
+use libp2p::swarm::SwarmEvent;
+
+use super::links::start_pair;
+use super::*;
+
+/// Returns whether a node has lost a connection since the last call.
+fn has_lost_connection(node: &Node) -> bool {
+    let events = std::iter::from_fn(|| tokio::task::unconstrained(node.next_event()).now_or_never().flatten());
+    events.filter(|event| matches!(event, SwarmEvent::ConnectionClosed { .. })).count() > 0
+}
+
+/// Returns the virtual time until the first node gives up the second, which dies without a word.
+async fn measure_detection(net: &Testnet, nodes: &[Node]) -> Duration {
+    let dead = nodes[1].peer_id();
+    net.isolate(&nodes[1]);
+    net.wait_until(async || !nodes[0].with_swarm(|swarm| swarm.is_connected(&dead))).await
+}
+
+/// The nodes share a busy computer. Each runs only for a moment every few seconds.
+#[test]
+fn starved_nodes_keep_each_other() {
+    run_seeds(1..=3, async |net| {
+        let nodes = net.start_nodes(5).await;
+        net.advance(30 * SECOND).await;
+        nodes.iter().for_each(|node| _ = has_lost_connection(node));
+        let starve = async |(at, node): (usize, &Node)| {
+            let stall = Duration::from_millis(900 + 700 * at as u64);
+            while net.elapsed() < 150 * SECOND {
+                node.stall(stall);
+                net.advance(stall + Duration::from_millis(20)).await;
+            }
+        };
+        futures::future::join_all(nodes.iter().enumerate().map(starve)).await;
+        net.advance(10 * SECOND).await;
+        assert!(!nodes.iter().any(has_lost_connection));
+    });
+}
+
+#[test]
+fn a_healthy_node_notices_a_death_after_its_idle_time_and_three_probes() {
+    run_seeds(1..=5, async |net| {
+        let nodes = start_pair(&net).await;
+        // It has recovered from this stall.
+        nodes[0].stall(SECOND);
+        net.advance(7 * SECOND).await;
+        let took = measure_detection(&net, &nodes).await;
+        // Timers vary by an eighth.
+        assert!(took <= (6 * SECOND + 3 * Duration::from_millis(400)) * 9 / 8 + SECOND / 10, "{took:?}");
+    });
+}
+
+#[test]
+fn a_node_that_is_always_slow_still_notices_a_death() {
+    run(async |net| {
+        let nodes = start_pair(&net).await;
+        let (dead, began) = (nodes[1].peer_id(), net.elapsed());
+        net.isolate(&nodes[1]);
+        while nodes[0].with_swarm(|swarm| swarm.is_connected(&dead)) {
+            assert!(net.elapsed() - began < 40 * SECOND);
+            net.advance(Duration::from_millis(20)).await;
+            nodes[0].stall(2 * SECOND);
+            net.advance(2 * SECOND).await;
+        }
+    });
+}
