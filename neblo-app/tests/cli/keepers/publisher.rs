@@ -111,8 +111,8 @@ fn a_removed_members_node_takes_its_copies_back() {
     let circle = Circle::start(5, "1GB");
     circle.publish_kept(&circle.write("diary.txt", b"mine"));
     let stays = circle.nodes[FRIEND].publish(&circle.write("recipe.txt", b"ours"), &["--wait-kept"]);
-    // The publisher came with the first code.
-    circle.run(KEEPER, &["remove", "1"]).expect(0);
+    // `neblo new` has made the first code, and the publisher came with the second.
+    circle.run(KEEPER, &["remove", "2"]).expect(0);
     let list_served = || {
         let hits = circle.run(FRIEND, &["browse", "--json"]).json();
         hits.iter().filter(|hit| hit["kept"] == true).map(|hit| hit["link"].clone()).collect::<Vec<_>>()
