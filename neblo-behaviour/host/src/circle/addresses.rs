@@ -34,6 +34,13 @@ enum Company {
 }
 
 impl OwnAddresses {
+    /// Records the addresses in a new code. Its friend may come and go before the next review.
+    pub(super) fn record_told(&mut self, now: Vec<Multiaddr>) {
+        if !now.is_empty() && !is_elsewhere(&self.known, &now) {
+            self.known = now;
+        }
+    }
+
     fn review(&self, now: Vec<Multiaddr>, company: Company) -> Self {
         let has_moved = is_elsewhere(&self.known, &now);
         let has_sent = !self.sent.is_empty() && !is_elsewhere(&self.sent, &now);
@@ -162,6 +169,11 @@ impl Host {
         if find_reach(&own) >= needed { own } else { Vec::new() }
     }
 
+    /// Returns whether this node has recorded where its friends know it.
+    pub(crate) fn has_known_addresses(&self) -> bool {
+        self.membership().circle.is_some_and(|own| !own.addresses.known.is_empty())
+    }
+
     /// Compares this node's addresses with those that its friends know. `is_fresh` says that all connections are younger than those of `now`.
     pub(crate) async fn review_addresses(&self, now: Vec<Multiaddr>, is_fresh: bool) -> Result<(), Error> {
         let before = self.membership().circle.ok_or(Error::NoCircle)?.addresses;
@@ -186,7 +198,7 @@ impl Host {
             _ => self.peers().iter().any(|peer| peer.is_outbound && !peer.is_relayed),
         };
         Ok(match here {
-            _ if self.meets() || nodes.is_empty() => Company::Enough,
+            _ if self.meets() || nodes.is_empty() && self.copy_saved().known.is_empty() => Company::Enough,
             1.. if has_other_way_in || is_fresh && here == nodes.len() => Company::Enough,
             1.. if is_fresh => Company::Some,
             _ => Company::Nobody,

@@ -103,7 +103,11 @@ impl Host {
         let reach = reach.ok_or(Error::NoAddress)?;
         let mut code = JoinCode { meets: self.meets(), ..JoinCode::new(membership.network, peers).shortened() };
         if membership.circle.is_some() || options != InviteOptions::default() {
-            code.pass = Some(self.change_circle(|circle| self.sign_pass(circle, options))?);
+            let ways_in = self.list_ways_in();
+            code.pass = Some(self.change_circle(|circle| {
+                circle.addresses.record_told(ways_in);
+                self.sign_pass(circle, options)
+            })?);
         }
         Ok(Invitation { code, reach })
     }

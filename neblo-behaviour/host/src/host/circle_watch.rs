@@ -46,7 +46,7 @@ pub(super) async fn watch_circle(host: Weak<Inner>) {
         }
         stale.retain(|old| connected.iter().any(|peer| (peer.id, peer.since) == (old.id, old.since)));
         let mut result = host.look_for_circle(look % LOOKS_PER_DIAL == 0).await;
-        if look > 0 {
+        if look > 0 || !host.has_known_addresses() {
             result = result.and(host.review_addresses(addresses.clone(), stale.is_empty()).await);
         }
         if let Err(error) = result {
