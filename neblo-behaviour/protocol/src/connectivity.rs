@@ -271,6 +271,11 @@ impl<P: Peer> Connectivity<P> {
         self.members.iter().filter(|(_, member)| member.is_limited).map(|(peer, _)| *peer)
     }
 
+    /// Returns whether this node has reported the same.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.is_limited
+    }
+
     /// Returns whether the node checks this member, because neither side can dial the other.
     pub(crate) fn is_checked(&self, peer: P) -> bool {
         self.members.get(&peer).is_some_and(|member| !member.is_dialable)

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// All nodes of a network must use the same mechanism, because the two do not talk to each other. `p`, `ttl` and `timer` may differ
 /// between nodes.
 ///
-/// A path of the hardened mechanism has exactly three relays, and so four links. A download has seven.
+/// A path of the hardened mechanism has up to three relays, and so four links. A download has up to seven.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct PathPolicy {

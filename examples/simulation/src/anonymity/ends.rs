@@ -12,7 +12,7 @@ use crate::runs::parallel;
 const TTL: u8 = 10;
 
 pub(super) fn make(plan: Plan<'_>) -> Result<()> {
-    // Paths with exactly three relays do not depend on *p*.
+    // Paths with a count of relays do not depend on *p*.
     let hardened = ends(plan.seed + 4, Setting::hardened(MEMBERS), plan.some(100));
     let chance = 1.0 / f64::from(MEMBERS);
     let mut rows = vec![line("hardened", &hardened, super::P, chance)];

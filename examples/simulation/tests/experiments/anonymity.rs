@@ -219,12 +219,13 @@ fn a_leader_links_publishing_and_searching_only_by_chance() {
     near("linked by the last relay", found.share(), 1.0 / f64::from(N), 0.01);
 }
 
-/// A member's paths share their first relay. If it were the last relay too, it would see both ends of a path.
+/// A member's paths share their first relay. If it were the last relay too, it would see both ends of a path. Only small subgroups
+/// accept that.
 #[test]
 fn the_last_relay_is_never_the_first() {
-    const MEMBERS: u32 = 20;
+    const MEMBERS: u32 = 25;
     let (mut paths, mut same) = (0, 0);
-    for seed in 0..50 {
+    for seed in 0..40 {
         let mut subgroup = Subgroup::new(seed, Setting::hardened(MEMBERS));
         let owners = subgroup.members();
         owners.iter().for_each(|owner| subgroup.open(*owner));
@@ -236,7 +237,7 @@ fn the_last_relay_is_never_the_first() {
         }
     }
     println!("{same} of {paths} paths");
-    assert_eq!((same, paths), (0, 50 * MEMBERS));
+    assert_eq!((same, paths), (0, 40 * MEMBERS));
 }
 
 /// Opening times match publishing with searching paths no better than chance. This holds for old members, also after a change of leader,

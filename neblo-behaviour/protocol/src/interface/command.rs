@@ -49,7 +49,8 @@ pub enum Command<P> {
         /// Peers that the application has found after subscribing.
         known: Vec<Contact<P>>,
     },
-    /// Publish, search and connect from now on as if every command accepted weak anonymity. No answer follows.
+    /// Publish, search and connect as if every command accepted weak anonymity, whenever the subgroup has fewer than four members. No
+    /// answer follows.
     AllowWeak,
     /// Leave the ring and the subgroup properly. Ends with `Ok`.
     Leave { token: Token },
@@ -217,4 +218,6 @@ pub enum Command<P> {
     AddRemoval { token: Token, removal: Removal },
     /// Let nobody else in through a code of the circle. Ends with `Ok` or `Failed`.
     AddClosing { token: Token, closing: Closing },
+    /// Undo `AllowWeak` for all later commands. No answer follows.
+    RefuseWeak,
 }

@@ -13,4 +13,10 @@ pub struct Details {
     pub relayed_members: usize,
     /// The ids of all members of its subgroups, with its own.
     pub members: Vec<Vec<u8>>,
+    /// Those that belong to this node's user. In an open network, each node counts as a user of its own.
+    pub own_nodes: Vec<Vec<u8>>,
+    /// Those that belong to the user of the leader at the end of this node's paths.
+    pub leader_nodes: Vec<Vec<u8>>,
+    /// Those that belong to the user of its first relay.
+    pub first_relay_nodes: Vec<Vec<u8>>,
 }

@@ -119,7 +119,10 @@ pub(super) trait Anonymity<P: Peer>: Sync {
             }
             Command::ConnectToServer { token, hit, allow_weak, server } => {
                 let set = node.prepare_anonymity_set(step);
-                let server = Some(server).filter(|_| !allow_weak && !node.allows_weak);
+                // The user's standing consent covers a subgroup that is too small, and nothing else.
+                let is_too_small = set.known && node.paths.anonymity_set() < AnonymitySet::LEAST;
+                let is_trusted = allow_weak || node.allows_weak && is_too_small;
+                let server = Some(server).filter(|_| !is_trusted);
                 let connect = part!(
                     node,
                     step,

@@ -20,8 +20,8 @@ impl<P: Peer> Node<P> {
             Command::CreateRing { token, known } => self.create_ring(step, token, known),
             Command::Rejoin { token, known } => self.rejoin(step, token, known),
             Command::AddKnownPeers { known } => self.add_known_peers(step, known),
-            Command::AllowWeak => {
-                self.allows_weak = true;
+            Command::AllowWeak | Command::RefuseWeak => {
+                self.allows_weak = matches!(command, Command::AllowWeak);
                 self.mechanism.on_members_changed(self, step, false);
             }
             Command::Leave { token } => self.leave(step, token),

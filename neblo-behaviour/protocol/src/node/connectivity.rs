@@ -21,7 +21,11 @@ impl<P: Peer> Node<P> {
         self.paths.set_routes(Routes {
             unknown: self.connectivity.list(Route::Unknown).collect(),
             relayed: self.connectivity.list(Route::Relayed).collect(),
-            limited: self.connectivity.list_limited().collect(),
+            limited: self
+                .connectivity
+                .list_limited()
+                .chain(self.connectivity.is_limited().then_some(self.me.peer))
+                .collect(),
         });
     }
 

@@ -123,11 +123,15 @@ impl<P: Peer> Node<P> {
 
     /// Returns the facts that [`status`](Self::status) lacks.
     pub fn details(&self) -> Details {
+        let encode = |peers: &[P]| peers.iter().map(|peer| peer.to_bytes()).collect();
         Details {
             possible_first_relays: self.paths.count_pool(),
             is_first_link_relayed: self.paths.is_first_link_relayed(),
             relayed_members: self.connectivity.list(Route::Relayed).count(),
-            members: self.fellow_members.iter().map(|member| member.to_bytes()).collect(),
+            members: encode(&self.fellow_members),
+            own_nodes: encode(&self.paths.list_own_nodes()),
+            leader_nodes: encode(&self.paths.list_leader_nodes()),
+            first_relay_nodes: encode(&self.paths.list_first_relay_nodes()),
         }
     }
 

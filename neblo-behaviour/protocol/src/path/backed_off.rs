@@ -64,13 +64,13 @@ impl<P: Peer> BackedOff<P> {
         &self,
         rng: &mut dyn Rng,
         now: Time,
-        relays: &'a [Contact<P>],
+        relays: impl Iterator<Item = &'a Contact<P>> + Clone,
         people: &People<P>,
         rank: impl Fn(&Contact<P>) -> R,
     ) -> Option<&'a Contact<P>> {
-        let mut candidates: Vec<_> = relays.iter().filter(|relay| !self.contains(now, relay.peer)).collect();
+        let mut candidates: Vec<_> = relays.clone().filter(|relay| !self.contains(now, relay.peer)).collect();
         if candidates.is_empty() {
-            candidates = relays.iter().collect();
+            candidates = relays.collect();
         }
         let best = candidates.iter().map(|relay| rank(relay)).max();
         candidates.retain(|relay| Some(rank(relay)) == best);
@@ -92,7 +92,7 @@ mod tests {
         let mut backed_off = BackedOff::default();
         let mut chosen = |backed_off: &BackedOff<u32>, now| {
             let mut chosen: Vec<_> = (0..100)
-                .filter_map(|_| backed_off.choose_best(&mut rng, Time(now), &relays, &People::default(), |_| 0))
+                .filter_map(|_| backed_off.choose_best(&mut rng, Time(now), relays.iter(), &People::default(), |_| 0))
                 .map(|it| it.peer)
                 .collect();
             chosen.sort_unstable();

@@ -340,7 +340,9 @@ impl<P: Peer> FirstRelays<P> {
         let others: Vec<_> = candidates.list().filter(is_new).cloned().collect();
         let people = candidates.people;
         let is_other = |relay: &Contact<P>| !self.relays.iter().any(|known| people.is_same(known.peer, relay.peer));
-        let Some(drawn) = candidates.backed_off.choose_best(rng, now, &others, people, is_other) else { return false };
+        let Some(drawn) = candidates.backed_off.choose_best(rng, now, others.iter(), people, is_other) else {
+            return false;
+        };
         let had_chance =
             others.iter().map(|other| other.peer).filter(|peer| !candidates.backed_off.contains(now, *peer));
         let had_chance: Vec<P> = had_chance.collect();

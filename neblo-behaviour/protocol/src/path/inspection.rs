@@ -97,6 +97,28 @@ impl<P: Peer> Paths<P> {
         self.first_relays.last_draw().map_or(possible, |draw| draw.people.min(possible))
     }
 
+    /// Lists the members that belong to the user of the leader at the end of this peer's paths.
+    pub(crate) fn list_leader_nodes(&self) -> Vec<P> {
+        self.list_nodes_of(&Vec::from_iter(self.own_view.as_ref().map(|view| view.leader.peer)))
+    }
+
+    /// Lists the members that belong to the users of this peer's first relays.
+    pub(crate) fn list_first_relay_nodes(&self) -> Vec<P> {
+        self.list_nodes_of(&self.own.in_use().filter_map(OwnPath::first_relay).collect::<Vec<_>>())
+    }
+
+    /// Lists the members that belong to this peer's user.
+    pub(crate) fn list_own_nodes(&self) -> Vec<P> {
+        self.list_nodes_of(&[self.me])
+    }
+
+    /// Lists the members that have the same user as one of these peers.
+    fn list_nodes_of(&self, peers: &[P]) -> Vec<P> {
+        let others = self.own_view.iter().flat_map(|view| view.relays.iter().chain([&view.leader]));
+        let members = others.map(|member| member.peer).filter(|member| *member != self.me).chain([self.me]);
+        members.filter(|member| peers.iter().any(|peer| self.people.is_same(*peer, *member))).collect()
+    }
+
     /// Returns whether this peer has a subgroup for its paths.
     pub fn has_view(&self) -> bool {
         self.own_view.is_some()

@@ -5,7 +5,7 @@ use crate::codec::{Blob, choice, record};
 use crate::context::Contact;
 use crate::leader_rpc::SEALED_SIZES;
 
-/// Relays of a path. The first knows the owner, the last knows the leader, and the middle one separates them.
+/// Most relays of a path. The first knows the owner, the last knows the leader, and the middle one separates them.
 pub const RELAYS: u8 = 3;
 
 /// A sealed payload.
@@ -19,7 +19,7 @@ record! {
         2 => subgroup: OverlayAddr,
         /// The receiver's repair secret (design D11). The leader gets random bytes, or it could count the relays.
         3 => resume: [u8; 16],
-        /// Relays still to come, including the receiver: [`RELAYS`] to 1. The leader gets none. A relay that gets none tosses a
+        /// Most relays still to come, including the receiver: [`RELAYS`] to 1. The leader gets none. A relay that gets none tosses a
         /// coin.
         4 => left: Option<u8>,
     }

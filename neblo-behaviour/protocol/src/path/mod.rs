@@ -8,13 +8,15 @@
 //! 2. [`Up`] carries sealed requests to the leader, and [`Down`] its replies. Both have one of two sizes.
 //! 3. If a hop dies, the relay before it repairs the path. If that fails, [`Broken`] tells the owner, which sets up another path.
 //!
-//! The path has another random id on each link. A relay knows only its two neighbours and its position.
+//! The path has another random id on each link. A relay knows only its two neighbours and its position. In a small subgroup, one
+//! member may hold two positions.
 //!
 //! | a peer | in |
 //! |---|---|
 //! | sets up its own paths | `own_paths`, `first_relays`, `backed_off`, `breaks` |
 //! | starts and replaces them at random times | `renewal` |
 //! | relays the paths of others | `relay`, `relay_table`, `repair`, `delayed_breaks` |
+//! | draws the next hop of a path | `next_hop` |
 //! | serves and fetches without hiding | `open` |
 //! | receives requests as the leader | `ends` |
 //! | sends and forwards messages over paths | `forwarding` |
@@ -31,6 +33,7 @@ mod first_relays;
 mod forwarding;
 mod inspection;
 mod message;
+mod next_hop;
 mod open;
 mod own_paths;
 mod pool;

@@ -17,8 +17,9 @@ use derive_where::derive_where;
 
 use super::breaks::DOUBTED_AFTER;
 use super::first_relays::Candidates;
+use super::next_hop::Shape;
 use super::relay_table::LinkEnd;
-use super::{Open, PathCtx, PathEvent, PathMessage, PathTimer, Paths, RELAYS, View, send_broken_to_leader};
+use super::{Open, PathCtx, PathEvent, PathMessage, PathTimer, Paths, View, send_broken_to_leader};
 use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
 use crate::context::{Contact, Peer, Time, draw};
@@ -91,6 +92,10 @@ pub(super) struct OwnPath<P> {
     pub(super) leader_key: [u8; 32],
     /// Number of possible relays at path setup. The owner replaces the path once there are twice as many.
     relays_at_setup: usize,
+    /// The kind of path that the subgroup allowed at path setup.
+    shape: Shape,
+    /// The first relay that the owner chose at path setup. Among few members, the path may skip it.
+    first_relay: Option<P>,
     pub(super) set_up_at: Time,
     /// The repair secret of the first relay (design D11).
     repair_secret: [u8; 16],
@@ -118,6 +123,10 @@ impl<P: Peer> OwnPath<P> {
     }
     pub(super) fn first(&self) -> Option<&Contact<P>> {
         self.link().map(|first| &first.contact)
+    }
+    /// Returns the first relay, even if the path skips it, unless the path waits for its next setup.
+    pub(super) fn first_relay(&self) -> Option<P> {
+        self.first().and(self.first_relay)
     }
     pub(super) fn is_at(&self, first: P, id: u64) -> bool {
         self.link().is_some_and(|link| link.contact.peer == first && link.id == id)
@@ -235,9 +244,10 @@ impl<P: Peer> Paths<P> {
         self.own.get(purpose).is_some_and(|path| path.is_ready() && path.goes_through(first))
     }
 
-    /// Returns whether the ready path for a purpose begins at this member, or at another node of its user.
+    /// Returns whether the first relay of the ready path for a purpose is this member, or another node of its user.
     pub(crate) fn is_watched_by(&self, purpose: Purpose, member: P) -> bool {
-        self.first_link(purpose).is_some_and(|(first, _)| self.people.is_same(first, member))
+        let first = self.own.get(purpose).filter(|path| path.is_ready()).and_then(OwnPath::first_relay);
+        first.is_some_and(|first| self.people.is_same(first, member))
     }
 
     /// Abandons all paths of this peer. Relays hear of it later, so that the time does not reveal who left.
@@ -287,12 +297,14 @@ impl<P: Peer> Paths<P> {
         if self.first_relays.all() != order {
             ctx.out.emit(PathEvent::FirstRelaysChanged);
         }
+        let first_relay = first.as_ref().map(|first| first.peer);
+        let first_hop = first.map(|first| self.choose_first_hop(ctx, &view, first));
         let (secret, public) = ctx.keys.generate(ctx.rng);
         let id = ctx.rng.next_u64();
         let repair_secret = draw(ctx.rng);
-        let state = match first {
-            Some(contact) => {
-                let open = Open { id, subgroup: view.subgroup, resume: repair_secret, left: Some(RELAYS) };
+        let state = match first_hop {
+            Some((contact, left)) => {
+                let open = Open { id, subgroup: view.subgroup, resume: repair_secret, left: Some(left) };
                 ctx.out.send(&contact, PathMessage::Open(open));
                 ctx.out.emit(PathEvent::SetupBegan(contact.peer));
                 State::Building { first: LinkEnd { contact, id }, failures }
@@ -307,6 +319,8 @@ impl<P: Peer> Paths<P> {
             leader: view.leader.peer,
             leader_key: view.leader_key,
             relays_at_setup: view.relays.len(),
+            shape: self.find_shape(&view),
+            first_relay,
             set_up_at: ctx.now,
             repair_secret,
             secret,
@@ -327,6 +341,10 @@ impl<P: Peer> Paths<P> {
         let old_path_works = self.own.iter().any(is_old);
         ctx.out.emit(PathEvent::Ready { purpose, old_path_works });
         self.retry_others(ctx);
+        // Somebody may have come or left during the setup.
+        if self.own.get(purpose).is_some_and(|path| self.has_wrong_shape(path)) {
+            self.check_own(ctx);
+        }
     }
 
     /// Retries refused paths at once, because path setup works again.
@@ -476,19 +494,31 @@ impl<P: Peer> Paths<P> {
 
     /// Returns whether this peer has drawn another first relay since it set up a path, or has begun to avoid that of the path.
     pub(super) fn has_former_first_relay(&self, path: &OwnPath<P>) -> bool {
-        let Some((first, view)) = path.first().zip(self.own_view.as_ref()) else { return false };
+        let Some((first, view)) = path.first_relay().zip(self.own_view.as_ref()) else { return false };
         let (avoided, since) = &self.avoided;
         let candidates = || Candidates::new(view, &self.backed_off, &self.people, self.reach).avoiding(avoided);
-        self.first_relays.is_former(first.peer, path.set_up_at)
-            || path.set_up_at < *since && candidates().avoids(first.peer)
+        self.first_relays.is_former(first, path.set_up_at) || path.set_up_at < *since && candidates().avoids(first)
     }
 
-    /// Returns whether a path is outdated. The subgroup has outgrown it, it may have a slow relay, or it needs another first relay.
+    /// Returns whether a path hides its owner less than the present members could.
+    ///
+    /// It dates from a time with too few of them. Or it has a middle relay, and so many have left that this is left with one suspect.
+    pub(super) fn has_wrong_shape(&self, path: &OwnPath<P>) -> bool {
+        let Some(view) = &self.own_view else { return false };
+        matches!(
+            (path.shape, self.find_shape(view)),
+            (Shape::Weak, Shape::WithoutMiddleRelay | Shape::Full) | (Shape::Full, Shape::WithoutMiddleRelay)
+        )
+    }
+
+    /// Returns whether a path is outdated. The subgroup has outgrown it, it may have a slow relay, or it needs another first relay or
+    /// shape.
     fn is_outdated(&self, now: Time, path: &OwnPath<P>) -> bool {
         let Some((view, first)) = self.own_view.as_ref().zip(path.first()) else { return false };
         if path.is_outgrown(view.relays.len())
             || self.speeds.is_slowed(path.set_up_at)
             || self.has_former_first_relay(path)
+            || self.has_wrong_shape(path)
         {
             return true;
         }

@@ -8,12 +8,14 @@ use std::collections::BTreeSet;
 use derive_where::derive_where;
 
 use super::first_relays::{Candidates, Draw};
+use super::own_paths::OwnPath;
 use super::speeds::{FIRST_RELAYS_REMAIN, LATER_RELAYS_REMAIN};
 use super::{PathCtx, PathEvent, Paths};
 use crate::context::Peer;
 
-/// Fewest people that remain as first relays, if there are so many.
-const LEAST_FIRST_RELAYS: usize = 3;
+/// Fewest people that remain as first relays, and as last ones, if there are so many. With fewer, the last relay would name the one
+/// before it.
+const LEAST_POOL: usize = 3;
 /// A member behind a circuit ranks like one that is so many times slower. Its streams share the line of a third member, who sees their
 /// sizes.
 const CIRCUIT_PENALTY: u32 = 4;
@@ -26,7 +28,7 @@ pub(crate) struct Routes<P> {
     pub(crate) unknown: BTreeSet<P>,
     /// It reaches them only through a circuit.
     pub(crate) relayed: BTreeSet<P>,
-    /// They reach many others only through circuits.
+    /// They reach many others only through circuits. This peer may be one of them.
     pub(crate) limited: BTreeSet<P>,
 }
 
@@ -50,7 +52,7 @@ impl<P: Peer> Paths<P> {
     pub(super) fn find_first_pool(&self, candidates: &Candidates<'_, P>) -> FirstPool<P> {
         let mut members: Vec<P> = candidates.list().map(|relay| relay.peer).collect();
         let mut slow = self.speeds.find_slow_first(candidates, &self.people);
-        let least = |people: usize| (people * FIRST_RELAYS_REMAIN).div_ceil(100).max(LEAST_FIRST_RELAYS);
+        let least = |people: usize| (people * FIRST_RELAYS_REMAIN).div_ceil(100).max(LEAST_POOL);
         let is_relayed = |peer: &P| self.routes.relayed.contains(peer);
         let left_out = self.leave_out(&members, &slow, least, is_relayed, is_relayed);
         members.retain(|peer| !left_out.contains(peer));
@@ -64,7 +66,8 @@ impl<P: Peer> Paths<P> {
     /// Returns the members to leave out as the next relay. A last relay should also reach the last relays of other paths.
     pub(super) fn leave_out_later(&self, members: &[P], is_last: bool) -> Vec<P> {
         let slow = self.speeds.find_slow_later(members.iter().copied(), &self.people);
-        let least = |people: usize| (people * LATER_RELAYS_REMAIN).div_ceil(100);
+        let least =
+            |people: usize| (people * LATER_RELAYS_REMAIN).div_ceil(100).max(if is_last { LEAST_POOL } else { 0 });
         let is_relayed = |peer: &P| self.routes.relayed.contains(peer) || is_last && self.routes.limited.contains(peer);
         self.leave_out(members, &slow, least, is_relayed, |peer| is_relayed(peer) || self.routes.unknown.contains(peer))
     }
@@ -136,6 +139,6 @@ impl<P: Peer> Paths<P> {
 
     /// Returns whether this peer reaches the first relay of one of its paths only through a circuit.
     pub(crate) fn is_first_link_relayed(&self) -> bool {
-        self.own.in_use().filter_map(|path| path.first()).any(|first| self.routes.relayed.contains(&first.peer))
+        self.own.in_use().filter_map(OwnPath::first_relay).any(|first| self.routes.relayed.contains(&first))
     }
 }

@@ -9,15 +9,13 @@
 //!                 └──────────── Opened ──────────┘
 //! ```
 
-use std::cell::LazyCell;
-
-use super::reach::is_open_to_all;
+use super::next_hop::NextHop;
 use super::relay_table::{MAX_RELAYED, PathKey, RelayState, RelayedPath};
 use super::repair::next_secret;
 use super::{
     Open, Opened, PathCtx, PathEvent, PathMessage, Paths, RELAYS, View, send_broken_to_leader, send_broken_to_owner,
 };
-use crate::context::{Contact, Peer, chance, draw};
+use crate::context::{Contact, Peer, draw};
 
 /// Most paths to remember after their previous hop seemed dead. The oldest goes first, because such a peer returns within seconds.
 const MAX_ORPHANED: usize = 256;
@@ -50,14 +48,15 @@ impl<P: Peer> Paths<P> {
         if let Some(key) = room.instead_of {
             self.close_relayed(ctx, key);
         }
-        let (next, is_last_relay) = self.choose_next_hop(ctx, &view, from, open.left);
-        let entry = RelayedPath {
+        let hop = self.choose_next_hop(ctx, &view.relays, from, open.left);
+        let mut entry = RelayedPath {
             subgroup: open.subgroup,
             previous: from,
             previous_id: open.id,
-            next,
-            next_id: ctx.rng.next_u64(),
-            is_last_relay,
+            // `send_open` sets these three.
+            next: view.leader.clone(),
+            next_id: 0,
+            is_last_relay: true,
             relays_left: open.left,
             repair_secret: open.resume,
             repairs: 0,
@@ -65,60 +64,28 @@ impl<P: Peer> Paths<P> {
             redirects: 0,
             last_message: ctx.now,
         };
-        self.send_open(ctx, &entry);
+        self.send_open(ctx, &mut entry, &view, hop);
         self.relay_table.insert(entry);
     }
 
-    /// Picks the next hop: another relay, or the leader, which makes this peer the last relay.
-    ///
-    /// Nodes of release 0.1 send no count, so a coin decides.
-    pub(super) fn choose_next_hop(
+    /// Continues the setup of a path at its next hop, under a new id.
+    pub(super) fn send_open(
         &self,
         ctx: &mut PathCtx<'_, P>,
+        entry: &mut RelayedPath<P>,
         view: &View<P>,
-        previous: P,
-        left: Option<u8>,
-    ) -> (Contact<P>, bool) {
-        let continues = left.map_or_else(|| chance(ctx.rng, self.config.p), |left| left > 1);
-        match self.choose_relay(ctx, &view.relays, previous, left).filter(|_| continues) {
-            Some(relay) => (relay.clone(), false),
-            None => (view.leader.clone(), true),
-        }
-    }
-
-    /// Picks the next relay. A path may return to its owner as its last relay: otherwise, each path would clear one more suspect for the colluders on
-    /// it.
-    ///
-    /// It picks one that it can connect to, if there is any. A last relay should also be open to those of other paths.
-    ///
-    /// Among those, it avoids the previous hop, and all nodes of that person or its own. So first and last relay differ. Last, it
-    /// avoids those outside the pool: slow ones, and those without a direct connection.
-    fn choose_relay<'a>(
-        &self,
-        ctx: &mut PathCtx<'_, P>,
-        relays: &'a [Contact<P>],
-        previous: P,
-        left: Option<u8>,
-    ) -> Option<&'a Contact<P>> {
-        let is_last = left == Some(2);
-        let rank_reach = |relay: &Contact<P>| {
-            (self.reach.can_connect(relay), is_last && relay.has_addresses(), is_last && is_open_to_all(relay))
+        hop: NextHop<P>,
+    ) {
+        entry.is_last_relay = matches!(hop, NextHop::Leader);
+        entry.next_id = ctx.rng.next_u64();
+        let (next, resume, left) = match hop {
+            NextHop::Relay { contact, left } => (contact, next_secret(&entry.repair_secret), left),
+            // The leader could count the relays with a secret from the chain.
+            NextHop::Leader => (view.leader.clone(), draw(ctx.rng), None),
         };
-        let best = LazyCell::new(|| relays.iter().map(rank_reach).max());
-        let reachable = relays.iter().filter(|relay| Some(rank_reach(relay)) == *best);
-        let left_out = self.leave_out_later(&reachable.map(|relay| relay.peer).collect::<Vec<_>>(), is_last);
-        self.backed_off.choose_best(ctx.rng, ctx.now, relays, &self.people, |relay| {
-            let is_other = [previous, self.me].map(|peer| !self.people.is_same(peer, relay.peer));
-            (rank_reach(relay), is_other, !left_out.contains(&relay.peer))
-        })
-    }
-
-    pub(super) fn send_open(&self, ctx: &mut PathCtx<'_, P>, entry: &RelayedPath<P>) {
-        // The leader could count the relays with a secret from the chain.
-        let resume = if entry.is_last_relay { draw(ctx.rng) } else { next_secret(&entry.repair_secret) };
-        let left = entry.relays_left.filter(|_| !entry.is_last_relay).map(|left| left.saturating_sub(1));
-        let open = Open { id: entry.next_id, subgroup: entry.subgroup, resume, left };
-        ctx.out.send(&entry.next, PathMessage::Open(open));
+        entry.next = next;
+        ctx.out
+            .send(&entry.next, PathMessage::Open(Open { id: entry.next_id, subgroup: entry.subgroup, resume, left }));
         ctx.out.emit(PathEvent::AwaitsAnswer(entry.next.peer));
     }
 
@@ -145,12 +112,9 @@ impl<P: Peer> Paths<P> {
                 continue;
             };
             let others: Vec<_> = view.relays.iter().filter(|relay| relay.peer != peer).cloned().collect();
-            let relay = self.choose_relay(ctx, &others, entry.previous, entry.relays_left).cloned();
-            entry.is_last_relay = relay.is_none();
-            entry.next = relay.unwrap_or_else(|| view.leader.clone());
-            entry.next_id = ctx.rng.next_u64();
+            let hop = self.choose_relay(ctx, &others, entry.previous, entry.relays_left);
             entry.redirects += 1;
-            self.send_open(ctx, &entry);
+            self.send_open(ctx, &mut entry, &view, hop);
             self.relay_table.insert(entry);
         }
         old_ids

@@ -60,7 +60,7 @@ pub(super) struct RelayedPath<P> {
     pub(super) next_id: u64,
     /// Whether this peer is the last relay, so that `next` is the leader.
     pub(super) is_last_relay: bool,
-    /// At path setup: number of relays from this one to the leader. `None` if a coin decides.
+    /// At path setup: most relays from this one to the leader. `None` if a coin decides.
     pub(super) relays_left: Option<u8>,
     /// This relay's repair secret, and the number of its repairs so far (design D11).
     pub(super) repair_secret: [u8; 16],

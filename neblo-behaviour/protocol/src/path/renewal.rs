@@ -111,8 +111,8 @@ impl<P: Peer> Paths<P> {
             return self.open_next(ctx, purpose, false);
         };
         let is_slowed = self.own.get(purpose).is_some_and(|path| self.speeds.is_slowed(path.set_up_at));
-        let has_moved = self.own.get(purpose).is_some_and(|path| self.has_former_first_relay(path));
-        if purpose == Purpose::Downloading && is_slowed || has_moved {
+        let is_unsafe = |path: &OwnPath<P>| self.has_former_first_relay(path) || self.has_wrong_shape(path);
+        if purpose == Purpose::Downloading && is_slowed || self.own.get(purpose).is_some_and(is_unsafe) {
             // The next request opens another path. Streams keep this one.
             let old = self.own.take_used(purpose);
             self.postpone(ctx, purpose);

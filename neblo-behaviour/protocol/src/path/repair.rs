@@ -60,13 +60,10 @@ impl<P: Peer> Paths<P> {
             return Err(entry);
         }
         let Some(view) = self.view(entry.subgroup) else { return Err(entry) };
-        let (next, is_last_relay) = self.choose_next_hop(ctx, &view, entry.previous, entry.relays_left);
-        entry.next = next;
-        entry.next_id = ctx.rng.next_u64();
-        entry.is_last_relay = is_last_relay;
+        let hop = self.choose_next_hop(ctx, &view.relays, entry.previous, entry.relays_left);
         let generation = self.next_number();
         entry.state = RelayState::Repairing(Repair { generation, attempts: attempts + 1 });
-        self.send_open(ctx, &entry);
+        self.send_open(ctx, &mut entry, &view, hop);
         ctx.out.arm(REPAIR_WITHIN, PathTimer::RetryRepair(generation));
         self.relay_table.insert(entry);
         Ok(())

@@ -1,6 +1,7 @@
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use super::next_hop::NextHop;
 use super::*;
 use crate::context::{Outputs, Time};
 use crate::interface::Status;
@@ -180,50 +181,95 @@ fn a_last_relay_holds_an_early_stream_until_the_leader_says_where_it_goes() {
     }
 }
 
+/// Counts the next hops of a relay in 3,000 draws, each with its count. The leader is 0.
+fn count_next_hops(
+    relay: &mut Paths<u32>,
+    members: &View<u32>,
+    previous: u32,
+    left: u8,
+) -> BTreeMap<(u32, Option<u8>), u32> {
+    let mut counts = BTreeMap::new();
+    at(relay, 0, |relay, ctx| {
+        for _ in 0..3_000 {
+            let hop = match relay.choose_next_hop(ctx, &members.relays, previous, Some(left)) {
+                NextHop::Relay { contact, left } => (contact.peer, left),
+                NextHop::Leader => (0, None),
+            };
+            *counts.entry(hop).or_default() += 1;
+        }
+    });
+    counts
+}
+
+fn list_next_hops(relay: &mut Paths<u32>, members: &View<u32>, previous: u32, left: u8) -> Vec<u32> {
+    count_next_hops(relay, members, previous, left).into_keys().map(|(peer, _)| peer).collect()
+}
+
 /// Last relays connect to those of other paths.
 #[test]
 fn the_last_relay_is_open_to_all_others_if_there_is_such_a_member() {
-    let mut members = view(1, 0, &[1]);
+    let mut members = view(1, 0, &[1, 6, 7]);
     members.relays.extend([Contact::new(2, vec![V6.to_vec()]), Contact::new(3, vec![V4.to_vec()])]);
-    let mut relay = paths(5);
-    for expected in [3, 2, 1] {
-        at(&mut relay, 0, |relay, ctx| {
-            for _ in 0..20 {
-                assert_eq!(relay.choose_next_hop(ctx, &members, 9, Some(2)).0.peer, expected);
-            }
-        });
-        members.relays.retain(|member| member.peer != expected);
+    for expected in [&[3][..], &[2], &[0, 1, 6, 7]] {
+        assert_eq!(list_next_hops(&mut paths(5), &members, 9, 2), expected);
+        members.relays.pop();
     }
 }
 
 #[test]
-fn a_relay_sends_a_path_back_only_if_there_is_nobody_else() {
-    let mut relay = paths(5);
-    for (members, expected) in [(view(1, 0, &[1, 2]), 2), (view(1, 0, &[1]), 1)] {
-        at(&mut relay, 0, |relay, ctx| {
-            for left in [2, 3].repeat(10) {
-                assert_eq!(relay.choose_next_hop(ctx, &members, 1, Some(left)).0.peer, expected);
+fn each_member_of_a_small_subgroup_has_the_same_chance_to_be_last() {
+    let counts = count_next_hops(&mut paths(5), &view(1, 0, &[1, 2, 3]), 1, 2);
+    assert_eq!(Vec::from_iter(counts.keys().copied()), [(0, None), (1, Some(1)), (2, Some(1)), (3, Some(1))]);
+    assert!(counts.values().all(|count| count.abs_diff(750) < 75), "{counts:?}");
+}
+
+#[test]
+fn a_path_goes_back_only_to_a_last_relay_from_a_small_pool() {
+    assert_eq!(list_next_hops(&mut paths(5), &view(1, 0, &[1, 2, 3]), 1, 3), [2, 3]);
+    let many: Vec<u32> = (10..29).collect();
+    assert_eq!(list_next_hops(&mut paths(5), &view(1, 0, &many), 10, 2), many[1..]);
+}
+
+#[test]
+fn with_three_living_members_the_first_relay_draws_the_last() {
+    let mut repairing = paths(5);
+    repairing.backed_off.add_dead(Time(0), 3);
+    for (mut relay, members, left) in [(paths(5), view(1, 0, &[1, 2]), 2), (repairing, view(1, 0, &[1, 2, 3]), 3)] {
+        let counts = count_next_hops(&mut relay, &members, 1, left);
+        assert_eq!(Vec::from_iter(counts.keys().copied()), [(0, None), (1, Some(1)), (2, Some(1))]);
+        assert!(counts.values().zip([1_200, 1_200, 600]).all(|(count, due)| count.abs_diff(due) < 90), "{counts:?}");
+    }
+}
+
+#[test]
+fn only_a_member_with_a_listed_first_relay_among_three_skips_it() {
+    let count_first_hops = |members: View<u32>, first| {
+        let mut counts = BTreeMap::<_, u32>::new();
+        at(&mut paths(5), 0, |owner, ctx| {
+            for _ in 0..3_000 {
+                let (hop, left) = owner.choose_first_hop(ctx, &members, Contact::bare(first));
+                *counts.entry((hop.peer, left)).or_default() += 1;
             }
         });
-    }
+        Vec::from_iter(counts)
+    };
+    assert!(matches!(count_first_hops(view(1, 0, &[1, 2]), 1)[..], [((1, 2), _), ((2, 1), 440..560)]));
+    assert_eq!(count_first_hops(view(1, 0, &[1, 2]), 9), [((9, 3), 3_000)]);
+    assert_eq!(count_first_hops(view(1, 5, &[1, 2, 3]), 1), [((1, 2), 3_000)]);
+    assert_eq!(count_first_hops(view(1, 0, &[1, 2, 3]), 1), [((1, 3), 3_000)]);
 }
 
 /// Its router blocks incoming connections over IPv4 alone.
 #[test]
 fn a_peer_with_a_public_ipv6_address_still_picks_relays_with_ipv4() {
-    let mut members = view(1, 0, &[1]);
+    let mut members = view(1, 0, &[1, 6]);
     members.relays.push(Contact::new(2, vec![V4.to_vec()]));
     let mut relay = paths(5);
     let me = Contact::new(5, vec![V6.to_vec()]);
-    let next = |relay: &mut Paths<u32>| {
-        let mut next = None;
-        at(relay, 0, |relay, ctx| next = Some(relay.choose_next_hop(ctx, &members, 9, Some(2)).0.peer));
-        next
-    };
     assert!(relay.set_contact(&me));
-    assert_eq!(next(&mut relay), Some(1));
+    assert!(!list_next_hops(&mut relay, &members, 9, 2).contains(&2));
     relay.record_connection(V4);
-    assert_eq!(next(&mut relay), Some(2));
+    assert_eq!(list_next_hops(&mut relay, &members, 9, 2), [2]);
     assert!(!relay.set_contact(&me), "it remembers IPv4");
 }
 

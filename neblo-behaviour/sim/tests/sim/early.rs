@@ -1,13 +1,15 @@
 //! Requesters open streams before their leader has answered.
 
+use super::speeds::list_relays;
 use super::*;
-use neblo_protocol::interface::{Answer, Command};
+use neblo_protocol::interface::{Answer, Command, Purpose};
 
 /// One-way latency of every link.
 const LINK: Duration = Duration::from_millis(10);
 
-/// Returns how many links are crossed, one after another, until the publisher has the stream.
-fn count_links(seed: u64, mut sim: Simulation) -> u128 {
+/// Returns how many links are crossed, one after another, until the publisher has the stream. Also returns the relays that the
+/// requester's path and the publisher's have fewer than three.
+fn count_links(seed: u64, mut sim: Simulation) -> (usize, [usize; 2]) {
     sim.set_conditions(Conditions { latency: (LINK, LINK), ..Conditions::default() });
     let (publisher, requester) = pick_strangers(&sim);
     announce(&mut sim, publisher, b"picture");
@@ -20,7 +22,9 @@ fn count_links(seed: u64, mut sim: Simulation) -> u128 {
         assert!(sim.step(end), "seed {seed}: no stream");
     }
     assert!(matches!(sim.answers(requester, token), [Answer::Ok]), "seed {seed}");
-    sim.now().since(begun).as_micros() / LINK.as_micros()
+    let paths = [(requester, Purpose::Downloading), (publisher, Purpose::Publishing)];
+    let links = sim.now().since(begun).as_micros() / LINK.as_micros();
+    (links as usize, paths.map(|(owner, purpose)| 3 - list_relays(&sim, owner, purpose).len()))
 }
 
 /// The request crosses four links to the leader, and one to the publisher's leader. This leader asks a relay, which takes two links, and
@@ -28,7 +32,8 @@ fn count_links(seed: u64, mut sim: Simulation) -> u128 {
 #[test]
 fn a_stream_does_not_wait_for_the_answer_to_its_requester() {
     for seed in seeds(2_100..2_104) {
-        assert_eq!(count_links(seed, start_ready_network(seed, 18, 6)), 13, "seed {seed}");
+        let (links, [up, down]) = count_links(seed, start_ready_network(seed, 18, 6));
+        assert_eq!(links, 13 - up - down, "seed {seed}");
     }
 }
 
@@ -38,6 +43,7 @@ fn over_relays_of_release_0_1_a_stream_follows_the_answer() {
     for seed in seeds(2_104..2_108) {
         let mut sim = start_ready_network(seed, 18, 6);
         sim.ignore_early_streams();
-        assert_eq!(count_links(seed, sim), 19, "seed {seed}");
+        let (links, [up, down]) = count_links(seed, sim);
+        assert_eq!(links, 19 - 3 * up - down, "seed {seed}");
     }
 }

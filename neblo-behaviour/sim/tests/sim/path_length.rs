@@ -1,4 +1,4 @@
-//! Paths have exactly three relays, even after a repair, and a member that stays always has a path.
+//! Paths have a first, a middle and a last relay, even after a repair, and a member that stays always has a path.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -10,8 +10,8 @@ use neblo_protocol::interface::Purpose;
 use neblo_protocol::node::Frame;
 use neblo_protocol::path::{Open, PathMessage};
 
-/// An owner, three relays and the leader.
-const HOPS: usize = 5;
+/// An owner, three relays and the leader. In a small subgroup, the middle relay may be the last too.
+const HOPS: [usize; 2] = [5, 4];
 
 /// All finished paths of members.
 fn paths(sim: &Simulation) -> Vec<Vec<u32>> {
@@ -29,7 +29,7 @@ fn are_whole(sim: &Simulation) -> bool {
 
 #[test]
 fn every_path_has_three_relays() {
-    let (mut all, mut repaired) = (0, 0);
+    let (mut all, mut short, mut repaired) = (0, 0, 0);
     for seed in all_seeds(740..744) {
         let mut sim = start_ready_network(seed, 24, 12);
         assert!(sim.run_until(Duration::from_secs(30), are_whole), "seed {seed}");
@@ -37,7 +37,8 @@ fn every_path_has_three_relays() {
             let before = paths(&sim);
             all += before.len();
             for path in &before {
-                assert_eq!(path.len(), HOPS, "seed {seed}: {path:?}");
+                assert!(HOPS.contains(&path.len()), "seed {seed}: {path:?}");
+                short += usize::from(path.len() < HOPS[0]);
             }
             // Kill a relay behind the first one. The relay before it repairs the path.
             let victim = before[sim.draw(before.len())][2];
@@ -50,6 +51,8 @@ fn every_path_has_three_relays() {
     }
     println!("{all} paths checked, {repaired} of them repaired or set up again behind a relay that died");
     assert!(repaired > 50, "{repaired}");
+    // Each of about eight members has the same chance to be last.
+    assert!(short < all / 5, "{short}");
 }
 
 #[test]

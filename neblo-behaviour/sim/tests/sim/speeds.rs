@@ -34,11 +34,11 @@ fn start(seed: u64, n: usize, claim: impl Fn(u32) -> Option<u32>) -> Simulation 
 
 pub(crate) fn list_relays(sim: &Simulation, owner: u32, purpose: Purpose) -> Vec<u32> {
     let (mut relays, mut previous, mut link) = (Vec::new(), owner, sim.node(owner).paths().first_link(purpose));
-    while let Some((relay, id)) = link.filter(|_| relays.len() < 3) {
+    while let Some((relay, id)) = link.filter(|(next, _)| !sim.node(*next).subgroups().leads()) {
         relays.push(relay);
         (link, previous) = (sim.node(relay).paths().next_link((previous, id)), relay);
     }
-    assert_eq!(relays.len(), 3, "{owner} has no path");
+    assert!(link.is_some() && (1..=3).contains(&relays.len()), "{owner} has no path");
     relays
 }
 
@@ -92,6 +92,7 @@ fn a_liar_is_first_relay_no_more_often_than_the_status_says() {
             let sim = start(seed, LINES.len(), |peer| claim(peer).filter(|_| states_speeds));
             for owner in (1..LINES.len() as u32).filter(|owner| *owner != LIAR) {
                 let relays = list_relays(&sim, owner, Purpose::Publishing);
+                let relays = [relays[0], relays[1], relays[relays.len() - 1]];
                 his.iter_mut().zip(relays).for_each(|(count, relay)| *count += f64::from(relay == LIAR));
                 stated += sim.node(owner).status().odds_of_exposure(1);
                 all += 1.0;

@@ -35,9 +35,10 @@ impl Handle {
         self
     }
 
-    /// Accepts weak anonymity for everything that this node does from now on, also over other handles.
+    /// Accepts a subgroup of fewer than four members for everything that this node does from now on, also over other handles.
     ///
-    /// Use it once the user has agreed: in a subgroup of fewer than four members, others can tell who does what.
+    /// Use it once the user has agreed: in such a subgroup, others can tell who does what. While it has more members, this changes
+    /// nothing.
     ///
     /// # Errors
     ///
@@ -45,6 +46,16 @@ impl Handle {
     /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
     pub async fn allow_weak_anonymity(&self) -> Result<(), Failure> {
         self.submit(Request::Notify(Command::AllowWeak)).await
+    }
+
+    /// Undoes [`allow_weak_anonymity`](Self::allow_weak_anonymity). Offers and streams that have begun go on.
+    ///
+    /// # Errors
+    ///
+    /// - [`Closed`](Failure::Closed): the node has stopped.
+    /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
+    pub async fn refuse_weak_anonymity(&self) -> Result<(), Failure> {
+        self.submit(Request::Notify(Command::RefuseWeak)).await
     }
 
     /// Waits until this node can offer and use services. You may call it again after a failure.

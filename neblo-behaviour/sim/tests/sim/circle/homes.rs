@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use neblo_protocol::config::Resources;
+use neblo_protocol::context::Peer;
 use neblo_protocol::interface::Purpose;
 use neblo_protocol::node::Frame;
 use neblo_protocol::path::PathMessage;
@@ -79,10 +80,10 @@ impl Homes {
 
     /// Returns the first relay of all paths of a friend.
     fn find_first(&self, owner: u32) -> u32 {
-        let paths = self.friends.sim.node(owner).paths();
-        let [first, second, third] = Purpose::ALL.map(|purpose| paths.first_link(purpose).expect("a path").0);
-        assert!(first == second && first == third, "{owner} has the first relays {first}, {second} and {third}");
-        first
+        let node = self.friends.sim.node(owner);
+        let nodes = node.details().first_relay_nodes;
+        assert!(nodes.len() == 1 && node.paths().ready() == Purpose::ALL, "{owner} has the first relays {nodes:?}");
+        (0..14).find(|peer: &u32| nodes[0] == peer.to_bytes()).unwrap()
     }
 
     fn count_carriers(&self, owner: u32) -> usize {

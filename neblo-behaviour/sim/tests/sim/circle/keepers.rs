@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use neblo_protocol::interface::{Announcement, Failure, Hit, Token};
+use neblo_protocol::interface::{Announcement, Failure, Hit, Purpose, Token};
 use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -86,6 +86,8 @@ fn a_member_or_the_leader_serves_in_the_open_and_outlasts_a_change_of_leader() {
 #[test]
 fn a_keeper_is_not_the_first_relay_of_those_whom_it_serves() {
     let mut friends = Friends::gather(5_810, 8, Config::default());
+    // Members draw their first relays for good.
+    friends.sim.run(Duration::from_secs(30));
     let mut refused = BTreeSet::new();
     // Each member in turn serves. One of them is the first relay of host 7.
     for server in 0..7 {
@@ -100,9 +102,49 @@ fn a_keeper_is_not_the_first_relay_of_those_whom_it_serves() {
     let [server] = Vec::from_iter(refused)[..] else { panic!("not exactly one member is its first relay") };
     let row = describe(&format!("film {server}"));
     assert!(is_open(open(&mut friends.sim, 7, &row, Some(server), true)));
+    // A yes to fewer than four is no yes to this.
+    friends.sim.command(7, |_| Command::AllowWeak);
+    let answer = open(&mut friends.sim, 7, &row, Some(server), false);
+    assert!(matches!(answer, Some(Answer::Failed(Failure::ServerIsFirstRelay))), "{answer:?}");
     friends.sim.command(7, |_| Command::AvoidFirstRelays { peers: vec![server] });
     friends.sim.run(Duration::from_secs(30));
     assert!(is_open(open(&mut friends.sim, 7, &row, Some(server), false)));
+}
+
+#[test]
+fn trust_among_three_covers_the_keeper_until_it_is_taken_back() {
+    let (mut sim, row) = (Friends::gather(5_811, 3, Config::default()).sim, describe("film"));
+    serve_openly(&mut sim, 1, &row);
+    let is_refused = |answer| matches!(answer, Some(Answer::Failed(Failure::TooWeak { members: 3 })));
+    assert!(is_refused(open(&mut sim, 2, &row, Some(1), false)));
+    sim.command(2, |_| Command::AllowWeak);
+    assert!(is_open(open(&mut sim, 2, &row, Some(1), false)));
+    sim.command(2, |_| Command::RefuseWeak);
+    assert!(is_refused(open(&mut sim, 2, &row, Some(1), false)));
+}
+
+/// Each stream shows the keeper a last relay, which is all that `roles` lets it see.
+#[test]
+fn among_four_streams_reach_the_keeper_over_every_kind_of_path() {
+    for keeper in [0, 1] {
+        let mut kinds = BTreeSet::new();
+        for seed in all_seeds(5_830..5_854) {
+            let (mut sim, row) = (Friends::gather(seed, 4, Config::default()).sim, describe("film"));
+            (2..4).for_each(|peer| _ = sim.command(peer, |_| Command::AvoidFirstRelays { peers: vec![keeper] }));
+            serve_openly(&mut sim, keeper, &row);
+            for reader in 2..4 {
+                assert!(is_open(open(&mut sim, reader, &row, Some(keeper), false)), "seed {seed}");
+                let mut path = crate::hostile::hops(&sim, reader, Purpose::Downloading);
+                path.pop();
+                kinds.insert((path.len() - 1, path.last() == Some(&reader)));
+                path.push(keeper);
+                path.dedup();
+                let stream = sim.streams().values().rfind(|stream| stream.accepted.is_some()).unwrap();
+                assert_eq!(stream.hops, path, "seed {seed}");
+            }
+        }
+        assert_eq!(kinds, BTreeSet::from([(1, false), (2, false), (2, true)]));
+    }
 }
 
 /// Draws the steps in which a laptop is on: on 3 to 7 days a week, for 1 to 6 hours, mostly in the evening. These hours are assumed.

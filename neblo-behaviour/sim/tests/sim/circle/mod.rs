@@ -5,6 +5,7 @@ mod capture;
 mod homes;
 mod hours;
 mod keepers;
+mod roles;
 mod tickets;
 
 use std::cell::RefCell;
