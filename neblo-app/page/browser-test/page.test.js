@@ -67,6 +67,8 @@ test('the page invites, says where the code works, and sees friends come', async
   assert.match(await readClipboard(sharing), /We use NEBLO.*\n\nneblo-join:\w+$/);
 
   await guest.start(founder);
+  await click(sharing, 'I trust them');
+  await click(sharing, 'Take back my trust');
   await sharing.getByRole('button', { name: 'I trust them' }).waitFor();
   for (const node of others) await node.start(founder);
   await see(sharing, '3 other computers are here');

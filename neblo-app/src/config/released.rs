@@ -45,7 +45,7 @@ pub struct Paths {
     /// `hardened` prevents. Nodes of different policies never connect.
     pub policy: Policy,
     /// Probability, 0 to 0.95, that a relay passes a path on to another relay instead of the leader. It matters only
-    /// under the paper's policy, and for paths of older nodes. All other paths have exactly three relays (design D10).
+    /// under the paper's policy, and for paths of older nodes. All other paths have at most three relays (design D10).
     pub p: f64,
     /// Longest path. Only for the paper's policy.
     pub ttl: u8,

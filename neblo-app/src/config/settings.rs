@@ -4,6 +4,7 @@ use std::io::Write;
 use std::path::Path;
 
 use libp2p::Multiaddr;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use toml_edit::{Array, DocumentMut, Item, Table, Value};
 
@@ -70,6 +71,9 @@ pub(crate) fn save_announce(path: &Path, announce: &[Multiaddr]) -> Result<(), P
 
 /// Changes the file at `path`. Other settings and comments stay.
 fn change_file(path: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<(), Problem> {
+    // Two requests at once would otherwise undo each other's change.
+    static CHANGING: Mutex<()> = Mutex::new(());
+    let _alone = CHANGING.lock();
     let before = read(path)?.unwrap_or_default();
     // Refuses to change an invalid file.
     Settings::parse(&before, path)?;
@@ -94,6 +98,10 @@ fn change_text(text: &str, change: impl FnOnce(&mut DocumentMut)) -> Result<Stri
 }
 
 fn set_shared(document: &mut DocumentMut, shared: &Shared) {
+    if names_other_network(document, shared) {
+        // The user has trusted other people.
+        document.get_mut("paths").and_then(Item::as_table_like_mut).and_then(|paths| paths.remove("allow_weak"));
+    }
     set_value(document, "network", shared.network.as_str().into());
     match shared.secret {
         Some(secret) => set_value(document, "secret", secret.to_string().into()),
@@ -113,6 +121,12 @@ fn set_shared(document: &mut DocumentMut, shared: &Shared) {
         // New addresses go first, because they are the most likely to work.
         new.enumerate().for_each(|(at, address)| bootstrap.insert(at, address));
     }
+}
+
+fn names_other_network(document: &DocumentMut, shared: &Shared) -> bool {
+    let read = |key| document.get(key).and_then(Item::as_str);
+    let secret = read("secret").and_then(|secret| NetworkSecret::try_from(secret.to_owned()).ok());
+    read("network").is_some_and(|network| network != shared.network) || secret.is_some() && secret != shared.secret
 }
 
 fn set_in_table(document: &mut DocumentMut, name: &str, key: &str, new: Value) {
@@ -167,6 +181,16 @@ mod tests {
             subgroup_size: 75,
             policy: Policy::Hardened,
             bootstrap: vec![address(1)],
+        }
+    }
+
+    #[test]
+    fn trust_holds_only_for_the_network_in_which_it_was_given() {
+        let join = |text: &str, shared: &Shared| change_text(text, |document| set_shared(document, shared)).unwrap();
+        let trusting = join("[paths]\nallow_weak = true\n", &shared());
+        assert!(join(&trusting, &shared()).contains("allow_weak = true"));
+        for other in [Shared { network: "go".into(), ..shared() }, Shared { secret: None, ..shared() }] {
+            assert!(!join(&trusting, &other).contains("allow_weak"));
         }
     }
 

@@ -20,9 +20,11 @@ const card = (title, mood, verdict, ...more) =>
   h('section.card', {}, h('h2', {}, title), h('p.verdict', { class: mood }, h('span.lamp', {}), h('strong', {}, verdict)), more);
 
 function hidingCard() {
-  const { privacy = 'too_few', anonymity_set: among } = state.status;
+  const { privacy = 'too_few', anonymity_set: among, observers = [] } = state.status;
   const { title, text } = words.hidden[privacy] ?? words.hidden.first_relay;
-  return card(words.hiding, privacy === 'first_relay' && among >= ADVISED ? 'good' : 'warn', title(among), h('p.note', {}, text));
+  const isGood = privacy === 'first_relay' && among >= ADVISED && !observers.some(it => it.knows_you);
+  const describe = ({ role, suspects, knows_you: why }) => h('p.note', {}, words.observers[role], ' ', why ? words.knowsYou[why] : words.oneOf(suspects));
+  return card(words.hiding, isGood ? 'good' : 'warn', title(among), h('p.note', {}, text), observers.map(describe));
 }
 
 function reachCard() {

@@ -29,7 +29,10 @@ function judge() {
   }
   if (!status.ready) return { mood: 'busy', title: words.preparing };
   if (status.keeping?.ending) return { mood: 'warn', title: words.connected, text: words.keeperEnding(status.keeping.ending), action: showCopies };
-  return { mood: 'good', title: words.connected, text: [words.here(here), ' ', people < HIDES_AMONG && words.visible] };
+  if (people >= HIDES_AMONG) return { mood: 'good', title: words.connected, text: words.here(here) };
+  const refuse = () => act('weak', () => post('/v1/allow-weak', false));
+  const action = status.allows_weak && button(words.distrust, refuse, { look: 'quiet', place: 'weak' });
+  return { mood: 'good', title: words.connected, text: [words.here(here), ' ', words.visible], action };
 }
 
 export function headline() {

@@ -49,7 +49,7 @@ pub(crate) use keeping::*;
 #[cfg(feature = "page")]
 pub(crate) use page::add_opening;
 pub(crate) use page::{PageAddress, PageRequest};
-pub(crate) use preferences::Preferences;
+pub(crate) use preferences::{PreferenceChanges, Preferences};
 pub use publishing::*;
 pub(crate) use responses::ErrorResponse;
 pub(crate) use routes::build_router;

@@ -52,7 +52,7 @@ routes! {
     get "/v1/status" status: "Reports the state of the node",
     get "/v1/use" page::describe_use: "Counts who uses the node now",
     post "/v1/stop" stop_node: "Ends the node, and says who used it",
-    post "/v1/allow-weak" allow_weak: "Saves whether the user agrees to share among fewer than four",
+    post "/v1/allow-weak" allow_weak: "Saves whether the user agrees to share while fewer than four are here. False takes a yes back",
     get "/v1/peers" peers: "Lists the connected peers",
     get "/v1/paths" paths: "Reports the node's paths, and what it relays",
 
@@ -119,7 +119,7 @@ routes! {
     post "/v1/connections" keep_connected: "Begins to keep a service at a local address, and returns at once",
     post "/v1/connections/remove" disconnect: "Ends that for a link",
     get "/v1/preferences" preferences: "Reports the limits on speed, the folder for downloads, and whether the node meets through IPFS",
-    post "/v1/preferences" save_preferences: "Changes them",
+    post "/v1/preferences" save_preferences: "Changes those that the request names. Null clears one",
 }
 
 /// Number of a hit of the last search.
@@ -354,6 +354,6 @@ async fn preferences(State(service): State<Service>) -> Answer<Preferences> {
     Ok(Json(service.read_preferences().await?))
 }
 
-async fn save_preferences(State(service): State<Service>, Json(request): Json<Preferences>) -> Answer<()> {
+async fn save_preferences(State(service): State<Service>, Json(request): Json<super::PreferenceChanges>) -> Answer<()> {
     Ok(Json(service.save_preferences(request).await?))
 }

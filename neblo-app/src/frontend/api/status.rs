@@ -62,7 +62,10 @@ pub(crate) struct CommandStatus {
     /// The people who can tell what the user shares.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) privacy: Option<Privacy>,
-    /// The same step, typed.
+    /// The other people who lead or keep now.
+    #[serde(default)]
+    pub(crate) observers: Vec<Observer>,
+    /// The step of `next_step`, typed.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::hints::read_known_step")]
     pub(crate) next: Option<crate::problem::NextStep>,
     /// The answer of the home router, in words.
@@ -109,6 +112,44 @@ pub(crate) enum Privacy {
     /// The first relay can.
     #[serde(other)]
     FirstRelay,
+}
+
+/// A person who sees what members ask for, or all keepers who do not lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Observer {
+    pub(crate) role: ObserverRole,
+    /// The people among whom the user hides from it, the user included. A keeper that relays a path can rule out one more.
+    pub(crate) suspects: usize,
+    /// Why it can tell what the user does. Absent if it cannot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) knows_you: Option<Unmasked>,
+}
+
+/// What an observer does for the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ObserverRole {
+    /// It sees which files are published and wanted.
+    Leader,
+    /// It reads all that it keeps, and sees which copies are fetched.
+    Keeper,
+    /// One person does both, on one computer or on two.
+    LeaderAndKeeper,
+}
+
+/// The reason why an observer can tell what the user does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Unmasked {
+    /// Fewer than four people are here.
+    TooFew,
+    /// It is the user's first relay too.
+    FirstRelay,
+    /// It can carry the link to the user's first relay.
+    RelayedLink,
 }
 
 /// Reachability of a node.

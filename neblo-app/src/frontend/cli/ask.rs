@@ -52,7 +52,7 @@ impl Env {
         };
         let question = format!(
             "{computers}.\nWith fewer than 4, the others can tell what you share and fetch.\nDo you trust everybody in {}? Then \
-             you need not wait, now and later.",
+             you need not wait, now and whenever so few are here.",
             status.network
         );
         match ask(self.out, &question) {

@@ -92,7 +92,7 @@ pub(super) struct Get {
     /// Give up after this long without data [default: 180; in a terminal, the node waits for the publisher]
     #[arg(long, value_name = "SECONDS", value_parser = super::search::parse_seconds)]
     timeout: Option<f64>,
-    /// Continue even if the subgroup has fewer than 4 members, which hides little
+    /// Continue even with fewer than 4 members, or a keeper as first relay, which hides little
     #[arg(long)]
     allow_weak: bool,
 }

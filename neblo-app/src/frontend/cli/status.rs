@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Env;
 use crate::{
-    api::{self, Privacy, Reached, Role},
+    api::{self, Observer, ObserverRole, Privacy, Reached, Role, Unmasked},
     codes::address::Reach,
     frontend::foreground::{
         circle_notices,
@@ -84,6 +84,8 @@ fn describe(status: &api::CommandStatus) -> String {
     if let Some(privacy) = describe_privacy(status) {
         text.push_str(&format!("\nprivacy     {privacy}"));
     }
+    text.extend(status.observers.iter().map(describe_observer));
+    text.push_str(describe_trust(status));
     // While everything works, an open port is no task. `neblo invite` names it to those who need it.
     text.push_str(&format!("\n{}", describe_reachability(status, !status.ready)));
     text.push_str(&describe_clock(status.clock_ahead));
@@ -119,6 +121,37 @@ fn describe_privacy(status: &api::CommandStatus) -> Option<String> {
         Privacy::DrawnEarly => format!("{first_relay}; your node draws again when 6 are possible"),
         Privacy::FirstRelay => first_relay,
     })
+}
+
+/// Says what the leader or the keepers learn.
+fn describe_observer(observer: &Observer) -> String {
+    let (name, learns) = match observer.role {
+        ObserverRole::Leader => ("leader", "sees which files are shared and fetched"),
+        ObserverRole::Keeper => ("keeper", "reads all that it keeps, and sees what is fetched"),
+        ObserverRole::LeaderAndKeeper => {
+            ("leader", "is a keeper too: one person reads all kept files, and sees every request and who is online")
+        }
+    };
+    let whose = match observer.knows_you {
+        None => format!("to that person, you are one of {}", observer.suspects),
+        Some(Unmasked::TooFew) => "with so few here, that person can tell what is yours".to_owned(),
+        Some(Unmasked::FirstRelay) => "that person is also your first relay, and can tell what is yours".to_owned(),
+        Some(Unmasked::RelayedLink) => {
+            "that person also helps you through your router, and can tell what is yours".to_owned()
+        }
+    };
+    format!("\n{name:<12}{learns};\n{:12}{whose}", "")
+}
+
+/// Reminds users of their yes to a small circle.
+fn describe_trust(status: &api::CommandStatus) -> &'static str {
+    match status.allows_weak {
+        Some(true) => {
+            "\ntrust       you also share while fewer than 4 are here; to take that back, see Settings\n            \
+             in `neblo open`, or set paths.allow_weak = false in neblo.toml and restart"
+        }
+        _ => "",
+    }
 }
 
 fn describe_details(status: &api::CommandStatus) -> String {
@@ -163,6 +196,9 @@ fn describe_details(status: &api::CommandStatus) -> String {
         status.anonymity_set,
         if status.anonymity_set < 6 { " (weak)" } else { "" },
     ));
+    for line in status.observers.iter().map(describe_observer).chain([describe_trust(status).to_owned()]) {
+        text.extend(line.strip_prefix('\n').map(|line| format!("{line}\n")));
+    }
     text.push_str(&format!(
         "offering    {} ({} held by leaders)\n{}\nlinks       {} direct, {} relayed\nrelaying    {} streams, {} so far",
         status.publications,

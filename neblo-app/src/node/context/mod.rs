@@ -13,6 +13,7 @@ mod catalogue;
 mod clock;
 pub(super) mod comeback;
 mod keepers;
+pub(super) mod observers;
 mod parting;
 #[allow(dead_code)]
 mod revocations;

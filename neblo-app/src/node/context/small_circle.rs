@@ -1,4 +1,4 @@
-//! Sharing among a few computers, where the others can tell what each one does. Users agree to that once.
+//! Sharing among a few computers, where the others can tell what each one does. Users agree to that once, and can take it back.
 
 use std::time::Duration;
 
@@ -47,17 +47,25 @@ pub(in crate::node) fn judge_privacy(people: Option<usize>, drawn_among: usize, 
 }
 
 impl Context {
-    /// Whether the user agrees that others can tell what this node does. `None` if nobody has asked yet.
+    /// Returns the user's answer to one question: share while fewer than four are here? `None` if nobody has asked yet.
+    ///
+    /// A yes says nothing about a larger circle. [`shares_among_few`](Self::shares_among_few) tells whether it counts now.
     pub(in crate::node) fn allows_weak(&self) -> Option<bool> {
         *self.allows_weak.borrow()
     }
 
-    /// Saves the user's answer for this network. After a yes, everything goes on in a small circle too.
+    /// Returns whether fewer than four are here, and the user has agreed to share among so few.
+    pub(in crate::node) fn shares_among_few(&self, status: &Status) -> bool {
+        self.allows_weak() == Some(true) && status.anonymity_set < AnonymitySet::LEAST
+    }
+
+    /// Saves the user's answer for this network. A no takes an earlier yes back, for all that has not begun yet.
     pub(crate) async fn allow_weak(&self, allow: bool) -> Result<(), NodeProblem> {
-        if allow {
-            let told = self.handle().allow_weak_anonymity().await;
-            told.map_err(|failure| failure::explain("share in a small circle", &failure))?;
-        }
+        let told = match allow {
+            true => self.handle().allow_weak_anonymity().await,
+            false => self.handle().refuse_weak_anonymity().await,
+        };
+        told.map_err(|failure| failure::explain("save whether you trust a small circle", &failure))?;
         self.allows_weak.send_replace(Some(allow));
         let path = self.data.path().join(CONFIG_FILE);
         run_blocking(move || Ok(settings::save_allow_weak(&path, allow)?)).await
@@ -101,7 +109,7 @@ impl Context {
         let status = self.protocol_status().await?;
         let is_enough = status.anonymity_set >= WARN_BELOW && status.carriers >= ENOUGH_FIRST_RELAYS;
         // A leader counts the peers of the subgroup in which it will take a place.
-        if status.address.is_none() || is_enough || self.allows_weak() == Some(true) {
+        if status.address.is_none() || is_enough || self.shares_among_few(&status) {
             return Ok(None);
         }
         let mut is_new = false;

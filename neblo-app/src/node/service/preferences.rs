@@ -6,7 +6,7 @@ use neblo_platform::rights::check_writable;
 
 use super::Service;
 use crate::{
-    api::Preferences,
+    api::{PreferenceChanges, Preferences},
     config::{CONFIG_FILE, Overrides, Settings, settings},
     node::run_blocking,
     problem::{NextStep, NodeProblem},
@@ -35,17 +35,17 @@ impl Service {
         })
     }
 
-    /// Saves those that differ. All but meeting through IPFS hold at once.
-    pub(crate) async fn save_preferences(&self, new: Preferences) -> Result<(), NodeProblem> {
+    /// Saves the changes, or none of them if one is invalid. All but meeting through IPFS hold at once.
+    pub(crate) async fn save_preferences(&self, changes: PreferenceChanges) -> Result<(), NodeProblem> {
         let old = self.read_preferences().await?;
         let rates = [
-            ("upload_rate", &self.rates.upload, new.upload_rate),
-            ("download_rate", &self.rates.download, new.download_rate),
+            ("upload_rate", &self.rates.upload, changes.upload_rate),
+            ("download_rate", &self.rates.download, changes.download_rate),
         ];
         let rates: Vec<_> = rates
             .into_iter()
+            .filter_map(|(key, limiter, rate)| Some((key, limiter.clone(), rate?)))
             .filter(|(_, limiter, rate)| limiter.rate() != *rate)
-            .map(|(key, limiter, rate)| (key, limiter.clone(), rate))
             .collect();
         if rates
             .iter()
@@ -55,11 +55,13 @@ impl Service {
                 NodeProblem::usage("nothing would arrive at this speed").advise("allow at least 10 kB a second")
             );
         }
+        let meets =
+            changes.meet_through_ipfs.map(Option::unwrap_or_default).filter(|meets| *meets != old.meet_through_ipfs);
         let mut config = self.node.config().clone();
-        config.ipfs.meet = Some(new.meet_through_ipfs);
+        config.ipfs.meet = meets;
         config.check_meeting()?;
-        if new.download_folder != old.download_folder {
-            if let Some(folder) = new.download_folder.clone() {
+        if let Some(new_folder) = changes.download_folder.filter(|folder| *folder != old.download_folder) {
+            if let Some(folder) = new_folder.clone() {
                 let at = folder.clone();
                 let is_usable = self.node.run_at(&at, move || {
                     Ok(folder.is_absolute() && folder.is_dir() && check_writable(&folder).is_ok())
@@ -69,7 +71,7 @@ impl Service {
                         .next(NextStep::ChooseWritableFolder));
                 }
             }
-            let path = new.download_folder.unwrap_or_default().display().to_string();
+            let path = new_folder.unwrap_or_default().display().to_string();
             self.node.store().run(move |store| store.set_setting(DOWNLOAD_FOLDER, &path)).await?;
         }
         let file = self.node.data.path().join(CONFIG_FILE);
@@ -78,8 +80,8 @@ impl Service {
                 settings::save_limit(&file, key, rate)?;
                 limiter.set_rate(rate);
             }
-            if new.meet_through_ipfs != old.meet_through_ipfs {
-                settings::save_meeting(&file, new.meet_through_ipfs)?;
+            if let Some(meets) = meets {
+                settings::save_meeting(&file, meets)?;
             }
             Ok(())
         })

@@ -1,12 +1,16 @@
 //! Reports the state of the node: its ring, paths and peers.
 
-use neblo_behaviour::protocol::interface;
+use std::collections::BTreeSet;
+
+use libp2p::{PeerId, multiaddr::Protocol};
+use neblo_behaviour::{protocol::interface, swarm::Details};
 
 use super::Service;
 use crate::{
     api::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Subgroup, reachability},
     config::Policy,
     node::context::{
+        observers::Evening,
         peer_name,
         small_circle::{count_nodes, judge_privacy},
     },
@@ -47,6 +51,7 @@ impl Service {
         let details = self.node.handle().details().await.unwrap_or_default();
         let mut report = CommandStatus {
             privacy: None,
+            observers: Vec::new(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             peer_id: net.peer_id().to_string(),
             listen_addrs: net.addresses().iter().map(ToString::to_string).collect(),
@@ -93,7 +98,26 @@ impl Service {
         let is_alone = report.ring.as_ref().is_none_or(|ring| ring.successors == 0);
         report.privacy =
             judge_privacy(report.count_people(), status.carriers, &details).filter(|_| !is_removed && !is_alone);
+        // The paper's paths give no such promise.
+        if report.privacy.is_some() && self.node.config().paths.policy == Policy::Hardened {
+            let circuit_relays = &self.list_circuit_relays(&report, &details);
+            let evening =
+                Evening { people: status.anonymity_set, details: &details, keepers: &keepers.present, circuit_relays };
+            report.observers = evening.list_observers();
+        }
         Ok(report)
+    }
+
+    /// Lists the members that carry circuits to this node, or from it to its first relay.
+    fn list_circuit_relays(&self, report: &CommandStatus, details: &Details) -> BTreeSet<PeerId> {
+        let mut relays: BTreeSet<_> = report.reachability.relay_ids.iter().filter_map(|id| id.parse().ok()).collect();
+        let peers = self.node.net.host().peers();
+        for first in peers.iter().filter(|peer| details.first_relay_nodes.contains(&peer.id.to_bytes())) {
+            let ids =
+                first.address.iter().filter_map(|part| if let Protocol::P2p(id) = part { Some(id) } else { None });
+            relays.extend(ids.filter(|id| *id != first.id));
+        }
+        relays
     }
 
     /// The node's paths and relayed traffic.
