@@ -475,7 +475,7 @@ export const texts = {
       keeper: 'A keeper reads all that it keeps, and sees what is fetched.',
       leader_and_keeper: 'One person both leads and keeps. That person reads all kept files, and sees every request and who is online.',
     },
-    oneOf: suspects => `To that person, you are one of ${suspects}.`,
+    oneOf: suspects => `To that person, you are one of at least ${suspects}.`,
     knowsYou: {
       too_few: 'With so few here, that person can tell what is yours.',
       first_relay: 'That person is also your first relay, and can tell what is yours.',

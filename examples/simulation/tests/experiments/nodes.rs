@@ -82,5 +82,5 @@ fn recorded_lifetimes_are_replayed() {
 fn the_same_seed_gives_the_same_run() {
     // Some peers have left by then, because the shortest lifetime is 26 minutes.
     let trace = |seed| format!("{:016x}", run(seed, small(PathPolicy::hardened()), 40).trace());
-    assert_eq!([trace(7), trace(8)], ["475e33d155b70188", "aa51af8636009f93"]);
+    assert_eq!([trace(7), trace(8)], ["bf55b40784b3a021", "21c7a283f7880347"]);
 }

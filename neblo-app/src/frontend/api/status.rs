@@ -119,7 +119,7 @@ pub(crate) enum Privacy {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Observer {
     pub(crate) role: ObserverRole,
-    /// The people among whom the user hides from it, the user included. A keeper that relays a path can rule out one more.
+    /// Fewest people among whom the user hides from it, the user included.
     pub(crate) suspects: usize,
     /// Why it can tell what the user does. Absent if it cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]

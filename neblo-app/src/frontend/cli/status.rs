@@ -133,7 +133,7 @@ fn describe_observer(observer: &Observer) -> String {
         }
     };
     let whose = match observer.knows_you {
-        None => format!("to that person, you are one of {}", observer.suspects),
+        None => format!("to that person, you are one of at least {}", observer.suspects),
         Some(Unmasked::TooFew) => "with so few here, that person can tell what is yours".to_owned(),
         Some(Unmasked::FirstRelay) => "that person is also your first relay, and can tell what is yours".to_owned(),
         Some(Unmasked::RelayedLink) => {

@@ -8,6 +8,9 @@ use neblo_behaviour::swarm::Details;
 
 use crate::api::{Observer, ObserverRole, Unmasked};
 
+/// Fewest suspects that a path leaves to anybody but its first relay, with four or more people here (design D10).
+const LEAST_SUSPECTS: usize = 2;
+
 /// The facts that decide what leader and keepers learn.
 pub(in crate::node) struct Evening<'a> {
     /// People in the subgroup, with the leader and this node's user.
@@ -27,16 +30,19 @@ impl Evening<'_> {
         let mut observers = Vec::new();
         if leader_nodes.iter().any(|node| !own_nodes.contains(node)) {
             let role = if leading.is_empty() { ObserverRole::Leader } else { ObserverRole::LeaderAndKeeper };
-            observers.push(self.judge(role, leader_nodes, self.people.saturating_sub(1)));
+            // The leader relays for nobody, but another computer of its user does.
+            observers.push(self.judge(role, leader_nodes, 1 + usize::from(leader_nodes.len() > 1)));
         }
         if !others.is_empty() {
-            // The leader sets up paths only when it needs them, so it hides nobody.
-            observers.push(self.judge(ObserverRole::Keeper, &others, self.people.saturating_sub(2)));
+            // A keeper can rule out itself, the relay before it, and the leader, which seldom has paths.
+            observers.push(self.judge(ObserverRole::Keeper, &others, 3));
         }
         observers
     }
 
-    fn judge(&self, role: ObserverRole, nodes: &[Vec<u8>], suspects: usize) -> Observer {
+    /// Judges the observer with these nodes, who can rule out so many people.
+    fn judge(&self, role: ObserverRole, nodes: &[Vec<u8>], ruled_out: usize) -> Observer {
+        let suspects = self.people.saturating_sub(ruled_out).max(LEAST_SUSPECTS);
         let carries_link = self.circuit_relays.iter().any(|relay| nodes.contains(&relay.to_bytes()));
         let knows_you = if self.people < AnonymitySet::LEAST {
             Some(Unmasked::TooFew)
@@ -66,14 +72,15 @@ mod tests {
             observers.iter().map(|it| (it.role, it.suspects, it.knows_you)).collect::<Vec<_>>()
         };
         let (leads, both, keeps) = (ObserverRole::Leader, ObserverRole::LeaderAndKeeper, ObserverRole::Keeper);
-        assert_eq!(list(4, &details, &[me]), [(leads, 3, None)]);
-        assert_eq!(list(4, &details, &[leaders_server]), [(both, 3, None)]);
-        assert_eq!(list(5, &details, &[leader, friend]), [(both, 4, None), (keeps, 3, None)]);
+        assert_eq!(list(5, &details, &[leaders_server]), [(both, 3, None)]);
+        details.leader_nodes.pop();
+        assert_eq!(list(4, &details, &[me, friend]), [(leads, 3, None), (keeps, 2, None)]);
+        assert_eq!(list(5, &details, &[leader, friend]), [(both, 4, None), (keeps, 2, None)]);
         assert_eq!(list(5, &details, &[first, friend]), [(leads, 4, None), (keeps, 1, Some(Unmasked::FirstRelay))]);
         assert_eq!(list(3, &details, &[leader]), [(both, 1, Some(Unmasked::TooFew))]);
         details.is_first_link_relayed = true;
-        assert_eq!(list(6, &details, &[leader, friend]), [(both, 1, Some(Unmasked::RelayedLink)), (keeps, 4, None)]);
+        assert_eq!(list(6, &details, &[leader, friend]), [(both, 1, Some(Unmasked::RelayedLink)), (keeps, 3, None)]);
         details.own_nodes.clone_from(&details.leader_nodes);
-        assert_eq!(list(6, &details, &[leaders_server]), []);
+        assert_eq!(list(6, &details, &[leader]), []);
     }
 }

@@ -34,7 +34,10 @@ fn the_status_names_a_leader_that_keeps_and_trust_can_be_taken_back() {
     wait_for_observers(publisher, &json!([{"role": "leader_and_keeper", "suspects": 3}]));
     assert_eq!(circle.nodes[KEEPER].status()["observers"], json!([]));
     let said = publisher.run(&["status"]).expect(0).stdout;
-    assert!(said.contains("is a keeper too") && said.contains("you are one of 3") && !said.contains("trust"), "{said}");
+    assert!(
+        said.contains("is a keeper too") && said.contains("one of at least 3") && !said.contains("trust"),
+        "{said}"
+    );
 
     // A yes to fewer than four does not end the warning among four.
     assert_eq!(call(publisher, "/v1/allow-weak", Some(json!(true))).0, 200);

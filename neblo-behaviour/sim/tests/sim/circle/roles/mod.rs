@@ -20,7 +20,7 @@ use crate::speeds::round;
 const PATHS: usize = 2_000;
 /// Circles for each figure. Each has other first relays.
 const CIRCLES: u64 = 24;
-/// Mean life of a path. Within twice this time, each member has replaced those for searching and downloading.
+/// Mean life of the paths for searching and downloading.
 const PATH_LIFE: Duration = Duration::from_secs(1);
 /// The keeper that does not lead.
 const KEEPER: u32 = 1;
@@ -80,12 +80,12 @@ impl Watched {
             friends.sim.run(Duration::from_millis(100));
         }
         friends.wait_until_together(&Vec::from_iter(0..people), 30);
-        // Homes check their routers first.
-        friends.sim.run(Duration::from_secs(if evening == Evening::Homes { 16 } else { 2 }));
+        // Homes check their routers first. Paths that stay date from the draw of the first relay for good.
+        friends.sim.run(Duration::from_secs(if evening == Evening::Homes || path_life.is_none() { 16 } else { 2 }));
         Self { seed, friends, counts }
     }
 
-    /// Follows the ready paths of all members for these purposes.
+    /// Follows the ready paths of all members for these purposes. It returns each path only once.
     fn list_paths(&self, purposes: &[Purpose]) -> Vec<Path> {
         let (sim, members) = (&self.friends.sim, crate::hostile::members(&self.friends.sim));
         let find_first = |owner: &u32| {
@@ -96,9 +96,11 @@ impl Watched {
         let follow = |owner: u32, purpose: Purpose| {
             let (mut places, mut previous, (mut relay, mut id)) =
                 (Vec::new(), owner, sim.node(owner).paths().first_link(purpose)?);
+            self.counts.borrow().get(&(owner, relay, id))?;
             while relay != LEADER {
                 let (next, next_id) = sim.node(relay).paths().next_link((previous, id)).expect("a whole path");
-                places.push(Place { previous, relay, next, left: self.counts.borrow()[&(previous, relay, id)] });
+                let left = self.counts.borrow_mut().remove(&(previous, relay, id)).unwrap();
+                places.push(Place { previous, relay, next, left });
                 (previous, relay, id) = (relay, next, next_id);
             }
             Some(Path { seed: self.seed, owner, places, first_relays: first_relays.clone() })
@@ -113,7 +115,7 @@ fn collect_paths(people: u32, evening: Evening) -> Vec<Path> {
     for (circle, seed) in (1..).zip(all_seeds(6_500..6_500 + CIRCLES)) {
         let mut watched = Watched::gather(seed + 100 * u64::from(people), people, evening, Some(PATH_LIFE));
         while paths.len() < circle * PATHS / CIRCLES as usize {
-            watched.friends.sim.run(2 * PATH_LIFE);
+            watched.friends.sim.run(PATH_LIFE / 2);
             paths.extend(watched.list_paths(&[Purpose::Searching, Purpose::Downloading]));
         }
     }
