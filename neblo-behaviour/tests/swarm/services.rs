@@ -158,7 +158,10 @@ fn each_call_has_a_deadline_and_says_what_is_missing() {
 #[test]
 fn a_service_that_does_not_hide_needs_no_relays_of_its_own() {
     run(async |net| {
-        let hosts = network(&net, 10, Config::default().with_subgroup_size(5)).await;
+        let hosts = network(&net, 10, Config::default()).await;
+        for host in &hosts {
+            eventually(&net, async || host.handle().status().await.unwrap().members == hosts.len()).await;
+        }
         let count_relaying = async || {
             let statuses = join_all(hosts.iter().map(|host| host.handle().status())).await;
             statuses.into_iter().map(|status| status.unwrap().relayed_streams).sum::<usize>()
@@ -166,7 +169,9 @@ fn a_service_that_does_not_hide_needs_no_relays_of_its_own() {
         let handle = hosts[3].handle().clone().without_anonymity();
         let _open = tokio::spawn(handle.serve("open", async |stream| echo(stream, "open").await).await.unwrap());
         let stream = hosts[8].handle().open("open").await.unwrap();
-        assert_eq!(count_relaying().await, 3);
+        // These are the caller's relays. The middle one may be the last too. A second path would add two or three.
+        let relaying = count_relaying().await;
+        assert!((2..=3).contains(&relaying), "{relaying}");
         assert_eq!(say(stream, "hello").await, "open: hello");
     });
 }
