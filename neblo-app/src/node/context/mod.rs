@@ -8,6 +8,7 @@
 //! | knows the network's date | `clock` |
 //! | hides when its publications, downloads and ports return after it has joined | `comeback`, `session` |
 //! | asks whether a small circle may share | `small_circle` |
+//! | judges what leader and keepers can tell | `observers` |
 
 mod catalogue;
 mod clock;
