@@ -15,6 +15,8 @@ use super::{CodeError, InvitedPeer, MAX_ADDRESSES, MAX_PEERS, Scheme};
 use crate::circle::is_network_name;
 
 const VERSION: u8 = 1;
+/// Longest signature, as in the protocol.
+const MAX_SIGNATURE: usize = 96;
 
 /// The present addresses of a circle, signed by a member. It has neither the circle's secret nor a code, so it lets nobody in.
 ///
@@ -74,6 +76,9 @@ impl AddressMessage {
         if !(1..=MAX_PEERS).contains(&peers.len()) || peers.iter().any(|peer| peer.addresses.len() > MAX_ADDRESSES) {
             return Err(CodeError::Invalid("it names no address, or too many"));
         }
+        if fields.0.len() > MAX_SIGNATURE {
+            return Err(CodeError::Invalid("it has more data than its version allows"));
+        }
         Ok(Self { network, sender, peers, signature: fields.rest().to_vec() })
     }
 }
@@ -112,6 +117,11 @@ mod tests {
         assert!(message == sign_message() && message.is_signed());
         message.peers[0].addresses = vec!["/ip4/192.0.2.8/tcp/4001".parse().unwrap()];
         assert!(!message.is_signed());
+    }
+
+    #[test]
+    fn an_overlong_signature_is_refused() {
+        assert!(AddressMessage::decode(&[sign_message().encode(), vec![0; MAX_SIGNATURE]].concat()).is_err());
     }
 
     fn fuzz(run: Run) {
