@@ -75,6 +75,18 @@ test('the page invites, says where the code works, and sees friends come', async
   await Promise.all([founder, guest, ...others].map(node => node.waitReady()));
 });
 
+test('the page says what the leader learns, and its settings take trust back', async () => {
+  const page = await visit(await others[0].run('open', '--print'));
+  await go(page, 'Friends');
+  await see(page, /The leader sees which files .* one of at least 3/);
+  await go(page, 'Settings');
+  for (const isOn of [true, false]) {
+    await page.getByLabel('Share among fewer than four').setChecked(isOn);
+    await waitUntil('the answer is saved', () => String(others[0].read('data/neblo.toml')).includes(`allow_weak = ${isOn}`));
+  }
+  await page.close();
+});
+
 test('a dropped folder and a chosen file are shared after a preview', async () => {
   ['coast/1.jpg', 'coast/2.jpg', 'id_rsa'].forEach(name => founder.write(`Holiday/${name}`, name));
   founder.write('Holiday/place.jpg', PLACE);
