@@ -1,4 +1,4 @@
-//! What a node has fetched is never shared again by accident.
+//! Tests that a node never shares its downloads by accident.
 
 use std::fs;
 use std::path::Path;

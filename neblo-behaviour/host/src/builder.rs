@@ -241,7 +241,7 @@ impl Builder {
 
     /// Lets the random choices of host and protocol follow from `seed`. Give each start of a node another one.
     ///
-    /// **Only for tests.** Whoever guesses the seed knows the node's relays, its codes, and the secret of a circle that it founds.
+    /// **Only for tests.** Anybody who guesses the seed knows the node's relays, its codes, and the secret of a circle that it founds.
     pub fn with_insecure_seed(mut self, seed: u64) -> Self {
         self.rng = StdRng::seed_from_u64(seed);
         self.seed = Some(self.rng.random());

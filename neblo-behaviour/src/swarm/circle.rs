@@ -41,7 +41,7 @@ pub fn invite(identity: &Keypair, chain: &Chain, people: u8) -> Option<Invite> {
     invite_with_secret(identity, chain, people, rand::random())
 }
 
-/// Makes an invitation like [`invite`], from 16 random bytes of yours. Whoever knows them can enter the circle.
+/// Makes an invitation like [`invite`], from 16 random bytes of yours. Anybody who knows them can enter the circle.
 pub fn invite_with_secret(identity: &Keypair, chain: &Chain, people: u8, secret: [u8; 16]) -> Option<Invite> {
     chain.invite(&SwarmKeys::new(identity.clone()), &derive_code_keys(secret)?, secret, people)
 }

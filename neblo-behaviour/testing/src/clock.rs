@@ -39,7 +39,7 @@ pub(crate) struct MachineClock {
 #[derive(Debug)]
 struct Faults {
     stalled_until: Instant,
-    /// What the wall clock would have shown at the start.
+    /// The wall clock's time at the start.
     wall_at_start: Duration,
 }
 

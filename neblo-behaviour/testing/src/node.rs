@@ -34,7 +34,7 @@ pub struct Node<B: NetworkBehaviour = Behaviour> {
 /// Puts NEBLO's behaviour into that of the swarm.
 type Compose<B> = dyn Fn(&Keypair, Behaviour) -> B;
 
-/// What the nodes of one network share.
+/// The state that the nodes of one network share.
 struct Network<B> {
     compose: Box<Compose<B>>,
     /// Addresses of all nodes, for restarts.

@@ -1,4 +1,4 @@
-//! What a host remembers across restarts, in memory.
+//! Keeps a host's saved state in memory, across its restarts.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What a kept folder says about itself: its label, and a record for each copy. Both are a BLAKE3 hash, and then CBOR.
+//! The label of a kept folder, and its record of each copy. Both are a BLAKE3 hash, and then CBOR.
 
 use std::collections::BTreeSet;
 

@@ -97,7 +97,7 @@ pub(crate) struct CodeRequest {
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Recovery {
-    /// Whoever has it is the founder.
+    /// Anybody who has it is the founder.
     pub(crate) text: String,
     /// The addresses of friends that it names.
     pub(crate) addresses: Vec<String>,

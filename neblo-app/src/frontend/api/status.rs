@@ -126,7 +126,7 @@ pub(crate) struct Observer {
     pub(crate) knows_you: Option<Unmasked>,
 }
 
-/// What an observer does for the others.
+/// The role of an observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

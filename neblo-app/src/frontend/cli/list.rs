@@ -36,8 +36,8 @@ States:
   announcing           a leader has not confirmed it yet
   changed              share the new version: neblo publish --changed
   missing              the source is gone
-If your circle has keepers, each line says how many have a copy, and until when.
-Your node renews that by itself while it runs.")]
+If your circle has keepers, each line says how many have a copy, and
+until when. Your node renews that by itself while it runs.")]
 pub(super) struct List {
     /// A folder that somebody shares: its link, or its number from `neblo search`
     #[arg(value_name = "LINK|NUMBER")]

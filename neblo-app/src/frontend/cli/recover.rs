@@ -26,7 +26,7 @@ use crate::{
 
 /// Make this computer the founder of your circle, with the recovery text from your paper
 ///
-/// Write that text down while you have your computer: `neblo recover --print` shows it. Whoever has it is the founder, for good.
+/// Write that text down while you have your computer: `neblo recover --print` shows it. Anybody who has it is the founder, for good.
 ///
 /// On the new computer, the node then runs in the background. It sees, removes and invites, as the old one did. If it cannot find
 /// the circle, it needs the message of `neblo address` from any friend.

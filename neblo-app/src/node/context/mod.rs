@@ -16,7 +16,6 @@ pub(super) mod comeback;
 mod keepers;
 pub(super) mod observers;
 mod parting;
-#[allow(dead_code)]
 mod revocations;
 mod session;
 pub(super) mod small_circle;

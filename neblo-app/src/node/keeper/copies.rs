@@ -66,7 +66,7 @@ struct Place {
     leftovers: Vec<Leftover>,
     /// The folder, while it is there and the ledger knows what it holds.
     attached: Option<KeptFolder>,
-    /// What is wrong with the folder, and what has kept it from matching the ledger.
+    /// The folder's fault, and the error that has kept it from matching the ledger.
     trouble: Option<KeeperTrouble>,
     tidy_trouble: Option<KeeperTrouble>,
     /// Whether other users of this computer can read the folder.

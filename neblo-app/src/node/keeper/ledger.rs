@@ -34,7 +34,7 @@ pub(super) enum Holding {
     Strays(LeaseKey),
 }
 
-/// What a keeper's row says about a copy.
+/// The content of a keeper's row for one copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CopyRow {
     pub(super) lease: Lease,

@@ -17,7 +17,7 @@ pub(super) enum Rank {
     Pinned,
 }
 
-/// What a keeper holds, with its space, in the order in which it makes way.
+/// A keeper's holdings with their space, in the order of eviction.
 #[derive(Debug)]
 pub(super) struct Room<T> {
     size: u64,

@@ -277,7 +277,7 @@ impl Keeper {
     }
 }
 
-/// Lists the versions that their publishers offer in vain.
+/// Lists the versions that the keeper cannot take.
 fn list_declined(rounds: &Rounds, leases: &Leases, ledger: &Ledger, left_out: &BTreeSet<LeaseId>) -> Declined {
     let is_declined = |row: &&LeasedRow| {
         let id = row.lease.id;

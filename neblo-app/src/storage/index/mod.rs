@@ -8,11 +8,9 @@
 //! Both read every `entry` with one `matcher`. `leases` has the rows that concern keepers, and `revocations` what publishers have taken back.
 
 mod entry;
-#[allow(dead_code)]
 mod leases;
 mod listing;
 mod matcher;
-#[allow(dead_code)]
 mod revocations;
 
 use std::collections::BTreeMap;

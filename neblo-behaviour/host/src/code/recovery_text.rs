@@ -25,7 +25,7 @@ const MAX_TITLE: usize = 35;
 /// Most addresses. Each takes half a line.
 const MAX_ADDRESSES: usize = 2;
 
-/// The founder's key and the circle's settings, in a few lines for paper. **Whoever has it is the founder.**
+/// The founder's key and the circle's settings, in a few lines for paper. **Anybody who has it is the founder.**
 ///
 /// Parse it from typed text. Case, spaces and look-alike letters do not matter, and each line may have one slip.
 #[derive(Clone, Debug, PartialEq, Eq)]

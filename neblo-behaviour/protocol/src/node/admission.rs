@@ -75,7 +75,7 @@ impl<P: Peer> Node<P> {
         (!self.subgroups.is_latecomer() || is_about_admission(&frame)).then_some(frame)
     }
 
-    /// Returns whether a message describes another small ring that a latecomer runs. This node would leave its own ring for it in vain.
+    /// Returns whether a message describes another small ring that a latecomer runs. This node must not leave its own ring for that one.
     pub(super) fn leads_to_latecomer(&self, from: P, message: &RingMessage<P>) -> bool {
         let RingMessage::Neighbours(answer) = message else { return false };
         let founder = answer.successors.iter().find(|member| Some(member.address) == answer.founder);

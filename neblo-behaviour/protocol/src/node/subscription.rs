@@ -96,7 +96,7 @@ pub(super) struct Subscription<P> {
     /// Time at which an online peer without a ring last counted as a failed attempt.
     ringless_counted_at: Time,
     query: OwnerQuery<P>,
-    /// Addresses that this node has given up because a latecomer answered.
+    /// Addresses that this node has dropped because a latecomer answered.
     latecomer_attempts: usize,
 }
 

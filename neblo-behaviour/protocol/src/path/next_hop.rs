@@ -1,6 +1,6 @@
 //! Draws the next hop of a path, so that no relay but the first learns its owner (design D10).
 //!
-//! Leader, keeper and other end all see the last relay. So each member has the same chance to be last, whoever owns the path.
+//! Leader, keeper and other end all see the last relay. So each member has the same chance to be last, for each owner of a path.
 //!
 //! If only three people can relay, a middle relay could rule out itself and the first, and would know the owner. These paths have none:
 //!

@@ -30,7 +30,7 @@ impl SwarmConfig {
 
     /// Returns settings in which the node's random choices follow from `seed`. Give each start of a node another one.
     ///
-    /// **Only for tests.** Whoever guesses the seed knows the node's relays and the keys of its paths.
+    /// **Only for tests.** Anybody who guesses the seed knows the node's relays and the keys of its paths.
     pub fn with_insecure_seed(mut self, seed: u64) -> Self {
         self.seed = Some(seed);
         self

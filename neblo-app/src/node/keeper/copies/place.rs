@@ -55,7 +55,7 @@ pub(in crate::node::keeper) struct Leftover {
     pub(in crate::node::keeper) is_wanted: bool,
 }
 
-/// What the user wants. `None` leaves a choice as it is.
+/// The user's choices. `None` leaves a choice as it is.
 #[derive(Clone, Debug)]
 pub(in crate::node::keeper) enum KeepOrder {
     Off,

@@ -1,4 +1,4 @@
-//! What a role sees of one path, and its best guess at the owner.
+//! A role's view of one path, and its best guess at the owner.
 
 use std::collections::BTreeMap;
 
@@ -66,7 +66,7 @@ impl Path {
     }
 }
 
-/// What tells a suspect from the others.
+/// The features that tell a suspect from the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Mark {
     is_previous: bool,
@@ -129,7 +129,7 @@ impl<'a> Experience<'a> {
     }
 }
 
-/// What a role can do with its sights.
+/// How well a role guesses from its observations.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Guess {
     /// Share of the paths whose owner it names. It learns from half of the seeds, and guesses in the others.
