@@ -189,7 +189,11 @@ impl Year {
             // The backup may know less room than the copies take now.
             self.lab.keep(1 << 30, Some(&self.disk)).unwrap();
             self.lab.run_round(0);
-            self.name_disk();
+            if let Err(problem) = self.lab.keep(self.size, None) {
+                // An adopted album has grown in that room.
+                assert!(problem.message.contains("adopted"), "{problem}");
+                self.size = 1 << 30;
+            }
         } else if self.happens("an adoption", 2) {
             let album = self.rng.random_range(0..self.lab.albums.len());
             self.run_round();
