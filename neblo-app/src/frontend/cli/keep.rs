@@ -25,7 +25,7 @@ Examples:
   neblo keep 200GB
   neblo keep 2TB --dir /mnt/disk       on another disk
   neblo keep                           show what is kept, and until when
-  neblo keep --adopt holiday           serve it for good, although its publisher is gone
+  neblo keep --adopt holiday           serve it for good, without its publisher
   neblo keep --refuse film.mkv         delete one copy for good
   neblo keep off                       delete all copies
 The node leaves a twentieth of the disk free, or 4 GiB on a large one.")]
