@@ -304,7 +304,6 @@ export const texts = {
     cleaned: 'Without places and names',
     copies: number => (number === undefined ? 'No copies allowed' : number ? `Kept on ${count(number, 'another computer', 'other computers')}` : 'No copy yet'),
     keptUntil: date => `until ${date}`,
-    noLastDay: 'further notice',
     endsSoon: date => `Keepers stop serving it after ${date}. Stay online for two hours, and NEBLO renews it.`,
     stillKept: (name, date) => `You no longer share “${name}”, but a keeper still serves it until ${date}.`,
     keptCauses: {

@@ -104,11 +104,6 @@ pub(crate) fn describe_day(day: u32) -> String {
     date.map_or_else(|_| "further notice".to_owned(), |date| date.date().to_string())
 }
 
-/// Describes the last day of a copy, to follow "until". An adopted one has none.
-pub(crate) fn describe_last_day(day: u32) -> String {
-    if day == u32::MAX { "further notice".to_owned() } else { describe_day(day) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

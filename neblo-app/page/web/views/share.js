@@ -16,9 +16,6 @@ const MOODS = { offered: 'good', changed: 'warn', missing: 'danger' };
 /** The page warns this many milliseconds before keepers stop serving something. */
 const WARN_BEFORE = 7 * 86_400_000;
 
-/** An adopted copy has the last day that 32 bits hold. */
-const formatLastDay = day => (day === 2 ** 32 - 1 ? words.noLastDay : formatDate(day));
-
 /** Copies that keepers serve although the user has stopped sharing them. */
 let stillKept = [];
 
@@ -29,7 +26,7 @@ async function unpublish(link) {
 function stillKeptNotice() {
   const dismiss = () => act('still kept', async () => (stillKept = []));
   return stillKept.length > 0 && h('div.question', { role: 'alert' },
-    stillKept.map(({ name, last_day: day, cause }) => h('p', {}, words.stillKept(name, formatLastDay(day)), ' ', words.keptCauses[cause])),
+    stillKept.map(({ name, last_day: day, cause }) => h('p', {}, words.stillKept(name, formatDate(day)), ' ', words.keptCauses[cause])),
     h('div.buttons', {}, button(words.dismiss, dismiss)));
 }
 
@@ -58,7 +55,7 @@ function publicationRow(publication) {
     kind,
     title: fileName(name),
     details: facts(texts.kinds[kind], formatSize(publication.size), h('span', { class: MOODS[stage] }, words.stages[stage]), publication.follow && words.follows,
-      publication.unlisted && words.unlisted, publication.original && words.cleaned, state.status.keepers > 0 && words.copies(copies), keptUntil && words.keptUntil(formatLastDay(keptUntil))),
+      publication.unlisted && words.unlisted, publication.original && words.cleaned, state.status.keepers > 0 && words.copies(copies), keptUntil && words.keptUntil(formatDate(keptUntil))),
     actions: [(stage === 'changed' || isPartly) && !publication.follow ? button(words.renew, renew, { look: 'main', place, about: name }) : stage !== 'missing' && tools.buttons, stop.button],
     below: [why && h('p.note', {}, why), endsSoon && h('p.note', {}, words.endsSoon(formatDate(keptUntil))), publication.note && h('p.note', {}, formatSentence(publication.note)), tools.panel, stop.panel, problemAt(place)],
   });

@@ -9,7 +9,8 @@ pub(crate) struct KeepRequest {
     /// Most bytes of all copies.
     #[serde(default, deserialize_with = "read_present", skip_serializing_if = "Option::is_none")]
     pub(crate) size: Option<Option<u64>>,
-    /// Absolute path of a folder. The node goes on with the kept folder inside it, or makes a new one. Null for its data directory.
+    /// Absolute path of a folder. The node goes on with the kept folder inside it, or makes a new one. Null for its data directory,
+    /// unless the request has a size: earlier programs send both, and the copies then stay where they are.
     #[serde(default, deserialize_with = "read_present", skip_serializing_if = "Option::is_none")]
     pub(crate) dir: Option<Option<String>>,
     /// Ends the keeper, and deletes all copies. For earlier programs, so do an empty request and a size of null.

@@ -16,7 +16,7 @@ use crate::{
     api::{CommandStatus, Exposed, FolderListing, FolderRequest, ListedPublication, PublicationState},
     codes::link::{Inside, Kind, Link, Target},
     problem::{Code, Problem, quote},
-    units::{describe_last_day, human},
+    units::{describe_day, human},
 };
 
 /// The list warns this many days before keepers stop serving a publication.
@@ -138,7 +138,7 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                 let ending = kept_until.filter(|day| *day < today.saturating_add(WARN_DAYS)).map(|day| {
                     format!(
                         "keepers stop serving it after {}; stay online for two hours to renew it",
-                        describe_last_day(day)
+                        describe_day(day)
                     )
                 });
                 let reasons: String = reason
@@ -154,7 +154,7 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                     Some(count) => format!("{count} copies"),
                 };
                 let copies =
-                    kept_until.map_or(copies.clone(), |day| format!("{copies}, kept until {}", describe_last_day(day)));
+                    kept_until.map_or(copies.clone(), |day| format!("{copies}, kept until {}", describe_day(day)));
                 let marks = [
                     (*follow, "new versions too"),
                     (*unlisted, "unlisted"),

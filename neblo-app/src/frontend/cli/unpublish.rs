@@ -21,7 +21,7 @@ use crate::{
     },
     problem::{Code, Problem},
     spelling::compose,
-    units::describe_last_day,
+    units::describe_day,
 };
 
 /// Stop sharing files, folders or ports
@@ -118,7 +118,7 @@ fn describe_kept(StillKept { name, last_day, cause }: &StillKept) -> String {
             "somebody else has shared it too, or you did before NEBLO was set up again; the keeper can end that with `neblo keep --refuse`"
         }
     };
-    format!("a keeper still serves {name} until {}: {why}", describe_last_day(*last_day))
+    format!("a keeper still serves {name} until {}: {why}", describe_day(*last_day))
 }
 
 /// Finds the plain link of the version that this node shares under a `neblo-follow:` link.

@@ -132,8 +132,12 @@ impl HomeCatalogue {
         let (mut listing, mut leases) = (self.listing.write(), self.leases.write());
         rows.retain(|row| leases.add_revocation(row));
         rows.iter().for_each(|row| update_copies(&mut listing, &leases, row.id));
-        self.progress.send_modify(|_| {});
+        self.notify_watchers();
         rows
+    }
+
+    pub(super) fn notify_watchers(&self) {
+        self.progress.send_modify(|_| {});
     }
 }
 

@@ -88,7 +88,7 @@ impl Context {
         let is_member = self.attendance.borrow().session().is_some();
         let row = RevocationRow::decode_unverified(request).filter(|row| is_member && row.is_for_whole_version());
         let Some(row) = row.filter(is_known).filter(RevocationRow::is_signed) else { return false };
-        self.add_revocations(vec![row]).await;
+        self.pass_revocation_on(row).await;
         true
     }
 }

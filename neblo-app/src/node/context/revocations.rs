@@ -36,7 +36,7 @@ pub(super) type RowId = (LeaseId, [u8; 32]);
 /// The revocations that this node announces.
 #[derive(Debug, Default)]
 pub(super) struct RevocationOffers {
-    /// Its own, until they have an offer.
+    /// Its own and those of removed members, until they have an offer.
     queued: BTreeMap<RowId, RevocationRow>,
     /// Each with the time since which a leader holds it.
     offers: BTreeMap<RowId, (Offer, Instant)>,
@@ -67,11 +67,20 @@ impl Context {
         self.add_revocations(decoding.await.unwrap_or_default()).await;
     }
 
-    /// Remembers and saves revocations whose signatures are checked.
-    pub(super) async fn add_revocations(self: &Arc<Self>, rows: Vec<RevocationRow>) {
+    /// Announces a revocation that has not come through the catalogue, if it is new. Its signatures are checked.
+    pub(super) async fn pass_revocation_on(self: &Arc<Self>, row: RevocationRow) {
+        for row in self.add_revocations(vec![row]).await {
+            self.revocations.lock().queued.insert((row.id, row.digest()), row);
+            self.catalogue.notify_watchers();
+        }
+    }
+
+    /// Remembers and saves revocations. Returns the new ones.
+    async fn add_revocations(self: &Arc<Self>, rows: Vec<RevocationRow>) -> Vec<RevocationRow> {
         let node = self.clone();
-        let adding = run_blocking(move || Ok(node.catalogue.add_revocations(rows)));
-        self.save_revocations(adding.await.unwrap_or_default()).await;
+        let added = run_blocking(move || Ok(node.catalogue.add_revocations(rows))).await.unwrap_or_default();
+        self.save_revocations(added.clone()).await;
+        added
     }
 
     pub(super) async fn save_revocations(&self, rows: Vec<RevocationRow>) {

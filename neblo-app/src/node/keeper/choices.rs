@@ -27,7 +27,8 @@ fn match_target(target: &str) -> impl Fn(&str, &Root) -> bool + use<> {
     move |name, root| wanted_root.map_or_else(|| fold(name) == wanted, |wanted| wanted == *root)
 }
 
-/// Reads what a request asks for. Release 0.2.2 has promised that `{}` and a size of null end a keeper.
+/// Reads what a request asks for. Release 0.2.2 has promised that `{}` and a size of null end a keeper. Its programs send a
+/// size with a `dir` of null, and mean that the copies stay where they are.
 pub(super) fn read_order(
     KeepRequest { size, dir, off }: KeepRequest,
     data_dir: PathBuf,
@@ -39,6 +40,7 @@ pub(super) fn read_order(
             Err(NodeProblem::usage("the request both ends the keeper and goes on with it")
                 .advise("to delete all copies, send only `off`; to change a setting, leave out the others"))
         }
+        (false, Some(size), Some(None)) => Ok(KeepOrder::On { size, dir: None }),
         (false, size, dir) => {
             Ok(KeepOrder::On { size: size.flatten(), dir: dir.map(|dir| dir.map_or(data_dir, PathBuf::from)) })
         }

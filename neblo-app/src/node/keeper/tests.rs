@@ -359,6 +359,7 @@ fn only_an_explicit_or_a_released_request_ends_a_keeper() {
         (r#"{"size": null, "dir": null}"#, "off"),
         (r#"{"off": false}"#, "None None"),
         (r#"{"size": 5}"#, "Some(5) None"),
+        (r#"{"size": 5, "dir": null}"#, "Some(5) None"),
         (r#"{"dir": "/disk"}"#, r#"None Some("/disk")"#),
         (r#"{"dir": null}"#, r#"None Some("/data")"#),
         (r#"{"size": null, "dir": "/disk"}"#, "refused"),

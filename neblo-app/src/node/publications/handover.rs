@@ -176,7 +176,11 @@ impl Publications {
                 state.waits.insert(row, Wait { trusted: Some(holders), ..Wait::default() });
                 self.hand_over(row, &lessor).await;
             } else if self.offers.handed_over.lock().contains(&row) {
-                let wait = last_waits.remove(&row).unwrap_or_default();
+                let mut wait = last_waits.remove(&row).unwrap_or_default();
+                if lessor.find_confirmed_day() < Some(today) {
+                    // Its lease has ended, so no keeper has refused it.
+                    wait.trusted.iter_mut().for_each(Vec::clear);
+                }
                 let (wait, at) = self.choose_return_time(wait, &listing, &keepers, joined_at);
                 // A row that the node offered while it is cut off would appear when it is back.
                 if at <= Instant::now() && !self.node.is_cut_off() {

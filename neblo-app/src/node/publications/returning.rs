@@ -58,7 +58,7 @@ impl Holds {
     }
 
     pub(super) fn has_waiting_row(&self, row: PublicationRow) -> bool {
-        self.all.lock().get(&row).is_some_and(|hold| hold.is_listed == Some(false))
+        self.all.lock().get(&row).is_some_and(|hold| hold.is_listed.map_or(hold.was_kept, |is_listed| !is_listed))
     }
 
     /// Returns whether edits and new files must wait, because they date from the node's absence.
@@ -162,11 +162,13 @@ impl Publications {
             due.extend(is_listed.then_some(row));
         }
         loop {
-            let is_due = |_: &PublicationRow, hold: &mut Hold| {
+            let mut released = Vec::new();
+            holds.all.lock().retain(|row, hold| {
                 let is_lost_row = hold.is_listed == Some(false) && hold.is_unchanged == Some(true) && !hold.was_kept;
-                self.node.may_appear(&hold.subject, is_lost_row, hold.allow_weak)
-            };
-            let released: Vec<_> = holds.all.lock().extract_if(.., is_due).map(|(row, _)| row).collect();
+                let is_due = self.node.may_appear(&hold.subject, is_lost_row, hold.allow_weak);
+                released.extend(is_due.then_some(*row));
+                !is_due
+            });
             if !released.is_empty() {
                 self.offers.previews.wake.notify_one();
                 holds.released.notify_one();

@@ -7,7 +7,7 @@ use crate::{
     },
     problem::{Code, Problem},
     traces::list_examples,
-    units::describe_last_day,
+    units::describe_day,
 };
 
 /// Unpublishes everything. Unless it `is_forced`, it fails if a keeper goes on serving something.
@@ -50,6 +50,6 @@ pub(super) fn refuse_if_left_behind(status: &KeeperStatus) -> Result<(), Problem
 fn refuse_if_kept(copies: Vec<(String, u32)>, hint: &str) -> Result<(), Problem> {
     let (names, days): (Vec<_>, Vec<_>) = copies.into_iter().unzip();
     let Some((names, last_day)) = list_examples(&names).zip(days.into_iter().max()) else { return Ok(()) };
-    let message = format!("you have not left: a keeper still serves {names} until {}", describe_last_day(last_day));
+    let message = format!("you have not left: a keeper still serves {names} until {}", describe_day(last_day));
     Err(Problem::new(Code::Partial, message).hint(hint))
 }

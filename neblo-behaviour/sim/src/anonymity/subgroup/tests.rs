@@ -10,7 +10,8 @@ const HOPS: usize = 5;
 
 #[test]
 fn the_smallest_subgroups_have_paths() {
-    for n in [3, 4] {
+    // Below five members, a path has no middle relay. A relay that draws itself is the last one.
+    for (n, relays) in [(3, 1..=2), (4, 1..=2), (5, 2..=3)] {
         let mut subgroup = Subgroup::new(n.into(), Setting::hardened(n - 1));
         for owner in subgroup.members() {
             subgroup.open(owner);
@@ -18,7 +19,7 @@ fn the_smallest_subgroups_have_paths() {
         subgroup.run(Duration::from_secs(2));
         for owner in subgroup.members() {
             let path = subgroup.path(owner);
-            assert_eq!((path.len(), path.last()), (HOPS, Some(&subgroup.leader())), "{path:?}");
+            assert!(relays.contains(&(path.len() - 2)) && path.last() == Some(&subgroup.leader()), "{path:?}");
         }
     }
 }
