@@ -126,6 +126,11 @@ impl DataDir {
         self.memory.change(change);
     }
 
+    /// Saves the memory at once. Blocks on the disk.
+    pub(super) fn flush_memory(&self) {
+        self.memory.flush();
+    }
+
     /// Remembers an address of a member of `network`.
     pub fn remember_peer(&self, network: &str, address: Multiaddr) {
         self.remember(|remembered| {

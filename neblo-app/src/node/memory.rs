@@ -105,15 +105,23 @@ impl Writer {
     }
 }
 
-/// Saves changes until the data directory closes. A failure is logged, and the node continues.
+/// Saves changes until the data directory closes.
 fn write_changes(store: &Store, remembered: &Mutex<Remembered>, changes: &Receiver<()>) {
     while changes.recv().is_ok() {
-        let now = remembered.lock().clone();
-        match serde_json::to_string(&now).map(|text| store.set_setting(REMEMBERED, &text)) {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
-            Err(error) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
-        }
+        save(store, remembered);
+    }
+}
+
+/// Saves the memory as it is now. A failure is logged, and the node continues.
+fn save(store: &Store, remembered: &Mutex<Remembered>) {
+    // An older state must not be written last.
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _held = ONE_AT_A_TIME.lock();
+    let now = remembered.lock().clone();
+    match serde_json::to_string(&now).map(|text| store.set_setting(REMEMBERED, &text)) {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
+        Err(error) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
     }
 }
 
@@ -158,6 +166,11 @@ impl Memory {
         }
         // A full channel means that the writer has not read the memory yet. It will save this change too.
         let _told = writer.as_ref().map(|writer| writer.changed.try_send(()));
+    }
+
+    /// Saves the memory at once. Blocks on the disk.
+    pub(super) fn flush(&self) {
+        save(&self.store, &self.remembered);
     }
 
     fn lock(&self) -> MutexGuard<'_, Remembered> {
