@@ -23,11 +23,6 @@ impl Changes {
     pub(crate) fn is_withdrawn(&self, file: &Root) -> bool {
         self.0.contains(&to_prefix(file))
     }
-
-    /// Counts the withdrawn files. Their number only grows.
-    pub(crate) fn count_withdrawn(&self) -> usize {
-        self.0.len()
-    }
 }
 
 /// All that is known about one version.
