@@ -510,6 +510,34 @@ test('the page starts a second circle, restarts, switches, leaves and quits', as
   await see(page, 'NEBLO has quit');
 });
 
+test('stopping and leaving say until when a keeper still serves something', async context => {
+  const [keeper, sharer] = ['keeper', 'sharer'].map(name => new Node(`${folder}/${name}`).useDefaultDirectory());
+  context.after(() => Promise.all([keeper, sharer].map(node => node.run('stop').catch(() => {}))));
+  const ask = async (node, ...args) => JSON.parse(await node.run(...args, '--json'));
+  await keeper.run('new', 'attic', '--listen', '/ip4/127.0.0.1/tcp/0');
+  await keeper.run('keep', '1GB');
+  await sharer.run('join', (await ask(keeper, 'invite')).code, '--background', '--listen', '/ip4/127.0.0.1/tcp/0');
+  await waitUntil('the keeper is known', async () => (await ask(sharer, 'status')).keepers_here === 1);
+  await sharer.run('publish', sharer.write('diary.txt', 'mine'), sharer.write('letter.txt', 'ours'), '--allow-weak', '--wait-kept');
+  await keeper.run('stop');
+  await waitUntil('it is alone', async () => (await ask(sharer, 'status')).ring?.successors === 0);
+
+  const page = await visit((await ask(sharer, 'open')).address);
+  await go(page, 'Share');
+  await see(findRow(page, 'diary.txt'), /until \w+ \d+, 20\d\d|until \d+ \w+ 20\d\d/);
+  await click(findRow(page, 'diary.txt'), 'Stop sharing');
+  await click(page.getByRole('group', { name: 'Stop sharing' }), 'Stop sharing');
+  await see(page, 'You no longer share “diary.txt”, but a keeper still serves it until');
+
+  await go(page, 'Settings');
+  await click(page, 'Leave');
+  await click(page.getByRole('group', { name: 'Leave' }), 'Leave');
+  await see(page, 'You have not left: a keeper still serves letter.txt until 20');
+  await click(page, 'Leave anyway');
+  await see(page, 'You have left the circle');
+  await page.close();
+});
+
 test('the copy goes when sharing stops, and the page says when its node is off', async () => {
   for (const name of ['Holiday', 'Grüße.txt', 'Sunday', 'Alps']) {
     await click(findRow(sharing, name), 'Stop sharing');
