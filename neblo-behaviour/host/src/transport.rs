@@ -13,9 +13,9 @@ use crate::behaviour::{CircuitQueue, HostNames, SharedPort};
 use crate::budget::QuicMuxer;
 use crate::muxer::MuxerConfig;
 
-/// Streams a peer may open on one QUIC connection. Two control, 32 data and 64 circuit streams fit, with those of
+/// Streams a peer may open on one QUIC connection. Two control, 448 data and 64 circuit streams fit, with those of
 /// identify and ping.
-const QUIC_STREAMS: u32 = 256;
+const QUIC_STREAMS: u32 = 640;
 /// Idle time before a QUIC connection sends a packet, so that home routers do not forget it. Many forget UDP after 30 s.
 const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(25);
 /// Time after which a silent QUIC connection ends. A lost packet of those above is repeated several times.

@@ -47,9 +47,11 @@ pub struct Config {
     pub path_policy: PathPolicy,
     /// Resources that this node claims. Default: none.
     pub resources: Resources,
-    /// Most streams that this node relays at once. Default 256 (design D22).
+    /// Most streams that this node relays at once. Default 1,024 (design D22).
     pub max_streams: usize,
-    /// Most streams that it relays at once for one neighbour. Default 32 (design D22).
+    /// Most streams that it relays at once for one neighbour. Default 448 (design D22).
+    ///
+    /// Keep it below the multiplexer's limit. libp2p's Yamux ends a connection that has more than 512 streams.
     pub max_streams_per_neighbour: usize,
 }
 
@@ -93,8 +95,8 @@ impl Default for Config {
             probe_after: Duration::from_secs(6),
             path_policy: PathPolicy::hardened(),
             resources: Resources::default(),
-            max_streams: 256,
-            max_streams_per_neighbour: 32,
+            max_streams: 1_024,
+            max_streams_per_neighbour: 448,
         }
     }
 }

@@ -11,8 +11,8 @@ pub enum Failure {
     /// This node has no next hop for the request.
     #[error("no route: this node is not a member of the ring, or has lost its neighbours")]
     NoRoute,
-    /// The owner has no receiver on the port.
-    #[error("the owner of the address has no receiver on this port")]
+    /// The owner has no receiver on the port. Any member may own an address, so all members must run the same program.
+    #[error("the owner of the address has no receiver on this port: all members must run the same program")]
     NoReceiver,
     /// The receiver refused.
     #[error("the receiver refused the request")]

@@ -14,7 +14,7 @@ async fn frames_pass(mut nodes: Vec<Swarm<Behaviour>>) {
     let mut streams = Vec::new();
     for _ in 0..2 {
         let mut incoming = nodes[1].behaviour().handle().incoming();
-        for _ in 0..Config::default().max_streams_per_neighbour {
+        for _ in 0..32 {
             streams.push(chain(&mut nodes, &mut incoming).await);
         }
         streams.iter_mut().for_each(|(one, other)| std::mem::swap(one, other));
