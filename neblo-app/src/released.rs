@@ -14,7 +14,6 @@ use crate::{
     problem::Problem,
     store::{DataDirLock, Entry, PublicationRow, Store, StoreError},
     transfer::{Fetcher, RateLimiter, Sources},
-    tunnel::LastingStream,
 };
 
 /// Programs pass these types into `catch_unwind`. The locks of `parking_lot` inside them would forbid that.
@@ -26,9 +25,6 @@ macro_rules! unwind_safe {
 }
 
 unwind_safe!(DataDir, DataDirLock, Index, MemoryTarget, Net, OrderedTarget, PartFile, RateLimiter, Store);
-
-impl<S: UnwindSafe> UnwindSafe for LastingStream<S> {}
-impl<S: RefUnwindSafe> RefUnwindSafe for LastingStream<S> {}
 
 impl From<ExtendedGetRequest> for GetOptions {
     fn from(request: ExtendedGetRequest) -> Self {

@@ -1,18 +1,15 @@
-//! A web site that nobody can locate: axum over anonymous streams. Start three nodes within a minute, each in its own terminal:
+//! A web site that nobody can locate: axum over anonymous connections. Start three nodes within a minute, each in its own terminal:
 //!
 //! ```text
-//! cargo run -p neblo-behaviour --example http
-//! cargo run -p neblo-behaviour --example http -- ADDRESS            # as another node printed it
-//! cargo run -p neblo-behaviour --example http -- ADDRESS LINK       # reads the site; the first node printed the link
+//! cargo run -p neblo-behaviour -F axum --example http
+//! cargo run -p neblo-behaviour -F axum --example http -- ADDRESS            # as another node printed it
+//! cargo run -p neblo-behaviour -F axum --example http -- ADDRESS SITE       # reads the site that the first node printed
 //! ```
 
 use axum::{Router, routing::get};
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
-use hyper::server::conn::http1;
-use hyper_util::{rt::TokioIo, service::TowerToHyperService};
 use libp2p::{SwarmBuilder, noise, swarm::SwarmEvent, tcp, yamux};
 use neblo_behaviour::{Behaviour, Config};
-use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -35,23 +32,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     });
     neblo.subscribe(known.into_iter().collect()).await?;
 
-    if let Some(link) = arguments.next() {
-        let mut stream = neblo.open(&link).await?;
+    if let Some(site) = arguments.next() {
+        let mut stream = neblo.dial(&site.parse()?).await?.open_stream().await?;
         stream.write_all(b"GET / HTTP/1.1\r\nHost: site\r\nConnection: close\r\n\r\n").await?;
-        stream.flush().await?;
         let mut page = String::new();
         stream.read_to_string(&mut page).await?;
         println!("{page}");
         return Ok(neblo.leave().await?);
     }
     let site = Router::new().route("/", get(async || "Nobody knows where this comes from.\n"));
-    let site = TowerToHyperService::new(site);
-    let service = neblo
-        .serve("site", async move |stream| {
-            http1::Builder::new().serve_connection(TokioIo::new(stream.compat()), site.clone()).await
-        })
-        .await?;
-    println!("serving {}", service.link());
-    service.await;
-    Ok(())
+    let listener = neblo.listen("site").await?;
+    println!("serving {}", listener.address());
+    Ok(axum::serve(listener, site).await?)
 }

@@ -4,6 +4,10 @@
 #![cfg_attr(not(feature = "swarm"), doc = "The pure protocol of NEBLO, without the binding to libp2p.")]
 
 #[cfg(feature = "swarm")]
+pub mod budget;
+#[cfg(feature = "swarm")]
+pub mod net;
+#[cfg(feature = "swarm")]
 mod released;
 #[cfg(feature = "swarm")]
 pub mod swarm;

@@ -1,11 +1,15 @@
 //! Code shared by the examples. It runs many nodes in one process, waits for conditions, and keeps copies of data.
 
 mod ask;
+#[cfg(feature = "testnet")]
+mod losses;
 mod node;
 mod shelf;
 mod wait;
 
 pub use ask::ask;
-pub use node::{Node, Wiring, network};
+#[cfg(feature = "testnet")]
+pub use losses::{Loss, list_seeds, plan_losses};
+pub use node::{Node, Wiring, network, start_network};
 pub use shelf::Shelf;
 pub use wait::{until, whole};

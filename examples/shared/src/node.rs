@@ -130,6 +130,15 @@ pub async fn network(
     Ok(nodes)
 }
 
+/// Starts `n` nodes on loopback, in one network. They need no proof of work, because all are ours.
+///
+/// # Errors
+///
+/// The same as for [`network`].
+pub async fn start_network(n: usize) -> Result<Vec<Node>> {
+    network(&Wiring::Tcp, n, &Config::default().with_join_cost(0), async |_, _| Ok(())).await
+}
+
 /// Raises the limit on open files. A connection inside one process takes two, and many systems start with a limit of 1,024.
 fn allow_many_sockets(nodes: usize) {
     #[cfg(unix)]

@@ -25,11 +25,14 @@
 //! cargo bench -p neblo-app --bench relay -- tor [--size 64MiB] [--runs 3]
 //! ```
 //!
+//! `connection` in place of `tor` compares a connection of the library with a raw stream, and fails below 0.9 of its speed.
+//!
 //! The benchmark fails if the bytes differ or NEBLO reaches less than 0.6 of the chain's speed without delay. It also
 //! fails if any NEBLO process ever needs 64 MiB or more.
 
 mod chain;
 mod compare;
+mod connection;
 mod files;
 mod measured;
 mod network;
@@ -121,6 +124,8 @@ enum Role {
     ///
     /// It starts a private Tor network on 127.0.0.1. Install Debian's package `tor` first.
     Tor(tor::Options),
+    /// Compare a connection with a raw anonymous stream
+    Connection(connection::Options),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -129,6 +134,7 @@ fn main() -> anyhow::Result<()> {
     match options.role {
         Some(Role::Chain(link)) => runtime.block_on(link.run()),
         Some(Role::Tor(options)) => runtime.block_on(tor::run(&options)),
+        Some(Role::Connection(options)) => runtime.block_on(connection::run(&options)),
         None => match options.lines {
             Lines::Loopback => runtime.block_on(compare::run(&options)),
             #[cfg(target_os = "linux")]

@@ -1,12 +1,10 @@
-//! The streams that others have open to this node: downloads, and tunnels to exposed addresses.
+//! The downloads that others have open to this node.
 //!
-//! Relays carry only 32 streams of a node, and refuse further ones. So idle streams end before that. A tunnel whose stream was cut waits
-//! for another one, and takes only memory.
+//! Released relays carry only 32 streams of a node, and refuse further ones. So idle streams end before that.
 
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -14,11 +12,10 @@ use futures::io::{AsyncRead, AsyncWrite};
 use neblo_behaviour::swarm::{IncomingStream, PublicationId};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::task::AbortHandle;
-use tokio_util::sync::CancellationToken;
 
 use crate::tasks;
 
-/// Most streams, unless more are busy. Relays carry 32 streams of this node, and its own requests need the others.
+/// Most streams, unless more are busy. Released relays carry 32 streams of this node, and its own requests need the others.
 const STREAMS: usize = 24;
 /// Most downloads of one publication. Somebody who takes them all leaves as many to another one, and so cannot tell that both have
 /// one owner.
@@ -27,64 +24,21 @@ const STREAMS_PER_PUBLICATION: usize = STREAMS / 2;
 const NEWCOMERS: usize = 4;
 /// Silence after which a download counts as idle. Requesters replace a silent stream after 16 s at most.
 const IDLE_AFTER: Duration = Duration::from_secs(20);
-/// Most tunnels without a stream. As many as relays carry streams of this node, because all may be cut at once.
-const CUT_TUNNELS: usize = 32;
 
 /// A stream that somebody has opened to this node.
 #[derive(Debug)]
-pub(super) struct ServedStream {
-    pub(super) publication: PublicationId,
-    pub(super) activity: Activity,
-    /// `None` for a download.
-    pub(super) tunnel: Option<Arc<ServedTunnel>>,
+struct ServedStream {
+    publication: PublicationId,
+    activity: Activity,
     /// Serves the stream.
-    pub(super) task: AbortHandle,
-}
-
-/// A tunnel that somebody has opened to this node.
-#[derive(Debug)]
-pub(super) struct ServedTunnel {
-    pub(super) connections: Arc<AtomicUsize>,
-    pub(super) opened: Instant,
-    /// Whether its stream was cut, and it waits for another one.
-    pub(super) is_cut: AtomicBool,
-    /// Ends it in order.
-    pub(super) stop: CancellationToken,
-}
-
-impl ServedTunnel {
-    pub(super) fn new(opened: Instant, stop: CancellationToken) -> Self {
-        Self { connections: Arc::default(), opened, is_cut: AtomicBool::new(false), stop }
-    }
-
-    fn has_connections(&self) -> bool {
-        self.connections.load(Ordering::Relaxed) > 0
-    }
+    task: AbortHandle,
 }
 
 impl ServedStream {
     /// Anybody can open a stream, so it is idle until its requester asks for something.
     fn is_busy(&self, now: Instant) -> bool {
-        match &self.tunnel {
-            // A connection may be silent for hours.
-            Some(tunnel) => tunnel.has_connections(),
-            None => {
-                let LastUse { at, has_data } = *self.activity.lock();
-                has_data && now.saturating_duration_since(at) < IDLE_AFTER
-            }
-        }
-    }
-
-    /// Returns the tunnel if it has no stream at present.
-    fn cut_tunnel(&self) -> Option<&ServedTunnel> {
-        self.tunnel.as_deref().filter(|tunnel| tunnel.is_cut.load(Ordering::Relaxed))
-    }
-
-    fn end(&self) {
-        match &self.tunnel {
-            Some(tunnel) => tunnel.stop.cancel(),
-            None => self.task.abort(),
-        }
+        let LastUse { at, has_data } = *self.activity.lock();
+        has_data && now.saturating_duration_since(at) < IDLE_AFTER
     }
 }
 
@@ -96,7 +50,7 @@ impl ServedStreams {
     /// Returns whether this publication may have another download.
     pub(super) fn has_room(&self, publication: PublicationId, now: Instant) -> bool {
         let streams = self.lock();
-        let busy = || streams.iter().filter(|stream| stream.cut_tunnel().is_none() && stream.is_busy(now));
+        let busy = || streams.iter().filter(|stream| stream.is_busy(now));
         let same = busy().filter(|stream| stream.publication == publication).count();
         same < STREAMS_PER_PUBLICATION && busy().count() < STREAMS
     }
@@ -114,11 +68,11 @@ impl ServedStreams {
         }
         let activity = Activity::new(now);
         let task = tasks::spawn(serve(stream, activity.clone())).abort_handle();
-        self.add(ServedStream { publication, activity, tunnel: None, task }, now);
+        self.add(ServedStream { publication, activity, task }, now);
     }
 
     /// Adds a stream. If there are too many, idle ones end.
-    pub(super) fn add(&self, stream: ServedStream, now: Instant) {
+    fn add(&self, stream: ServedStream, now: Instant) {
         self.lock().push(stream);
         self.end_idle(now);
     }
@@ -128,24 +82,17 @@ impl ServedStreams {
     /// Call it from time to time. Busy streams may fill the relays. Once they are idle, no new one arrives to replace them.
     pub(super) fn end_idle(&self, now: Instant) {
         let mut streams = self.lock();
-        let (mut cut, open): (Vec<_>, Vec<_>) = streams.drain(..).partition(|stream| stream.cut_tunnel().is_some());
-        // Nobody can tell requesters apart. If one keeps opening tunnels and cutting them, it loses its own, and not those of others.
-        cut.sort_by_key(|stream| stream.cut_tunnel().map(|tunnel| (!tunnel.has_connections(), tunnel.opened)));
-        cut.drain(CUT_TUNNELS.min(cut.len())..).for_each(|stream| stream.end());
-        let (busy, mut idle): (Vec<_>, Vec<_>) = open.into_iter().partition(|stream| stream.is_busy(now));
+        let (busy, mut idle): (Vec<_>, Vec<_>) = streams.drain(..).partition(|stream| stream.is_busy(now));
         idle.sort_by_cached_key(|stream| stream.activity.last());
         let room = STREAMS.saturating_sub(busy.len()).max(NEWCOMERS);
         let surplus = idle.len().saturating_sub(room);
-        idle.drain(..surplus).for_each(|stream| stream.end());
-        streams.extend(cut.into_iter().chain(busy).chain(idle));
+        idle.drain(..surplus).for_each(|stream| stream.task.abort());
+        streams.extend(busy.into_iter().chain(idle));
     }
 
-    /// Counts the downloads that receive data, and the connections to exposed services.
-    pub(super) fn count_busy(&self, now: Instant) -> (usize, usize) {
-        let streams = self.lock();
-        let downloads = streams.iter().filter(|stream| stream.tunnel.is_none() && stream.is_busy(now)).count();
-        let tunnels = streams.iter().filter_map(|stream| stream.tunnel.as_ref());
-        (downloads, tunnels.map(|tunnel| tunnel.connections.load(Ordering::Relaxed)).sum())
+    /// Counts the downloads that receive data.
+    pub(super) fn count_busy(&self, now: Instant) -> usize {
+        self.lock().iter().filter(|stream| stream.is_busy(now)).count()
     }
 
     /// Returns the open streams.
@@ -237,22 +184,10 @@ mod tests {
 
     use super::*;
 
-    /// Opens a stream that never ends by itself. A tunnel has a number of connections.
-    fn open(
-        streams: &ServedStreams,
-        id: u8,
-        activity: Activity,
-        connections: Option<usize>,
-        now: Instant,
-    ) -> JoinHandle<()> {
+    /// Opens a stream that never ends by itself.
+    fn open(streams: &ServedStreams, id: u8, activity: Activity, now: Instant) -> JoinHandle<()> {
         let task = crate::tasks::spawn(pending::<()>());
-        let tunnel = connections.map(|number| {
-            let tunnel = ServedTunnel::new(now, CancellationToken::new());
-            tunnel.connections.store(number, Ordering::Relaxed);
-            Arc::new(tunnel)
-        });
-        let stream = ServedStream { publication: PublicationId([id; 32]), activity, tunnel, task: task.abort_handle() };
-        streams.add(stream, now);
+        streams.add(ServedStream { publication: PublicationId([id; 32]), activity, task: task.abort_handle() }, now);
         task
     }
 
@@ -267,7 +202,7 @@ mod tests {
     fn fill(streams: &ServedStreams, id: u8, now: Instant) -> usize {
         let mut number = 0;
         while streams.has_room(PublicationId([id; 32]), now) {
-            open(streams, id, data_at(now), None, now);
+            open(streams, id, data_at(now), now);
             number += 1;
         }
         number
@@ -289,7 +224,7 @@ mod tests {
     async fn idle_downloads_make_room_for_new_ones() {
         let (streams, start) = (ServedStreams::default(), Instant::now());
         let later = start + Duration::from_secs(1);
-        let first = open(&streams, 0, data_at(start), None, start);
+        let first = open(&streams, 0, data_at(start), start);
         // Slow readers of several publications take all places.
         assert_eq!([1, 2, 3, 4].map(|id| fill(&streams, id, later)), [12, 11, 0, 0]);
         assert_eq!(fill(&streams, 5, start + IDLE_AFTER), 1);
@@ -302,8 +237,8 @@ mod tests {
     #[tokio::test]
     async fn requesters_that_ask_for_nothing_block_nobody() {
         let (streams, now) = (ServedStreams::default(), Instant::now());
-        let reader = open(&streams, 1, data_at(now), None, now);
-        let open_silent = || open(&streams, 1, Activity::new(now), None, now);
+        let reader = open(&streams, 1, data_at(now), now);
+        let open_silent = || open(&streams, 1, Activity::new(now), now);
         let first = open_silent();
         let others: Vec<_> = (0..STREAMS).map(|_| open_silent()).collect();
         wait_for_end(first).await;
@@ -316,43 +251,6 @@ mod tests {
             wait_for_end(other).await;
         }
         assert!(!reader.is_finished() && !newcomers.iter().any(JoinHandle::is_finished));
-    }
-
-    /// Returns the open tunnels, in the order in which they began.
-    fn tunnels(streams: &ServedStreams) -> Vec<Arc<ServedTunnel>> {
-        let mut tunnels: Vec<_> = streams.lock().iter().filter_map(|stream| stream.tunnel.clone()).collect();
-        tunnels.sort_by_key(|tunnel| tunnel.opened);
-        tunnels
-    }
-
-    #[tokio::test]
-    async fn tunnels_make_room_once_they_have_no_connection() {
-        let (streams, start) = (ServedStreams::default(), Instant::now());
-        (0..=STREAMS).for_each(|_| drop(open(&streams, 1, data_at(start), Some(1), start)));
-        let now = start + 100 * IDLE_AFTER;
-        streams.end_idle(now);
-        let all = tunnels(&streams);
-        assert_eq!(all.len(), STREAMS + 1);
-        all.iter().for_each(|tunnel| tunnel.connections.store(0, Ordering::Relaxed));
-        streams.end_idle(now);
-        assert_eq!(tunnels(&streams).len(), STREAMS);
-        assert_eq!(all.iter().filter(|tunnel| tunnel.stop.is_cancelled()).count(), 1);
-    }
-
-    #[tokio::test]
-    async fn the_oldest_tunnels_wait_for_another_stream_if_too_many_are_cut() {
-        let (streams, start) = (ServedStreams::default(), Instant::now());
-        for second in 0..=CUT_TUNNELS as u64 + 1 {
-            open(&streams, 1, data_at(start), Some(1), start + Duration::from_secs(second));
-        }
-        let all = tunnels(&streams);
-        all[0].connections.store(0, Ordering::Relaxed);
-        all.iter().for_each(|tunnel| tunnel.is_cut.store(true, Ordering::Relaxed));
-        assert!(streams.has_room(PublicationId([2; 32]), start), "cut tunnels take no stream");
-        streams.end_idle(start);
-        let ended: Vec<_> = (0..all.len()).filter(|at| all[*at].stop.is_cancelled()).collect();
-        assert_eq!(ended, [0, CUT_TUNNELS + 1], "the one without a connection, and the newest");
-        assert_eq!(tunnels(&streams).len(), CUT_TUNNELS);
     }
 
     #[tokio::test]

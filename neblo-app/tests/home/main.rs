@@ -5,6 +5,8 @@
 #[cfg(target_os = "linux")]
 mod chat;
 #[cfg(target_os = "linux")]
+mod connections;
+#[cfg(target_os = "linux")]
 mod drives;
 #[cfg(target_os = "linux")]
 mod exchange;
@@ -74,6 +76,7 @@ fn main() -> std::process::ExitCode {
         forwarding::each_protocol: [Lab, MINIUPNPD],
         forwarding::a_new_address: [Lab, MINIUPNPD],
         friends::friends: [Lab],
+        connections::a_connection_outlives_a_relay_and_a_change_of_network: [Lab],
         chat::a_chat_joins_from_behind_a_router_and_returns: [Lab, Example("circle_chat")],
         quick::quick: [Lab],
         quick::families: [Lab],

@@ -31,7 +31,7 @@ pub(crate) struct Net {
     /// The settings of nodes that find each other by codes alone.
     settings: Option<String>,
     dir: TempDir,
-    lab: Lab,
+    pub(crate) lab: Lab,
 }
 
 /// A published file.

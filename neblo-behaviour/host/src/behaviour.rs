@@ -123,6 +123,7 @@ pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
     let failed = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
     let (key, connections, meets) = (&builder.identity, builder.max_connections, builder.ipfs.is_some());
     let mut binding = SwarmConfig::default().with_relay_rate(builder.relay_rate).with_clock(clock.clone());
+    binding = binding.with_memory_budget(builder.budget.clone());
     if let Some(seed) = builder.seed {
         binding = binding.with_insecure_seed(seed);
     }

@@ -64,7 +64,7 @@ impl Builder {
             relays: true,
             max_connections: 256,
             relay_rate: None,
-            budget: MemoryBudget::new(512 << 20),
+            budget: MemoryBudget::default(),
             clock: Clock::system(),
             rng: rand::make_rng(),
             seed: None,

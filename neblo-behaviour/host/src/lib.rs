@@ -28,7 +28,7 @@ pub use error::{DialCause, DialFailure, Error};
 pub use folder::Folder;
 pub use host::{Host, Joined, Peer};
 pub use libp2p;
-pub use neblo_behaviour;
+pub use neblo_behaviour::{self, net};
 pub use own_behaviour::OwnBehaviour;
 pub use storage::{SavedState, Storage};
 pub use yamux;

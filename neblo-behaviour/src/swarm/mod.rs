@@ -22,6 +22,7 @@
 //! | `stream` | encrypts, relays and decrypts the bytes of streams |
 //! | `address` | says what a transport address is |
 //! | `clock` | is the only source of time and timers |
+//! | `tasks` | runs the background work of [connections](crate::net) |
 //! | `multicast` | connects leaders by gossipsub |
 //!
 //! Code that cannot wait, such as `drop`, leaves a note for the behaviour in `shared`.
@@ -42,8 +43,9 @@ mod offers;
 mod proof_of_work;
 mod quic;
 mod rate_limit;
-mod shared;
+pub(crate) mod shared;
 mod stream;
+mod tasks;
 #[cfg(test)]
 mod tests;
 

@@ -4,11 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
+use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 
 use crate::address::OverlayAddr;
+use crate::budget::MemoryBudget;
+use crate::net::Registry;
 use crate::protocol::context::Time;
 use crate::protocol::interface::{Failure, Passage, Refusal, ShelfRow, Token};
 use crate::swarm::catalogue::CatalogueCopy;
@@ -16,6 +19,7 @@ use crate::swarm::counters::Counters;
 use crate::swarm::offers::Offers;
 use crate::swarm::rate_limit::RateLimiter;
 use crate::swarm::stream::OpenStream;
+use crate::swarm::tasks::Task;
 use crate::swarm::{Clock, SwarmConfig};
 
 /// Notes for the behaviour from code that cannot wait, such as `drop`. A list holds at most one for each live stream, command, request or
@@ -44,6 +48,8 @@ pub(crate) struct Notes {
     pub(crate) replay_rows: bool,
     /// The program wants the catalogue, and has these shelves of an earlier run.
     pub(crate) follow_catalogue: Option<Vec<(OverlayAddr, Vec<ShelfRow>)>>,
+    /// New background tasks.
+    pub(super) tasks: Vec<Task>,
 }
 
 /// State shared by the behaviour, its handlers and its handles.
@@ -53,6 +59,9 @@ pub(crate) struct Shared {
     pub(crate) limiter: RateLimiter,
     pub(crate) catalogue: Mutex<CatalogueCopy>,
     pub(crate) clock: Clock,
+    pub(crate) budget: MemoryBudget,
+    /// The anonymous listeners and connections.
+    pub(crate) net: Registry,
     /// When the node's time was 0.
     start: Instant,
     /// Makes the random choices of handles.
@@ -83,6 +92,8 @@ impl Shared {
             limiter: RateLimiter::new(config.relay_rate),
             catalogue: Mutex::default(),
             clock: config.clock.clone(),
+            budget: config.budget.clone().unwrap_or_default(),
+            net: Registry::default(),
             start: config.clock.now(),
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),
@@ -114,6 +125,13 @@ impl Shared {
     pub(crate) fn note(&self, note: impl FnOnce(&mut Notes)) {
         self.notes.lock().as_mut().map(note);
         self.waker.wake();
+    }
+
+    /// Lets the behaviour run a task. If it has ended, the task is dropped.
+    pub(crate) fn spawn(&self, task: BoxFuture<'static, ()>) {
+        // Dropping a task may leave a note, so that happens outside the lock.
+        let mut task = Some(task);
+        self.note(|notes| notes.tasks.extend(task.take().map(Task)));
     }
 
     pub(crate) fn take_notes(&self) -> Notes {

@@ -2,6 +2,7 @@
 
 mod canary;
 mod compose;
+mod connections;
 mod handlers;
 mod messaging;
 mod quic;

@@ -6,11 +6,14 @@ use std::time::Instant;
 
 use anyhow::ensure;
 use bytesize::ByteSize;
-use tokio::io::{AsyncReadExt, copy, repeat};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, repeat};
 use tokio::net::{TcpListener, TcpStream};
 
 use self::network::TorNetwork;
 use crate::{compare::create_workspace, measured::median, network::Network, transport::Transport};
+
+/// Small requests on each connection.
+const REQUESTS: usize = 50;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -27,7 +30,9 @@ pub(crate) struct Options {
 struct Fetched {
     /// Seconds from the request to the first byte.
     first_byte: f64,
-    /// MiB a second after it.
+    /// Seconds for a small request on the open connection.
+    round_trip: f64,
+    /// MiB a second.
     rate: f64,
 }
 
@@ -64,24 +69,35 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
         let began = Instant::now();
         tor.existing.push(fetch(began, tor_network.connect(&user).await?, size).await?);
     }
-    println!("{} MiB over six relays, medians", size >> 20);
-    println!("{:<8}{:>24}{:>29}{:>8}", "", "first byte on a new path", "on an existing path, seconds", "MiB/s");
+    println!("{} MiB over six relays, medians; times in ms", size >> 20);
+    println!(
+        "{:<8}{:>24}{:>21}{:>12}{:>8}",
+        "", "first byte on a new path", "on an existing path", "round trip", "MiB/s"
+    );
     for (name, side) in [("neblo", &neblo), ("tor", &tor)] {
-        let first_byte = |fetched: &[Fetched]| median(fetched, |it| it.first_byte);
+        let first_byte = |fetched: &[Fetched]| median(fetched, |it| it.first_byte * 1000.0);
         let (new, existing, rate) =
             (first_byte(&side.new), first_byte(&side.existing), median(&side.existing, |it| it.rate));
-        println!("{name:<8}{new:>24.3}{existing:>29.3}{rate:>8.1}");
+        let round_trip = median(&side.existing, |it| it.round_trip * 1000.0);
+        println!("{name:<8}{new:>24.1}{existing:>21.1}{round_trip:>12.2}{rate:>8.1}");
     }
     Ok(())
 }
 
-/// Sends `size` bytes to everybody who connects to a new local port. Returns the port.
+/// Listens at a new local port, and returns it. Everybody who connects gets a byte, one more for each request, and then `size` bytes.
 async fn serve(size: u64) -> anyhow::Result<u16> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
-            tokio::spawn(async move { copy(&mut repeat(7).take(size), &mut stream).await });
+            tokio::spawn(async move {
+                stream.set_nodelay(true)?;
+                for _ in 0..=REQUESTS {
+                    stream.write_u8(7).await?;
+                    stream.read_u8().await?;
+                }
+                copy(&mut repeat(7).take(size), &mut stream).await
+            });
         }
     });
     Ok(port)
@@ -90,12 +106,21 @@ async fn serve(size: u64) -> anyhow::Result<u16> {
 /// Reads a whole connection that was requested at `began`.
 async fn fetch(began: Instant, mut stream: TcpStream, size: u64) -> anyhow::Result<Fetched> {
     let mut buffer = vec![0; 64 * 1024];
-    let first = stream.read(&mut buffer).await?;
-    let (first_byte, started, mut done) = (began.elapsed().as_secs_f64(), Instant::now(), first);
+    stream.set_nodelay(true)?;
+    stream.read_u8().await?;
+    let (first_byte, mut round_trips) = (began.elapsed().as_secs_f64(), Vec::new());
+    for _ in 0..REQUESTS {
+        let asked = Instant::now();
+        stream.write_u8(7).await?;
+        stream.read_u8().await?;
+        round_trips.push(asked.elapsed().as_secs_f64());
+    }
+    stream.write_u8(7).await?;
+    let (started, mut done) = (Instant::now(), 0);
     while let read @ 1.. = stream.read(&mut buffer).await? {
         done += read;
     }
     ensure!(done as u64 == size, "a connection ended after {done} bytes");
-    let rate = (done - first) as f64 / started.elapsed().as_secs_f64() / f64::from(1 << 20);
-    Ok(Fetched { first_byte, rate })
+    let rate = done as f64 / started.elapsed().as_secs_f64() / f64::from(1 << 20);
+    Ok(Fetched { first_byte, round_trip: median(&round_trips, |seconds| *seconds), rate })
 }

@@ -16,7 +16,7 @@ use crate::{
 /// Let others use a local port, and print its link
 ///
 /// This works for a web site, ssh, git, a game server, or anything else that accepts TCP connections. Neither side
-/// learns where the other is. Only people with the link get in, and they can reach only this port. About 30 of them can
+/// learns where the other is. Only people with the link get in, and they can reach only this port. Up to 200 of them can
 /// use it at once.
 ///
 /// The command returns once others can find the service. The link also works after a restart. To stop, run `neblo

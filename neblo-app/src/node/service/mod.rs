@@ -67,7 +67,7 @@ impl Service {
             downloads: Downloads::new(node.clone(), contents.clone(), download.clone()),
             publications: Publications::new(node.clone(), contents.clone(), uploads, served_streams.clone()),
             search: Search::new(node.clone()),
-            tunnels: Tunnels::new(node.clone(), rates.clone(), served_streams.clone()),
+            tunnels: Tunnels::new(node.clone(), rates.clone()),
             node: node.clone(),
             rates,
             served_streams,

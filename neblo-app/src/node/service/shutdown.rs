@@ -24,9 +24,9 @@ impl Service {
 
     /// Counts those who would notice the end of this node.
     pub(crate) fn describe_use(&self) -> NodeUse {
-        let (uploads, connections) = self.served_streams.count_busy(Instant::now());
-        let uploads = uploads.saturating_add(self.keeper.served_streams().count_busy(Instant::now()).0);
+        let uploads = self.served_streams.count_busy(Instant::now());
+        let uploads = uploads.saturating_add(self.keeper.served_streams().count_busy(Instant::now()));
         let downloads = self.downloads.count_active();
-        NodeUse { uploads, connections, downloads }
+        NodeUse { uploads, connections: self.tunnels.services().incoming, downloads }
     }
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 use tokio_util::io::InspectWriter;
 
 use super::server::Counted;
@@ -62,7 +61,7 @@ impl Tunnels {
             while forwarding.try_join_next().is_some() {}
             let Ok(local) = accepted else {
                 // Most likely, the process has too many open files.
-                sleep(PAUSE).await;
+                self.node.handle().clock().sleep(PAUSE).await;
                 continue;
             };
             let (tunnels, link, events) = (self.clone(), link.clone(), events.clone());

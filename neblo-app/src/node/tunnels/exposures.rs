@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_behaviour::net::{Address, Listener};
 use neblo_behaviour::protocol::interface::{Announcement, Failure};
 use neblo_behaviour::swarm::{Offer, OfferState};
 use parking_lot::{Mutex, MutexGuard};
@@ -155,16 +156,10 @@ impl Tunnels {
             );
         }
         let cannot = |failure| failure::explain("expose a service", &failure);
-        let incoming = self.node.handle().incoming_to(&announcement).map_err(cannot)?;
-        let server = Arc::new(TunnelServer::new(
-            to,
-            exposure.password,
-            self.rates.clone(),
-            self.node.net.host().memory_budget().clone(),
-            self.served_streams.clone(),
-            self.open.orderly_end.clone(),
-        ));
-        tasks::spawn(server.clone().accept_tunnels(incoming));
+        let (handle, address) = (self.node.handle(), Address::new(announcement.key(), Some(exposure.password)));
+        let listener = Listener::for_exposed_port(handle, &announcement, address).map_err(cannot)?;
+        let server = Arc::new(TunnelServer::new(to, self.rates.clone(), handle.clock().clone()));
+        tasks::spawn(server.clone().accept_tunnels(listener));
         all.insert(exposure.to.clone(), Exposed { exposure, announcement, offer: None, server });
         Ok(true)
     }

@@ -5,19 +5,17 @@
 //! | exposes local ports, and accepts tunnels to them | `exposures`, `server` |
 //! | listens at local ports, and opens tunnels for them | `connect`, `client` |
 //! | keeps such a port open without a command | `kept` |
-//! | tells the other ends when it stops | `orderly_end` |
 
 mod client;
 mod connect;
 mod exposures;
 mod kept;
-mod orderly_end;
 mod server;
 
 use std::sync::Arc;
 
 use self::{client::OpenTunnels, exposures::Exposures, kept::KeptConnections};
-use super::{context::Context, served_streams::ServedStreams};
+use super::context::Context;
 use crate::tunnel::Rates;
 
 /// The exposed ports and the tunnels of one node. Cheap to clone.
@@ -25,14 +23,13 @@ use crate::tunnel::Rates;
 pub(crate) struct Tunnels {
     node: Arc<Context>,
     rates: Rates,
-    served_streams: Arc<ServedStreams>,
     exposures: Arc<Exposures>,
     open: Arc<OpenTunnels>,
     kept: Arc<KeptConnections>,
 }
 
 impl Tunnels {
-    pub(super) fn new(node: Arc<Context>, rates: Rates, served_streams: Arc<ServedStreams>) -> Self {
-        Self { node, rates, served_streams, exposures: Arc::default(), open: Arc::default(), kept: Arc::default() }
+    pub(super) fn new(node: Arc<Context>, rates: Rates) -> Self {
+        Self { node, rates, exposures: Arc::default(), open: Arc::default(), kept: Arc::default() }
     }
 }

@@ -1,36 +1,27 @@
-//! Local ports that others reach through an anonymous stream.
+//! Local ports that others reach through an anonymous connection.
 //!
-//! A *tunnel* carries many connections over such a stream:
+//! A *tunnel* is a [`Connection`](neblo_behaviour::net::Connection) of the framework. Each of its streams carries one local connection:
 //!
 //! ```text
 //! program ──▶ port 9090 of `neblo connect` ══ tunnel ══▶ node of `neblo expose` ──▶ port 8080
 //! ```
 //!
-//! If the stream is cut, the tunnel goes on over another one. Nodes of release 0.2 cannot do that.
-//!
-//! | a node | in |
-//! |---|---|
-//! | proves that it has the link, or checks this | `greeting` |
-//! | sends bytes again that did not arrive | `lasting_stream`, `segments` |
-//! | opens or accepts connections in a tunnel | `mux`, `read_ahead` |
-//! | forwards bytes between such a connection and a local one | `forward`, `endpoint` |
-//!
-//! `node/service/tunnels` opens and accepts them.
+//! `forward` copies between such a stream and a local `endpoint`. `node/tunnels` dials and accepts the tunnels. The layers of a tunnel keep
+//! their released names here. New programs use [`neblo_behaviour::net`].
 
 mod endpoint;
 mod forward;
-mod greeting;
-mod lasting_stream;
-mod mux;
-mod read_ahead;
-mod segments;
+mod sides;
 #[cfg(test)]
 mod tests;
 
 pub use crate::codes::connect::{ConnectLink, ConnectLinkError, Password};
 pub use endpoint::{Endpoint, EndpointError, Listener, LocalStream};
 pub use forward::{Connection, Rates, forward};
-pub use greeting::{EARLY, TunnelId, check_greeting, read_tunnel, send_greeting, send_tunnel};
-pub use lasting_stream::{LastingStream, StreamState, StreamSupply, WAIT_FOR_STREAM};
-pub(crate) use mux::accept_with_account;
-pub use mux::{Tunnel, accept};
+#[doc(inline)]
+pub use neblo_behaviour::net::layers::{
+    EARLY, RESUME_TIMEOUT as WAIT_FOR_STREAM, ResumableStream as LastingStream, ResumeToken as TunnelId, StreamState,
+    StreamSupply, check_password as check_greeting, read_token as read_tunnel, send_password as send_greeting,
+    send_token as send_tunnel,
+};
+pub use sides::{Tunnel, accept};

@@ -12,9 +12,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_util::compat::TokioAsyncReadCompatExt;
 
-use super::mux::MAX_CONNECTIONS;
 use super::*;
 use crate::transfer::RateLimiter;
+use neblo_behaviour::net::layers::MAX_STREAMS as MAX_CONNECTIONS;
 use neblo_fuzz::{Run, fuzz_tests};
 
 use crate::tasks;

@@ -29,7 +29,7 @@ impl PeerAccounts {
             _ => (peer, Owner::Member(people.party(peer))),
         };
         let owners = members.into_iter().filter(|(peer, _)| people.admits(*peer)).map(find_owner).collect();
-        self.budget.0.ledger.lock().owners = owners;
+        self.budget.set_owners(owners);
         let mut before = std::mem::take(&mut self.lanes);
         for (peer, bytes) in neblo.list_queued() {
             let mut charge = before.remove(&peer).unwrap_or_else(|| self.budget.open_for(peer).open_charge());
@@ -37,6 +37,6 @@ impl PeerAccounts {
             self.lanes.insert(peer, charge);
         }
         drop(before);
-        self.lanes.retain(|peer, charge| charge.account.check().inspect_err(|_| swarm.disconnect(*peer)).is_ok());
+        self.lanes.retain(|peer, charge| charge.account().check().inspect_err(|_| swarm.disconnect(*peer)).is_ok());
     }
 }

@@ -14,8 +14,7 @@ use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent, StreamMuxerExt};
 use libp2p::quic;
 use parking_lot::Mutex;
 
-use super::revocable::Revocable;
-use super::{Account, CONNECTION, COPY_BUFFER, Charge, STREAM};
+use super::{Account, CONNECTION, COPY_BUFFER, Charge, Revocable, STREAM};
 
 /// Shortest read that suggests more data, if it fills its buffer. Such a stream counts as full without a further check.
 const LONG_READ: usize = 4 * 1024;

@@ -81,6 +81,7 @@ impl Behaviour {
     /// Turns the notes that handles, offers and streams have left into inputs of the node.
     pub(super) fn read_notes(&mut self, cx: &mut Context<'_>) {
         let notes = self.shared.take_notes();
+        self.tasks.start(notes.tasks);
         for (stream, bytes) in notes.ended {
             self.on_stream_ended(stream, bytes);
         }

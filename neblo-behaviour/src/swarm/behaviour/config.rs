@@ -3,6 +3,7 @@
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use crate::budget::MemoryBudget;
 use crate::swarm::clock::Clock;
 
 /// Settings of the libp2p binding. Pass them to [`Behaviour::with_swarm_config`](super::Behaviour::with_swarm_config).
@@ -12,6 +13,7 @@ pub struct SwarmConfig {
     /// Bytes a second that this node relays for others, over all streams and both directions. Default: no limit.
     pub relay_rate: Option<u64>,
     pub(crate) clock: Clock,
+    pub(crate) budget: Option<MemoryBudget>,
     seed: Option<u64>,
 }
 
@@ -25,6 +27,12 @@ impl SwarmConfig {
     /// Returns settings with this source of time, timers and the calendar. Default: the system's clock.
     pub fn with_clock(mut self, clock: Clock) -> Self {
         self.clock = clock;
+        self
+    }
+
+    /// Returns settings in which the buffers of [anonymous connections](crate::net) count in this budget. Default: 512 MiB of their own.
+    pub fn with_memory_budget(mut self, budget: MemoryBudget) -> Self {
+        self.budget = Some(budget);
         self
     }
 

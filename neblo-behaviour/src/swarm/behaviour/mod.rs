@@ -60,6 +60,7 @@ use super::keys::SwarmKeys;
 use super::multicast::Multicast;
 use super::shared::Shared;
 use super::stream::header::ANSWER_TIMEOUT;
+use super::tasks::Tasks;
 use crate::protocol::cost::{JoinCost, week_at};
 use crate::protocol::interface::{MAX_FRAME, Token};
 use crate::protocol::node::{Hello, Input, Output};
@@ -147,6 +148,7 @@ pub struct Behaviour {
     addresses: OwnAddresses,
     pub(super) multicast: Option<Multicast>,
     callbacks: Callbacks,
+    tasks: Tasks,
     /// Unanswered commands of handles.
     pub(super) pending: HashMap<Token, Pending>,
     commands: mpsc::Receiver<Request>,
@@ -185,7 +187,7 @@ impl Behaviour {
         let (sender, commands) = mpsc::channel(MAX_COMMANDS);
         let keys = SwarmKeys::with_clock(keypair.clone(), swarm.clock.clone());
         let seed = keys.service_seed(&network);
-        let handle = Handle::new(sender, shared.clone(), directory.clone(), incoming.clone(), seed);
+        let handle = Handle::new(sender, shared.clone(), directory.clone(), incoming.clone(), me, seed);
         let callbacks = Callbacks::new(handle.clone(), shared.clone());
         // Only subgroups have leaders.
         let multicast = config.subgroups.then(|| Multicast::new(&network, &swarm.clock)).and_then(|multicast| {
@@ -234,6 +236,7 @@ impl Behaviour {
             addresses: OwnAddresses::default(),
             multicast,
             callbacks,
+            tasks: Tasks::default(),
             pending: HashMap::new(),
             commands,
             #[cfg(test)]

@@ -121,6 +121,7 @@ impl NetworkBehaviour for Behaviour {
             if !self.events.is_empty() {
                 continue;
             }
+            self.tasks.poll(cx);
             if more {
                 cx.waker().wake_by_ref();
                 return Poll::Pending;

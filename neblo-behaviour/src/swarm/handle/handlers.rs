@@ -11,6 +11,9 @@ use crate::swarm::callbacks::{
 
 /// # Handlers
 ///
+/// **All members must run your program,** because any of them may own an address. In a circle that also has `neblo` programs, use
+/// [connections](crate::net).
+///
 /// Handlers are closures, or types with the traits named here. They run on threads, so they need no async runtime and may block:
 ///
 /// ```no_run

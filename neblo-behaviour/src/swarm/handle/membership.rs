@@ -73,13 +73,15 @@ impl Handle {
     /// Leaves the network. Returns once another node owns this node's addresses and the migration handler has sent their data, after a
     /// minute at the latest.
     ///
-    /// The program may drop the swarm then.
+    /// It first closes all [connections](crate::net), and waits up to 2 s until their other ends know. The program may drop the swarm
+    /// when the call returns.
     ///
     /// # Errors
     ///
     /// - [`Overloaded`](Failure::Overloaded): too many calls of this method wait.
     /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
     pub async fn leave(&self) -> Result<(), Failure> {
+        self.close_connections().await;
         self.run_long(|token| Command::Leave { token }).await.map(drop)
     }
 }

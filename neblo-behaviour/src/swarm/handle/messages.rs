@@ -12,6 +12,9 @@ use crate::swarm::callbacks::{JobQueue, Reader, Slot};
 
 /// # Messages to overlay addresses
 ///
+/// **All members must run your program,** because any of them may own an address. In a circle that also has `neblo` programs, use
+/// [connections](crate::net).
+///
 /// A message goes to the nodes that own an address. It names no sender, and nobody answers it. A request brings a response back:
 ///
 /// ```no_run

@@ -3,6 +3,7 @@
 //! | a program | in |
 //! |---|---|
 //! | joins and leaves a network | `membership`, `ready`, `known_peers` |
+//! | listens for connections, and dials | `connections` |
 //! | serves a name or link, and opens others | `service`, `service_link`, `open` |
 //! | finds a publisher that answers | `finder`, `race` |
 //! | sends messages, and answers them | `questions`, `messages`, `response`, `receivers`, `handlers` |
@@ -21,6 +22,8 @@
 mod membership;
 
 mod ready;
+
+mod connections;
 
 mod service;
 
@@ -63,6 +66,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::channel::mpsc;
+use libp2p_identity::PeerId;
 
 pub use self::catalogue::Catalogue;
 pub use self::directory::{Directory, DirectoryEvent};
@@ -98,7 +102,8 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// The methods below are in the order in which you learn them:
 ///
 /// 1. [`subscribe`](Self::subscribe) joins a network.
-/// 2. [`serve`](Self::serve) offers a service or a file, and [`open`](Self::open) uses it.
+/// 2. [`listen`](Self::listen) takes connections, and [`dial`](Self::dial) opens one. [`serve`](Self::serve) and [`open`](Self::open) do the
+///    same for single streams, which end when a relay does.
 /// 3. [`ask`](Self::ask) sends a question to an overlay address, and [`answer`](Self::answer) answers it.
 /// 4. [`send`](Self::send) and [`request`](Self::request) send messages to several nodes at once.
 /// 5. [Handlers](Self::set_message_receiver) receive messages, or change them on their way.
@@ -110,17 +115,19 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 #[derive(Clone)]
 pub struct Handle {
     commands: mpsc::Sender<Request>,
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     directory: Arc<DirectoryQueue>,
     incoming: Arc<IncomingQueues>,
+    /// The node's identity.
+    pub(crate) peer_id: PeerId,
     /// The keys of services derive from this seed.
-    service_seed: [u8; 32],
+    pub(crate) service_seed: [u8; 32],
     /// Whether services accept fewer than four subgroup members.
-    allow_weak: bool,
+    pub(crate) allow_weak: bool,
     /// Whether publications and streams do without hiding this node.
     is_open: bool,
     /// Time limit of calls that wait for the network.
-    deadline: Duration,
+    pub(crate) deadline: Duration,
     /// Time after which a swarm without an answer counts as not polled.
     pub(crate) polled_within: Duration,
     /// Time limit for joining a network.
@@ -139,6 +146,7 @@ impl Handle {
         shared: Arc<Shared>,
         directory: Arc<DirectoryQueue>,
         incoming: Arc<IncomingQueues>,
+        peer_id: PeerId,
         service_seed: [u8; 32],
     ) -> Self {
         Self {
@@ -146,6 +154,7 @@ impl Handle {
             shared,
             directory,
             incoming,
+            peer_id,
             service_seed,
             allow_weak: false,
             is_open: false,

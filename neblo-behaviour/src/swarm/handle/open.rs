@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::service_link::Target;
+use super::service_link::{Target, check_name};
 use super::{Finder, Handle, RETRY_AFTER};
-use crate::protocol::interface::{Failure, Hit, key_query};
+use crate::protocol::interface::{Failure, Hit, Refusal, key_query};
 use crate::swarm::stream::AnonymousStream;
 
 /// Time limit for the leaders' answers.
@@ -13,6 +13,8 @@ const WINDOW: Duration = Duration::from_secs(3);
 const LIMIT: u16 = 64;
 /// Hits requested for a link. It fits only one of these nodes, so ask for as many as leaders send.
 const LIMIT_FOR_A_LINK: u16 = 256;
+/// Attempts that are refused as full before a call fails. A relay also says so for a moment, when many streams open at once.
+const MAX_FULL_REFUSALS: u32 = 6;
 
 impl Handle {
     /// Opens an encrypted stream to a service. `service` is its name or its [link](super::Service::link).
@@ -24,6 +26,7 @@ impl Handle {
     ///
     /// - [`NotFound`](Failure::NotFound): nobody serves this.
     /// - [`Invalid`](Failure::Invalid): the link is damaged.
+    /// - [`StreamRefused`](Failure::StreamRefused) with [`Full`](Refusal::Full): the service or a relay has no room.
     /// - All failures of [`ready`](Self::ready) and [`connect`](Self::connect), if no attempt succeeds before the deadline.
     pub async fn open(&self, service: &str) -> Result<AnonymousStream, Failure> {
         self.open_target(&Target::parse(service)?, &[]).await.map(|(stream, _, _)| stream)
@@ -58,6 +61,15 @@ impl Handle {
         self.open_target(&Target { query: query.into(), key: Some(key) }, data).await
     }
 
+    /// Opens a stream to any service of this name, and sends early data.
+    pub(crate) async fn open_name_early(
+        &self,
+        name: &str,
+        data: &[u8],
+    ) -> Result<(AnonymousStream, bool, Hit), Failure> {
+        self.open_target(&Target { query: check_name(name)?.into(), key: None }, data).await
+    }
+
     async fn open_target(&self, target: &Target, early: &[u8]) -> Result<(AnonymousStream, bool, Hit), Failure> {
         let mut last = None;
         match self.clock().timeout(self.deadline, self.keep_opening(target, early, &mut last)).await {
@@ -76,7 +88,7 @@ impl Handle {
         last: &mut Option<Failure>,
     ) -> Result<(AnonymousStream, bool, Hit), Failure> {
         self.ready().await?;
-        let mut finder = self.find_service(target);
+        let (mut finder, mut full_refusals) = (self.find_service(target), 0);
         loop {
             if !finder.has_next() {
                 match finder.look_up(WINDOW).await {
@@ -93,6 +105,13 @@ impl Handle {
             match finder.connect(early).await {
                 Some((hit, Ok((stream, is_accepted)))) => return Ok((stream, is_accepted, hit)),
                 Some((_, Err(failure @ (Failure::Closed | Failure::Invalid(_))))) => return Err(failure),
+                Some((_, Err(failure @ Failure::StreamRefused(Refusal::Full)))) => {
+                    full_refusals += 1;
+                    if full_refusals >= MAX_FULL_REFUSALS && !finder.has_next() {
+                        return Err(failure);
+                    }
+                    *last = Some(failure);
+                }
                 Some((_, Err(failure))) => *last = Some(failure),
                 None => {}
             }

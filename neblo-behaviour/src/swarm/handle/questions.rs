@@ -17,6 +17,9 @@ const MAX_HANDLED: usize = 64;
 
 /// # Questions and answers
 ///
+/// **All members must run your program,** because any of them may own an address. In a circle that also has `neblo` programs, use
+/// [connections](crate::net).
+///
 /// A short question needs no stream:
 ///
 /// ```no_run

@@ -83,7 +83,7 @@ impl Handle {
     }
 
     /// Returns the reason why a call did not succeed before its deadline.
-    pub(super) async fn explain_timeout(&self, allow_weak: bool) -> Failure {
+    pub(crate) async fn explain_timeout(&self, allow_weak: bool) -> Failure {
         match self.clock().timeout(STATUS_WITHIN, self.status()).await {
             Ok(Ok(status)) => find_missing(&status, allow_weak).unwrap_or(Failure::TimedOut),
             Ok(Err(failure)) => failure,

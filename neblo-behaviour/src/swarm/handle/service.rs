@@ -6,16 +6,19 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use futures::{FutureExt, StreamExt};
+use tokio::sync::Semaphore;
 
 use super::service_link::{check_name, write_link};
 use super::{Handle, Incoming, Offer};
-use crate::protocol::interface::{Announcement, Failure};
+use crate::protocol::interface::{Announcement, Failure, Refusal};
 use crate::swarm::stream::AnonymousStream;
 
-/// Streams that one service handles at once. Up to 32 more wait, and further ones are refused.
+/// Streams that one service handles at once.
 const MAX_HANDLED: usize = 256;
+/// Refusals that it sends at once. Further streams wait in the queue.
+const MAX_REFUSALS: usize = 32;
 /// A service has no last day. It ends when the program drops it.
-const NO_EXPIRY: u32 = u32::MAX;
+pub(super) const NO_EXPIRY: u32 = u32::MAX;
 
 /// # Services
 ///
@@ -58,7 +61,8 @@ impl Handle {
     /// The returned [`Service`] is a future that runs the handler. Spawn it, or poll it beside other work. Dropping it withdraws the
     /// service.
     ///
-    /// Relays carry only 32 streams of a node at once, those that it opens itself included. Further clients are refused.
+    /// It handles 256 streams at once, and refuses further ones as [`Full`](crate::swarm::Refusal::Full). A stream ends when one of its
+    /// relays leaves. Those of [`listen`](Self::listen) go on.
     ///
     /// The service ignores what the handler returns, and a panic ends only its own stream. A client may open a stream and send nothing, so
     /// give your handler a time limit.
@@ -80,13 +84,19 @@ impl Handle {
         let announcement = Announcement { secret, payload, expiry_day: NO_EXPIRY };
         let link = write_link(&announcement.key(), name);
         let incoming = self.incoming_to(&announcement)?;
+        let offer = self.offer_when_ready(announcement).await?;
+        Ok(Service { link, run: Box::pin(run(incoming, handler, offer)) })
+    }
+
+    /// Offers a publication once the network is ready, and waits until others can find it.
+    pub(super) async fn offer_when_ready(&self, announcement: Announcement) -> Result<Offer, Failure> {
         let offering = async {
             self.ready().await?;
             let offer = self.offer(announcement);
             offer.wait_until_held(self.deadline).await.map(|()| offer)
         };
         match self.clock().timeout(self.deadline, offering).await {
-            Ok(offer) => Ok(Service { link, run: Box::pin(run(incoming, handler, offer?)) }),
+            Ok(offer) => offer,
             Err(_) => Err(self.explain_timeout(self.allow_weak).await),
         }
     }
@@ -101,7 +111,14 @@ async fn run<T>(incoming: Incoming, handler: impl AsyncFn(AnonymousStream) -> T,
             drop(AssertUnwindSafe(async move { handler(stream).await }).catch_unwind().await);
         }
     };
-    incoming.for_each_concurrent(MAX_HANDLED, handle).await;
+    let places = &Semaphore::new(MAX_HANDLED);
+    let admit = |stream: super::IncomingStream| async move {
+        match places.try_acquire() {
+            Ok(_place) => handle(stream).await,
+            Err(_) => stream.into_stream().refuse(Refusal::Full).await,
+        }
+    };
+    incoming.for_each_concurrent(MAX_HANDLED + MAX_REFUSALS, admit).await;
 }
 
 /// A service that this node offers. It is a future that runs the service's handler.

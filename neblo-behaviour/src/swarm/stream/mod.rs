@@ -15,6 +15,7 @@ mod anonymous_stream;
 mod connect;
 pub(crate) mod header;
 mod own_stream;
+mod pauses;
 mod request;
 pub(crate) mod session;
 mod splice;
@@ -25,5 +26,6 @@ pub(crate) use connect::{ConnectCall, OpenStream};
 pub use session::MAX_EARLY_DATA;
 
 pub(crate) use own_stream::{EndGuard, OwnStream};
+pub(crate) use pauses::MAX_PAUSED;
 pub(crate) use request::{StreamPurpose, StreamRequest};
 pub(crate) use substream::{LastActivity, Substream, Substreams};

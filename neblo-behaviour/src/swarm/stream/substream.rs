@@ -15,6 +15,7 @@ use futures::{AsyncRead, AsyncWrite};
 use libp2p_swarm::Stream;
 use void::Void;
 
+use super::pauses::{PauseWatch, Pauses};
 use crate::protocol::context::Time;
 use crate::swarm::clock::Clock;
 use crate::swarm::shared::Shared;
@@ -42,6 +43,7 @@ pub struct Substream<S = Stream> {
     end: HandlerEnd,
     /// The last write blocked, because the peer must read first.
     full: bool,
+    pause: Box<PauseWatch>,
     activity: Arc<LastActivity>,
     shared: Arc<Shared>,
 }
@@ -78,13 +80,14 @@ fn end_with_handler<T>(
 pub(crate) struct Substreams {
     activity: Arc<LastActivity>,
     shared: Arc<Shared>,
+    pauses: Pauses,
     /// Dropping such a pair ends the substream's reader and writer.
     open: Vec<[oneshot::Sender<Void>; 2]>,
 }
 
 impl Substreams {
     pub(crate) fn new(activity: Arc<LastActivity>, shared: Arc<Shared>) -> Self {
-        Self { activity, shared, open: Vec::new() }
+        Self { activity, shared, pauses: Pauses::default(), open: Vec::new() }
     }
 
     /// Adds a substream. It needs no limit of its own, because the number of open streams has one.
@@ -93,7 +96,14 @@ impl Substreams {
         let ((end_reader, reader), (end_writer, writer)) = (oneshot::channel(), oneshot::channel());
         self.open.push([end_reader, end_writer]);
         let end = HandlerEnd { reader, writer };
-        Substream { io, end, full: false, activity: self.activity.clone(), shared: self.shared.clone() }
+        Substream {
+            io,
+            end,
+            full: false,
+            pause: self.pauses.watch().into(),
+            activity: self.activity.clone(),
+            shared: self.shared.clone(),
+        }
     }
 }
 
@@ -112,11 +122,16 @@ impl<S: AsyncRead + Unpin> AsyncRead for Substream<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Substream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        let Self { io, end, full, activity, shared } = &mut *self;
+        let Self { io, end, full, pause, activity, shared } = &mut *self;
         let written = Pin::new(io).poll_write(cx, buf);
         if std::mem::replace(full, written.is_pending()) && matches!(written, Poll::Ready(Ok(1..))) {
             // On a slow uplink, our probes wait behind this data, and the peer may send nothing else.
             activity.record(shared.now());
+        }
+        if written.is_ready() {
+            pause.record_progress();
+        } else if let Poll::Ready(error) = pause.poll_blocked(&shared.clock, cx) {
+            return Poll::Ready(Err(error));
         }
         end_with_handler(written, &mut end.writer, cx)
     }

@@ -10,11 +10,11 @@ use super::*;
 const TAKEN: usize = 256 * 1024;
 
 async fn frames_pass(mut nodes: Vec<Swarm<Behaviour>>) {
-    // Open the maximum number of streams from each side.
+    // Open as many streams from each side as may be paused.
     let mut streams = Vec::new();
     for _ in 0..2 {
         let mut incoming = nodes[1].behaviour().handle().incoming();
-        for _ in 0..32 {
+        for _ in 0..crate::swarm::stream::MAX_PAUSED {
             streams.push(chain(&mut nodes, &mut incoming).await);
         }
         streams.iter_mut().for_each(|(one, other)| std::mem::swap(one, other));

@@ -342,7 +342,9 @@ fn without_a_listener_a_stream_is_refused() {
 #[test]
 fn more_streams_than_a_neighbour_may_have_are_refused() {
     neblo_testing::run(async |net| {
-        let mut nodes = vec![start(&net).await, start(&net).await];
+        let mut config = Config::default();
+        config.max_streams_per_neighbour = 32;
+        let mut nodes = vec![start(&net).await, super::testnet::start_with(&net, None, config, |swarm| swarm).await];
         let next = contact(&nodes[1]);
         let usual = std::mem::replace(&mut nodes[0].behaviour_mut().answer_within, Duration::from_secs(1));
         let mut streams = Vec::new();

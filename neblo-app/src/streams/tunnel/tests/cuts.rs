@@ -193,20 +193,3 @@ async fn the_last_bytes_arrive_although_the_stream_is_cut_while_it_closes() {
         assert_eq!(read.unwrap(), 50);
     }
 }
-
-fn fuzz(run: Run) {
-    let encode = |tunnel: Option<&TunnelId>| {
-        let mut bytes = Vec::new();
-        send_tunnel(&mut bytes, tunnel).now_or_never().unwrap().unwrap();
-        bytes
-    };
-    let samples = [encode(None), encode(Some(&TunnelId::draw()))];
-    run.fuzz("tunnel of a stream", &samples, |mut bytes| {
-        let Some(Ok(tunnel)) = read_tunnel(&mut bytes).now_or_never() else { return false };
-        let again = encode(tunnel.as_ref());
-        assert_eq!(read_tunnel(&mut &again[..]).now_or_never().unwrap().unwrap(), tunnel);
-        true
-    });
-}
-
-fuzz_tests!(fuzz);

@@ -3,32 +3,34 @@
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncWrite};
-use neblo_host::{Account, Charge};
 use tokio::sync::{mpsc, watch};
 
 use super::segments::Segments;
+use crate::budget::{Account, Charge};
 
-/// Time for which both ends of a tunnel wait for another stream.
+/// Time for which both ends of a connection wait for another stream.
 ///
-/// Linux repeats unanswered TCP data for about as long (`tcp_retries2`). So a connection through a tunnel lasts like one in a home network,
-/// and does not occupy the service for longer if the other node is gone.
-pub const WAIT_FOR_STREAM: Duration = Duration::from_secs(15 * 60);
+/// Linux repeats unanswered TCP data for about as long (`tcp_retries2`). So a connection lasts like one in a home network.
+pub const RESUME_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Most bytes of one read. One record of the anonymous stream.
 const CHUNK: usize = 16 * 1024;
+/// Reads that bring nothing for the caller, before the task yields. The other side could send those without end.
+const MAX_IDLE_READS: usize = 16;
 
-/// The state of a tunnel's stream.
+/// The state of a connection's stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamState {
     /// It works.
     Open,
-    /// It was cut. The tunnel waits for another one.
+    /// It was cut. The connection waits for another one.
     Cut,
-    /// The other side has ended the tunnel in order.
+    /// The other side has ended the connection in order.
     Ended,
 }
 
@@ -43,12 +45,12 @@ impl Status {
     pub(super) const OPEN: Self = Self { state: StreamState::Open, cuts: 0 };
 }
 
-/// A stream between both ends of a tunnel. When an anonymous stream is cut, it goes on over the next one, and no byte is lost.
+/// A stream between both ends of a connection. When an anonymous stream is cut, it goes on over the next one, and no byte is lost.
 ///
 /// The [`StreamSupply`] brings the next one. Without a supply, the stream ends in order, or with an error if it is cut.
 ///
 /// It works only while somebody reads from it. Written bytes may also leave during a later read.
-pub struct LastingStream<S> {
+pub struct ResumableStream<S> {
     /// `None` while it is cut.
     stream: Option<S>,
     next: mpsc::Receiver<S>,
@@ -60,6 +62,8 @@ pub struct LastingStream<S> {
     /// The part of `input` that is not read yet.
     arrived: Range<usize>,
     is_flushed: bool,
+    /// Without this, only `flush` and `close` do. Each flush pads a record.
+    flushes_on_read: bool,
     /// Everything is sent, and `stream` is closing.
     is_closing: bool,
     ended: Option<Result<(), ErrorKind>>,
@@ -68,13 +72,17 @@ pub struct LastingStream<S> {
     status: watch::Sender<Status>,
 }
 
-impl<S> fmt::Debug for LastingStream<S> {
+impl<S> fmt::Debug for ResumableStream<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LastingStream").field("status", &*self.status.borrow()).finish_non_exhaustive()
+        f.debug_struct("ResumableStream").field("status", &*self.status.borrow()).finish_non_exhaustive()
     }
 }
 
-/// Replaces the stream of a tunnel.
+// Released programs pass it into `catch_unwind`.
+impl<S: UnwindSafe> UnwindSafe for ResumableStream<S> {}
+impl<S: RefUnwindSafe> RefUnwindSafe for ResumableStream<S> {}
+
+/// Replaces the stream of a connection.
 #[derive(Debug)]
 pub struct StreamSupply<S> {
     next: mpsc::Sender<S>,
@@ -90,24 +98,24 @@ impl<S> Clone for StreamSupply<S> {
 }
 
 impl<S> StreamSupply<S> {
-    /// Waits until the stream is cut once more. Returns false if the tunnel has ended.
+    /// Waits until the stream is cut once more. Returns false if the connection has ended.
     pub async fn wait_for_cut(&mut self) -> bool {
         let cut = self.status.wait_for(|now| now.state == StreamState::Cut && now.cuts > self.seen).await;
         cut.map(|now| self.seen = now.cuts).is_ok()
     }
 
-    /// Waits until the tunnel goes on over another stream. Returns false if it has ended.
+    /// Waits until the connection goes on over another stream. Returns false if it has ended.
     pub async fn wait_until_open(&mut self) -> bool {
         self.status.wait_for(|now| now.state == StreamState::Open).await.is_ok()
     }
 
-    /// Lets the tunnel go on over another stream.
+    /// Lets the connection go on over another stream.
     pub async fn replace(&self, stream: S) {
-        // If the tunnel has ended, the stream ends too.
+        // If the connection has ended, the stream ends too.
         let _ended = self.next.send(stream).await;
     }
 
-    /// Ends the tunnel in order, and waits until the other side knows. If its stream is cut, it ends at once.
+    /// Ends the connection in order, and waits until the other side knows. If its stream is cut, it ends at once.
     pub async fn end(self) {
         let Self { next, mut status, .. } = self;
         drop(next);
@@ -115,14 +123,16 @@ impl<S> StreamSupply<S> {
     }
 }
 
-impl<S> LastingStream<S> {
+impl<S> ResumableStream<S> {
     /// Begins on a stream after the greeting. The other side must do so, too.
     pub fn new(stream: S) -> (Self, StreamSupply<S>) {
-        Self::with_account(stream, &Account::default())
+        let (mut this, supply) = Self::with_account(stream, &Account::default());
+        this.flushes_on_read = true;
+        (this, supply)
     }
 
-    /// The same for a tunnel whose memory counts in this account.
-    pub(crate) fn with_account(stream: S, account: &Account) -> (Self, StreamSupply<S>) {
+    /// The same for a [`Driver`](super::driver::Driver), which flushes by itself. The memory counts in this account.
+    pub(super) fn with_account(stream: S, account: &Account) -> (Self, StreamSupply<S>) {
         let (sender, next) = mpsc::channel(1);
         let (status, statuses) = watch::channel(Status::OPEN);
         let mut this = Self {
@@ -133,6 +143,7 @@ impl<S> LastingStream<S> {
             input: vec![0; CHUNK].into(),
             arrived: 0..0,
             is_flushed: true,
+            flushes_on_read: false,
             is_closing: false,
             ended: None,
             writer: None,
@@ -173,7 +184,7 @@ impl<S> LastingStream<S> {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> LastingStream<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> ResumableStream<S> {
     /// Sends as much as the stream takes, and goes on over the next stream if there is one. Pending without a stream, and while it closes.
     fn poll_send(&mut self, cx: &mut Context<'_>, flushes: bool) -> Poll<()> {
         while self.ended.is_none() {
@@ -228,20 +239,21 @@ fn send<S: AsyncWrite + Unpin>(
     Ok(())
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for LastingStream<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for ResumableStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         let this = &mut *self;
-        loop {
+        for _ in 0..MAX_IDLE_READS {
             if let Some(ended) = this.ended {
                 return Poll::Ready(ended.map(|()| 0).map_err(io::Error::from));
             }
             let mut arrived = this.input.get(this.arrived.clone()).unwrap_or_default();
             let read = this.segments.read(&mut arrived, buffer);
             this.arrived.start = this.arrived.end.saturating_sub(arrived.len());
+            this.charge.set(this.segments.count_memory());
             if this.segments.has_room() {
                 this.writer.take().into_iter().for_each(Waker::wake);
             }
-            let sent = this.poll_send(cx, true);
+            let sent = this.poll_send(cx, this.flushes_on_read);
             match read {
                 Ok(0) => ready!(sent),
                 Ok(length) => return Poll::Ready(Ok(length)),
@@ -258,10 +270,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for LastingStream<S> {
                 Err(_) => this.cut(),
             }
         }
+        cx.waker().wake_by_ref();
+        Poll::Pending
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for LastingStream<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ResumableStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         if let Some(ended) = self.ended {
             return Poll::Ready(Err(ended.err().unwrap_or(ErrorKind::BrokenPipe).into()));
@@ -285,16 +299,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for LastingStream<S> {
 
     /// Waits until the other side has read everything, if need be over another stream. Drops the data that still arrives.
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        loop {
+        for _ in 0..MAX_IDLE_READS {
             if let Some(ended) = self.ended {
                 return Poll::Ready(ended.map_err(io::Error::from));
             }
             self.is_closing |= self.stream.is_some() && self.segments.is_sent();
             // This also reads the other side's report on another stream.
-            let read = self.as_mut().poll_read(cx, &mut [0; 1024]);
+            let read = self.as_mut().poll_read(cx, &mut [0; CHUNK]);
             if read.is_pending() && (self.is_closing || !self.segments.is_sent()) {
                 return Poll::Pending;
             }
         }
+        cx.waker().wake_by_ref();
+        Poll::Pending
     }
 }

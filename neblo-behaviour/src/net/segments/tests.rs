@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 use neblo_fuzz::{Run, fuzz_tests};
 
-/// One end of a tunnel, with the program that uses it.
+/// One end of a connection, with the program that uses it.
 #[derive(Default)]
 struct Side {
     segments: Segments,
@@ -183,7 +183,7 @@ fn accepts(bytes: &[u8]) -> bool {
 fn fuzz(run: Run) {
     let report = |number: u64| [&[0; LENGTH][..], &number.to_be_bytes()].concat();
     let samples = [[report(0), vec![0, 3, 1, 2, 3], report(900)].concat(), report(1_000)];
-    run.fuzz("tunnel segments", &samples, accepts);
+    run.fuzz("connection segments", &samples, accepts);
 }
 
 fuzz_tests!(fuzz);

@@ -272,10 +272,8 @@ mod tests {
     use tokio::sync::mpsc;
     use tokio_util::compat::TokioAsyncReadCompatExt;
 
-    use neblo_behaviour::Clock;
-
     use super::*;
-    use crate::MemoryBudget;
+    use crate::{Clock, budget::MemoryBudget};
 
     /// Connects two multiplexers, of which the second has this budget. Returns both ends of a stream.
     async fn connect(budget: &MemoryBudget) -> [MultiplexedStream; 2] {

@@ -9,7 +9,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use futures::{AsyncRead, AsyncWrite};
-use neblo_host::{Account, Charge};
+
+use crate::budget::{Account, Charge};
 
 /// Most bytes read ahead. Each relay makes room in steps of half a window, and windows grow to some MiB on fast links.
 const MAX_AHEAD: usize = 4 << 20;

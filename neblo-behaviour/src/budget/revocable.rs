@@ -17,8 +17,9 @@ pub(super) trait Revoke: Send + Sync {
     fn revoke(&self);
 }
 
+/// A stream that fails once its account is cut off.
 #[derive(Debug)]
-pub(crate) struct Revocable<S>(Arc<Mutex<Slot<S>>>);
+pub struct Revocable<S>(Arc<Mutex<Slot<S>>>);
 
 #[derive(Debug)]
 struct Slot<S> {
@@ -39,7 +40,8 @@ impl<S: Send> Revoke for Mutex<Slot<S>> {
 }
 
 impl<S: Send + 'static> Revocable<S> {
-    pub(super) fn new(stream: S, account: &Account) -> Self {
+    /// Lets the account take this stream.
+    pub fn new(stream: S, account: &Account) -> Self {
         let wakers = [Waker::noop().clone(), Waker::noop().clone()];
         let slot = Arc::new(Mutex::new(Slot { stream: Some(stream), wakers }));
         add_weak(&mut account.0.streams.lock(), Arc::<Mutex<Slot<S>>>::downgrade(&slot));

@@ -1,7 +1,7 @@
-//! The bytes of a tunnel in both directions. If a stream is cut, those that did not arrive are sent again over the next one.
+//! The bytes of a connection in both directions. If a stream is cut, those that did not arrive are sent again over the next one.
 //!
 //! Both sides send *segments*. A segment begins with its length in two big-endian bytes. An empty one is a *report*: eight
-//! big-endian bytes follow, the number of bytes that have arrived in the tunnel so far. Each stream begins with a report of
+//! big-endian bytes follow, the number of bytes that have arrived in the connection so far. Each stream begins with a report of
 //! both sides, and data follows the other side's report.
 
 use std::collections::VecDeque;
@@ -9,10 +9,12 @@ use std::io::{self, ErrorKind};
 
 /// Most bytes on their way. A writer waits when they are not reported in time.
 ///
-/// They limit a tunnel to 4 MiB per round trip, 110 Mbit/s at 0.3 s. More would take more memory on both sides.
+/// They limit a connection to 4 MiB per round trip, 110 Mbit/s at 0.3 s. More would take more memory on both sides.
 pub(super) const MAX_KEPT: usize = 4 << 20;
 /// Received bytes between two reports. A small part of `MAX_KEPT`, so that the other side need not wait.
 const REPORT_EVERY: u64 = 256 * 1024;
+/// Memory that a connection keeps for sending after a burst. Twice what the other side may leave unreported.
+const RESTING_CAPACITY: usize = 2 * REPORT_EVERY as usize;
 /// Bytes of a length.
 const LENGTH: usize = 2;
 /// Bytes of a report with its length.
@@ -172,6 +174,9 @@ impl Outgoing {
         let arrived = report.checked_sub(self.reported).and_then(|arrived| usize::try_from(arrived).ok());
         let arrived = arrived.filter(|arrived| *arrived <= most).ok_or(ErrorKind::InvalidData)?;
         self.kept.drain(..arrived);
+        if self.kept.len() < RESTING_CAPACITY / 2 {
+            self.kept.shrink_to(RESTING_CAPACITY);
+        }
         self.sent = if self.is_agreed { self.sent.saturating_sub(arrived) } else { 0 };
         (self.reported, self.is_agreed) = (report, true);
         Ok(())

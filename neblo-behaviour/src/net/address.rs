@@ -1,0 +1,173 @@
+//! The address of a listener, and its forms as text.
+
+use std::fmt;
+use std::str::FromStr;
+
+use data_encoding::BASE32_NOPAD;
+use libp2p_core::{Multiaddr, multiaddr::Protocol};
+
+use super::greeting::Password;
+
+/// The last label of an address.
+pub(super) const SUFFIX: &str = ".neblo";
+/// Bytes of the checksum.
+const CHECKSUM: usize = 4;
+/// Length of the longest address: 52 characters for the key, 32 for password and checksum, and the rest.
+const MAX_TEXT: usize = 52 + 1 + 32 + SUFFIX.len();
+
+/// Leads to one [`Listener`](super::Listener). It holds the listener's key, so nobody else can answer for it.
+///
+/// As text, it has the form of a host name, such as `4mzh…qa.k7d2c5a.neblo`. So it fits into a URL. As a multiaddr, it is `/unix/` and that
+/// text. Both parse back, and a checksum finds damage.
+///
+/// The address of an [unlisted](super::ListenOptions::unlisted) listener also holds a password. **Do not give such a URL to a browser or
+/// to another HTTP client,** which would send the address to a name server.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Address {
+    key: [u8; 32],
+    password: Option<Password>,
+}
+
+/// The error for a text that is no [`Address`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AddressError;
+
+impl fmt::Display for AddressError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("this is not the address of a NEBLO listener, or it is damaged: copy it again")
+    }
+}
+
+impl std::error::Error for AddressError {}
+
+impl From<AddressError> for std::io::Error {
+    fn from(error: AddressError) -> Self {
+        Self::new(std::io::ErrorKind::InvalidInput, error)
+    }
+}
+
+impl Address {
+    /// Creates the address of the publication with this key.
+    #[doc(hidden)]
+    pub fn new(key: [u8; 32], password: Option<Password>) -> Self {
+        Self { key, password }
+    }
+
+    pub(super) fn key(&self) -> [u8; 32] {
+        self.key
+    }
+
+    /// Returns the password. That of a listed service is all zeros.
+    pub(super) fn password(&self) -> Password {
+        self.password.unwrap_or_default()
+    }
+
+    /// Returns the payload of an unlisted service. It tells nothing but the key.
+    pub(crate) fn tag(&self) -> Vec<u8> {
+        blake3::derive_key("neblo 1 unlisted service", &self.key).into()
+    }
+
+    /// Returns the address for a swarm that uses the [`Transport`](super::Transport).
+    pub fn to_multiaddr(&self) -> Multiaddr {
+        // With `/dns`, a second transport would send it to a name server.
+        Protocol::Unix(self.to_string().into()).into()
+    }
+
+    fn compute_checksum(&self) -> [u8; CHECKSUM] {
+        let fields = [&self.key[..], self.password.as_ref().map_or(&[], |password| password)].concat();
+        let [a, b, c, d, ..] = blake3::derive_key("neblo 1 listener address", &fields);
+        [a, b, c, d]
+    }
+}
+
+impl fmt::Debug for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Address").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let encode = |bytes: &[u8]| BASE32_NOPAD.encode(bytes).to_ascii_lowercase();
+        let rest: Vec<u8> = self.password.into_iter().flatten().chain(self.compute_checksum()).collect();
+        write!(f, "{}.{}{SUFFIX}", encode(&self.key), encode(&rest))
+    }
+}
+
+impl FromStr for Address {
+    type Err = AddressError;
+
+    fn from_str(text: &str) -> Result<Self, AddressError> {
+        let text = Some(text.trim()).filter(|text| text.len() <= MAX_TEXT).ok_or(AddressError)?.to_ascii_lowercase();
+        let (key, rest) = text.strip_suffix(SUFFIX).and_then(|labels| labels.split_once('.')).ok_or(AddressError)?;
+        let decode = |label: &str| BASE32_NOPAD.decode(label.to_ascii_uppercase().as_bytes()).map_err(|_| AddressError);
+        let (key, rest) = (decode(key)?.try_into().map_err(|_| AddressError)?, decode(rest)?);
+        let (password, checksum) = rest.split_last_chunk().ok_or(AddressError)?;
+        let password = (!password.is_empty()).then(|| password.try_into()).transpose().map_err(|_| AddressError)?;
+        Some(Self { key, password }).filter(|address| address.compute_checksum() == *checksum).ok_or(AddressError)
+    }
+}
+
+impl TryFrom<&Multiaddr> for Address {
+    type Error = AddressError;
+
+    /// Reads a multiaddr, with or without `/p2p/` at its end.
+    fn try_from(multiaddr: &Multiaddr) -> Result<Self, AddressError> {
+        let mut parts = multiaddr.iter();
+        match (parts.next(), parts.next(), parts.next()) {
+            (Some(Protocol::Unix(text)), None | Some(Protocol::P2p(_)), None) => text.parse(),
+            _ => Err(AddressError),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use libp2p_identity::PeerId;
+    use neblo_fuzz::{Run, fuzz_tests};
+
+    use super::*;
+
+    fn list_samples() -> [Address; 2] {
+        [Address::new([7; 32], None), Address::new([7; 32], Some([9; 16]))]
+    }
+
+    #[test]
+    fn an_address_parses_back_as_text_and_as_multiaddr() {
+        for address in list_samples() {
+            let text = address.to_string();
+            assert!(text.split('.').all(|label| label.len() < 64), "it is a host name");
+            assert_eq!(format!(" {}\n", text.to_uppercase()).parse(), Ok(address.clone()));
+            for multiaddr in [address.to_multiaddr(), address.to_multiaddr().with(Protocol::P2p(PeerId::random()))] {
+                assert_eq!(multiaddr.to_string().parse::<Multiaddr>().unwrap(), multiaddr);
+                assert_eq!(Address::try_from(&multiaddr), Ok(address.clone()));
+            }
+            assert_eq!(Address::try_from(&address.to_multiaddr().with(Protocol::P2pCircuit)), Err(AddressError));
+            assert!(!format!("{address:?}").contains(&text[..8]), "addresses stay out of logs");
+        }
+    }
+
+    #[test]
+    fn each_changed_or_missing_character_is_noticed() {
+        for text in list_samples().map(|address| address.to_string()) {
+            for at in 0..text.len() {
+                let other = if &text[at..=at] == "b" { "c" } else { "b" };
+                for damaged in [[&text[..at], other, &text[at + 1..]].concat(), [&text[..at], &text[at + 1..]].concat()]
+                {
+                    assert_eq!(damaged.parse::<Address>(), Err(AddressError), "{damaged}");
+                }
+            }
+        }
+    }
+
+    fn fuzz(run: Run) {
+        run.fuzz_text("address of a listener", &list_samples().map(|address| address.to_string()), |text| {
+            let Ok(address) = text.parse::<Address>() else { return false };
+            assert_eq!(address.to_string().parse(), Ok(address));
+            true
+        });
+    }
+
+    fuzz_tests!(fuzz);
+}

@@ -1,0 +1,170 @@
+//! The caller's end: it opens a connection, and brings it another anonymous stream whenever one is cut.
+
+use std::fmt;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::select_ok;
+use futures::{AsyncWriteExt, FutureExt, TryFutureExt};
+use rand::RngExt;
+use yamux::Mode;
+
+use super::address::Address;
+use super::connection::Connection;
+use super::greeting::{EARLY, Message, Password, ResumeToken, derive_proof, send_password, send_token};
+use super::registry::{start_plain, start_resumable};
+use super::resumable::{RESUME_TIMEOUT, StreamSupply};
+use crate::protocol::backoff::Backoff;
+use crate::protocol::interface::{Failure, Hit, Refusal};
+use crate::{AnonymousStream, Handle};
+
+/// Time limit for the listener's answer, and for one attempt to resume. It is that of opening a stream.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
+/// Greetings without an answer before a dial fails. A path may break at that moment, but a wrong password looks the same.
+const MAX_GREETINGS: u32 = 3;
+/// Time to reach a listener at its last leader. Then the node also searches for it. A stream usually opens within half a second.
+const SEARCH_AFTER: Duration = Duration::from_millis(500);
+/// Pauses between attempts to resume. Each attempt may ask all leaders, and the other node may sleep.
+const PAUSE: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(8) };
+
+/// Returns the handle for the next attempt. A user may change its choice of anonymity while a connection lasts.
+type ProvideHandle = Arc<dyn Fn() -> Handle + Send + Sync>;
+
+#[derive(Clone)]
+enum Target {
+    Name(String),
+    /// Leaders of release 0.1 know no keys, and need `query`.
+    Key {
+        key: [u8; 32],
+        query: Vec<u8>,
+    },
+}
+
+/// Opens one connection, and resumes it.
+pub struct Dialer {
+    handle: ProvideHandle,
+    target: Target,
+    password: Password,
+    /// Whether the listener may be of release 0.2.0, which cannot resume.
+    accepts_plain: bool,
+}
+
+impl fmt::Debug for Dialer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Dialer").finish_non_exhaustive()
+    }
+}
+
+impl Dialer {
+    pub(crate) fn for_address(handle: ProvideHandle, address: &Address) -> Self {
+        let target = Target::Key { key: address.key(), query: address.tag() };
+        Self { handle, target, password: address.password(), accepts_plain: false }
+    }
+
+    pub(crate) fn for_name(handle: ProvideHandle, name: &str) -> Self {
+        Self { handle, target: Target::Name(name.to_owned()), password: Password::default(), accepts_plain: false }
+    }
+
+    /// Dials a port of `neblo expose`, of any release. `query` finds its publication.
+    pub fn for_exposed_port(handle: ProvideHandle, address: &Address, query: Vec<u8>) -> Self {
+        let target = Target::Key { key: address.key(), query };
+        Self { handle, target, password: address.password(), accepts_plain: true }
+    }
+
+    /// Opens the connection, within the handle's deadline.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Handle::dial`].
+    pub async fn dial(mut self) -> Result<Connection, Failure> {
+        let handle = (self.handle)();
+        let (clock, began) = (handle.clock(), handle.clock().now());
+        let time_left = || handle.deadline.saturating_sub(clock.elapsed(began));
+        for _ in 0..MAX_GREETINGS {
+            let (mut stream, can_resume, hit) = self.search(&handle.clone().with_deadline(time_left())).await?;
+            if !can_resume && !self.accepts_plain {
+                return Err(Failure::StreamRefused(Refusal::Protocol));
+            }
+            if !can_resume {
+                match send_password(&mut stream, &self.password).await {
+                    Ok(()) => return Ok(start_plain(&handle, hit.key, Mode::Client, stream, ())),
+                    Err(_) => continue,
+                }
+            }
+            let greeting = async {
+                self.greet(&mut stream, None).await?;
+                Message::read(&mut stream).await
+            };
+            match clock.timeout(time_left().min(ATTEMPT_TIMEOUT), greeting).await {
+                Ok(Ok(Message { token: Some(token), .. })) => {
+                    if matches!(self.target, Target::Name(_)) {
+                        // Another listener of that name must never see the token.
+                        self.target = Target::Key { key: hit.key, query: hit.payload.to_vec() };
+                    }
+                    let key = hit.key;
+                    let supply = |supply| self.keep_resuming(supply, token, hit).boxed();
+                    return Ok(start_resumable(&handle, key, Mode::Client, stream, supply));
+                }
+                Ok(Ok(Message { is_full: true, .. })) => return Err(Failure::StreamRefused(Refusal::Full)),
+                Ok(Ok(_)) => return Err(Failure::NotFound),
+                Ok(Err(_)) | Err(_) => {}
+            }
+        }
+        Err(Failure::StreamRefused(Refusal::Unreachable))
+    }
+
+    /// Finds the listener, and opens a stream to it. Also returns whether it can resume connections.
+    async fn search(&self, handle: &Handle) -> Result<(AnonymousStream, bool, Hit), Failure> {
+        match &self.target {
+            Target::Name(name) => handle.open_name_early(name, EARLY).await,
+            Target::Key { key, query } => handle.open_key_early(query.clone(), *key, EARLY).await,
+        }
+    }
+
+    /// Sends password and token, in one record.
+    async fn greet(&self, stream: &mut AnonymousStream, token: Option<&ResumeToken>) -> io::Result<()> {
+        stream.write_all(&derive_proof(&self.password)).await?;
+        send_token(stream, token).await
+    }
+
+    /// Replaces each stream that is cut. `hit` says where the listener was last.
+    async fn keep_resuming(self, mut supply: StreamSupply<AnonymousStream>, token: ResumeToken, mut hit: Hit) {
+        let clock = (self.handle)().clock().clone();
+        while supply.wait_for_cut().await {
+            let began = clock.now();
+            let Ok(Some(stream)) = clock.timeout(RESUME_TIMEOUT, self.resume(&token, &mut hit)).await else { return };
+            tracing::debug!(target: "neblo", after = ?clock.elapsed(began), "a connection goes on over another stream");
+            supply.replace(stream).await;
+        }
+    }
+
+    /// Opens another stream. Returns `None` if the connection cannot go on.
+    async fn resume(&self, token: &ResumeToken, hit: &mut Hit) -> Option<AnonymousStream> {
+        for failures in 0.. {
+            let handle = (self.handle)().with_deadline(ATTEMPT_TIMEOUT);
+            match self.reopen(&handle, hit).await {
+                Ok((_, false, _)) | Err(Failure::Closed) => break,
+                Ok((mut stream, true, found)) => {
+                    *hit = found;
+                    if self.greet(&mut stream, Some(token)).await.is_ok() {
+                        return Some(stream);
+                    }
+                }
+                Err(failure) => tracing::debug!(target: "neblo", %failure, "a connection waits for another stream"),
+            }
+            // All callers of a service lose their streams at once. They must not return at once too.
+            let jitter = handle.shared.rng.lock().random_range(0.5..1.0);
+            handle.clock().sleep(PAUSE.after(failures).mul_f64(jitter)).await;
+        }
+        None
+    }
+
+    /// Opens a stream to the place where the listener was. If that takes long, it also searches.
+    async fn reopen(&self, handle: &Handle, hit: &Hit) -> Result<(AnonymousStream, bool, Hit), Failure> {
+        let again = handle.connect_early(hit, handle.allow_weak, EARLY);
+        let again = again.map_ok(|(stream, can_resume)| (stream, can_resume, hit.clone()));
+        let search = handle.clock().sleep(SEARCH_AFTER).then(|()| self.search(handle));
+        select_ok([again.boxed(), search.boxed()]).await.map(|(opened, _)| opened)
+    }
+}

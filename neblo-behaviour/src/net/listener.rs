@@ -1,0 +1,169 @@
+//! Accepts connections.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::{BoxStream, SelectAll, unfold};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+
+use super::address::Address;
+use super::connection::Connection;
+use super::port::Port;
+use super::stream::Stream;
+use crate::Handle;
+use crate::protocol::interface::{Announcement, Failure};
+use crate::swarm::Offer;
+
+/// The default limit on connections. A relay carries twice as many with one neighbour, because it may be on the callers' paths too.
+const MAX_CONNECTIONS: u16 = 200;
+/// Time after which [`Listener::accept_stream`] closes a connection without streams. Callers close theirs sooner.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Options for [`Handle::listen_with`].
+#[derive(Clone)]
+pub struct ListenOptions {
+    pub(crate) is_unlisted: bool,
+    pub(crate) seed: Option<[u8; 32]>,
+    max_connections: u16,
+}
+
+impl Default for ListenOptions {
+    fn default() -> Self {
+        Self { is_unlisted: false, seed: None, max_connections: MAX_CONNECTIONS }
+    }
+}
+
+impl fmt::Debug for ListenOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ListenOptions").field("is_unlisted", &self.is_unlisted).finish_non_exhaustive()
+    }
+}
+
+impl ListenOptions {
+    /// Hides the name, and lets only those connect who have the address. Members still see that some service is online.
+    #[must_use]
+    pub fn unlisted(self) -> Self {
+        Self { is_unlisted: true, ..self }
+    }
+
+    /// Derives the address from the name and this secret, and not from the node's identity.
+    ///
+    /// With a saved secret, the address moves to another node. With a random one, it is new.
+    #[must_use]
+    pub fn with_secret(self, secret: [u8; 32]) -> Self {
+        Self { seed: Some(secret), ..self }
+    }
+
+    /// Sets the most connections at once. Default: 200. The least is one. Further callers are refused at once.
+    ///
+    /// Relays carry 448 streams with one neighbour, and those of release 0.2.2 and earlier only 32.
+    #[must_use]
+    pub fn with_max_connections(self, max_connections: u16) -> Self {
+        Self { max_connections: max_connections.max(1), ..self }
+    }
+}
+
+/// Accepts anonymous connections. [`Handle::listen`] returns it.
+///
+/// Dropping it refuses new callers. Its connections go on. To serve in the open, listen through a handle
+/// [without anonymity](Handle::without_anonymity). The callers stay hidden.
+pub struct Listener {
+    port: Arc<Port>,
+    backlog: mpsc::Receiver<Connection>,
+    /// The streams of the connections that `accept_stream` has taken. The lock only makes the listener `Sync`.
+    streams: Mutex<SelectAll<BoxStream<'static, Stream>>>,
+}
+
+impl fmt::Debug for Listener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Listener").finish_non_exhaustive()
+    }
+}
+
+impl Listener {
+    pub(crate) fn bind(
+        handle: &Handle,
+        announcement: &Announcement,
+        address: Address,
+        options: ListenOptions,
+    ) -> Result<Self, Failure> {
+        Self::bind_port(handle, announcement, address, options.max_connections, false)
+    }
+
+    /// Listens for `neblo connect`, of any release. The caller offers the publication.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Handle::incoming_to`].
+    #[doc(hidden)]
+    pub fn for_exposed_port(handle: &Handle, announcement: &Announcement, address: Address) -> Result<Self, Failure> {
+        Self::bind_port(handle, announcement, address, MAX_CONNECTIONS, true)
+    }
+
+    fn bind_port(
+        handle: &Handle,
+        announcement: &Announcement,
+        address: Address,
+        max_connections: u16,
+        accepts_plain: bool,
+    ) -> Result<Self, Failure> {
+        let (sender, backlog) = mpsc::channel(max_connections.into());
+        let port = Port::bind(handle, announcement, address, accepts_plain, sender)?;
+        Ok(Self { port, backlog, streams: Mutex::default() })
+    }
+
+    pub(crate) fn keep_offer(&self, offer: Offer) {
+        self.port.keep_offer(offer);
+    }
+
+    /// Returns the address that callers [dial](Handle::dial).
+    pub fn address(&self) -> &Address {
+        self.port.address()
+    }
+
+    /// Returns the number of its connections, with those that wait for a path or for `accept`.
+    pub fn count_connections(&self) -> usize {
+        self.port.count_connections()
+    }
+
+    /// Waits for the next connection. Dropping the future loses none.
+    ///
+    /// A caller may connect and stay silent, so [set an idle timeout](Connection::set_idle_timeout).
+    ///
+    /// # Errors
+    ///
+    /// Only [`Closed`](Failure::Closed).
+    pub async fn accept(&mut self) -> Result<Connection, Failure> {
+        self.backlog.recv().await.ok_or(Failure::Closed)
+    }
+
+    /// Waits for the next stream of any caller, as a server does for a TCP socket. Use it in place of [`accept`](Self::accept).
+    ///
+    /// Callers take turns, so one with many streams delays no other. A connection closes after five minutes without a stream.
+    ///
+    /// # Errors
+    ///
+    /// Only [`Closed`](Failure::Closed).
+    pub async fn accept_stream(&mut self) -> Result<Stream, Failure> {
+        let streams = self.streams.get_mut();
+        poll_fn(|cx| {
+            while let Poll::Ready(connection) = self.backlog.poll_recv(cx) {
+                let connection = connection.ok_or(Failure::Closed)?;
+                connection.set_idle_timeout(IDLE_TIMEOUT);
+                let accept = async |connection: Connection| Some((connection.accept_stream().await.ok()?, connection));
+                streams.push(unfold(connection, accept).boxed());
+            }
+            match streams.poll_next_unpin(cx) {
+                Poll::Ready(Some(stream)) => Poll::Ready(Ok(stream)),
+                // The next connection wakes this task.
+                _ => Poll::Pending,
+            }
+        })
+        .await
+    }
+}

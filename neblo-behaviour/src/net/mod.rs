@@ -1,0 +1,90 @@
+//! Anonymous connections: listen, dial, and open streams from either end.
+//!
+//! Neither end learns who the other one is. A connection outlives the loss of any relay or leader, and a change of network. No byte is lost
+//! or doubled.
+//!
+//! ```
+//! use futures::{AsyncReadExt, AsyncWriteExt};
+//!
+//! # neblo_testing::run(async |net| -> std::io::Result<()> {
+//! # let nodes = net.start_nodes(4).await;
+//! # let (server, client) = (nodes[0].handle(), nodes[1].handle());
+//! let mut listener = server.listen("echo").await?;
+//! let connection = client.dial(listener.address()).await?;
+//!
+//! let mut request = connection.open_stream().await?;
+//! request.write_all(b"hello").await?;
+//! request.close().await?;
+//!
+//! let mut text = String::new();
+//! listener.accept().await?.accept_stream().await?.read_to_string(&mut text).await?;
+//! assert_eq!(text, "hello");
+//! # Ok(()) }).unwrap();
+//! ```
+//!
+//! | your program uses | take | feature |
+//! |---|---|---|
+//! | sockets of `futures` or tokio | [`Listener`], [`Connection`], [`Stream`] | `tokio`, for its traits |
+//! | libp2p | [`Transport`] | |
+//! | `axum::serve` | [`Listener`] | `axum` |
+//! | hyper's client | `Connector` | `hyper` |
+//!
+//! # What the other end can link
+//!
+//! All streams of one connection belong to one caller, and the listener knows that. Two connections share no key or id. But those of one
+//! node take the same relays. So they pause at the same moments, and have the same delay. To keep two roles apart, give each its own
+//! connection, and use them at different times. Against a listener that also relays, give each its own node.
+//!
+//! # Layers
+//!
+//! ```text
+//! stream       chunks, with an end that a reset cannot imitate
+//! driver       Yamux: many streams, each with its own window
+//! resumable    keeps bytes until the other end reports them, and goes on over the next anonymous stream
+//! greeting     proves that the caller has the address, and names the connection
+//! ```
+//!
+//! `dialer` and `port` are the two ends. They bring a new anonymous stream when one is cut.
+
+mod address;
+#[cfg(feature = "axum")]
+mod axum;
+mod connection;
+#[cfg(feature = "hyper")]
+mod connector;
+mod control;
+mod dialer;
+mod driver;
+mod greeting;
+mod listener;
+mod port;
+mod read_ahead;
+mod registry;
+mod resumable;
+mod segments;
+mod socket;
+mod stream;
+#[cfg(feature = "tokio")]
+mod tokio_io;
+mod transport;
+
+pub use self::address::{Address, AddressError};
+pub use self::connection::Connection;
+#[cfg(feature = "hyper")]
+pub use self::connector::Connector;
+pub use self::listener::{ListenOptions, Listener};
+pub use self::stream::Stream;
+pub use self::transport::Transport;
+
+pub(crate) use self::dialer::Dialer;
+pub(crate) use self::registry::Registry;
+
+/// The layers of a connection, one by one. `neblo-app` has released them, and its exposed ports have links of their own.
+#[doc(hidden)]
+pub mod layers {
+    pub use super::control::MAX_STREAMS;
+    pub use super::dialer::Dialer;
+    pub use super::driver::Driver;
+    pub use super::greeting::{EARLY, ResumeToken, check_password, read_token, send_password, send_token};
+    pub use super::resumable::{RESUME_TIMEOUT, ResumableStream, StreamState, StreamSupply};
+}

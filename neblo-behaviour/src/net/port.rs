@@ -1,0 +1,257 @@
+//! The listener's end: it greets anonymous streams, and passes each to a new connection or to the one that it resumes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::future::poll_fn;
+use std::io;
+use std::sync::{Arc, Weak};
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use futures::channel::oneshot;
+use futures::stream::FuturesUnordered;
+use futures::{AsyncWriteExt, FutureExt, StreamExt};
+use parking_lot::Mutex;
+use rand::RngExt;
+use tokio::sync::mpsc;
+use void::Void;
+use yamux::Mode;
+
+use super::address::Address;
+use super::connection::Connection;
+use super::control::Control;
+use super::greeting::{Message, Password, ResumeToken, check_password, read_token, send_token};
+use super::registry::{start_plain, start_resumable};
+use super::resumable::{RESUME_TIMEOUT, StreamSupply};
+use crate::protocol::interface::{Announcement, Failure};
+use crate::swarm::{Incoming, IncomingStream, Offer};
+use crate::{AnonymousStream, Handle};
+
+/// Time limit for a greeting.
+const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
+/// With this many greetings at once, further ones get less time. Anybody can open streams and stay silent, and released relays carry 32.
+const MANY_GREETINGS: usize = 16;
+/// That shorter time. A greeting takes one round trip.
+const BUSY_GREETING_TIMEOUT: Duration = Duration::from_secs(4);
+/// Most greetings at once. Up to 32 more streams wait, and further ones are refused as full.
+const MAX_GREETINGS: usize = 128;
+/// Time for which a connection without a path keeps its place in a full listener. A caller that is still there returns sooner.
+const RESUME_GRACE: Duration = Duration::from_secs(30);
+
+/// Serves one publication. It outlives its listener while it has connections, because those resume through it.
+pub(super) struct Port {
+    handle: Handle,
+    address: Address,
+    /// Whether callers may be of release 0.2.0, which cannot resume.
+    accepts_plain: bool,
+    incoming: Mutex<Incoming>,
+    state: Mutex<State>,
+    /// Ends the task that greets.
+    _running: oneshot::Sender<Void>,
+}
+
+#[derive(Default)]
+struct State {
+    /// Leads to the listener. Its capacity is the limit on connections.
+    backlog: Option<mpsc::Sender<Connection>>,
+    offer: Option<Offer>,
+    places: BTreeMap<ResumeToken, Place>,
+}
+
+/// The place of one connection.
+struct Place {
+    opened: Instant,
+    /// `None` until the connection runs.
+    control: Option<Arc<Control>>,
+    supply: Option<StreamSupply<AnonymousStream>>,
+    cut_since: Option<Instant>,
+}
+
+impl State {
+    /// Frees the place of a connection that has long been without a path.
+    ///
+    /// Nobody can tell callers apart. If one keeps opening connections and cutting them, it loses its own, and not those of others.
+    fn evict(&mut self, now: Instant) {
+        let is_stale = |place: &Place| place.cut_since.is_some_and(|since| now.duration_since(since) >= RESUME_GRACE);
+        let is_idle = |place: &Place| place.control.as_ref().is_some_and(|control| control.count_streams() == 0);
+        let stale = self.places.iter().filter(|(_, place)| is_stale(place));
+        let victim = stale.max_by_key(|(_, place)| (is_idle(place), place.opened)).map(|(token, _)| token.clone());
+        if let Some(control) = victim.and_then(|token| self.places.remove(&token)?.control) {
+            control.close();
+        }
+    }
+}
+
+impl fmt::Debug for Port {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Port").finish_non_exhaustive()
+    }
+}
+
+impl Port {
+    /// Returns the port of a publication, and lets it send new connections to `backlog`.
+    pub(super) fn bind(
+        handle: &Handle,
+        announcement: &Announcement,
+        address: Address,
+        accepts_plain: bool,
+        backlog: mpsc::Sender<Connection>,
+    ) -> Result<Arc<Self>, Failure> {
+        let mut ports = handle.shared.net.ports.lock();
+        ports.retain(|_, port| port.strong_count() > 0);
+        let port = match ports.get(&announcement.id()).and_then(Weak::upgrade) {
+            Some(port) => port,
+            None => {
+                let (incoming, (running, stopped)) = (handle.incoming_to(announcement)?.into(), oneshot::channel());
+                let (handle, state) = (handle.clone(), Mutex::default());
+                let port = Arc::new(Self { handle, address, accepts_plain, incoming, state, _running: running });
+                port.handle.shared.spawn(greet_callers(Arc::downgrade(&port), stopped).boxed());
+                ports.insert(announcement.id(), Arc::downgrade(&port));
+                port
+            }
+        };
+        let mut state = port.state.lock();
+        if state.backlog.as_ref().is_some_and(|backlog| !backlog.is_closed()) {
+            return Err(Failure::Invalid("this node serves that already"));
+        }
+        state.backlog = Some(backlog);
+        drop(state);
+        Ok(port)
+    }
+
+    pub(super) fn address(&self) -> &Address {
+        &self.address
+    }
+
+    pub(super) fn keep_offer(&self, offer: Offer) {
+        self.state.lock().offer = Some(offer);
+    }
+
+    pub(super) fn count_connections(&self) -> usize {
+        self.state.lock().places.len()
+    }
+
+    /// Takes a place for a new connection, or returns the refusal.
+    fn reserve(self: &Arc<Self>) -> Result<(Reservation, mpsc::OwnedPermit<Connection>), Message> {
+        let (state, now) = (&mut *self.state.lock(), self.handle.clock().now());
+        let backlog = state.backlog.clone().filter(|backlog| !backlog.is_closed()).ok_or_else(Message::default)?;
+        if state.places.len() >= backlog.max_capacity() {
+            state.evict(now);
+        }
+        let has_room = state.places.len() < backlog.max_capacity();
+        let permit =
+            backlog.try_reserve_owned().ok().filter(|_| has_room).ok_or(Message { token: None, is_full: true })?;
+        let token = ResumeToken(self.handle.shared.rng.lock().random());
+        state.places.insert(token.clone(), Place { opened: now, control: None, supply: None, cut_since: None });
+        Ok((Reservation { port: self.clone(), token }, permit))
+    }
+
+    fn change_place(&self, token: &ResumeToken, change: impl FnOnce(&mut Place)) {
+        self.state.lock().places.get_mut(token).map(change);
+    }
+
+    /// Begins a connection, or refuses it.
+    async fn admit(self: Arc<Self>, mut stream: AnonymousStream, can_resume: bool) -> io::Result<()> {
+        let (reservation, backlog) = match self.reserve() {
+            Ok(reserved) => reserved,
+            Err(refusal) if can_resume => {
+                drop(self);
+                refusal.send(&mut stream).await?;
+                return stream.close().await;
+            }
+            Err(_) => return Ok(()),
+        };
+        let (token, key) = (reservation.token.clone(), self.address.key());
+        let connection = if can_resume {
+            send_token(&mut stream, Some(&token)).await?;
+            start_resumable(&self.handle, key, Mode::Server, stream, |supply| {
+                self.change_place(&token, |place| place.supply = Some(supply.clone()));
+                reservation.hold(supply).boxed()
+            })
+        } else {
+            start_plain(&self.handle, key, Mode::Server, stream, reservation)
+        };
+        self.change_place(&token, |place| place.control = Some(connection.control.clone()));
+        backlog.send(connection);
+        Ok(())
+    }
+}
+
+/// Holds a place until it is dropped.
+struct Reservation {
+    port: Arc<Port>,
+    token: ResumeToken,
+}
+
+impl Reservation {
+    /// Holds the place until the connection has been without a stream for too long.
+    async fn hold(self, mut supply: StreamSupply<AnonymousStream>) {
+        let clock = self.port.handle.clock();
+        while supply.wait_for_cut().await {
+            self.port.change_place(&self.token, |place| place.cut_since = Some(clock.now()));
+            if clock.timeout(RESUME_TIMEOUT, supply.wait_until_open()).await.is_err() {
+                return;
+            }
+            self.port.change_place(&self.token, |place| place.cut_since = None);
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.port.state.lock().places.remove(&self.token);
+    }
+}
+
+/// Greets the streams to a port until that is dropped, or the node shuts down.
+async fn greet_callers(port: Weak<Port>, mut stopped: oneshot::Receiver<Void>) {
+    // Tells the listener when the node drops this task.
+    let _guard = BacklogGuard(port.clone());
+    let mut greetings = FuturesUnordered::new();
+    poll_fn(|cx| {
+        loop {
+            while let Poll::Ready(Some(_failed_or_done)) = greetings.poll_next_unpin(cx) {}
+            let (Poll::Pending, Some(open)) = (stopped.poll_unpin(cx), port.upgrade()) else { return Poll::Ready(()) };
+            if greetings.len() >= MAX_GREETINGS {
+                return Poll::Pending;
+            }
+            let Some(stream) = std::task::ready!(open.incoming.lock().poll_next_unpin(cx)) else {
+                return Poll::Ready(());
+            };
+            let limit = if greetings.len() < MANY_GREETINGS { GREETING_TIMEOUT } else { BUSY_GREETING_TIMEOUT };
+            greetings.push(open.handle.clock().timeout(limit, greet(port.clone(), open.address.password(), stream)));
+        }
+    })
+    .await;
+}
+
+struct BacklogGuard(Weak<Port>);
+
+impl Drop for BacklogGuard {
+    fn drop(&mut self) {
+        if let Some(port) = self.0.upgrade() {
+            port.state.lock().backlog = None;
+        }
+    }
+}
+
+/// Checks that the caller has the address, and does what it asks for. A stranger's stream does not keep the port alive.
+async fn greet(port: Weak<Port>, password: Password, stream: IncomingStream) -> io::Result<()> {
+    let (mut stream, early) = stream.accept_early().await?;
+    if !check_password(&mut stream, &password).await? {
+        tracing::debug!(target: "neblo", "a caller does not know the password");
+        return Ok(());
+    }
+    let can_resume = !early.is_empty();
+    let token = if can_resume { read_token(&mut stream).await? } else { None };
+    let Some(port) = port.upgrade().filter(|port| can_resume || port.accepts_plain) else { return Ok(()) };
+    let Some(token) = token else { return port.admit(stream, can_resume).await };
+    let supply = port.state.lock().places.get(&token).and_then(|place| place.supply.clone());
+    drop(port);
+    match supply {
+        Some(supply) => supply.replace(stream).await,
+        // An orderly end tells the caller that the connection is over.
+        None => stream.close().await?,
+    }
+    Ok(())
+}

@@ -1,0 +1,84 @@
+//! Listens for anonymous connections, and dials them.
+
+use std::sync::Arc;
+
+use super::Handle;
+use super::service::NO_EXPIRY;
+use super::service_link::check_name;
+use crate::net::{Address, Connection, Dialer, ListenOptions, Listener};
+use crate::protocol::interface::{Announcement, Failure};
+
+/// # Connections
+///
+/// A connection has many streams, and outlives its relays. The module [`net`](crate::net) has whole examples.
+impl Handle {
+    /// Listens for connections under a name, and returns once others can dial it.
+    ///
+    /// The [address](Listener::address) follows from the name and the node's identity, so it stays the same after a restart. Every member
+    /// can read the name and dial it. [`listen_with`](Self::listen_with) can keep it unlisted.
+    ///
+    /// # Errors
+    ///
+    /// - [`Invalid`](Failure::Invalid): the name is too long, or this node already serves it.
+    /// - All failures of [`ready`](Self::ready), if the network is not ready before the deadline.
+    pub async fn listen(&self, name: &str) -> Result<Listener, Failure> {
+        self.listen_with(name, ListenOptions::default()).await
+    }
+
+    /// Listens like [`listen`](Self::listen), with options.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`listen`](Self::listen).
+    pub async fn listen_with(&self, name: &str, options: ListenOptions) -> Result<Listener, Failure> {
+        let name = check_name(name)?.as_bytes();
+        let seed = blake3::keyed_hash(&options.seed.unwrap_or(self.service_seed), name);
+        let secret = match options.is_unlisted {
+            true => blake3::derive_key("neblo 1 unlisted service key", seed.as_bytes()),
+            false => seed.into(),
+        };
+        let mut announcement = Announcement { secret, payload: name.to_vec(), expiry_day: NO_EXPIRY };
+        let mut address = Address::new(announcement.key(), None);
+        if options.is_unlisted {
+            let password = blake3::derive_key("neblo 1 unlisted service password", seed.as_bytes());
+            address = Address::new(announcement.key(), password.first_chunk().copied());
+            announcement.payload = address.tag();
+        }
+        let listener = Listener::bind(self, &announcement, address, options)?;
+        listener.keep_offer(self.offer_when_ready(announcement).await?);
+        Ok(listener)
+    }
+
+    /// Opens a connection to the listener with this address. Nobody else can answer for it.
+    ///
+    /// The call waits until this node is [`ready`](Self::ready), and retries when a path breaks.
+    ///
+    /// # Errors
+    ///
+    /// - [`NotFound`](Failure::NotFound): nobody listens there.
+    /// - [`StreamRefused`](Failure::StreamRefused) with [`Full`](crate::swarm::Refusal::Full): the listener or a relay has no room.
+    /// - All failures of [`open`](Self::open).
+    pub async fn dial(&self, address: &Address) -> Result<Connection, Failure> {
+        Dialer::for_address(self.provide(), address).dial().await
+    }
+
+    /// Opens a connection to a listener with this name. **Anybody may listen under any name,** so prefer [`dial`](Self::dial).
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`dial`](Self::dial).
+    pub async fn dial_name(&self, name: &str) -> Result<Connection, Failure> {
+        Dialer::for_name(self.provide(), name).dial().await
+    }
+
+    /// Closes all connections, and waits a moment until their other ends know. [`leave`](Self::leave) does that first.
+    #[doc(hidden)]
+    pub async fn close_connections(&self) {
+        self.shared.net.close_all(self.clock()).await;
+    }
+
+    fn provide(&self) -> Arc<dyn Fn() -> Self + Send + Sync> {
+        let handle = self.clone();
+        Arc::new(move || handle.clone())
+    }
+}
