@@ -30,6 +30,8 @@
 //! The benchmark fails if the bytes differ or NEBLO reaches less than 0.6 of the chain's speed without delay. It also
 //! fails if any NEBLO process ever needs 64 MiB or more.
 
+#![allow(clippy::disallowed_methods, reason = "it measures real time")]
+
 mod chain;
 mod compare;
 mod connection;

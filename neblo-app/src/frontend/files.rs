@@ -128,7 +128,7 @@ impl Files {
             ..PublishOptions::default()
         };
         path::check_exists(self.node.service(), &request.path).await?;
-        let began = Instant::now();
+        let began = self.handle.clock().now();
         let mut announced = None;
         self.wait_ready("publish").await?;
         loop {
@@ -152,7 +152,7 @@ impl Files {
             |events| async move { service.publications.publish(request, events).await },
             |event| match event {
                 PublishEvent::Announcing => {
-                    announced.get_or_insert_with(Instant::now);
+                    announced.get_or_insert_with(|| self.handle.clock().now());
                 }
                 PublishEvent::Warning { message } => log(&message),
                 PublishEvent::Published(publication) => link = Some(publication.link),
@@ -191,7 +191,7 @@ impl Files {
             allow_weak: self.allow_weak,
             ..SearchOptions::default()
         };
-        let began = Instant::now();
+        let began = self.handle.clock().now();
         self.wait_ready("search").await?;
         loop {
             match self.search_once(request.clone()).await {
@@ -246,7 +246,7 @@ impl Files {
             timeout_ms: Some(waiting::milliseconds(self.deadline)),
             ..GetOptions::default()
         };
-        let began = Instant::now();
+        let began = self.handle.clock().now();
         self.wait_ready("fetch").await?;
         loop {
             match self.get_once(request.clone(), &mut progress).await {

@@ -2,12 +2,15 @@
 
 pub mod api;
 #[cfg(feature = "commands")]
+#[allow(clippy::disallowed_methods, reason = "commands wait for another process, in real time")]
 pub mod cli;
 #[cfg(feature = "demo")]
+#[allow(clippy::disallowed_methods, reason = "it measures real nodes")]
 pub mod demo;
 mod desktop;
 pub mod files;
 pub(crate) mod foreground;
 pub mod output;
 #[cfg(feature = "demo")]
+#[allow(clippy::disallowed_methods, reason = "it draws for a person, in real time")]
 mod progress_bar;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, identity::Keypair};
+use neblo_behaviour::Clock;
 use neblo_platform::{
     file_id::{identify, read_own_time},
     shell::suggest_taking_back,
 };
-use tokio::time::sleep;
 
 use super::membership::CIRCLE;
 use super::memory::{Memory, Remembered};
@@ -40,8 +40,13 @@ pub struct DataDir {
 impl DataDir {
     /// Opens `path` for a node and creates it if needed.
     pub fn open(path: &Path) -> Result<Self, Problem> {
+        Self::open_with_clock(path, Clock::system())
+    }
+
+    /// Does the same for a node that takes all time and timers from `clock`.
+    pub(crate) fn open_with_clock(path: &Path, clock: Clock) -> Result<Self, Problem> {
         let lock = DataDirLock::acquire(path).map_err(|error| explain(path, &error))?;
-        let store = Store::open(path).map_err(|error| Problem::failed(error.to_string()))?;
+        let store = Store::open_with_clock(path, clock).map_err(|error| Problem::failed(error.to_string()))?;
         let memory = Memory::open(store.clone()).map_err(|error| Problem::failed(error.to_string()))?;
         Ok(Self { memory, store, lock })
     }
@@ -49,6 +54,10 @@ impl DataDir {
     /// Path of the directory.
     pub fn path(&self) -> &Path {
         self.lock.dir()
+    }
+
+    pub(crate) fn clock(&self) -> &Clock {
+        self.store.clock()
     }
 
     /// Whether the directory is still there, and no other node uses it.
@@ -59,7 +68,7 @@ impl DataDir {
     /// Waits until the user deletes or replaces the directory or its database. A lost lock is renewed.
     pub(crate) async fn wait_until_lost(self: Arc<Self>) {
         loop {
-            sleep(POLL_EVERY).await;
+            self.clock().sleep(POLL_EVERY).await;
             let data = self.clone();
             let is_kept = move || data.is_held() || data.store.is_in_place() && data.lock.renew();
             if matches!(tasks::spawn_blocking(is_kept).await, Ok(false)) {

@@ -39,12 +39,14 @@ mod service;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod trouble;
+#[allow(clippy::disallowed_methods, reason = "tunnels are not on the node's clock yet")]
 mod tunnels;
 mod uploads;
 
 use std::sync::Arc;
 
 use neblo_behaviour::swarm::Handle;
+use neblo_host::Builder;
 use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::{
@@ -85,8 +87,17 @@ impl Node {
     }
 
     pub(crate) async fn start_with(data: DataDir, config: Settings) -> Result<Self, NodeProblem> {
+        Self::start_attached(data, config, |host| host).await
+    }
+
+    /// Starts a node whose host `attach` puts on another network than the system's, such as that of the test kit.
+    pub(crate) async fn start_attached(
+        data: DataDir,
+        config: Settings,
+        attach: impl FnOnce(Builder) -> Builder,
+    ) -> Result<Self, NodeProblem> {
         let data = Arc::new(data);
-        let net = Arc::new(Net::start(&config, data.clone()).await?);
+        let net = Arc::new(Net::start(&config, data.clone(), attach).await?);
         let handle = net.host().handle().clone();
         let (service, tasks) =
             Service::start(context::Context::new(net.clone(), data.clone(), config.clone())?).await?;

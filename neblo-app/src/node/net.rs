@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::protocol::{interface::Purpose, subgroup::Resources};
-use neblo_host::{DialCause, Host, OwnBehaviour};
+use neblo_host::{Builder, DialCause, Host, OwnBehaviour};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -31,8 +31,13 @@ pub struct Net {
 
 impl Net {
     /// Starts the host. It listens, but has not joined a ring yet.
-    pub(super) async fn start(config: &Settings, data: Arc<DataDir>) -> Result<Self, NodeProblem> {
-        let mut builder = open_host(data, config)?
+    pub(super) async fn start(
+        config: &Settings,
+        data: Arc<DataDir>,
+        attach: impl FnOnce(Builder) -> Builder,
+    ) -> Result<Self, NodeProblem> {
+        let mut builder = open_host(data.clone(), config)?
+            .with_clock(data.clock().clone())
             .with_protocol(configure_protocol(config))
             .with_listen(config.listen.clone())
             .with_announce(config.announce.clone())
@@ -46,7 +51,7 @@ impl Net {
         if config.ipfs.is_on() {
             builder = builder.with_ipfs(config.ipfs.bootstrap.clone());
         }
-        let (host, parting) = builder.start_with(parting::create_behaviour()).await?;
+        let (host, parting) = attach(builder).start_with(parting::create_behaviour()).await?;
         Ok(Self {
             host,
             parting: Mutex::new(Some(parting)),
@@ -82,7 +87,7 @@ impl Net {
             direction: if peer.is_outbound { Direction::Outbound } else { Direction::Inbound },
             transport: if peer.address.iter().any(|part| part == Protocol::QuicV1) { "quic" } else { "tcp" }.to_owned(),
             connections: peer.connections,
-            seconds: peer.since.elapsed().as_secs(),
+            seconds: self.host.handle().clock().elapsed(peer.since).as_secs(),
         };
         self.host.peers().into_iter().map(describe).collect()
     }

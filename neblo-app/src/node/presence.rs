@@ -1,7 +1,6 @@
 //! Remembers which computers belong to a small network, and when each was last here.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::memory::Remembered;
 use crate::api::Computers;
@@ -15,15 +14,9 @@ const FORGET_AFTER: u64 = 14 * 86_400;
 /// Seconds between two notes about a computer that stays. Fewer notes let the disk rest.
 const NOTE_EVERY: u64 = 3_600;
 
-/// The present, in seconds since 1970.
-fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
-}
-
 impl Remembered {
-    /// Notes that members of `network` are here.
-    pub(super) fn note_present(&mut self, network: &str, present: &BTreeSet<String>) {
-        let now = now();
+    /// Notes that members of `network` are here `now`, in seconds since 1970.
+    pub(super) fn note_present(&mut self, network: &str, present: &BTreeSet<String>, now: u64) {
         let seen = self.seen.entry(network.to_owned()).or_default();
         seen.retain(|_, at| now.saturating_sub(*at) < FORGET_AFTER);
         for peer in present {
@@ -41,8 +34,8 @@ impl Remembered {
     }
 
     /// Counts the computers of a small network, if `present` are all others that are here.
-    pub(super) fn count_computers(&self, network: &str, present: &BTreeSet<String>) -> Option<Computers> {
-        (present.len() < MOST_VISIBLE).then(|| count_away(self.seen.get(network), present, now()))
+    pub(super) fn count_computers(&self, network: &str, present: &BTreeSet<String>, now: u64) -> Option<Computers> {
+        (present.len() < MOST_VISIBLE).then(|| count_away(self.seen.get(network), present, now))
     }
 }
 
@@ -75,12 +68,12 @@ mod tests {
     #[test]
     fn some_members_are_remembered() {
         let mut remembered = Remembered::default();
-        remembered.note_present("n", &name(&["friend"]));
+        remembered.note_present("n", &name(&["friend"]), FORGET_AFTER);
         let before = remembered.seen.clone();
-        remembered.note_present("n", &name(&[]));
+        remembered.note_present("n", &name(&[]), FORGET_AFTER);
         assert_eq!(remembered.seen["n"].len(), before["n"].len());
         let many: Vec<_> = (0..2 * MAX_SEEN).map(|peer| peer.to_string()).collect();
-        remembered.note_present("n", &many.into_iter().collect());
+        remembered.note_present("n", &many.into_iter().collect(), FORGET_AFTER);
         assert_eq!(remembered.seen["n"].len(), MAX_SEEN);
     }
 }

@@ -9,7 +9,10 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use futures::io::{AsyncRead, AsyncWrite};
-use neblo_behaviour::swarm::{IncomingStream, PublicationId};
+use neblo_behaviour::{
+    Clock,
+    swarm::{IncomingStream, PublicationId},
+};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::task::AbortHandle;
 
@@ -56,11 +59,15 @@ impl ServedStreams {
     }
 
     /// Serves a download in a task of its own, or refuses it if too many are open.
-    pub(super) fn spawn<F>(&self, stream: IncomingStream, serve: impl FnOnce(IncomingStream, Activity) -> F)
-    where
+    pub(super) fn spawn<F>(
+        &self,
+        stream: IncomingStream,
+        now: Instant,
+        serve: impl FnOnce(IncomingStream, Activity) -> F,
+    ) where
         F: Future<Output = ()> + Send + 'static,
     {
-        let (publication, now) = (stream.publication, Instant::now());
+        let publication = stream.publication;
         if !self.has_room(publication, now) {
             tracing::debug!(target: "neblo", "refused a stream, because too many are open");
             // A slow neighbour must not delay the next stream.
@@ -138,16 +145,21 @@ impl Activity {
 pub(super) struct ActiveStream<S> {
     stream: S,
     activity: Activity,
+    clock: Clock,
 }
 
 impl<S> ActiveStream<S> {
     pub(super) fn new(stream: S, activity: Activity) -> Self {
-        Self { stream, activity }
+        Self { stream, activity, clock: Clock::system() }
+    }
+
+    pub(super) fn with_clock(self, clock: Clock) -> Self {
+        Self { clock, ..self }
     }
 
     fn record(&self, carried: &Poll<io::Result<usize>>) {
         if matches!(carried, Poll::Ready(Ok(1..))) {
-            self.activity.record(Instant::now());
+            self.activity.record(self.clock.now());
         }
     }
 }
@@ -210,66 +222,76 @@ mod tests {
 
     /// Waits until a stream has made room.
     async fn wait_for_end(task: JoinHandle<()>) {
-        let ended = tokio::time::timeout(Duration::from_secs(20), task).await.expect("in time");
-        assert!(ended.unwrap_err().is_cancelled());
+        assert!(task.await.unwrap_err().is_cancelled());
     }
 
-    #[tokio::test]
-    async fn a_full_publication_leaves_another_one_its_whole_limit() {
-        let (streams, now) = (ServedStreams::default(), Instant::now());
-        assert_eq!([1, 2, 3, 4].map(|id| fill(&streams, id, now)), [12, 12, 0, 0]);
+    #[test]
+    fn a_full_publication_leaves_another_one_its_whole_limit() {
+        neblo_testing::run(async |net| {
+            let (streams, now) = (ServedStreams::default(), net.clock().now());
+            assert_eq!([1, 2, 3, 4].map(|id| fill(&streams, id, now)), [12, 12, 0, 0]);
+        });
     }
 
-    #[tokio::test]
-    async fn idle_downloads_make_room_for_new_ones() {
-        let (streams, start) = (ServedStreams::default(), Instant::now());
-        let later = start + Duration::from_secs(1);
-        let first = open(&streams, 0, data_at(start), start);
-        // Slow readers of several publications take all places.
-        assert_eq!([1, 2, 3, 4].map(|id| fill(&streams, id, later)), [12, 11, 0, 0]);
-        assert_eq!(fill(&streams, 5, start + IDLE_AFTER), 1);
-        // Now all are idle but the new one.
-        assert_eq!([6, 7, 8, 9].map(|id| fill(&streams, id, later + IDLE_AFTER)), [12, 11, 0, 0]);
-        wait_for_end(first).await;
-        assert_eq!(streams.lock().len(), STREAMS + NEWCOMERS);
+    #[test]
+    fn idle_downloads_make_room_for_new_ones() {
+        neblo_testing::run(async |net| {
+            let (streams, start) = (ServedStreams::default(), net.clock().now());
+            let later = start + Duration::from_secs(1);
+            let first = open(&streams, 0, data_at(start), start);
+            // Slow readers of several publications take all places.
+            assert_eq!([1, 2, 3, 4].map(|id| fill(&streams, id, later)), [12, 11, 0, 0]);
+            assert_eq!(fill(&streams, 5, start + IDLE_AFTER), 1);
+            // Now all are idle but the new one.
+            assert_eq!([6, 7, 8, 9].map(|id| fill(&streams, id, later + IDLE_AFTER)), [12, 11, 0, 0]);
+            wait_for_end(first).await;
+            assert_eq!(streams.lock().len(), STREAMS + NEWCOMERS);
+        });
     }
 
-    #[tokio::test]
-    async fn requesters_that_ask_for_nothing_block_nobody() {
-        let (streams, now) = (ServedStreams::default(), Instant::now());
-        let reader = open(&streams, 1, data_at(now), now);
-        let open_silent = || open(&streams, 1, Activity::new(now), now);
-        let first = open_silent();
-        let others: Vec<_> = (0..STREAMS).map(|_| open_silent()).collect();
-        wait_for_end(first).await;
-        assert_eq!(streams.lock().len(), STREAMS);
-        assert_eq!(fill(&streams, 1, now), 11);
-        // A new requester has a moment to ask, even if all others are busy.
-        assert_eq!(fill(&streams, 2, now), 12);
-        let newcomers: Vec<_> = (0..NEWCOMERS).map(|_| open_silent()).collect();
-        for other in others {
-            wait_for_end(other).await;
-        }
-        assert!(!reader.is_finished() && !newcomers.iter().any(JoinHandle::is_finished));
+    #[test]
+    fn requesters_that_ask_for_nothing_block_nobody() {
+        neblo_testing::run(async |net| {
+            let (streams, now) = (ServedStreams::default(), net.clock().now());
+            let reader = open(&streams, 1, data_at(now), now);
+            let open_silent = || open(&streams, 1, Activity::new(now), now);
+            let first = open_silent();
+            let others: Vec<_> = (0..STREAMS).map(|_| open_silent()).collect();
+            wait_for_end(first).await;
+            assert_eq!(streams.lock().len(), STREAMS);
+            assert_eq!(fill(&streams, 1, now), 11);
+            // A new requester has a moment to ask, even if all others are busy.
+            assert_eq!(fill(&streams, 2, now), 12);
+            let newcomers: Vec<_> = (0..NEWCOMERS).map(|_| open_silent()).collect();
+            for other in others {
+                wait_for_end(other).await;
+            }
+            assert!(!reader.is_finished() && !newcomers.iter().any(JoinHandle::is_finished));
+        });
     }
 
-    #[tokio::test]
-    async fn only_data_counts_as_activity() {
-        let start = Instant::now();
-        let activity = Activity::new(start);
-        let (here, there) = tokio::io::duplex(4);
-        let (mut stream, mut other) = (ActiveStream::new(here.compat(), activity.clone()), there.compat());
-        let mut buffer = [0; 4];
-        assert!(futures::poll!(stream.read(&mut buffer)).is_pending());
-        assert_eq!(activity.last(), start);
-        stream.write_all(b"data").await.unwrap();
-        let written = activity.last();
-        assert!(written > start);
-        // The other side does not read.
-        assert!(futures::poll!(stream.write(b"more")).is_pending());
-        assert_eq!(activity.last(), written);
-        other.write_all(b"more").await.unwrap();
-        stream.read_exact(&mut buffer).await.unwrap();
-        assert!(activity.last() > written);
+    #[test]
+    fn only_data_counts_as_activity() {
+        neblo_testing::run(async |net| {
+            let start = net.clock().now();
+            let activity = Activity::new(start);
+            let (here, there) = tokio::io::duplex(4);
+            let (mut stream, mut other) =
+                (ActiveStream::new(here.compat(), activity.clone()).with_clock(net.clock().clone()), there.compat());
+            let mut buffer = [0; 4];
+            net.advance(IDLE_AFTER).await;
+            assert!(futures::poll!(stream.read(&mut buffer)).is_pending());
+            assert_eq!(activity.last(), start);
+            stream.write_all(b"data").await.unwrap();
+            let written = activity.last();
+            assert!(written > start);
+            // The other side does not read.
+            net.advance(IDLE_AFTER).await;
+            assert!(futures::poll!(stream.write(b"more")).is_pending());
+            assert_eq!(activity.last(), written);
+            other.write_all(b"more").await.unwrap();
+            stream.read_exact(&mut buffer).await.unwrap();
+            assert!(activity.last() > written);
+        });
     }
 }

@@ -1,15 +1,39 @@
-//! Tests the services of a node that is on no ring.
+//! Starts nodes for tests.
+
+mod time_limits;
 
 use std::path::Path;
 
+use neblo_testing::Testnet;
+
 use crate::{
     api,
-    config::Config,
+    config::{Config, Settings},
     node::{DataDir, Node},
     tasks,
 };
 
-/// Starts a node without background tasks, so that a test does each step itself.
+/// Starts a node on a new machine of the kit. It has no background tasks, so that a test does each step itself.
+pub(crate) async fn start_node(net: &Testnet, dir: &Path) -> Node {
+    start_node_with(net, dir, Config::default()).await
+}
+
+/// The same with these settings.
+pub(super) async fn start_node_with(net: &Testnet, dir: &Path, config: Config) -> Node {
+    let node = start_whole_node(net, dir, config).await;
+    node.tasks.iter().for_each(tokio::task::AbortHandle::abort);
+    node
+}
+
+/// Starts a node with all its tasks. It has not joined a ring yet.
+async fn start_whole_node(net: &Testnet, dir: &Path, config: Config) -> Node {
+    let machine = net.add_machine();
+    let data = DataDir::open_with_clock(&dir.join("data"), machine.clock().clone()).unwrap();
+    let settings = Settings::from_released(Config { listen: vec![machine.address()], ..config }, data.path());
+    Node::start_attached(data, settings, |host| machine.attach(host)).await.unwrap()
+}
+
+/// Starts such a node in real time, for a test with sockets.
 pub(crate) async fn node(dir: &Path) -> Node {
     node_with(dir, Config::default()).await
 }

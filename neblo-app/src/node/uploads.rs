@@ -1,7 +1,6 @@
 //! Sends content to a requester, for publications and copies alike.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use neblo_behaviour::swarm::AnonymousStream;
 
@@ -21,7 +20,7 @@ pub(super) struct Uploads {
 
 impl Uploads {
     pub(super) fn new(rate: RateLimiter) -> Self {
-        Self { rate, precedence: Precedence::default() }
+        Self { precedence: Precedence::new(rate.clock().clone()), rate }
     }
 
     /// Serves a stream to the publication of `root`, which lies on `disk`. `early` came with its handshake.
@@ -34,11 +33,12 @@ impl Uploads {
         let (first, is_for_keeper) = (EarlyRequest::decode(early, root), early == FOR_A_COPY);
         if first.is_some() {
             // It came with the handshake, so nobody reads it from the stream.
-            activity.record(Instant::now());
+            activity.record(self.rate.clock().now());
         } else if !early.is_empty() && !is_for_keeper {
             return tracing::debug!(target: "neblo", "a stream began with an invalid request");
         }
-        let stream = self.precedence.wrap(ActiveStream::new(stream, activity), is_for_keeper);
+        let stream = ActiveStream::new(stream, activity).with_clock(self.rate.clock().clone());
+        let stream = self.precedence.wrap(stream, is_for_keeper);
         let options = ServeOptions { upload: self.rate.clone(), ..ServeOptions::default() };
         match serve_from(&disk, stream, first, catalogue, options).await {
             Ok(served) => tracing::debug!(target: "neblo", ?served, "served a stream"),

@@ -13,12 +13,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use neblo_behaviour::Clock;
 use neblo_platform::{disks::list_mounts, paths::find_real};
 use parking_lot::Mutex;
 use tokio::{
     runtime::{Builder, Handle, Runtime},
     sync::{Semaphore, watch},
-    time::{sleep, timeout},
 };
 
 use crate::{content::PartError, problem::NodeProblem, tasks};
@@ -70,6 +70,7 @@ pub(crate) struct Disks {
     own: PathBuf,
     mounts: Mutex<Option<(Instant, Vec<PathBuf>)>>,
     known: Mutex<BTreeMap<PathBuf, Arc<Drive>>>,
+    clock: Clock,
 }
 
 /// Threads that may wait for ever without keeping the program from ending.
@@ -91,6 +92,7 @@ struct Drive {
     path: PathBuf,
     turns: Arc<Semaphore>,
     state: watch::Sender<State>,
+    clock: Clock,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,7 +115,7 @@ struct DriveOfFile {
 
 impl Disks {
     /// Starts the threads of a node with this data directory.
-    pub(crate) fn start(data_dir: &Path) -> io::Result<Self> {
+    pub(crate) fn start(data_dir: &Path, clock: &Clock) -> io::Result<Self> {
         let threads = Builder::new_current_thread().thread_name("neblo-files").build()?;
         let data_dir = find_real(data_dir)?;
         Ok(Self {
@@ -121,6 +123,7 @@ impl Disks {
             threads: Threads(Some(threads)),
             mounts: Mutex::default(),
             known: Mutex::default(),
+            clock: clock.clone(),
         })
     }
 
@@ -139,15 +142,17 @@ impl Disks {
             known.retain(|_, drive| Arc::strong_count(drive) > 1);
         }
         let silent = folder.ancestors().filter_map(|above| known.get(above)).find(|drive| drive.is_silent()).cloned();
-        let drive = silent.unwrap_or_else(|| known.entry(path.clone()).or_insert_with(|| Drive::new(path)).clone());
+        let drive = silent.unwrap_or_else(|| {
+            known.entry(path.clone()).or_insert_with(|| Drive::new(path, self.clock.clone())).clone()
+        });
         Disk(Some(DriveOfFile { file: file.to_owned(), drive, threads: threads.handle().clone() }))
     }
 
     fn find_mount(&self, file: &Path) -> Option<PathBuf> {
         let mut mounts = self.mounts.lock();
-        let (_, mounts) = match mounts.take().filter(|(since, _)| since.elapsed() < LIST_FOR) {
+        let (_, mounts) = match mounts.take().filter(|(since, _)| self.clock.elapsed(*since) < LIST_FOR) {
             Some(fresh) => mounts.insert(fresh),
-            None => mounts.insert((Instant::now(), list_mounts())),
+            None => mounts.insert((self.clock.now(), list_mounts())),
         };
         find_mount(mounts, file)
     }
@@ -159,8 +164,13 @@ fn find_mount(mounts: &[PathBuf], file: &Path) -> Option<PathBuf> {
 }
 
 impl Drive {
-    fn new(path: PathBuf) -> Arc<Self> {
-        Arc::new(Self { path, turns: Arc::new(Semaphore::new(AT_ONCE)), state: watch::Sender::new(State::Answers) })
+    fn new(path: PathBuf, clock: Clock) -> Arc<Self> {
+        Arc::new(Self {
+            path,
+            turns: Arc::new(Semaphore::new(AT_ONCE)),
+            state: watch::Sender::new(State::Answers),
+            clock,
+        })
     }
 
     fn is_silent(&self) -> bool {
@@ -178,18 +188,20 @@ impl Drive {
         };
         let mut state = self.state.subscribe();
         if self.state.send_if_modified(begins) {
-            let (drive, file) = (self.clone(), file.to_owned());
+            let (drive, file, hold) = (self.clone(), file.to_owned(), self.clock.hold());
             let asked = thread::Builder::new().name("neblo-ask".into()).spawn(move || {
                 // The system may remember the file, but not the free space.
                 let _ = fs::metadata(&file);
                 let _ = fs4::available_space(file.parent().unwrap_or(&file));
                 drive.state.send_replace(State::Answers);
+                drop(hold);
             });
             if asked.is_err() {
                 self.state.send_replace(State::Answers);
             }
         }
-        let answered = timeout(ANSWER_WITHIN, state.wait_for(|state| *state == State::Answers)).await.is_ok();
+        let answered =
+            self.clock.timeout(ANSWER_WITHIN, state.wait_for(|state| *state == State::Answers)).await.is_ok();
         if !answered {
             self.state.send_if_modified(|state| {
                 let is_late = *state == State::Asked;
@@ -230,11 +242,12 @@ impl Disk {
                 let _turn = turn;
                 work()
             };
+            let _hold = drive.clock.hold();
             tasks::spawn_blocking_on(threads, work).await.map_err(stopped)
         };
         let asking = async {
             loop {
-                sleep(ASK_AFTER).await;
+                drive.clock.sleep(ASK_AFTER).await;
                 if !drive.answers(file).await {
                     return;
                 }
@@ -266,11 +279,12 @@ mod tests {
     #[tokio::test]
     async fn long_work_goes_on_while_its_drive_answers() {
         let dir = tempfile::tempdir().unwrap();
-        let disks = Disks::start(dir.path()).unwrap();
+        let disks = Disks::start(dir.path(), &Clock::system()).unwrap();
         let (disk, other) = (disks.find(&dir.path().join("a")), disks.find(&dir.path().join("b/c")));
         let (done, wait) = mpsc::channel::<()>();
         // These threads use up the turns of one folder.
-        let waiting: Vec<_> = std::iter::repeat_with(|| disk.run(|| thread::sleep(ASK_AFTER))).take(AT_ONCE).collect();
+        let pause = || futures::executor::block_on(Clock::system().sleep(ASK_AFTER));
+        let waiting: Vec<_> = std::iter::repeat_with(|| disk.run(pause)).take(AT_ONCE).collect();
         let long = disk.run(move || wait.recv());
         let short = async {
             assert_eq!(other.run(|| 5).await, Ok(5), "another folder is not disturbed");
@@ -280,24 +294,26 @@ mod tests {
         assert!(waited.iter().all(Result::is_ok) && long.unwrap().is_ok());
     }
 
-    #[tokio::test]
-    async fn a_silent_drive_is_named_and_asked_once() {
-        let dir = tempfile::tempdir().unwrap();
-        let disks = Disks::start(dir.path()).unwrap();
-        let nas = dir.path().join("nas");
-        let disk = disks.find(&nas.join("a"));
-        let drive = &disk.0.as_ref().unwrap().drive;
-        drive.state.send_replace(State::Asked);
-        let (_never, wait) = mpsc::channel::<()>();
-        assert_eq!(disk.run(move || wait.recv()).await, Err(DiskError::Silent(nas.clone())));
-        // Nobody waits again, not even for files in its folders.
-        let begun = Instant::now();
-        assert_eq!(disks.find(&nas.join("b/c/d")).run(|| ()).await, Err(DiskError::Silent(nas.clone())));
-        assert!(begun.elapsed() < ASK_AFTER);
-        assert_eq!(disks.find(&dir.path().join("other/a")).run(|| 5).await, Ok(5));
-        drive.state.send_replace(State::Answers);
-        assert_eq!(disks.find(&nas.join("b")).run(|| 5).await, Ok(5));
-        // The threads that still wait do not delay the end of the program.
-        drop(disks);
+    #[test]
+    fn a_silent_drive_is_named_and_asked_once() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let disks = Disks::start(dir.path(), net.clock()).unwrap();
+            let nas = dir.path().join("nas");
+            let disk = disks.find(&nas.join("a"));
+            let drive = &disk.0.as_ref().unwrap().drive;
+            drive.state.send_replace(State::Asked);
+            let (_never, wait) = mpsc::channel::<()>();
+            assert_eq!(disk.run(move || wait.recv()).await, Err(DiskError::Silent(nas.clone())));
+            // Nobody waits again, not even for files in its folders.
+            let begun = net.elapsed();
+            assert_eq!(disks.find(&nas.join("b/c/d")).run(|| ()).await, Err(DiskError::Silent(nas.clone())));
+            assert_eq!(net.elapsed(), begun);
+            assert_eq!(disks.find(&dir.path().join("other/a")).run(|| 5).await, Ok(5));
+            drive.state.send_replace(State::Answers);
+            assert_eq!(disks.find(&nas.join("b")).run(|| 5).await, Ok(5));
+            // The threads that still wait do not delay the end of the program.
+            drop(disks);
+        });
     }
 }

@@ -2,4 +2,5 @@
 
 pub(crate) mod parting;
 pub mod transfer;
+#[allow(clippy::disallowed_methods, reason = "tunnels are not on the node's clock yet")]
 pub mod tunnel;

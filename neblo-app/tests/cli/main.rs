@@ -1,5 +1,7 @@
 //! Tests the program as users run it: separate processes with real sockets.
 
+#![allow(clippy::disallowed_methods, reason = "processes run in real time")]
+
 mod alone;
 mod background;
 mod catalogue;

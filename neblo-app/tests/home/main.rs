@@ -2,6 +2,8 @@
 //!
 //! The routers are a small internet of network namespaces. `runner` finds out which tests this machine can run.
 
+#![allow(clippy::disallowed_methods, reason = "processes and routers run in real time")]
+
 #[cfg(target_os = "linux")]
 mod chat;
 #[cfg(target_os = "linux")]

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::{Config, Handle};
+use neblo_behaviour::{Clock, Config, Handle};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -38,7 +38,7 @@ struct Inner {
     config: RefCell<Config>,
     wire: Arc<Wire>,
     next_machine: Cell<u16>,
-    clock: MachineClock,
+    clock: Clock,
     start: Instant,
     time_limit: Cell<Instant>,
 }
@@ -53,7 +53,7 @@ impl Testnet {
             config: Config::default().with_join_cost(0).into(),
             wire: Arc::new(Wire::new()),
             next_machine: FIRST_MACHINE.into(),
-            clock: MachineClock::new(tokio::runtime::Handle::current(), start),
+            clock: Clock::new(MachineClock::new(tokio::runtime::Handle::current(), start)),
             start,
             time_limit: (start + TIME_LIMIT).into(),
         }))
@@ -125,9 +125,14 @@ impl Testnet {
         sleep(time).await;
     }
 
+    /// Returns the true virtual time, for code that runs on no machine.
+    pub fn clock(&self) -> &Clock {
+        &self.0.clock
+    }
+
     /// Returns the virtual time since the test began.
     pub fn elapsed(&self) -> Duration {
-        self.0.clock.read() - self.0.start
+        self.0.clock.elapsed(self.0.start.into_std())
     }
 
     /// Checks a condition ten times in each virtual second until it holds. Returns the virtual time that took.

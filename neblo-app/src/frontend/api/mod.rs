@@ -10,6 +10,7 @@
 
 mod chooser;
 mod circle;
+#[allow(clippy::disallowed_methods, reason = "it waits for another process, in real time")]
 mod client;
 mod computers;
 mod drafts;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::Router;
 use neblo_platform::socket::{Listener, MAX_PATH, listen_privately};
-use tokio::{task::JoinSet, time::sleep};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::{build_router, socket_path};
@@ -68,7 +68,7 @@ pub(crate) async fn keep_serving(data: Arc<DataDir>, mut listener: Listener, rou
 /// Waits until the socket is gone, and opens another.
 async fn replace_lost(data: &DataDir) -> Listener {
     loop {
-        sleep(POLL_EVERY).await;
+        data.clock().sleep(POLL_EVERY).await;
         if matches!(tokio::fs::try_exists(socket_path(data.path())).await, Ok(false))
             && let Some(listener) = listen_again(data)
         {

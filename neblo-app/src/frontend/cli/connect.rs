@@ -301,7 +301,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_service_that_ends_first_and_reads_late_gets_everything() {
         let (here, mut service) = tokio::io::duplex(64);
         let input = vec![7u8; 10_000];

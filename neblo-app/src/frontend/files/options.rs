@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use libp2p::Multiaddr;
-use neblo_host::JoinCode;
+use neblo_behaviour::Clock;
+use neblo_host::{Builder, JoinCode};
 
 use super::{Files, hints};
 use crate::{
@@ -106,12 +107,17 @@ impl Options {
     ///
     /// As for [`Files::found`].
     pub async fn found(self) -> Result<Files, Problem> {
+        self.save_circle()?.join().await
+    }
+
+    /// Founds the circle, unless the folder has it already. Returns the settings that resume it.
+    pub(super) fn save_circle(self) -> Result<Self, Problem> {
         let network = shorten_title(&self.network);
         let before = Settings::load(&self.data, Overrides::default())?;
         if before.network != network || before.secret.is_none() {
             found_circle(&self.data, &self.network).map_err(hints::word)?;
         }
-        Self { network, code: None, ..self }.join().await
+        Ok(Self { network, code: None, ..self })
     }
 
     /// Starts the node, as [`Files::join`] and [`Files::join_circle`] do.
@@ -120,6 +126,15 @@ impl Options {
     ///
     /// As for [`Files::join`].
     pub async fn join(self) -> Result<Files, Problem> {
+        self.join_attached(Clock::system(), |host| host).await
+    }
+
+    /// Does the same on this clock. For `attach`, see [`Node::start_attached`].
+    pub(super) async fn join_attached(
+        self,
+        clock: Clock,
+        attach: impl FnOnce(Builder) -> Builder,
+    ) -> Result<Files, Problem> {
         // The program may change its working directory later.
         let data = std::path::absolute(&self.data)
             .map_err(|error| Problem::usage(format!("{}: {error}", self.data.display())))?;
@@ -134,7 +149,8 @@ impl Options {
             ..Overrides::default()
         };
         let config = Settings::load(&data, over)?;
-        let mut node = Node::start_with(DataDir::open(&data)?, config).await.map_err(hints::word)?;
+        let data = DataDir::open_with_clock(&data, clock)?;
+        let mut node = Node::start_attached(data, config, attach).await.map_err(hints::word)?;
         // Calls say what is missing until the node has joined.
         let _joining = node.join(Output::discard());
         let handle = node.handle().clone().with_weak_anonymity(self.allow_weak).with_deadline(self.deadline);

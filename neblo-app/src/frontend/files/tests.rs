@@ -1,10 +1,11 @@
-//! Tests a small network in this process, on 127.0.0.1.
+//! Tests a small network of whole nodes, on the test kit.
 
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
 use futures::{AsyncReadExt, AsyncWriteExt};
+use neblo_testing::{Machine, Testnet};
 
 use super::{Files, Options};
 use crate::problem::Code;
@@ -15,85 +16,98 @@ fn options(dir: &Path, number: usize) -> Options {
     Options::new(dir.join(format!("node-{number}")), "test").with_listen(["/ip4/127.0.0.1/tcp/0"])
 }
 
+async fn join(machine: &Machine, options: Options) -> Files {
+    options.join_attached(machine.clock().clone(), |host| machine.attach(host)).await.unwrap()
+}
+
 /// Starts a network in which few nodes are enough.
-async fn start(dir: &Path, count: usize) -> Vec<Files> {
+async fn start(net: &Testnet, dir: &Path, count: usize) -> Vec<Files> {
     let mut nodes: Vec<Files> = Vec::new();
     for number in 0..count {
         let peers = nodes.first().map(Files::addresses).unwrap_or_default();
-        nodes.push(options(dir, number).with_peers(peers).with_weak_anonymity(true).join().await.unwrap());
+        let folder = dir.join(format!("node-{number}"));
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join("neblo.toml"), "join_cost = 0\n").unwrap();
+        nodes.push(join(&net.add_machine(), options(dir, number).with_peers(peers).with_weak_anonymity(true)).await);
     }
     nodes
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_folder_is_published_found_fetched_and_taken_back() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = start(dir.path(), 5).await;
-    let folder = dir.path().join("holiday");
-    fs::create_dir(&folder).unwrap();
-    fs::write(folder.join("coast.txt"), "calm").unwrap();
-    let sharing = async {
-        let link = nodes[1].publish(&folder).await.unwrap();
-        let mut last = None;
-        let to = dir.path().join("fetched");
-        let fetched = nodes[4].get(&link, &to, |done, total| last = Some((done, total))).await.unwrap();
-        assert_eq!(fetched, to);
-        assert!(last.is_some_and(|(done, total)| done == total), "{last:?}");
-        link
-    };
-    let link = check_send(sharing).await;
-    assert_eq!(fs::read(dir.path().join("fetched/coast.txt")).unwrap(), b"calm");
-    let hits = nodes[3].search("holiday").await.unwrap();
-    assert_eq!(hits.iter().map(|hit| hit.name.as_str()).collect::<Vec<_>>(), ["holiday"]);
-    nodes[1].unpublish(&link).await.unwrap();
-    let problem = nodes[1].unpublish(&link).await.unwrap_err();
-    assert_eq!((problem.code, problem.hint), (Code::NotFound, None));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_same_nodes_serve_and_open_names() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = start(dir.path(), 5).await;
-    let service = nodes[1].handle().serve("greet", async |mut stream| {
-        stream.write_all(b"hello").await?;
-        stream.close().await
+#[test]
+fn a_folder_is_published_found_fetched_and_taken_back() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let nodes = start(&net, dir.path(), 5).await;
+        let folder = dir.path().join("holiday");
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join("coast.txt"), "calm").unwrap();
+        let sharing = async {
+            let link = nodes[1].publish(&folder).await.unwrap();
+            let mut last = None;
+            let to = dir.path().join("fetched");
+            let fetched = nodes[4].get(&link, &to, |done, total| last = Some((done, total))).await.unwrap();
+            assert_eq!(fetched, to);
+            assert!(last.is_some_and(|(done, total)| done == total), "{last:?}");
+            link
+        };
+        let link = check_send(sharing).await;
+        assert_eq!(fs::read(dir.path().join("fetched/coast.txt")).unwrap(), b"calm");
+        let hits = nodes[3].search("holiday").await.unwrap();
+        assert_eq!(hits.iter().map(|hit| hit.name.as_str()).collect::<Vec<_>>(), ["holiday"]);
+        nodes[1].unpublish(&link).await.unwrap();
+        let problem = nodes[1].unpublish(&link).await.unwrap_err();
+        assert_eq!((problem.code, problem.hint), (Code::NotFound, None));
     });
-    tasks::spawn(service.await.unwrap());
-    let mut greeting = String::new();
-    nodes[4].handle().open("greet").await.unwrap().read_to_string(&mut greeting).await.unwrap();
-    assert_eq!(greeting, "hello");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn programs_found_join_and_resume_a_circle() {
-    let dir = tempfile::tempdir().unwrap();
-    let [ann, ben, file] = ["ann", "ben", "notes.txt"].map(|name| dir.path().join(name));
-    let local = |options: Options| options.with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(true);
-    fs::create_dir(&ann).unwrap();
-    fs::write(ann.join("neblo.toml"), "join_cost = 0\n[paths]\nallow_weak = true\n").unwrap();
-    let found = async |title| local(Options::new(&ann, title)).found().await;
-    let code = async {
-        let first = found("Familie Müller").await.unwrap();
-        let code = first.invite().await.unwrap();
-        first.leave().await;
-        code
-    };
-    let code = code.await;
-    assert!(code.parse::<crate::invitation::Invitation>().is_err(), "it would lose its pass");
-    // The tasks of the first node end a moment later.
-    while crate::node::DataDir::open(&ann).is_err() {
-        tokio::task::yield_now().await;
-    }
-    assert!(found("another").await.unwrap_err().hint.unwrap().contains("folder of its own"));
-    let founder = found("Familie Müller").await.unwrap();
-    let friend = local(Options::from_code(&ben, &code).unwrap()).join().await.unwrap();
-    friend.node().service().node.allow_weak(true).await.unwrap();
-    fs::write(&file, "calm").unwrap();
-    let link = founder.publish(&file).await.unwrap();
-    let fetched = friend.get(&link, dir.path().join("fetched"), |_, _| {}).await.unwrap();
-    assert_eq!(fs::read(fetched).unwrap(), b"calm");
-    assert_eq!(friend.remove(&code).await.unwrap_err().code, Code::NotFound);
-    founder.remove(&code).await.unwrap();
+#[test]
+fn the_same_nodes_serve_and_open_names() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let nodes = start(&net, dir.path(), 5).await;
+        let service = nodes[1].handle().serve("greet", async |mut stream| {
+            stream.write_all(b"hello").await?;
+            stream.close().await
+        });
+        tasks::spawn(service.await.unwrap());
+        let mut greeting = String::new();
+        nodes[4].handle().open("greet").await.unwrap().read_to_string(&mut greeting).await.unwrap();
+        assert_eq!(greeting, "hello");
+    });
+}
+
+#[test]
+fn programs_found_join_and_resume_a_circle() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let [ann, ben, file] = ["ann", "ben", "notes.txt"].map(|name| dir.path().join(name));
+        let local = |options: Options| options.with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(true);
+        fs::create_dir(&ann).unwrap();
+        fs::write(ann.join("neblo.toml"), "join_cost = 0\n[paths]\nallow_weak = true\n").unwrap();
+        let machine = net.add_machine();
+        let found = async |title| join(&machine, local(Options::new(&ann, title)).save_circle().unwrap()).await;
+        let code = async {
+            let first = found("Familie Müller").await;
+            let code = first.invite().await.unwrap();
+            first.leave().await;
+            code
+        };
+        let code = code.await;
+        assert!(code.parse::<crate::invitation::Invitation>().is_err(), "it would lose its pass");
+        // The tasks of the first node end a moment later.
+        net.wait_until(async || crate::node::DataDir::open(&ann).is_ok()).await;
+        let another = local(Options::new(&ann, "another")).found().await;
+        assert!(another.unwrap_err().hint.unwrap().contains("folder of its own"));
+        let founder = found("Familie Müller").await;
+        let friend = join(&net.add_machine(), local(Options::from_code(&ben, &code).unwrap())).await;
+        friend.node().service().node.allow_weak(true).await.unwrap();
+        fs::write(&file, "calm").unwrap();
+        let link = founder.publish(&file).await.unwrap();
+        let fetched = friend.get(&link, dir.path().join("fetched"), |_, _| {}).await.unwrap();
+        assert_eq!(fs::read(fetched).unwrap(), b"calm");
+        assert_eq!(friend.remove(&code).await.unwrap_err().code, Code::NotFound);
+        founder.remove(&code).await.unwrap();
+    });
 }
 
 /// Compiles only if programs may spawn the calls.
@@ -101,14 +115,16 @@ fn check_send<T>(future: impl Future<Output = T> + Send) -> impl Future<Output =
     future
 }
 
-#[tokio::test]
-async fn a_node_alone_says_what_is_missing() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = options(dir.path(), 0).with_deadline(Duration::from_secs(5)).join().await.unwrap();
-    let problem = node.publish(dir.path()).await.unwrap_err();
-    assert_eq!(problem.code, Code::Unreachable);
-    assert!(problem.message.starts_with("cannot publish: only"), "{problem}");
-    assert!(problem.hint.unwrap().contains("with_weak_anonymity"));
+#[test]
+fn a_node_alone_says_what_is_missing() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = join(&net.add_machine(), options(dir.path(), 0).with_deadline(Duration::from_secs(5))).await;
+        let problem = node.publish(dir.path()).await.unwrap_err();
+        assert_eq!(problem.code, Code::Unreachable);
+        assert!(problem.message.starts_with("cannot publish: only"), "{problem}");
+        assert!(problem.hint.unwrap().contains("with_weak_anonymity"));
+    });
 }
 
 #[tokio::test]

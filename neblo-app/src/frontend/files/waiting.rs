@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use neblo_behaviour::Failure;
-use tokio::time::sleep;
 
 use super::{Files, hints};
 use crate::problem::{Code, NextStep, NodeProblem, Problem};
@@ -22,10 +21,11 @@ impl Files {
 
     /// Pauses before another try. Returns the problem if another try cannot help, or if the deadline after `since` has passed.
     pub(super) async fn wait_again(&self, problem: NodeProblem, since: Instant) -> Result<(), Problem> {
-        if problem.code != Code::Unreachable || since.elapsed() >= self.deadline {
+        let clock = self.handle.clock();
+        if problem.code != Code::Unreachable || clock.elapsed(since) >= self.deadline {
             return Err(hints::word(problem));
         }
-        sleep(RETRY_AFTER).await;
+        clock.sleep(RETRY_AFTER).await;
         Ok(())
     }
 

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use neblo_host::Joined;
-use tokio::time::Instant;
 
 use crate::{
     config::Settings,
@@ -38,7 +37,7 @@ pub(crate) struct Joiner {
 impl Joiner {
     /// Joins the ring, and returns only on failure. The protocol rejoins by itself when it loses all neighbours.
     pub(crate) async fn keep_joined(self) -> Problem {
-        let mut messages = Messages::new(Instant::now());
+        let mut messages = Messages::new(self.data.clock().now());
         let joined = match self.net.host().join(|| self.report_trouble(&mut messages)).await {
             Ok(joined) => joined,
             Err(error) => return NodeProblem::from(error).into(),
@@ -51,15 +50,16 @@ impl Joiner {
 
     /// Shows new errors immediately, and repeats from time to time why the node waits.
     fn report_trouble(&self, messages: &mut Messages) {
+        let clock = self.data.clock();
         let trouble = self.explain_wait();
         let is_new = |it: &Problem| messages.errors.len() < MAX_ERRORS && messages.errors.insert(it.message.clone());
         let is_new = trouble.as_ref().is_some_and(is_new);
-        let is_due = Instant::now() >= messages.next_reminder;
+        let is_due = clock.now() >= messages.next_reminder;
         if is_due {
             messages.pause = (messages.pause * 4).min(LONGEST_REMINDER_AFTER);
         }
         if is_new || is_due {
-            messages.next_reminder = Instant::now() + messages.pause;
+            messages.next_reminder = clock.now() + messages.pause;
             let trouble = trouble.unwrap_or_else(|| self.guess_trouble());
             self.out.say(format_args!("warning: cannot join yet, trying again: {trouble}"));
         }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neblo_behaviour::protocol::client::AnonymitySet;
-use tokio::time::sleep;
 
 use super::circle_notices::list_warnings;
 use crate::{
@@ -42,7 +41,7 @@ pub(super) async fn report_readiness(service: Service, net: Arc<Net>, data: Arc<
     let (mut was_ready, mut has_explained, mut seconds) = (false, false, 0_u64);
     let (mut had_twin, mut warned) = (false, Vec::new());
     loop {
-        sleep(Duration::from_secs(1)).await;
+        data.clock().sleep(Duration::from_secs(1)).await;
         let status = match service.report_status().await {
             Ok(status) => status,
             Err(problem) if problem.code == Code::NotRunning => return,

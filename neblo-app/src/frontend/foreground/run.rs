@@ -9,7 +9,7 @@ use axum::Router;
 use futures::future::OptionFuture;
 use neblo_page::Page;
 use neblo_platform::{descriptors, process, signals::Signals};
-use tokio::{task::JoinHandle, time::timeout};
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::readiness::report_readiness;
@@ -98,12 +98,13 @@ pub(crate) async fn run_with_metrics(
         out.say(users);
     }
     stop.cancel();
+    let clock = node.data().clock().clone();
     tokio::select! {
         () = node.leave() => {}
         () = signals.wait_for_second_signal() => out.say("stopped without leaving"),
     }
     // Long answers are cut off. Without the socket, the next command reports that no node is running.
-    let _still_answers = timeout(LAST_ANSWERS_WITHIN, &mut api).await;
+    let _still_answers = clock.timeout(LAST_ANSWERS_WITHIN, &mut api).await;
     api.abort();
     metrics.inspect(JoinHandle::abort);
     if is_held {

@@ -54,14 +54,14 @@ impl Copies {
         self.dir.join(hex::encode(rand::random::<[u8; 8]>())).join(&*name)
     }
 
-    pub(in crate::node) fn begin_draft(&self, name: &str) -> Result<u32, NodeProblem> {
+    pub(in crate::node) fn begin_draft(&self, name: &str, now: Instant) -> Result<u32, NodeProblem> {
         let mut drafts = self.drafts.lock();
         if drafts.len() >= MAX_DRAFTS {
             return Err(NodeProblem::usage(format!("{MAX_DRAFTS} files wait already"))
                 .advise("share a folder with all of them"));
         }
         let number = rand::random();
-        drafts.insert(number, (self.choose_path(name), Instant::now()));
+        drafts.insert(number, (self.choose_path(name), now));
         Ok(number)
     }
 
@@ -77,10 +77,10 @@ impl Copies {
     }
 
     /// Returns whether there were any.
-    pub(in crate::node) fn end_old_drafts(&self) -> bool {
+    pub(in crate::node) fn end_old_drafts(&self, now: Instant) -> bool {
         let mut drafts = self.drafts.lock();
         let before = drafts.len();
-        drafts.retain(|_, (_, began)| began.elapsed() < DRAFT_LIFETIME);
+        drafts.retain(|_, (_, began)| now.saturating_duration_since(*began) < DRAFT_LIFETIME);
         drafts.len() < before
     }
 

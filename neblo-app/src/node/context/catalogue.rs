@@ -3,13 +3,15 @@
 use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
-use neblo_behaviour::swarm::{Catalogue, CatalogueEvent, CatalogueState};
+use neblo_behaviour::{
+    Clock,
+    swarm::{Catalogue, CatalogueEvent, CatalogueState},
+};
 use parking_lot::RwLock;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Context;
 use crate::{
@@ -41,15 +43,20 @@ pub(in crate::node) struct Progress {
 }
 
 /// The catalogue in the form in which users search it.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(in crate::node) struct HomeCatalogue {
     listing: Arc<RwLock<Listing>>,
     /// Nobody holds this lock for long, so tasks may take it. Take it after that of the listing.
     pub(in crate::node) leases: Arc<RwLock<Leases>>,
     progress: watch::Sender<Progress>,
+    clock: Clock,
 }
 
 impl HomeCatalogue {
+    pub(super) fn new(clock: Clock) -> Self {
+        Self { listing: Arc::default(), leases: Arc::default(), progress: watch::Sender::default(), clock }
+    }
+
     pub(in crate::node) fn state(&self) -> CatalogueState {
         self.progress.borrow().state
     }
@@ -66,23 +73,24 @@ impl HomeCatalogue {
     /// Waits until the catalogue has loaded, but not beyond `deadline`.
     pub(in crate::node) async fn wait_until_loaded(&self, deadline: Instant) -> CatalogueState {
         let mut progress = self.progress.subscribe();
-        let _late = timeout_at(deadline, progress.wait_for(|it| it.state != CatalogueState::Loading)).await.is_err();
+        let _late =
+            self.clock.timeout_at(deadline, progress.wait_for(|it| it.state != CatalogueState::Loading)).await.is_err();
         self.state()
     }
 
     /// Waits a moment if the catalogue is changing.
     pub(in crate::node) async fn wait_until_calm(&self) {
-        let deadline = Instant::now() + CALM_WITHIN;
+        let deadline = self.clock.now() + CALM_WITHIN;
         loop {
             let calm = self.progress.borrow().changed_at.map(|at| (at + CALM_AFTER).min(deadline));
-            let Some(calm) = calm.filter(|calm| *calm > Instant::now()) else { return };
-            sleep_until(calm).await;
+            let Some(calm) = calm.filter(|calm| *calm > self.clock.now()) else { return };
+            self.clock.sleep_until(calm).await;
         }
     }
 
     /// Waits a moment for a change. Returns whether one has come.
     pub(in crate::node) async fn wait_for_change(&self) -> bool {
-        timeout_at(Instant::now() + CALM_AFTER, self.progress.subscribe().changed()).await.is_ok()
+        self.clock.timeout(CALM_AFTER, self.progress.subscribe().changed()).await.is_ok()
     }
 
     /// Returns a receiver that hears of each change.
@@ -123,7 +131,7 @@ impl HomeCatalogue {
         });
         let (state, revocations) = applying.await?;
         let state = state.unwrap_or(self.state());
-        self.progress.send_replace(Progress { state, changed_at: Some(Instant::now()) });
+        self.progress.send_replace(Progress { state, changed_at: Some(self.clock.now()) });
         Ok(revocations)
     }
 
@@ -161,15 +169,16 @@ impl Context {
 
     /// Applies the changes of the catalogue until the node stops.
     pub(in crate::node) async fn keep_catalogue(self: Arc<Self>, catalogue: Catalogue) {
+        let clock = self.clock();
         let (mut changes, mut save_at) = (catalogue.ready_chunks(AT_ONCE), None);
         for arrival in 0.. {
             let next = match save_at {
-                Some(at) => timeout_at(at, changes.next()).await,
+                Some(at) => clock.timeout_at(at, changes.next()).await,
                 None => Ok(changes.next().await),
             };
             match next {
                 Ok(Some(events)) => {
-                    save_at.get_or_insert_with(|| Instant::now() + SAVE_AFTER);
+                    save_at.get_or_insert_with(|| clock.now() + SAVE_AFTER);
                     match self.catalogue.apply(events, arrival, self.today()).await {
                         Ok(revocations) => self.save_revocations(revocations).await,
                         Err(problem) => tracing::warn!(target: "neblo", %problem, "cannot keep the catalogue"),
@@ -200,7 +209,7 @@ impl Context {
     /// Returns whether the catalogue has the publications of all leaders.
     pub(crate) async fn has_whole_catalogue(&self) -> bool {
         const LOADS_WITHIN: Duration = Duration::from_secs(10);
-        self.catalogue.wait_until_loaded(Instant::now() + LOADS_WITHIN).await != CatalogueState::Partial
+        self.catalogue.wait_until_loaded(self.clock().now() + LOADS_WITHIN).await != CatalogueState::Partial
     }
 }
 

@@ -1,13 +1,20 @@
-//! The network's clock. This computer's may be wrong by months.
+//! The node's clock, and the network's date. This computer's may be wrong by months.
 
 use std::time::SystemTime;
+
+use neblo_behaviour::Clock;
 
 use super::Context;
 
 impl Context {
+    /// Returns the source of all time and timers.
+    pub(crate) fn clock(&self) -> &Clock {
+        self.data.clock()
+    }
+
     /// Returns the seconds since 1970, by the network's clock.
     pub(in crate::node) fn now(&self) -> u64 {
-        count_seconds(SystemTime::now(), self.handle().clock_ahead())
+        count_seconds(self.clock().system_time(), self.handle().clock_ahead())
     }
 
     /// Returns today in days since 1970, by the same clock.

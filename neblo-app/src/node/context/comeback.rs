@@ -4,10 +4,9 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use neblo_behaviour::protocol::client::AnonymitySet;
-use tokio::time::{Instant, sleep};
 
 use super::{Context, session::Session};
 use crate::store::Store;
@@ -52,7 +51,7 @@ impl Context {
             tracing::debug!(target: "neblo", %failure, "not ready yet");
         }
         let longest = Duration::from_secs(self.config().paths.return_within);
-        sleep(rand::random_range(Duration::ZERO..=longest)).await;
+        self.clock().sleep(rand::random_range(Duration::ZERO..=longest)).await;
     }
 
     /// Returns whether rows wait for a random time before they come back. In an open network, they come and go with their node anyway.
@@ -68,7 +67,7 @@ impl Context {
         self.attendance.borrow().session().is_some_and(|session| {
             // Among so few, the user has agreed that the others can tell.
             is_trusting && (2..AnonymitySet::LEAST).contains(&session.count_members())
-                || session.choose_time(subject, is_lost_row) <= Instant::now()
+                || session.choose_time(subject, is_lost_row) <= self.clock().now()
         })
     }
 
@@ -79,7 +78,7 @@ impl Context {
 
     /// Lists the keys of all rows, once the catalogue has loaded. A listed row can be taken over at once, because nobody sees that.
     pub(in crate::node) async fn list_row_keys(&self) -> BTreeSet<[u8; 32]> {
-        self.catalogue.wait_until_loaded(Instant::now() + JOINS_WITHIN).await;
+        self.catalogue.wait_until_loaded(self.clock().now() + JOINS_WITHIN).await;
         self.catalogue.wait_until_calm().await;
         self.handle().catalogue().list().into_iter().map(|hit| hit.key).collect()
     }
@@ -93,25 +92,26 @@ impl Context {
         let _is_stopping = self.attendance.subscribe().wait_for(|now| now.session().is_some()).await.is_err();
         if !self.list_row_keys().await.contains(&key) {
             while !self.may_appear(&key, true, allow_weak) {
-                sleep(MEMBER_POLL_INTERVAL).await;
+                self.clock().sleep(MEMBER_POLL_INTERVAL).await;
             }
         }
     }
 
     /// Follows the members of the circle until the node stops.
     pub(in crate::node) async fn keep_attendance(self: Arc<Self>) {
+        let clock = self.clock();
         if !self.is_in_circle() {
             return;
         }
         let saved = self.store().run(|store| store.setting(LAST_SESSION_DAY)).await.ok().flatten();
         let mut last_day: Option<u32> = saved.and_then(|day| day.parse().ok());
         // Only the wall clock runs while the computer sleeps.
-        let (mut polled_at, mut met_at) = (SystemTime::now(), SystemTime::now());
+        let (mut polled_at, mut met_at) = (clock.system_time(), clock.system_time());
         loop {
-            let has_slept = polled_at.elapsed().is_ok_and(|pause| pause > AWAY_AFTER);
+            let has_slept = clock.system_time().duration_since(polled_at).is_ok_and(|pause| pause > AWAY_AFTER);
             let details = if has_slept { None } else { self.handle().details().await.ok() };
             let members: BTreeSet<_> = details.unwrap_or_default().members.into_iter().collect();
-            polled_at = SystemTime::now();
+            polled_at = clock.system_time();
             let before = self.attendance.borrow().clone();
             // A latecomer keeps its copies, because a member may still vouch for it.
             let now = if self.net.host().describe_circle().await.is_ok_and(|it| it.is_removed && !it.is_latecomer) {
@@ -124,12 +124,12 @@ impl Context {
                     let save = move |store: &Store| store.set_setting(LAST_SESSION_DAY, &today.to_string());
                     let _is_full = self.store().run(save).await;
                 }
-                let begin = || Session::begin(rand::random(), Instant::now(), was_here_lately);
+                let begin = || Session::begin(rand::random(), clock.now(), was_here_lately);
                 let mut session = before.session().cloned().unwrap_or_else(begin);
-                session.update_members(members, Instant::now());
+                session.update_members(members, clock.now());
                 Attendance::Here(session)
             } else {
-                match met_at.elapsed().unwrap_or_default() {
+                match clock.system_time().duration_since(met_at).unwrap_or_default() {
                     away if away > ROWS_LOST_AFTER => Attendance::LongAway,
                     away if away > AWAY_AFTER => Attendance::Away,
                     _ => before.session().cloned().map_or(before.clone(), |it| Attendance::Here(it.without_members())),
@@ -138,7 +138,7 @@ impl Context {
             if now != before {
                 self.attendance.send_replace(now);
             }
-            sleep(if has_slept { WAKE_UP_ALLOWANCE } else { MEMBER_POLL_INTERVAL }).await;
+            clock.sleep(if has_slept { WAKE_UP_ALLOWANCE } else { MEMBER_POLL_INTERVAL }).await;
         }
     }
 }

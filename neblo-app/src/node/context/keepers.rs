@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 use neblo_behaviour::swarm::Hit;
-use tokio::time::sleep;
 
 use super::Context;
 use crate::{
@@ -42,7 +41,7 @@ impl Context {
             let (is_idle, now) = (listed.is_empty(), Keepers { listed, present });
             self.keepers.send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
             if !is_idle {
-                sleep(LOOK_EVERY).await;
+                self.clock().sleep(LOOK_EVERY).await;
             } else if changes.changed().await.is_err() {
                 return;
             }

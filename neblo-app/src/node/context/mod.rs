@@ -5,7 +5,7 @@
 //! | keeps its copy of all that is shared | `catalogue` |
 //! | finds versions in it | `versions` |
 //! | knows which keepers are here, and tells them what is taken back | `keepers`, `revocations`, `parting` |
-//! | knows the network's date | `clock` |
+//! | knows the time, and the network's date | `clock` |
 //! | hides when its publications, downloads and ports return after it has joined | `comeback`, `session` |
 //! | asks whether a small circle may share | `small_circle` |
 //! | judges what leader and keepers can tell | `observers` |
@@ -59,12 +59,12 @@ pub(crate) struct Context {
 
 impl Context {
     pub(super) fn new(net: Arc<Net>, data: Arc<DataDir>, config: Settings) -> Result<Self, NodeProblem> {
-        let disks =
-            Disks::start(data.path()).map_err(|error| NodeProblem::failed(format!("cannot start threads: {error}")))?;
+        let disks = Disks::start(data.path(), data.clock())
+            .map_err(|error| NodeProblem::failed(format!("cannot start threads: {error}")))?;
         Ok(Self {
             disks,
             allows_weak: watch::Sender::new(config.paths.allow_weak),
-            catalogue: HomeCatalogue::default(),
+            catalogue: HomeCatalogue::new(data.clock().clone()),
             keepers: watch::Sender::default(),
             attendance: watch::Sender::default(),
             revocations: Mutex::default(),
@@ -161,8 +161,9 @@ impl Context {
     pub(super) fn count_computers(&self, status: &interface::Status) -> Option<api::Computers> {
         let network = &self.config().network;
         let present = status.neighbours.iter().filter_map(|peer| peer_name(peer)).collect();
-        self.data.remember(|remembered| remembered.note_present(network, &present));
-        self.data.remembered().count_computers(network, &present)
+        let now = self.clock().unix_seconds();
+        self.data.remember(|remembered| remembered.note_present(network, &present, now));
+        self.data.remembered().count_computers(network, &present, now)
     }
 }
 

@@ -10,7 +10,6 @@ use libp2p_request_response::{Event, Message, OutboundRequestId};
 use neblo_behaviour::protocol::backoff::Backoff;
 use neblo_host::OwnBehaviour;
 use rand::seq::IteratorRandom;
-use tokio::time::{Instant, sleep_until};
 
 use super::{Context, comeback::Attendance, revocations::RowId};
 use crate::{
@@ -26,9 +25,10 @@ const MAX_RECIPIENTS: usize = 3;
 impl Context {
     /// Runs the parting protocol until the node stops.
     pub(in crate::node) async fn keep_parting(self: Arc<Self>) {
+        let clock = self.clock();
         let Some(mut parting) = self.net.take_parting() else { return };
         let (mut attendance, mut changes) = (self.attendance.subscribe(), self.catalogue.watch());
-        let (mut sent, mut tries, mut next_try) = (BTreeMap::new(), 0u32, Instant::now());
+        let (mut sent, mut tries, mut next_try) = (BTreeMap::new(), 0u32, clock.now());
         loop {
             let is_removed = *attendance.borrow_and_update() == Attendance::Removed;
             let is_due = is_removed && sent.is_empty() && self.has_undelivered_revocations();
@@ -41,20 +41,20 @@ impl Context {
                     Some(Event::Message { message: Message::Response { request_id, response }, .. }) => {
                         if let Some(row) = sent.remove(&request_id).filter(|_| response) {
                             self.mark_delivered(row);
-                            (tries, next_try) = (0, Instant::now());
+                            (tries, next_try) = (0, clock.now());
                         }
                     }
                     Some(Event::OutboundFailure { request_id, .. }) => drop(sent.remove(&request_id)),
                     Some(_) => {}
                     None => return,
                 },
-                () = sleep_until(next_try), if is_due => {
+                () = clock.sleep_until(next_try), if is_due => {
                     sent = self.send_parting_revocations(&parting);
-                    (tries, next_try) = (tries.saturating_add(1), Instant::now() + RETRY.after(tries));
+                    (tries, next_try) = (tries.saturating_add(1), clock.now() + RETRY.after(tries));
                 }
                 _ = attendance.changed() => {}
                 // The user may have unpublished something.
-                _ = changes.changed(), if is_removed => next_try = next_try.min(Instant::now() + RETRY.first),
+                _ = changes.changed(), if is_removed => next_try = next_try.min(clock.now() + RETRY.first),
             }
         }
     }

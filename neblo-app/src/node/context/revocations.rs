@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use neblo_behaviour::swarm::{Announcement, Offer, OfferState};
 use rand::seq::IteratorRandom;
-use tokio::time::{Instant, sleep, timeout};
 
 use super::Context;
 use crate::{
@@ -136,38 +135,41 @@ impl Context {
 
     /// Announces revocations until the node stops.
     pub(in crate::node) async fn keep_revoking(self: Arc<Self>) {
-        let (mut changes, mut clean_at) = (self.catalogue.watch(), Instant::now());
+        let clock = self.clock();
+        let (mut changes, mut clean_at) = (self.catalogue.watch(), clock.now());
         loop {
             self.announce_revocations();
-            if clean_at <= Instant::now() {
-                clean_at = Instant::now() + CLEAN_EVERY;
+            if clean_at <= clock.now() {
+                clean_at = clock.now() + CLEAN_EVERY;
                 let evicted = self.catalogue.leases.write().evict_revocations(self.today());
                 if !evicted.is_empty() {
                     let _is_full = self.store().run(move |store| store.remove_revocations(&evicted)).await;
                 }
             }
             let is_idle = self.revocations.lock().offers.is_empty();
-            let _is_late = timeout(if is_idle { CLEAN_EVERY } else { LISTED_FOR / 4 }, changes.changed()).await;
+            let _is_late = clock.timeout(if is_idle { CLEAN_EVERY } else { LISTED_FOR / 4 }, changes.changed()).await;
             let has_own = !self.revocations.lock().queued.is_empty();
-            sleep(if has_own { LOOK_EVERY } else { rand::random_range(Duration::ZERO..MOST_PAUSE) }).await;
+            clock.sleep(if has_own { LOOK_EVERY } else { rand::random_range(Duration::ZERO..MOST_PAUSE) }).await;
         }
     }
 
     /// Waits a while until a leader holds this node's revocations, because its user may close the computer next. Returns the versions
     /// whose revocations have reached nobody.
     pub(in crate::node) async fn wait_until_revoked(&self) -> BTreeSet<LeaseId> {
-        let deadline = Instant::now() + HELD_WITHIN;
+        let clock = self.clock();
+        let deadline = clock.now() + HELD_WITHIN;
         loop {
             let undelivered = self.revocations.lock().list_undelivered();
-            if undelivered.is_empty() || Instant::now() >= deadline {
+            if undelivered.is_empty() || clock.now() >= deadline {
                 return undelivered;
             }
-            sleep(LOOK_EVERY).await;
+            clock.sleep(LOOK_EVERY).await;
         }
     }
 
     /// Announces this node's new revocations, and those of listed copies, unless somebody else does.
     fn announce_revocations(&self) {
+        let clock = self.clock();
         let (due, listed) = {
             let leases = self.catalogue.leases.read();
             (leases.list_due_revocations(), leases.list_announced_revocations())
@@ -178,9 +180,9 @@ impl Context {
         let RevocationOffers { queued, offers, .. } = &mut *revocations;
         offers.retain(|id, (offer, held_since)| {
             if offer.state() != OfferState::Held {
-                *held_since = Instant::now();
+                *held_since = clock.now();
             }
-            due.contains_key(id) || held_since.elapsed() < LISTED_FOR
+            due.contains_key(id) || clock.elapsed(*held_since) < LISTED_FOR
         });
         let mut unlisted = due.into_iter().filter(|((_, digest), _)| !listed.contains(digest));
         while offers.len() < MAX_ANNOUNCED
@@ -190,7 +192,7 @@ impl Context {
             let expiry_day = choose_last_day(self.today());
             let announcement = Announcement { secret: rand::random(), payload: row.encode(), expiry_day };
             // All members pass revocations on, so one says nothing about this node.
-            let offer = || (self.handle().clone().with_weak_anonymity(true).offer(announcement), Instant::now());
+            let offer = || (self.handle().clone().with_weak_anonymity(true).offer(announcement), clock.now());
             offers.entry(id).or_insert_with(offer);
         }
     }

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use neblo_behaviour::protocol::client::AnonymitySet;
-use tokio::time::Instant;
 
 const MINUTE: u64 = 60;
 /// Delay after somebody else has joined too. The row could then be theirs.
@@ -81,7 +80,7 @@ mod tests {
 
     /// Returns the first and last minute in which 200 subjects appear. `joins` are the numbers of members, each from some minute on.
     fn find_minutes(joins: &[(u64, u8)], was_here_lately: bool, is_lost_row: bool) -> (u64, u64) {
-        let start = Instant::now();
+        let start = neblo_behaviour::Clock::system().now();
         let mut session = Session::begin([1; 32], start, was_here_lately);
         for (minute, count) in joins {
             let members = (0..*count).map(|member| vec![member]).collect();

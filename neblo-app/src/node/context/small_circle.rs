@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use neblo_behaviour::protocol::{client::AnonymitySet, interface::Status};
 use neblo_behaviour::swarm::Details;
-use tokio::time::{Instant, sleep};
 
 use super::Context;
 use crate::{
@@ -78,7 +77,8 @@ impl Context {
 
     /// Fails if the network has too few nodes for `what` (as in "cannot search"). Waiting would not help, unless one has just left.
     pub(in crate::node) async fn check_nodes(&self, what: &str, allow_weak: bool) -> Result<(), NodeProblem> {
-        let began = Instant::now();
+        let clock = self.clock();
+        let began = clock.now();
         loop {
             let status = self.protocol_status().await?;
             let nodes = count_nodes(&status);
@@ -88,12 +88,12 @@ impl Context {
             }
             let computers = self.count_computers(&status).unwrap_or_default();
             let has_just_left = computers.away.first().is_some_and(|seconds| *seconds < MOVES_WITHIN.as_secs());
-            if !has_just_left || began.elapsed() >= MOVES_WITHIN {
+            if !has_just_left || clock.elapsed(began) >= MOVES_WITHIN {
                 let few = explain_few(&computers);
                 let message = format!("cannot {what}: {}", few.message);
                 return Err(self.find_cause(what, NodeProblem { message, ..few }));
             }
-            sleep(CHECK_EVERY).await;
+            clock.sleep(CHECK_EVERY).await;
         }
     }
 

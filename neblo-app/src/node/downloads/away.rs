@@ -1,9 +1,8 @@
 //! Waits for publishers who are away, for days if need be.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
 
 use super::request::DownloadRequest;
 use crate::{
@@ -29,13 +28,14 @@ impl Downloads {
         allow_weak: &watch::Receiver<bool>,
         id: u64,
     ) -> Result<(), NodeProblem> {
-        let (root, since) = (download.publication().root, Instant::now());
+        let clock = self.node.clock();
+        let (root, since) = (download.publication().root, clock.now());
         // The commands that have waited get their answer now. One that comes later wants another try.
-        sleep(ANSWERED_WITHIN).await;
+        clock.sleep(ANSWERED_WITHIN).await;
         let [shortest, longest] = LOOK_FOR_PUBLISHER;
         loop {
-            let pause = (since.elapsed() / 10).clamp(shortest, longest);
-            if timeout(pause, self.wait_for_command(id)).await.is_ok() {
+            let pause = (clock.elapsed(since) / 10).clamp(shortest, longest);
+            if clock.timeout(pause, self.wait_for_command(id)).await.is_ok() {
                 return Ok(());
             }
             let allow_weak = *allow_weak.borrow();
@@ -46,7 +46,7 @@ impl Downloads {
                 return Ok(());
             }
             if let Err(changed) = self.check_for_change(root, allow_weak, found.has_changed).await {
-                sleep(ANNOUNCES_WITHIN).await;
+                clock.sleep(ANNOUNCES_WITHIN).await;
                 return if look().await.is_ok_and(|found| !found.publishers.is_empty()) {
                     Ok(())
                 } else {
@@ -55,7 +55,7 @@ impl Downloads {
             }
             let started = self.node.store().run(move |store| store.download(id.cast_signed())).await?;
             let age = started.and_then(|it| u64::try_from(it.created).ok()).map(Duration::from_secs);
-            if age.and_then(|started| SystemTime::now().duration_since(SystemTime::UNIX_EPOCH + started).ok())
+            if age.and_then(|started| clock.system_time().duration_since(SystemTime::UNIX_EPOCH + started).ok())
                 > Some(WAIT_FOR_PUBLISHER)
             {
                 return Err(NodeProblem::new(Code::Unreachable, "nobody has offered it for 30 days"));

@@ -154,6 +154,7 @@ fn check_folder(folder: &Path, missing: &io::Error) -> Result<(), NodeProblem> {
 }
 
 /// Deletes the partial data of a download. Blocks on the disk.
+#[expect(clippy::disallowed_methods, reason = "it waits for another thread, which takes real time")]
 pub(super) fn discard(download: &Download) -> Result<(), NodeProblem> {
     let Ok(Target::Link(link)) = download.target.parse::<Target>() else {
         return Ok(());

@@ -68,49 +68,52 @@ mod tests {
     use crate::{
         codes::link::Target,
         config::{Config, Limits},
-        node::tests::node_with,
+        node::tests::start_node_with,
         store::{DownloadState, NewDownload},
         units::Cap,
     };
 
-    #[tokio::test]
-    async fn partial_data_of_failed_downloads_counts_towards_the_limit() {
-        let dir = tempfile::tempdir().unwrap();
-        let config = Config { limits: Limits { disk: Cap::mib(1), ..Limits::default() }, ..Config::default() };
-        let node = node_with(dir.path(), config).await;
-        let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
-        let part = dir.path().join("a.neblo-part");
-        let failed = NewDownload {
-            target: Target::Root([5; 32]),
-            destination: dir.path().join("a"),
-            part: part.clone(),
-            size: 900_000,
-            overwrite: false,
-            hidden: false,
-            allow_weak: false,
-        };
-        let id = store.add_download(&failed).unwrap();
-        store.set_download_present(id, 800_000).unwrap();
-        store.set_download_state(id, DownloadState::Failed, None).unwrap();
-        std::fs::write(&part, "data").unwrap();
-        let other = dir.path().join("b.neblo-part");
-        let problem = downloads.check_disk_limit(500_000, &other).await.unwrap_err();
-        assert!(
-            problem.message.contains("limits.disk") && problem.next == Some(crate::problem::NextStep::FreeDiskLimit),
-            "{problem}"
-        );
-        let problem = crate::Problem::from(downloads.check_disk_limit(2_000_000, &other).await.unwrap_err());
-        assert!(
-            problem.to_string().contains("raise limits.disk") && !problem.to_string().contains("--cancel"),
-            "{problem}"
-        );
-        downloads.check_disk_limit(200_000, &other).await.unwrap();
-        // A resumed download counts once.
-        downloads.check_disk_limit(900_000, &part).await.unwrap();
-        // The subfolders of a folder take space too.
-        store.set_download_size(id, 900_000, 100_000).unwrap();
-        downloads.check_disk_limit(200_000, &other).await.unwrap_err();
-        std::fs::remove_file(&part).unwrap();
-        downloads.check_disk_limit(500_000, &other).await.unwrap();
+    #[test]
+    fn partial_data_of_failed_downloads_counts_towards_the_limit() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let config = Config { limits: Limits { disk: Cap::mib(1), ..Limits::default() }, ..Config::default() };
+            let node = start_node_with(&net, dir.path(), config).await;
+            let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
+            let part = dir.path().join("a.neblo-part");
+            let failed = NewDownload {
+                target: Target::Root([5; 32]),
+                destination: dir.path().join("a"),
+                part: part.clone(),
+                size: 900_000,
+                overwrite: false,
+                hidden: false,
+                allow_weak: false,
+            };
+            let id = store.add_download(&failed).unwrap();
+            store.set_download_present(id, 800_000).unwrap();
+            store.set_download_state(id, DownloadState::Failed, None).unwrap();
+            std::fs::write(&part, "data").unwrap();
+            let other = dir.path().join("b.neblo-part");
+            let problem = downloads.check_disk_limit(500_000, &other).await.unwrap_err();
+            assert!(
+                problem.message.contains("limits.disk")
+                    && problem.next == Some(crate::problem::NextStep::FreeDiskLimit),
+                "{problem}"
+            );
+            let problem = crate::Problem::from(downloads.check_disk_limit(2_000_000, &other).await.unwrap_err());
+            assert!(
+                problem.to_string().contains("raise limits.disk") && !problem.to_string().contains("--cancel"),
+                "{problem}"
+            );
+            downloads.check_disk_limit(200_000, &other).await.unwrap();
+            // A resumed download counts once.
+            downloads.check_disk_limit(900_000, &part).await.unwrap();
+            // The subfolders of a folder take space too.
+            store.set_download_size(id, 900_000, 100_000).unwrap();
+            downloads.check_disk_limit(200_000, &other).await.unwrap_err();
+            std::fs::remove_file(&part).unwrap();
+            downloads.check_disk_limit(500_000, &other).await.unwrap();
+        });
     }
 }

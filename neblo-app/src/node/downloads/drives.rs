@@ -3,13 +3,13 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use neblo_platform::{
     disks::{find_covered, open_folder},
     file_id::{identify, leads_to},
 };
-use tokio::{sync::watch, time::sleep};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{destination::find_size, progress::DownloadProgress, request::DownloadRequest};
@@ -92,12 +92,13 @@ impl Downloads {
         progress: &watch::Sender<DownloadProgress>,
         cancel: &CancellationToken,
     ) -> Result<(Place, bool), NodeProblem> {
+        let clock = self.node.clock();
         let (id, done) = {
             let progress = progress.borrow();
             (progress.transfer.id, progress.transfer.done)
         };
         let before = self.find_place(id).await?;
-        let (since, mut has_waited) = (Instant::now(), false);
+        let (since, mut has_waited) = (clock.now(), false);
         loop {
             let (resumed, before) = (download.clone(), before.clone());
             let disk = self.node.disks.find(&download.destination);
@@ -122,14 +123,14 @@ impl Downloads {
                 Err(error) => error.to_string(),
             };
             // After a restart, nobody would see an error.
-            if !download.after_restart && since.elapsed() > download.timeout {
+            if !download.after_restart && clock.elapsed(since) > download.timeout {
                 return Err(NodeProblem::new(Code::Partial, reason).next(NextStep::ConnectDrive { id }));
             }
             has_waited = true;
             progress.send_modify(|progress| progress.record_wait(reason));
             tokio::select! {
                 () = cancel.cancelled() => return Err(cancelled()),
-                () = sleep(WAIT_FOR_DRIVE) => {}
+                () = clock.sleep(WAIT_FOR_DRIVE) => {}
             }
         }
     }

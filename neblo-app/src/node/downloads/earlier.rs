@@ -73,44 +73,46 @@ mod tests {
     use crate::{
         codes::link::{Kind, Link, Target},
         content::{Content, MemoryContent, PartFile, Sink},
-        node::tests::node,
+        node::tests::start_node,
         store::NewDownload,
     };
 
-    #[tokio::test]
-    async fn the_user_learns_about_unfinished_data_of_another_version() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
-        let content = MemoryContent::new(vec![7; 2 << 20]);
-        let link = Link {
-            network: "neblo".into(),
-            root: content.root(),
-            len: content.len(),
-            name: "a".into(),
-            kind: Kind::File,
-        };
-        let file = PartFile::open(&dir.path().join("a"), link.root, link.len, false).unwrap();
-        let mut slice = Vec::new();
-        content.encode(0..1 << 20, &mut slice).unwrap();
-        file.write_slice(0..1 << 20, &slice).unwrap();
-        file.save().unwrap();
-        let new = NewDownload {
-            size: link.len,
-            target: Target::Link(link),
-            destination: file.destination().to_owned(),
-            part: file.part_path().to_owned(),
-            overwrite: false,
-            hidden: false,
-            allow_weak: false,
-        };
-        let id = store.add_download(&new).unwrap();
-        store.set_download_present(id, 1 << 20).unwrap();
-        store.set_download_state(id, DownloadState::Failed, None).unwrap();
-        let others = async |root| downloads.describe_other_versions(root, &new.destination).await.unwrap();
-        assert!(others([5; 32]).await[0].contains(&format!("download {id} left")));
-        assert!(others(content.root()).await.is_empty());
-        std::fs::remove_file(&new.part).unwrap();
-        assert!(others([5; 32]).await.is_empty());
+    #[test]
+    fn the_user_learns_about_unfinished_data_of_another_version() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
+            let content = MemoryContent::new(vec![7; 2 << 20]);
+            let link = Link {
+                network: "neblo".into(),
+                root: content.root(),
+                len: content.len(),
+                name: "a".into(),
+                kind: Kind::File,
+            };
+            let file = PartFile::open(&dir.path().join("a"), link.root, link.len, false).unwrap();
+            let mut slice = Vec::new();
+            content.encode(0..1 << 20, &mut slice).unwrap();
+            file.write_slice(0..1 << 20, &slice).unwrap();
+            file.save().unwrap();
+            let new = NewDownload {
+                size: link.len,
+                target: Target::Link(link),
+                destination: file.destination().to_owned(),
+                part: file.part_path().to_owned(),
+                overwrite: false,
+                hidden: false,
+                allow_weak: false,
+            };
+            let id = store.add_download(&new).unwrap();
+            store.set_download_present(id, 1 << 20).unwrap();
+            store.set_download_state(id, DownloadState::Failed, None).unwrap();
+            let others = async |root| downloads.describe_other_versions(root, &new.destination).await.unwrap();
+            assert!(others([5; 32]).await[0].contains(&format!("download {id} left")));
+            assert!(others(content.root()).await.is_empty());
+            std::fs::remove_file(&new.part).unwrap();
+            assert!(others([5; 32]).await.is_empty());
+        });
     }
 }

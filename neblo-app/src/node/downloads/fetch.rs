@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use neblo_platform::umask::apply_umask;
 use tokio::sync::{Semaphore, watch};
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -54,6 +53,7 @@ impl Downloads {
         progress: watch::Sender<DownloadProgress>,
         cancel: CancellationToken,
     ) -> Result<PathBuf, NodeProblem> {
+        let clock = self.node.clock();
         let id = progress.borrow().transfer.id;
         // A followed link checks each file by itself, and must record what it finds.
         let may_be_complete = download.after_restart && download.follow.is_none();
@@ -96,7 +96,7 @@ impl Downloads {
             if failed.cause != Cause::Network {
                 if failed.cause == Cause::Device {
                     // The system needs a moment to notice that somebody pulled out the drive.
-                    sleep(NOTICE_WITHIN).await;
+                    clock.sleep(NOTICE_WITHIN).await;
                 }
                 let (now, waited) = self.wait_for_folder(&download, &progress, &cancel).await?;
                 history.record_folder(waited, now != place);
@@ -114,7 +114,7 @@ impl Downloads {
             }
             match history.choose_recovery(&failed) {
                 Recovery::RetryNow => {}
-                Recovery::RetrySoon => sleep(NOTICE_WITHIN).await,
+                Recovery::RetrySoon => clock.sleep(NOTICE_WITHIN).await,
                 Recovery::WaitForPublisher => {
                     let answer = failed.problem.next(NextStep::WaitOrCancel { id });
                     progress.send_modify(|progress| progress.record_absence(answer));
@@ -129,7 +129,7 @@ impl Downloads {
                     tokio::select! {
                         () = cancel.cancelled() => return Err(cancelled()),
                         Ok(()) = allow_weak.changed() => {}
-                        () = sleep(WAIT_FOR_PEERS) => {}
+                        () = clock.sleep(WAIT_FOR_PEERS) => {}
                     }
                 }
                 Recovery::Fail => return Err(failed.problem),
@@ -140,7 +140,7 @@ impl Downloads {
     /// Waits until a command waits for this download.
     pub(super) async fn wait_for_command(&self, id: u64) {
         while self.active.running().get(&id).is_none_or(|running| running.count_waiting() == 0) {
-            sleep(POLL_EVERY).await;
+            self.node.clock().sleep(POLL_EVERY).await;
         }
     }
 

@@ -107,7 +107,7 @@ impl Downloads {
         };
         progress.send_modify(|progress| {
             progress.record_resumed(todo.present);
-            progress.record_connected();
+            progress.record_connected(self.node.clock());
         });
 
         if let Some(umask) = download.umask.filter(|_| !todo.missing.is_empty()) {

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
-use neblo_behaviour::protocol::interface::Hit;
-use tokio::{sync::mpsc, time::sleep};
+use neblo_behaviour::{Clock, protocol::interface::Hit};
+use tokio::sync::mpsc;
 
 use super::{
     destination::{CHECKING, View, choose_destination, compare_views, find_size},
@@ -101,7 +101,8 @@ impl Downloads {
             let view = folder.map_or(View::Shared, |folder| compare_views(&destination, &folder));
             Ok((destination, existed, view))
         });
-        let (destination, existed, view) = tell_if_slow(choosing, &output, events.clone(), waiting).await?;
+        let (destination, existed, view) =
+            tell_if_slow(self.node.clock(), choosing, &output, events.clone(), waiting).await?;
         download.destination = destination;
         if view == View::Other {
             return self.send_to_command(download, events, waiting).await;
@@ -240,6 +241,7 @@ fn describe_new_name(download: &DownloadRequest) -> Option<String> {
 
 /// Waits for `looking`. If it takes long, the command learns which drive it waits for.
 async fn tell_if_slow<T>(
+    clock: &Clock,
     looking: impl Future<Output = T>,
     path: &Path,
     events: mpsc::Sender<GetEvent>,
@@ -249,7 +251,7 @@ async fn tell_if_slow<T>(
     tokio::select! {
         biased;
         looked = &mut looking => return looked,
-        () = sleep(SLOW) => {}
+        () = clock.sleep(SLOW) => {}
     }
     if waiting {
         let reason = format!("the drive at {} has not answered yet", path.parent().unwrap_or(path).display());

@@ -1,12 +1,11 @@
 //! Finds who offers some content, and whether there is a newer version of it. Leaders are asked only if the catalogue is partial.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use memchr::memmem;
 use neblo_behaviour::protocol::interface::{Hit, in_turn};
 use neblo_behaviour::swarm::{Finder, LookupEvent};
-use tokio::time::sleep;
 
 use super::request::DownloadRequest;
 use crate::{
@@ -87,11 +86,12 @@ impl Downloads {
     /// Chooses the next step after a publisher has stopped serving a folder, or some of its files. `is_sudden` says that it has done so
     /// during the download. Its new version may then be a moment away.
     pub(super) async fn suggest_newer(&self, download: &DownloadRequest, is_sudden: bool) -> NextStep {
-        let (root, began) = (download.publication().root, Instant::now());
+        let clock = self.node.clock();
+        let (root, began) = (download.publication().root, clock.now());
         loop {
             match self.check_for_change(root, download.allow_weak, false).await {
                 Err(NodeProblem { next: Some(step), .. }) => return step,
-                _ if is_sudden && began.elapsed() < NEW_VERSION_WAIT => sleep(NEW_VERSION_POLL).await,
+                _ if is_sudden && clock.elapsed(began) < NEW_VERSION_WAIT => clock.sleep(NEW_VERSION_POLL).await,
                 _ => return NextStep::Advice { text: "ask for a link to the new version, or try again later".into() },
             }
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Instant;
 
+use neblo_behaviour::Clock;
 use tokio::sync::{mpsc, watch};
 
 use crate::{
@@ -24,7 +25,7 @@ pub(super) struct DownloadProgress {
     /// Warnings for its user.
     pub(super) warnings: Vec<String>,
     /// When the publisher that sent the first data was connected.
-    connected_at: Option<Instant>,
+    connected_at: Option<(Clock, Instant)>,
     /// How often its publishers stayed away for too long.
     pub(super) absences: u32,
     /// The answer for the commands that waited then. The download itself goes on.
@@ -76,9 +77,9 @@ impl DownloadProgress {
     }
 
     /// Records a connected publisher.
-    pub(super) fn record_connected(&mut self) {
+    pub(super) fn record_connected(&mut self, clock: &Clock) {
         if self.streams == 0 {
-            self.connected_at = Some(Instant::now());
+            self.connected_at = Some((clock.clone(), clock.now()));
         }
         self.transfer.reason = Some("the publisher is connected, but has sent nothing yet".to_owned());
     }
@@ -109,7 +110,7 @@ impl DownloadProgress {
     }
 
     fn milliseconds(&self) -> u64 {
-        let took = self.connected_at.map_or(0, |since| since.elapsed().as_millis());
+        let took = self.connected_at.as_ref().map_or(0, |(clock, since)| clock.elapsed(*since).as_millis());
         u64::try_from(took).unwrap_or(u64::MAX)
     }
 }
@@ -286,14 +287,15 @@ mod tests {
 
     #[test]
     fn the_time_of_a_download_includes_its_first_window() {
-        let mut now = progress_at(0, None);
-        now.record_connected();
-        assert!(now.connected_at.is_some());
-        now.connected_at = Instant::now().checked_sub(Duration::from_secs(9));
-        now.record_data(5, 1);
-        // Another stream follows.
-        now.record_connected();
-        assert!(now.milliseconds() >= 9_000);
+        neblo_testing::run(async |net| {
+            let mut now = progress_at(0, None);
+            now.record_connected(net.clock());
+            net.advance(Duration::from_secs(9)).await;
+            now.record_data(5, 1);
+            // Another stream follows.
+            now.record_connected(net.clock());
+            assert_eq!(now.milliseconds(), 9_000);
+        });
     }
 
     #[test]

@@ -9,7 +9,6 @@ use neblo_behaviour::{
     swarm::{AnonymousStream, Finder},
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio::time::sleep;
 
 use super::{
     lookups::{Found, WINDOW_AGAIN},
@@ -135,8 +134,9 @@ impl Publishers {
     ///
     /// An error means that another lookup would not help.
     async fn look_up(&mut self, early: &[u8]) -> Result<(), NodeProblem> {
+        let clock = self.downloads.node.clock().clone();
         self.progress.send_modify(|progress| progress.record_step("looking for somebody who offers it"));
-        let may_be_repaired = self.keeper_failed_at.is_some_and(|at| at.elapsed() > KEEPER_REPAIRS_WITHIN);
+        let may_be_repaired = self.keeper_failed_at.is_some_and(|at| clock.elapsed(at) > KEEPER_REPAIRS_WITHIN);
         if may_be_repaired && self.is_keeper_excluded && self.finder.found().hits.is_empty() {
             self.is_keeper_excluded = false;
             self.finder = self.downloads.create_finder(self.root);
@@ -149,7 +149,7 @@ impl Publishers {
         let found = Found::read(&self.finder, &self.root);
         let count = found.publishers.len();
         self.was_found |= count > 0;
-        let may_return = self.keeper_failed_at.is_some_and(|at| at.elapsed() < PUBLISHER_RETURNS_WITHIN);
+        let may_return = self.keeper_failed_at.is_some_and(|at| clock.elapsed(at) < PUBLISHER_RETURNS_WITHIN);
         self.absent = if count == 0 && asked.is_ok() && !may_return { self.absent.saturating_add(1) } else { 0 };
         if found.has_changed && self.absent > 0 || self.absent >= MISSES_FOR_NEWER {
             let allow_weak = self.allows_weak();
@@ -254,7 +254,7 @@ impl Sources for Publishers {
         let at_fault = end.is_publishers_fault();
         if at_fault && self.is_from_keeper {
             (self.keeper_failed_at, self.keeper_failures) =
-                (Some(Instant::now()), self.keeper_failures.saturating_add(1));
+                (Some(self.downloads.node.clock().now()), self.keeper_failures.saturating_add(1));
             self.is_keeper_excluded = self.keeper_failures <= MAX_KEEPER_RETRIES;
         }
         self.progress.send_modify(|progress| {
@@ -274,6 +274,7 @@ impl Publishers {
     ///
     /// It fails without a `problem` if it gave up its turn.
     async fn open_stream(&mut self, early: &[u8]) -> Result<(MovingStream<AnonymousStream>, bool), NoMoreSources> {
+        let clock = self.downloads.node.clock().clone();
         loop {
             if self.has_failed && self.turn.is_some() {
                 self.retry_turn = self.downloads.active.turns.retrying.clone().try_acquire_owned().ok();
@@ -295,7 +296,7 @@ impl Publishers {
                     if self.turn.is_none() {
                         return Err(NoMoreSources { why: "other downloads come first".to_owned() });
                     }
-                    self.progress.send_modify(DownloadProgress::record_connected);
+                    self.progress.send_modify(|progress| progress.record_connected(&clock));
                     return Ok((MovingStream::new(stream, faster_paths), is_sent));
                 }
                 Some((_, Err(failure))) => self.check_failure(&failure)?,
@@ -306,10 +307,10 @@ impl Publishers {
             if pause == PAUSE.longest {
                 // Its publishers stay away, so another download may start.
                 (self.turn, self.retry_turn) = (None, None);
-                sleep(pause).await;
+                clock.sleep(pause).await;
                 return Err(NoMoreSources { why: "its publishers are away".to_owned() });
             }
-            sleep(pause).await;
+            clock.sleep(pause).await;
         }
     }
 
@@ -360,76 +361,81 @@ fn explain_fault(end: &StreamEnd) -> NodeProblem {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::timeout;
-
     use super::{super::progress::progress_at, *};
     use crate::{
         codes::link::{Kind, Link},
         content::SliceError,
-        node::tests::node,
+        node::tests::start_node,
         transfer::Status,
     };
 
-    #[tokio::test]
-    async fn only_a_download_with_data_waits_for_subgroup_members() {
-        let dir = tempfile::tempdir().unwrap();
-        // It has no subgroup.
-        let node = node(dir.path()).await;
-        let download = DownloadRequest {
-            timeout: Duration::from_secs(60),
-            ..DownloadRequest::new(
-                Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File },
-                "-".into(),
-            )
-        };
-        let (allow_weak, allowed) = watch::channel(false);
-        let (progress, _) = watch::channel(progress_at(2048, None));
-        let turns = Arc::new(Semaphore::new(1));
-        let mut publishers =
-            Publishers::new(node.service.downloads.clone(), &download, allowed, progress.clone(), turns);
-        let too_few = || Err(failure::explain("search", &Failure::TooWeak { members: 3 }));
-        publishers.check_lookup(too_few()).await.unwrap_err();
-        progress.send_modify(|progress| progress.record_data(4096, 1));
-        publishers.check_lookup(too_few()).await.unwrap();
-        publishers.after_restart = true;
-        publishers.check_lookup(too_few()).await.unwrap_err();
-        allow_weak.send_replace(true);
-        publishers.check_lookup(too_few()).await.unwrap();
+    #[test]
+    fn only_a_download_with_data_waits_for_subgroup_members() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            // It has no subgroup.
+            let node = start_node(&net, dir.path()).await;
+            let download = DownloadRequest {
+                timeout: Duration::from_secs(60),
+                ..DownloadRequest::new(
+                    Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File },
+                    "-".into(),
+                )
+            };
+            let (allow_weak, allowed) = watch::channel(false);
+            let (progress, _) = watch::channel(progress_at(2048, None));
+            let turns = Arc::new(Semaphore::new(1));
+            let mut publishers =
+                Publishers::new(node.service.downloads.clone(), &download, allowed, progress.clone(), turns);
+            let too_few = || Err(failure::explain("search", &Failure::TooWeak { members: 3 }));
+            publishers.check_lookup(too_few()).await.unwrap_err();
+            progress.send_modify(|progress| progress.record_data(4096, 1));
+            publishers.check_lookup(too_few()).await.unwrap();
+            publishers.after_restart = true;
+            publishers.check_lookup(too_few()).await.unwrap_err();
+            allow_weak.send_replace(true);
+            publishers.check_lookup(too_few()).await.unwrap();
+        });
     }
 
-    #[tokio::test]
-    async fn further_downloads_wait_for_their_turn() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let link = Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
-        let download = DownloadRequest { timeout: WINDOW, ..DownloadRequest::new(link, dir.path().join("a")) };
-        let (progress, mut seen) = watch::channel(progress_at(0, None));
-        let (downloads, turns) = (node.service.downloads.clone(), &node.service.downloads.active.turns.running);
-        let mut publishers = Publishers::new(downloads, &download, watch::channel(true).1, progress, turns.clone());
-        let others = turns.clone().acquire_many_owned(MAX_AT_ONCE as u32).await.unwrap();
-        let end_others = async {
-            let reason =
-                seen.wait_for(|progress| progress.transfer.reason.is_some()).await.unwrap().transfer.reason.clone();
-            assert!(reason.unwrap().contains("other downloads"));
-            drop(others);
-        };
-        timeout(Duration::from_secs(20), async { futures::join!(publishers.wait_for_turn(), end_others) })
-            .await
-            .unwrap();
-        assert_eq!(seen.borrow().transfer.reason, None);
-        publishers.report_end(&StreamEnd::Idle(WINDOW));
-        publishers.wait_for_turn().await;
-        assert_eq!(turns.available_permits(), MAX_AT_ONCE - 1);
-        // It gives its turn to others as soon as it looks for a publisher again.
-        let others = timeout(Duration::from_secs(20), turns.clone().acquire_many_owned(MAX_AT_ONCE as u32));
-        tokio::select! {
-            opened = publishers.open() => panic!("it has ended: {:?}", opened.err()),
-            others = others => drop(others.unwrap().unwrap()),
-        }
-        assert!(publishers.turn.is_none());
-        publishers.wait_for_turn().await;
-        drop(publishers);
-        assert_eq!(turns.available_permits(), MAX_AT_ONCE);
+    #[test]
+    fn further_downloads_wait_for_their_turn() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let link =
+                Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
+            let download = DownloadRequest { timeout: WINDOW, ..DownloadRequest::new(link, dir.path().join("a")) };
+            let (progress, mut seen) = watch::channel(progress_at(0, None));
+            let (downloads, turns) = (node.service.downloads.clone(), &node.service.downloads.active.turns.running);
+            let mut publishers = Publishers::new(downloads, &download, watch::channel(true).1, progress, turns.clone());
+            let others = turns.clone().acquire_many_owned(MAX_AT_ONCE as u32).await.unwrap();
+            let end_others = async {
+                let reason =
+                    seen.wait_for(|progress| progress.transfer.reason.is_some()).await.unwrap().transfer.reason.clone();
+                assert!(reason.unwrap().contains("other downloads"));
+                drop(others);
+            };
+            net.clock()
+                .timeout(Duration::from_secs(20), async { futures::join!(publishers.wait_for_turn(), end_others) })
+                .await
+                .unwrap();
+            assert_eq!(seen.borrow().transfer.reason, None);
+            publishers.report_end(&StreamEnd::Idle(WINDOW));
+            publishers.wait_for_turn().await;
+            assert_eq!(turns.available_permits(), MAX_AT_ONCE - 1);
+            // It gives its turn to others as soon as it looks for a publisher again.
+            let others =
+                net.clock().timeout(Duration::from_secs(20), turns.clone().acquire_many_owned(MAX_AT_ONCE as u32));
+            tokio::select! {
+                opened = publishers.open() => panic!("it has ended: {:?}", opened.err()),
+                others = others => drop(others.unwrap().unwrap()),
+            }
+            assert!(publishers.turn.is_none());
+            publishers.wait_for_turn().await;
+            drop(publishers);
+            assert_eq!(turns.available_permits(), MAX_AT_ONCE);
+        });
     }
 
     #[test]

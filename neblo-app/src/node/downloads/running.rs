@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -208,7 +207,7 @@ impl Downloads {
                 biased;
                 // The node is stopping, which cancels the download. It saves its data and resumes after the next start.
                 () = downloads.node.stopping.cancelled() => {
-                    timeout(SAVE_WITHIN, &mut fetching).await.ok().filter(Result::is_ok)
+                    downloads.node.clock().timeout(SAVE_WITHIN, &mut fetching).await.ok().filter(Result::is_ok)
                 }
                 ended = &mut fetching => Some(ended),
             };
@@ -323,185 +322,205 @@ mod tests {
         config::{Config, Limits},
         node::{
             mount::Place,
-            tests::{node, node_with},
+            tests::{start_node, start_node_with},
         },
         units::Cap,
     };
     use tokio::sync::mpsc;
 
-    #[tokio::test]
-    async fn a_lone_node_refuses_new_downloads_but_not_running_ones() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node_with(dir.path(), Config { join_cost: 0, ..Config::default() }).await;
-        let link = Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
-        let request = |name: &str| {
-            let output = dir.path().join(name).display().to_string();
-            GetOptions { target: link.to_string(), output, allow_weak: true, waiting: true, ..GetOptions::default() }
-        };
-        let wait_for_nodes = async || {
-            let (events, mut received) = mpsc::channel(99);
-            let waits = async { while !matches!(received.recv().await.unwrap(), GetEvent::Waiting { .. }) {} };
-            tokio::select! {
-                ended = node.service.downloads.get(request("a"), events) => panic!("it has ended: {ended:?}"),
-                waited = timeout(Duration::from_secs(20), waits) => waited.unwrap(),
+    #[test]
+    fn a_lone_node_refuses_new_downloads_but_not_running_ones() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node_with(&net, dir.path(), Config { join_cost: 0, ..Config::default() }).await;
+            let link =
+                Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
+            let request = |name: &str| {
+                let output = dir.path().join(name).display().to_string();
+                GetOptions {
+                    target: link.to_string(),
+                    output,
+                    allow_weak: true,
+                    waiting: true,
+                    ..GetOptions::default()
+                }
+            };
+            let wait_for_nodes = async || {
+                let (events, mut received) = mpsc::channel(99);
+                let waits = async { while !matches!(received.recv().await.unwrap(), GetEvent::Waiting { .. }) {} };
+                tokio::select! {
+                    ended = node.service.downloads.get(request("a"), events) => panic!("it has ended: {ended:?}"),
+                    waited = net.clock().timeout(Duration::from_secs(20), waits) => waited.unwrap(),
+                }
+            };
+            // Before the node has joined, it may still find others.
+            wait_for_nodes().await;
+            node.handle().create_ring(Vec::new()).await.unwrap();
+            wait_for_nodes().await;
+            for stream in [false, true] {
+                let (events, _received) = mpsc::channel(99);
+                let new = GetOptions { stream, ..request("b") };
+                let problem = node.service.downloads.get(new, events).await.unwrap_err();
+                assert!(problem.message.starts_with("cannot fetch: this is the only computer"), "{problem}");
             }
-        };
-        // Before the node has joined, it may still find others.
-        wait_for_nodes().await;
-        node.handle().create_ring(Vec::new()).await.unwrap();
-        wait_for_nodes().await;
-        for stream in [false, true] {
-            let (events, _received) = mpsc::channel(99);
-            let new = GetOptions { stream, ..request("b") };
-            let problem = node.service.downloads.get(new, events).await.unwrap_err();
-            assert!(problem.message.starts_with("cannot fetch: this is the only computer"), "{problem}");
-        }
+        });
     }
 
-    #[tokio::test]
-    async fn a_file_renamed_before_a_crash_is_complete() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
-        let link = Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
-        let destination = dir.path().join("a");
-        let new = NewDownload {
-            target: Target::Link(link.clone()),
-            part: DownloadRequest::new(link.clone(), destination.clone()).find_part().unwrap(),
-            destination,
-            size: link.len,
-            overwrite: true,
-            hidden: false,
-            allow_weak: false,
-        };
-        let id = store.add_download(&new).unwrap();
-        std::fs::write(&new.part, "x").unwrap();
-        let place = Place::of(dir.path()).unwrap().with_part(&new.part);
-        store.set_download_place(id, Some(&serde_json::to_string(&place).unwrap())).unwrap();
-        std::fs::rename(&new.part, &new.destination).unwrap();
-        std::fs::write(&new.destination, "edited since").unwrap();
-        downloads.resume_downloads().await.unwrap();
-        timeout(Duration::from_secs(20), downloads.wait_for_downloads()).await.unwrap();
-        assert_eq!(store.download(id).unwrap().unwrap().state, DownloadState::Done);
-    }
-
-    #[tokio::test]
-    async fn a_folder_that_lacks_files_after_a_crash_resumes() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
-        let link =
-            Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::Collection };
-        let destination = dir.path().join("a");
-        std::fs::create_dir(&destination).unwrap();
-        let new = NewDownload {
-            target: Target::Link(link.clone()),
-            part: DownloadRequest::new(link.clone(), destination.clone()).find_part().unwrap(),
-            destination,
-            // The size of its files. The link only has the size of their list.
-            size: 5_000_000,
-            overwrite: false,
-            hidden: false,
-            allow_weak: false,
-        };
-        let id = store.add_download(&new).unwrap();
-        store.set_download_size(id, 5_000_000, 8192).unwrap();
-        store.set_download_present(id, 2_000_000).unwrap();
-        downloads.resume_downloads().await.unwrap();
-        assert_ne!(store.download(id).unwrap().unwrap().state, DownloadState::Done);
-        // It counts towards the disk limit at once.
-        let transfer = node.service.transfers().unwrap().remove(0);
-        assert_eq!((transfer.done, transfer.total), (2_000_000, 5_000_000));
-        assert_eq!(downloads.active.running()[&to_id(id)].progress.borrow().space(), 5_008_192);
-        downloads.cancel_transfer(to_id(id)).await.unwrap();
-    }
-
-    #[tokio::test]
-    async fn folders_count_towards_the_disk_limit() {
-        let dir = tempfile::tempdir().unwrap();
-        let limits = Limits { disk: Cap::mib(1), ..Limits::default() };
-        let node = node_with(dir.path(), Config { limits, ..Config::default() }).await;
-        let transfer = Transfer {
-            id: 1,
-            name: "a".into(),
-            root: String::new(),
-            output: String::new(),
-            state: TransferState::Searching,
-            done: 0,
-            total: 0,
-            reason: None,
-        };
-        let (first, seen) = watch::channel(DownloadProgress::new(transfer.clone(), 0));
-        let (second, _) = watch::channel(DownloadProgress::new(transfer, 0));
-        let part = dir.path().join("a.neblo-part");
-        let downloads = &node.service.downloads;
-        let problem = downloads.set_total(10, 300, &part, &first).await.unwrap_err();
-        assert!(problem.to_string().contains("limits.disk"), "{problem}");
-        downloads.set_total(10, 200, &part, &first).await.unwrap();
-        // Those of a running download count too.
-        let (cancel, (allow_weak, _)) = (CancellationToken::new(), watch::channel(false));
-        let running = Running { progress: seen, cancel, allow_weak, references: Arc::default() };
-        downloads.active.running().insert(1, running);
-        let problem = downloads.set_total(10, 100, &part, &second).await.unwrap_err();
-        assert!(problem.to_string().contains("limits.disk"), "{problem}");
-    }
-
-    #[tokio::test]
-    async fn a_download_stops_once_no_command_waits_for_it() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let downloads = &node.service.downloads;
-        let (sender, progress) = watch::channel(progress_at(5, None));
-        let (cancel, (allow_weak, _)) = (CancellationToken::new(), watch::channel(false));
-        let running = Running { progress, cancel: cancel.clone(), allow_weak, references: Arc::default() };
-        downloads.active.running().insert(3, running.clone());
-        // This clone stands for another command.
-        assert_eq!(downloads.stop_transfer(3).await.unwrap().state, TransferState::Searching);
-        assert!(!cancel.is_cancelled());
-        let end = async {
-            cancel.cancelled().await;
-            sender.send_modify(|progress| progress.ended = Some(Err(NodeProblem::failed(STOPPED))));
-        };
-        // The node notices only after the request that the last command has disconnected.
-        let disconnect = async { drop(running) };
-        let stopping = async { futures::join!(downloads.stop_transfer(3), disconnect, end).0 };
-        assert_eq!(timeout(Duration::from_secs(20), stopping).await.unwrap().unwrap().done, 5);
-    }
-
-    #[tokio::test]
-    async fn a_resumed_download_is_as_weak_as_its_user_allowed() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
-        let link =
-            Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a.txt".into(), kind: Kind::File };
-        let mut download = DownloadRequest::new(link.clone(), dir.path().join("a.txt"));
-        let id = store
-            .add_download(&NewDownload {
+    #[test]
+    fn a_file_renamed_before_a_crash_is_complete() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
+            let link =
+                Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
+            let destination = dir.path().join("a");
+            let new = NewDownload {
                 target: Target::Link(link.clone()),
-                destination: download.destination.clone(),
-                part: download.find_part().unwrap(),
+                part: DownloadRequest::new(link.clone(), destination.clone()).find_part().unwrap(),
+                destination,
                 size: link.len,
+                overwrite: true,
+                hidden: false,
+                allow_weak: false,
+            };
+            let id = store.add_download(&new).unwrap();
+            std::fs::write(&new.part, "x").unwrap();
+            let place = Place::of(dir.path()).unwrap().with_part(&new.part);
+            store.set_download_place(id, Some(&serde_json::to_string(&place).unwrap())).unwrap();
+            std::fs::rename(&new.part, &new.destination).unwrap();
+            std::fs::write(&new.destination, "edited since").unwrap();
+            downloads.resume_downloads().await.unwrap();
+            net.clock().timeout(Duration::from_secs(20), downloads.wait_for_downloads()).await.unwrap();
+            assert_eq!(store.download(id).unwrap().unwrap().state, DownloadState::Done);
+        });
+    }
+
+    #[test]
+    fn a_folder_that_lacks_files_after_a_crash_resumes() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
+            let link =
+                Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::Collection };
+            let destination = dir.path().join("a");
+            std::fs::create_dir(&destination).unwrap();
+            let new = NewDownload {
+                target: Target::Link(link.clone()),
+                part: DownloadRequest::new(link.clone(), destination.clone()).find_part().unwrap(),
+                destination,
+                // The size of its files. The link only has the size of their list.
+                size: 5_000_000,
                 overwrite: false,
                 hidden: false,
                 allow_weak: false,
-            })
-            .unwrap();
-        downloads.resume_downloads().await.unwrap();
-        let is_weak = || {
-            let running = downloads.active.running();
-            let running = running.get(&to_id(id)).expect("it runs");
-            *running.allow_weak.borrow()
-        };
-        assert!(!is_weak());
-        // A second request may accept weak anonymity.
-        download.allow_weak = true;
-        downloads.start_download(download.clone()).await.unwrap();
-        assert!(is_weak() && store.download(id).unwrap().unwrap().allow_weak);
-        // Two versions of a file cannot go to one place at once.
-        download.link.root = [6; 32];
-        let problem = downloads.start_download(download).await.unwrap_err();
-        assert!(crate::Problem::from(problem).hint.unwrap().contains(&format!("--cancel {id}")));
-        downloads.cancel_transfer(to_id(id)).await.unwrap();
+            };
+            let id = store.add_download(&new).unwrap();
+            store.set_download_size(id, 5_000_000, 8192).unwrap();
+            store.set_download_present(id, 2_000_000).unwrap();
+            downloads.resume_downloads().await.unwrap();
+            assert_ne!(store.download(id).unwrap().unwrap().state, DownloadState::Done);
+            // It counts towards the disk limit at once.
+            let transfer = node.service.transfers().unwrap().remove(0);
+            assert_eq!((transfer.done, transfer.total), (2_000_000, 5_000_000));
+            assert_eq!(downloads.active.running()[&to_id(id)].progress.borrow().space(), 5_008_192);
+            downloads.cancel_transfer(to_id(id)).await.unwrap();
+        });
+    }
+
+    #[test]
+    fn folders_count_towards_the_disk_limit() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let limits = Limits { disk: Cap::mib(1), ..Limits::default() };
+            let node = start_node_with(&net, dir.path(), Config { limits, ..Config::default() }).await;
+            let transfer = Transfer {
+                id: 1,
+                name: "a".into(),
+                root: String::new(),
+                output: String::new(),
+                state: TransferState::Searching,
+                done: 0,
+                total: 0,
+                reason: None,
+            };
+            let (first, seen) = watch::channel(DownloadProgress::new(transfer.clone(), 0));
+            let (second, _) = watch::channel(DownloadProgress::new(transfer, 0));
+            let part = dir.path().join("a.neblo-part");
+            let downloads = &node.service.downloads;
+            let problem = downloads.set_total(10, 300, &part, &first).await.unwrap_err();
+            assert!(problem.to_string().contains("limits.disk"), "{problem}");
+            downloads.set_total(10, 200, &part, &first).await.unwrap();
+            // Those of a running download count too.
+            let (cancel, (allow_weak, _)) = (CancellationToken::new(), watch::channel(false));
+            let running = Running { progress: seen, cancel, allow_weak, references: Arc::default() };
+            downloads.active.running().insert(1, running);
+            let problem = downloads.set_total(10, 100, &part, &second).await.unwrap_err();
+            assert!(problem.to_string().contains("limits.disk"), "{problem}");
+        });
+    }
+
+    #[test]
+    fn a_download_stops_once_no_command_waits_for_it() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let downloads = &node.service.downloads;
+            let (sender, progress) = watch::channel(progress_at(5, None));
+            let (cancel, (allow_weak, _)) = (CancellationToken::new(), watch::channel(false));
+            let running = Running { progress, cancel: cancel.clone(), allow_weak, references: Arc::default() };
+            downloads.active.running().insert(3, running.clone());
+            // This clone stands for another command.
+            assert_eq!(downloads.stop_transfer(3).await.unwrap().state, TransferState::Searching);
+            assert!(!cancel.is_cancelled());
+            let end = async {
+                cancel.cancelled().await;
+                sender.send_modify(|progress| progress.ended = Some(Err(NodeProblem::failed(STOPPED))));
+            };
+            // The node notices only after the request that the last command has disconnected.
+            let disconnect = async { drop(running) };
+            let stopping = async { futures::join!(downloads.stop_transfer(3), disconnect, end).0 };
+            assert_eq!(net.clock().timeout(Duration::from_secs(20), stopping).await.unwrap().unwrap().done, 5);
+        });
+    }
+
+    #[test]
+    fn a_resumed_download_is_as_weak_as_its_user_allowed() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
+            let link =
+                Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a.txt".into(), kind: Kind::File };
+            let mut download = DownloadRequest::new(link.clone(), dir.path().join("a.txt"));
+            let id = store
+                .add_download(&NewDownload {
+                    target: Target::Link(link.clone()),
+                    destination: download.destination.clone(),
+                    part: download.find_part().unwrap(),
+                    size: link.len,
+                    overwrite: false,
+                    hidden: false,
+                    allow_weak: false,
+                })
+                .unwrap();
+            downloads.resume_downloads().await.unwrap();
+            let is_weak = || {
+                let running = downloads.active.running();
+                let running = running.get(&to_id(id)).expect("it runs");
+                *running.allow_weak.borrow()
+            };
+            assert!(!is_weak());
+            // A second request may accept weak anonymity.
+            download.allow_weak = true;
+            downloads.start_download(download.clone()).await.unwrap();
+            assert!(is_weak() && store.download(id).unwrap().unwrap().allow_weak);
+            // Two versions of a file cannot go to one place at once.
+            download.link.root = [6; 32];
+            let problem = downloads.start_download(download).await.unwrap_err();
+            assert!(crate::Problem::from(problem).hint.unwrap().contains(&format!("--cancel {id}")));
+            downloads.cancel_transfer(to_id(id)).await.unwrap();
+        });
     }
 }

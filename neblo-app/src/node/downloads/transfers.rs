@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::{sleep, timeout};
 
 use super::{destination::discard, drives::is_elsewhere, request::DownloadRequest, running::to_id};
 use crate::{
@@ -63,7 +62,13 @@ impl Downloads {
         let look = async |(folder, all): (PathBuf, Vec<(u64, PathBuf)>)| {
             let missing =
                 move || Ok(all.into_iter().filter(|(_, path)| !path.exists()).map(|(id, _)| id).collect::<Vec<_>>());
-            timeout(LOOK_WITHIN, self.node.run_at(&folder, missing)).await.ok().and_then(Result::ok).unwrap_or_default()
+            self.node
+                .clock()
+                .timeout(LOOK_WITHIN, self.node.run_at(&folder, missing))
+                .await
+                .ok()
+                .and_then(Result::ok)
+                .unwrap_or_default()
         };
         Ok(join_all(by_folder.into_iter().map(look)).await.concat())
     }
@@ -80,8 +85,9 @@ impl Downloads {
 
     /// Stops a download and keeps its data, unless a command waits for it. The caller must have disconnected from it.
     pub(crate) async fn stop_transfer(&self, id: u64) -> Result<Transfer, NodeProblem> {
+        let clock = self.node.clock();
         self.active.followers.stop(id).await;
-        let since = Instant::now();
+        let since = clock.now();
         let mut progress = loop {
             // Locked, so that no other command joins the download before it is cancelled.
             let found = self.active.running().get(&id).map(|running| {
@@ -94,10 +100,10 @@ impl Downloads {
             match found {
                 None => return self.find_transfer(id).await.map(|download| describe_download(&download)),
                 Some((progress, false)) => break progress,
-                Some((progress, true)) if since.elapsed() > DISCONNECT_WITHIN => {
+                Some((progress, true)) if clock.elapsed(since) > DISCONNECT_WITHIN => {
                     return Ok(progress.borrow().transfer.clone());
                 }
-                Some(_) => sleep(POLL_EVERY).await,
+                Some(_) => clock.sleep(POLL_EVERY).await,
             }
         };
         let ended = progress.wait_for(|progress| progress.ended.is_some()).await;
@@ -212,38 +218,41 @@ mod tests {
     use crate::{
         codes::link::{Kind, Link},
         config::{Config, Limits},
-        node::tests::node_with,
+        node::tests::start_node_with,
         store::NewDownload,
         units::Cap,
     };
 
-    #[tokio::test]
-    async fn data_that_cannot_be_deleted_counts_towards_the_disk_limit() {
-        let dir = tempfile::tempdir().unwrap();
-        let config = Config { limits: Limits { disk: Cap::mib(1), ..Limits::default() }, ..Config::default() };
-        let node = node_with(dir.path(), config).await;
-        let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
-        let part = dir.path().join("photos.neblo-part");
-        let link = Link { network: "neblo".into(), root: [5; 32], len: 100, name: "a".into(), kind: Kind::Collection };
-        let folder = NewDownload {
-            target: Target::Link(link),
-            destination: dir.path().join("photos"),
-            part: part.clone(),
-            size: 900_000,
-            overwrite: false,
-            hidden: false,
-            allow_weak: false,
-        };
-        let id = store.add_download(&folder).unwrap();
-        store.set_download_present(id, 800_000).unwrap();
-        // It cannot be deleted as a folder.
-        std::fs::write(&part, "data").unwrap();
-        downloads.cancel_transfer(to_id(id)).await.unwrap_err();
-        let other = dir.path().join("other.neblo-part");
-        downloads.check_disk_limit(500_000, &other).await.unwrap_err();
-        std::fs::remove_file(&part).unwrap();
-        let cancelled = downloads.cancel_transfer(to_id(id)).await.unwrap();
-        assert_eq!((cancelled.state, cancelled.done, cancelled.total), (TransferState::Cancelled, 0, 900_000));
-        assert_eq!(node.service.transfers().unwrap(), [cancelled]);
+    #[test]
+    fn data_that_cannot_be_deleted_counts_towards_the_disk_limit() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let config = Config { limits: Limits { disk: Cap::mib(1), ..Limits::default() }, ..Config::default() };
+            let node = start_node_with(&net, dir.path(), config).await;
+            let (downloads, store) = (&node.service.downloads, node.service.downloads.node.store());
+            let part = dir.path().join("photos.neblo-part");
+            let link =
+                Link { network: "neblo".into(), root: [5; 32], len: 100, name: "a".into(), kind: Kind::Collection };
+            let folder = NewDownload {
+                target: Target::Link(link),
+                destination: dir.path().join("photos"),
+                part: part.clone(),
+                size: 900_000,
+                overwrite: false,
+                hidden: false,
+                allow_weak: false,
+            };
+            let id = store.add_download(&folder).unwrap();
+            store.set_download_present(id, 800_000).unwrap();
+            // It cannot be deleted as a folder.
+            std::fs::write(&part, "data").unwrap();
+            downloads.cancel_transfer(to_id(id)).await.unwrap_err();
+            let other = dir.path().join("other.neblo-part");
+            downloads.check_disk_limit(500_000, &other).await.unwrap_err();
+            std::fs::remove_file(&part).unwrap();
+            let cancelled = downloads.cancel_transfer(to_id(id)).await.unwrap();
+            assert_eq!((cancelled.state, cancelled.done, cancelled.total), (TransferState::Cancelled, 0, 900_000));
+            assert_eq!(node.service.transfers().unwrap(), [cancelled]);
+        });
     }
 }

@@ -9,7 +9,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, mpsc};
-use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
@@ -117,7 +116,7 @@ impl Downloads {
             if let Err(error) = self.node.store().run(move |store| store.set_setting(SETTING, &text)).await {
                 tracing::warn!(target: "neblo", %error, "cannot save which downloads wait");
             }
-            sleep(SAVE_AFTER).await;
+            self.node.clock().sleep(SAVE_AFTER).await;
         }
     }
 
@@ -136,7 +135,7 @@ impl Downloads {
                 if has_failed {
                     return downloads.wishes.changed.notify_one();
                 }
-                sleep(RETRY_AFTER).await;
+                downloads.node.clock().sleep(RETRY_AFTER).await;
             }
             downloads.remove_wish(&wish.target);
         }));

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use tokio::time::sleep;
-
 use super::{
     Keeper, REVOCATIONS_ARRIVE_WITHIN,
     copies::{Copies, KeepOrder},
@@ -118,7 +116,7 @@ impl Keeper {
             return Ok(name);
         }
         // Members tell of a withdrawal only when they see the copy's row.
-        sleep(REVOCATIONS_ARRIVE_WITHIN).await;
+        self.node.clock().sleep(REVOCATIONS_ARRIVE_WITHIN).await;
         self.change(move |copies| adopt_named(copies, &target_again, today)).await?
     }
 }

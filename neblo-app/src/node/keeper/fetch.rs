@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::{sync::mpsc, time::sleep};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -229,7 +229,7 @@ impl CopyJob {
         };
         // Other programs and other copies may fill the disk meanwhile.
         let guarding = async {
-            while stop.run_until_cancelled(sleep(CHECK_SPACE_EVERY)).await.is_some() {
+            while stop.run_until_cancelled(keeper.node.clock().sleep(CHECK_SPACE_EVERY)).await.is_some() {
                 let asked = folder.clone();
                 let asking = keeper.node.run_at(&folder.0, move || Ok(asked.count_lacking(0) == 0));
                 if !asking.await.inspect_err(|_| stop.cancel())? {

@@ -30,9 +30,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use libp2p::identity::ed25519::Keypair;
+use neblo_behaviour::Clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use self::{copies::Copies, rows::OfferedCopies};
@@ -98,8 +98,8 @@ struct State {
 
 impl State {
     /// Returns whether the computer has slept since the last round. It may have missed revocations then.
-    fn has_slept(&self) -> bool {
-        self.awake_at.is_some_and(|at| at.elapsed().is_ok_and(|pause| pause > SLEPT_AFTER))
+    fn has_slept(&self, clock: &Clock) -> bool {
+        self.awake_at.is_some_and(|at| clock.system_time().duration_since(at).is_ok_and(|pause| pause > SLEPT_AFTER))
     }
 }
 
@@ -130,7 +130,7 @@ impl Keeper {
     /// Records that the node stops in order.
     pub(super) async fn close(&self) {
         self.state().jobs.cancel();
-        let _is_checked_then = timeout(CLOSE_WITHIN, self.change(Copies::close)).await;
+        let _is_checked_then = self.node.clock().timeout(CLOSE_WITHIN, self.change(Copies::close)).await;
     }
 
     pub(super) fn served_streams(&self) -> &ServedStreams {
@@ -190,7 +190,7 @@ impl Keeper {
             std::task::Poll::Pending => pausing.await,
         };
         let mut changing = std::pin::pin!(self.change_at(path, work));
-        let changed = match timeout(SLEPT_AFTER / 2, &mut changing).await {
+        let changed = match self.node.clock().timeout(SLEPT_AFTER / 2, &mut changing).await {
             Ok(changed) => changed,
             Err(_) => {
                 // Rounds wait for it, and without them the keeper serves nobody. Publishers take over.

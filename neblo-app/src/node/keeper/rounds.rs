@@ -1,11 +1,10 @@
 //! Compares the copies with the catalogue after each change, and starts the work that follows.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant};
 
 use neblo_behaviour::{protocol::backoff::Backoff, swarm::CatalogueState};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::DropGuard;
 
 use super::{
@@ -82,8 +81,8 @@ impl Rounds {
         if self.running.len().saturating_sub(checks) < MAX_JOBS { self.queue.pop() } else { None }
     }
 
-    fn is_due(&self, id: LeaseId, leases: &Leases) -> bool {
-        let is_over = |failure: &Failure| failure.retry_at <= Instant::now() || leases.rows(id).count() > failure.rows;
+    fn is_due(&self, id: LeaseId, leases: &Leases, now: Instant) -> bool {
+        let is_over = |failure: &Failure| failure.retry_at <= now || leases.rows(id).count() > failure.rows;
         self.failures.get(&id).is_none_or(is_over)
     }
 }
@@ -91,9 +90,10 @@ impl Rounds {
 impl Keeper {
     /// Keeps copies until the node stops.
     pub(in crate::node) async fn keep_copies(self) {
+        let clock = self.node.clock();
         let (mut changes, mut rounds) = (self.node.catalogue.watch(), Rounds::default());
         let mut jobs = JoinSet::new();
-        let (mut next_round, mut earliest) = (Instant::now(), Instant::now());
+        let (mut next_round, mut earliest) = (clock.now(), clock.now());
         loop {
             while let Some((id, task)) = rounds.pop() {
                 if let std::collections::btree_map::Entry::Vacant(free) = rounds.running.entry(id.key) {
@@ -107,12 +107,12 @@ impl Keeper {
                 Some(Ok((id, result))) = jobs.join_next() => self.record_result(&mut rounds, id, result),
                 _ = changes.changed() => {}
                 () = self.shared.wake.notified() => {}
-                () = sleep_until(next_round) => {
-                    let began = Instant::now();
+                () = clock.sleep_until(next_round) => {
+                    let began = clock.now();
                     if let Err(problem) = self.run_round(&mut rounds).await {
                         tracing::debug!(target: "neblo", %problem, "a keeper's round has failed");
                     }
-                    earliest = Instant::now() + began.elapsed().saturating_mul(4).clamp(LEAST_PAUSE, ROUND_EVERY);
+                    earliest = clock.now() + clock.elapsed(began).saturating_mul(4).clamp(LEAST_PAUSE, ROUND_EVERY);
                     let has_work = self.is_on() || !self.copies().list_leftovers().is_empty();
                     let is_idle = !has_work && !self.state().offered.has_stale();
                     next_round = (began + ROUND_EVERY * if is_idle { 1_000 } else { 1 }).max(earliest);
@@ -168,8 +168,9 @@ impl Keeper {
 
     /// Moves in or deletes the copies in earlier folders whose disks are back.
     async fn clear_leftovers(&self, rounds: &mut Rounds) {
+        let clock = self.node.clock();
         let (leftovers, may_move) = (self.copies().list_leftovers(), self.copies().attached().is_some());
-        let is_due = rounds.clear_at.is_none_or(|at| at <= Instant::now());
+        let is_due = rounds.clear_at.is_none_or(|at| at <= clock.now());
         for leftover in leftovers.into_iter().filter(|it| is_due && (may_move || !it.is_wanted)) {
             let (path, asked) = (leftover.path.clone(), leftover.clone());
             if self.node.run_at(&path, move || Ok(asked.is_back())).await == Ok(true)
@@ -177,29 +178,30 @@ impl Keeper {
                     != Ok(Ok(()))
             {
                 tracing::warn!(target: "neblo", "cannot move or delete the copies in an earlier folder");
-                rounds.clear_at = Some(Instant::now() + RETRY.longest);
+                rounds.clear_at = Some(clock.now() + RETRY.longest);
             }
         }
     }
 
     async fn note_members(&self, rounds: &mut Rounds) {
+        let clock = self.node.clock();
         let members: BTreeSet<_> = self.node.handle().details().await.unwrap_or_default().members.into_iter().collect();
         if !members.is_subset(&rounds.members) {
             // A publisher announces its rows some seconds after it has joined.
-            let soon = Instant::now() + RETRY.first;
+            let soon = clock.now() + RETRY.first;
             let unavailable = rounds.failures.values_mut().filter(|failure| failure.error == CopyError::Unavailable);
             unavailable.for_each(|failure| (failure.count, failure.retry_at) = (0, failure.retry_at.min(soon)));
         }
         let is_empty = self.copies().ledger().copies.is_empty();
         let mut state = self.state();
-        if state.has_slept() {
+        if state.has_slept(clock) {
             (state.may_serve, rounds.connected_at) = (false, None);
         }
-        state.awake_at = Some(SystemTime::now());
-        rounds.connected_at = (members.len() > 1).then(|| rounds.connected_at.unwrap_or_else(Instant::now));
+        state.awake_at = Some(clock.system_time());
+        rounds.connected_at = (members.len() > 1).then(|| rounds.connected_at.unwrap_or_else(|| clock.now()));
         rounds.members = members;
         match rounds.connected_at {
-            Some(since) => state.may_serve |= is_empty || since.elapsed() >= REVOCATIONS_ARRIVE_WITHIN,
+            Some(since) => state.may_serve |= is_empty || clock.elapsed(since) >= REVOCATIONS_ARRIVE_WITHIN,
             // Its network may have been down.
             None => state.may_serve = false,
         }
@@ -217,7 +219,7 @@ impl Keeper {
         let (mut work, mut checks, mut left_out) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         // Those whose publishers are away must not hold up the others.
         let queue = |queue: &mut BTreeSet<_>, order: (bool, u64), id: LeaseId| {
-            if rounds.is_due(id, &leases) && !rounds.running.contains_key(&id.key) {
+            if rounds.is_due(id, &leases, self.node.clock().now()) && !rounds.running.contains_key(&id.key) {
                 queue.insert((rounds.failures.get(&id).map_or(0, |failure| failure.count), order, id));
             }
             if queue.len() > MAX_QUEUED {
@@ -271,9 +273,10 @@ impl Keeper {
         tracing::debug!(target: "neblo", ?error, "a copy is not whole yet");
         let pause = if error == CopyError::Invalid { RETRY.longest * 100 } else { RETRY.after(count) };
         let rows = self.node.catalogue.leases.read().rows(id).count();
-        rounds
-            .failures
-            .insert(id, Failure { count: count.saturating_add(1), retry_at: Instant::now() + pause, error, rows });
+        rounds.failures.insert(
+            id,
+            Failure { count: count.saturating_add(1), retry_at: self.node.clock().now() + pause, error, rows },
+        );
     }
 }
 

@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use neblo_behaviour::swarm::{Announcement, Handle, Hit, Offer, OfferState, PublicationId};
-use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{Keeper, REVOCATIONS_ARRIVE_WITHIN, copies::Fault, ledger::CopyRow};
@@ -60,9 +59,13 @@ pub(super) struct OfferedCopies {
 
 impl OfferedCopies {
     /// Finds the copy of a row, and the token that ends its streams. There is none while members may still revoke it.
-    pub(super) fn find(&self, publication: &PublicationId) -> Option<(LeaseId, Option<CancellationToken>)> {
+    pub(super) fn find(
+        &self,
+        publication: &PublicationId,
+        now: Instant,
+    ) -> Option<(LeaseId, Option<CancellationToken>)> {
         let (id, copy) = self.copies.get_key_value(self.ids.get(publication)?)?;
-        Some((*id, (copy.serves_from <= Instant::now()).then(|| copy.ended.clone())))
+        Some((*id, (copy.serves_from <= now).then(|| copy.ended.clone())))
     }
 
     fn remove(&mut self, id: LeaseId) {
@@ -79,13 +82,13 @@ impl OfferedCopies {
         !self.stale.is_empty()
     }
 
-    fn insert(&mut self, copy: &KeptCopy, row: CopyRow, offers: Vec<Offer>, was_unlisted: bool) {
+    fn insert(&mut self, copy: &KeptCopy, row: CopyRow, offers: Vec<Offer>, was_unlisted: bool, now: Instant) {
         let before = self.copies.remove(&copy.id());
         before.iter().filter_map(|it| it.offers.first()).for_each(|offer| _ = self.ids.remove(&offer.id()));
         self.ids.extend(offers.first().map(|offer| (offer.id(), copy.id())));
         self.unswept.extend((before.is_none() && row.withdrawn > 0).then_some(copy.root()));
         let wait = if was_unlisted { REVOCATIONS_ARRIVE_WITHIN } else { Duration::ZERO };
-        let serves_from = before.as_ref().map_or(Instant::now() + wait, |before| before.serves_from);
+        let serves_from = before.as_ref().map_or(now + wait, |before| before.serves_from);
         // Streams to the last row go on.
         let ended = before.map(|before| before._guard.disarm()).unwrap_or_default();
         let _guard = ended.clone().drop_guard();
@@ -110,6 +113,7 @@ impl Keeper {
 
     /// Announces that this node is a keeper, with what it declines.
     fn announce_keeper(&self) {
+        let clock = self.node.clock();
         let state = &mut *self.state();
         let (offered, identity) = (&mut state.offered, &self.shared.identity);
         if let Some((offer, declined, since)) = &offered.keeper {
@@ -117,14 +121,13 @@ impl Keeper {
                 return;
             }
             offered.earlier_keeper = None;
-            if *declined == state.declined || since.elapsed() < KEEPER_ROW_EVERY {
+            if *declined == state.declined || clock.elapsed(*since) < KEEPER_ROW_EVERY {
                 return;
             }
         }
         let row = Announcement { secret: self.derive_secret(&[]), payload: Vec::new(), expiry_day: u32::MAX };
         let payload = state.declined.add_to(KeeperMark::encode(identity, &row.key()), identity, &row.key());
-        let keeper =
-            (self.open_handle().offer(Announcement { payload, ..row }), state.declined.clone(), Instant::now());
+        let keeper = (self.open_handle().offer(Announcement { payload, ..row }), state.declined.clone(), clock.now());
         offered.earlier_keeper = offered.keeper.replace(keeper).map(|(offer, ..)| offer);
     }
 
@@ -178,7 +181,7 @@ impl Keeper {
                 Some(rows) => {
                     let was_unlisted = self.copies().note_listed(copy.id());
                     let offers = rows.into_iter().map(|it| handle.offer(it)).collect();
-                    self.state().offered.insert(&copy, row, offers, was_unlisted);
+                    self.state().offered.insert(&copy, row, offers, was_unlisted, self.node.clock().now());
                 }
                 None => {
                     self.change(move |copies| copies.record_failure(copy.id(), &copy.root(), Fault::Missing)).await?
@@ -207,7 +210,7 @@ impl Keeper {
             let own = leases.keepers().filter(|(keeper, hit)| *keeper == me && !offered.is_keepers_row(hit.id()));
             let mut stale = BTreeMap::new();
             for (hit, name, root) in copies.chain(own.map(|(_, hit)| (hit, Vec::new(), None))) {
-                let (id, now) = (hit.id(), Instant::now());
+                let (id, now) = (hit.id(), self.node.clock().now());
                 if offered.ids.contains_key(&id) {
                     continue;
                 }

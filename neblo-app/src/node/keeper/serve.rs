@@ -24,12 +24,13 @@ use crate::{
 impl Keeper {
     /// Serves a stream to a copy. Returns any other stream.
     pub(in crate::node) fn accept(&self, stream: IncomingStream) -> Option<IncomingStream> {
-        let Some((id, ended)) = self.state().offered.find(&stream.publication) else { return Some(stream) };
-        let may_serve = Some(self.state()).is_some_and(|state| state.may_serve && !state.has_slept());
+        let now = self.node.clock().now();
+        let Some((id, ended)) = self.state().offered.find(&stream.publication, now) else { return Some(stream) };
+        let may_serve = Some(self.state()).is_some_and(|state| state.may_serve && !state.has_slept(self.node.clock()));
         let reader = self.copies().read(id, self.node.today()).filter(|_| may_serve);
         let (keeper, runtime) = (self.clone(), runtime::Handle::current());
         let served = reader.zip(ended).map(|(reader, ended)| ServedCopy { keeper, runtime, reader, ended });
-        self.shared.served_streams.spawn(stream, |stream, activity| async move {
+        self.shared.served_streams.spawn(stream, now, |stream, activity| async move {
             match served {
                 Some(served) => served.serve(stream, activity).await,
                 None => stream.refuse().await,
@@ -60,7 +61,7 @@ impl ServedCopy {
             early.clear();
             let keeper = &keeper;
             let renew = |lease: Lease| async move { lease.id == id && keeper.renew(lease).await };
-            if let Err(error) = receive_lease(&mut stream, renew).await {
+            if let Err(error) = receive_lease(&mut stream, keeper.node.clock(), renew).await {
                 return tracing::debug!(target: "neblo", %error, "a lease did not arrive");
             }
         }

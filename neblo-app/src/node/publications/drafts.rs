@@ -27,10 +27,11 @@ impl Publications {
     /// Begins a draft, and returns its number.
     pub(crate) async fn begin_draft(&self, name: &str) -> Result<u32, NodeProblem> {
         check_name(name).map_err(|error| NodeProblem::usage(format!("invalid name: {error}")).advise("rename it"))?;
-        if self.contents.copies.end_old_drafts() {
+        let now = self.node.clock().now();
+        if self.contents.copies.end_old_drafts(now) {
             self.contents.remove_unused().await;
         }
-        self.contents.copies.begin_draft(name)
+        self.contents.copies.begin_draft(name, now)
     }
 
     /// Adds a file to a draft.
@@ -136,35 +137,37 @@ impl Publications {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::node;
+    use crate::node::tests::start_node;
 
     async fn add(publications: &Publications, draft: u32, path: &str) -> Result<(), NodeProblem> {
         let file = DraftFile { path: path.to_owned(), modified: Some(1_000_000) };
         publications.add_to_draft(draft, file, futures::stream::iter([Ok::<_, std::io::Error>("bytes")])).await
     }
 
-    #[tokio::test]
-    async fn a_draft_takes_only_its_own_files_and_goes_when_it_is_discarded() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let publications = &node.service.publications;
-        publications.begin_draft("../photos").await.unwrap_err();
-        let draft = publications.begin_draft("photos").await.unwrap();
-        let outside = dir.path().join("outside").display().to_string();
-        for path in ["", "other/a", "photos/../../a", &outside] {
-            add(publications, draft, path).await.unwrap_err();
-        }
-        for path in ["photos/coast/1.jpg", "photos/id_rsa", "photos/.hidden"] {
-            add(publications, draft, path).await.unwrap();
-        }
-        publications.contents.remove_unused().await;
-        let preview = publications.preview_draft(draft).await.unwrap();
-        assert_eq!((preview.files, preview.size, preview.warnings.len()), (1, 5, 2), "{preview:?}");
-        let source = publications.contents.copies.find_draft(draft).unwrap();
-        let modified = source.join("coast/1.jpg").metadata().unwrap().modified().unwrap();
-        assert_eq!(modified, SystemTime::UNIX_EPOCH + Duration::from_secs(1000));
-        publications.discard_draft(draft).await;
-        assert!(!source.parent().unwrap().exists());
-        add(publications, draft, "photos/2.jpg").await.unwrap_err();
+    #[test]
+    fn a_draft_takes_only_its_own_files_and_goes_when_it_is_discarded() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let publications = &node.service.publications;
+            publications.begin_draft("../photos").await.unwrap_err();
+            let draft = publications.begin_draft("photos").await.unwrap();
+            let outside = dir.path().join("outside").display().to_string();
+            for path in ["", "other/a", "photos/../../a", &outside] {
+                add(publications, draft, path).await.unwrap_err();
+            }
+            for path in ["photos/coast/1.jpg", "photos/id_rsa", "photos/.hidden"] {
+                add(publications, draft, path).await.unwrap();
+            }
+            publications.contents.remove_unused().await;
+            let preview = publications.preview_draft(draft).await.unwrap();
+            assert_eq!((preview.files, preview.size, preview.warnings.len()), (1, 5, 2), "{preview:?}");
+            let source = publications.contents.copies.find_draft(draft).unwrap();
+            let modified = source.join("coast/1.jpg").metadata().unwrap().modified().unwrap();
+            assert_eq!(modified, SystemTime::UNIX_EPOCH + Duration::from_secs(1000));
+            publications.discard_draft(draft).await;
+            assert!(!source.parent().unwrap().exists());
+            add(publications, draft, "photos/2.jpg").await.unwrap_err();
+        });
     }
 }

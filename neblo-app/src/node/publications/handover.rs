@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use libp2p::PeerId;
@@ -19,7 +19,6 @@ use neblo_behaviour::{
     protocol::backoff::Backoff,
     swarm::{CatalogueState, Hit},
 };
-use tokio::time::{Instant, sleep};
 
 use super::{lessor::Lessor, visit::VisitError};
 use crate::{
@@ -97,10 +96,11 @@ impl Publications {
 
     /// Visits keepers, renews leases, and hands publications over, until the node stops.
     pub(super) async fn keep_handing_over(&self) {
+        let clock = self.node.clock();
         let (mut changes, mut keepers) = (self.node.catalogue.watch(), self.node.keepers.subscribe());
         let mut attendance = self.node.attendance.subscribe();
         let (mut state, mut visits) = (Handover::default(), FuturesUnordered::<BoxFuture<'_, _>>::new());
-        let (mut next_round, mut earliest) = (Instant::now(), Instant::now());
+        let (mut next_round, mut earliest) = (clock.now(), clock.now());
         loop {
             while visits.len() < MAX_VISITS
                 && let Some((visit @ (row, id, keeper), hit)) = state.due.pop()
@@ -114,10 +114,10 @@ impl Publications {
                 _ = keepers.changed() => {}
                 () = self.offers.holds.released.notified() => {}
                 _ = attendance.changed() => {}
-                () = sleep(next_round.saturating_duration_since(Instant::now())) => {
-                    let began = Instant::now();
+                () = clock.sleep(next_round.saturating_duration_since(clock.now())) => {
+                    let began = clock.now();
                     self.run_round(&mut state).await;
-                    earliest = Instant::now() + began.elapsed().saturating_mul(10).clamp(LEAST_PAUSE, ROUND_EVERY);
+                    earliest = clock.now() + clock.elapsed(began).saturating_mul(10).clamp(LEAST_PAUSE, ROUND_EVERY);
                     let returns = state.waits.values().filter_map(|wait| wait.returns_at);
                     let waiting = returns.chain(state.failures.values().map(|(_, at)| *at)).filter(|at| *at > began).min();
                     next_round = waiting.unwrap_or(began + ROUND_EVERY).min(began + ROUND_EVERY).max(earliest);
@@ -129,6 +129,7 @@ impl Publications {
     }
 
     async fn run_round(&self, state: &mut Handover) {
+        let clock = self.node.clock();
         let keepers = self.node.keepers.borrow().clone();
         let is_idle = keepers.listed.is_empty() && self.offers.handed_over.lock().is_empty();
         if self.node.catalogue.state() == CatalogueState::Loading {
@@ -137,7 +138,7 @@ impl Publications {
         let session = self.node.attendance.borrow().session().map(|session| session.joined_at());
         let is_first_round =
             state.joined_at.take_if(|(before, _)| *before != session).is_some() || state.joined_at.is_none();
-        let (_, joined_at) = *state.joined_at.get_or_insert((session, Instant::now()));
+        let (_, joined_at) = *state.joined_at.get_or_insert((session, clock.now()));
         if is_first_round {
             state.waits.clear();
             state.postponed.clear();
@@ -164,7 +165,7 @@ impl Publications {
                     continue;
                 }
                 holders.push(holder.keeper);
-                let is_paused = state.failures.get(&visit).is_some_and(|(_, next)| Instant::now() < *next)
+                let is_paused = state.failures.get(&visit).is_some_and(|(_, next)| clock.now() < *next)
                     || is_held && state.postponed.contains(&visit);
                 let has_news =
                     lessor.is_current(today) && lessor.find_confirmed(&holder.keeper) != Some(lessor.last_day);
@@ -183,7 +184,7 @@ impl Publications {
                 }
                 let (wait, at) = self.choose_return_time(wait, &listing, &keepers, joined_at);
                 // A row that the node offered while it is cut off would appear when it is back.
-                if at <= Instant::now() && !self.node.is_cut_off() {
+                if at <= clock.now() && !self.node.is_cut_off() {
                     // It returns because a keeper has left, and not because this node has joined.
                     if wait.trusted.is_some() {
                         self.offers.holds.release_row(row);
@@ -212,16 +213,16 @@ impl Publications {
         keepers: &Keepers,
         joined_at: Instant,
     ) -> (Wait, Instant) {
+        let clock = self.node.clock();
         // A keeper that still lists its copy wants it mended.
         let has_refused = |keeper: &PeerId| keepers.present.contains(keeper) && !listing.contains(keeper);
         wait.trusted.iter_mut().for_each(|trusted| trusted.retain(has_refused));
         let is_refused = wait.trusted.as_ref().is_some_and(|trusted| !trusted.is_empty());
         if is_refused && self.node.config().paths.return_within > 0 {
-            let at =
-                *wait.refused_until.get_or_insert_with(|| Instant::now() + rand::random_range(RETURN_AFTER_REFUSAL));
+            let at = *wait.refused_until.get_or_insert_with(|| clock.now() + rand::random_range(RETURN_AFTER_REFUSAL));
             return (wait, at);
         }
-        let soon = Instant::now() + RETURN_AFTER;
+        let soon = clock.now() + RETURN_AFTER;
         let may_be_starting = wait.trusted.is_none() && !keepers.listed.is_empty();
         let at = *wait.returns_at.get_or_insert(if may_be_starting {
             soon.max(joined_at + FIRST_RETURN_AFTER)
@@ -247,7 +248,9 @@ impl Publications {
         let failures = state.failures.remove(&visit).map_or(0, |(count, _)| count);
         if let Err(error) = visited {
             tracing::debug!(target: "neblo", ?error, "a keeper's copy could not be checked");
-            state.failures.insert(visit, (failures.saturating_add(1), Instant::now() + VISIT_PAUSE.after(failures)));
+            state
+                .failures
+                .insert(visit, (failures.saturating_add(1), self.node.clock().now() + VISIT_PAUSE.after(failures)));
             if error == VisitError::Unreachable && failures.saturating_add(1) < MAX_FAILED_VISITS {
                 return;
             }
@@ -265,11 +268,12 @@ impl Publications {
     }
 
     async fn renew_when_due(&self, state: &mut Handover, row: PublicationRow, is_urgent: bool) {
+        let clock = self.node.clock();
         let within = if is_urgent { RENEW_WITHIN / 12 } else { RENEW_WITHIN };
         let within = if self.node.config().paths.return_within == 0 { Duration::ZERO } else { within };
-        let draw = || Instant::now() + rand::random_range(Duration::ZERO..=within);
+        let draw = || clock.now() + rand::random_range(Duration::ZERO..=within);
         let at = state.renews_at.entry(row).or_insert_with(draw);
-        if Instant::now() < *at {
+        if clock.now() < *at {
             return;
         }
         state.renews_at.remove(&row);

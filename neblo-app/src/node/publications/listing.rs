@@ -8,7 +8,6 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use neblo_behaviour::swarm::OfferState;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 
 use super::{lessor::Lessor, versions::Version};
 use crate::{
@@ -150,7 +149,7 @@ impl Publications {
             }
         }));
         let mut found = BTreeMap::new();
-        while let Ok(Some((place, look))) = timeout(ANSWER_WITHIN, looks.recv()).await {
+        while let Ok(Some((place, look))) = self.node.clock().timeout(ANSWER_WITHIN, looks.recv()).await {
             found.insert(place, look);
         }
         let describe = |(place, publication): (usize, &Publication)| {

@@ -91,7 +91,8 @@ impl Publications {
                 }
             };
             let is_leased = version.lessor.as_ref().is_some_and(|lessor| !lessor.is_revoked);
-            let moved = version.upkeep.inode.filter(|_| is_leased).and_then(|inode| offers.moved.find(&now, inode));
+            let inode = version.upkeep.inode.filter(|_| is_leased);
+            let moved = inode.and_then(|inode| offers.moved.find(&now, inode, node.clock()));
             let path = moved.unwrap_or(now.path);
             let Losses { mut deleted, edited, is_total } =
                 find_losses(&path, &files, version.upkeep.extras(), &offers.edited, &offers.renamed);

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
+use neblo_behaviour::Clock;
 use neblo_platform::file_id::identify;
 use parking_lot::Mutex;
 
@@ -82,31 +83,31 @@ impl MovedSources {
     }
 
     /// Returns the new place of a source that had this inode number. `None` while its old path exists.
-    pub(super) fn find(&self, publication: &Publication, inode: u64) -> Option<PathBuf> {
+    pub(super) fn find(&self, publication: &Publication, inode: u64, clock: &Clock) -> Option<PathBuf> {
         // A new file or folder may have got the number of a deleted one.
         let is_source = |path: &PathBuf| {
             identify(path).is_ok_and(|(_, found)| found == inode)
                 && match publication.metadata.kind {
                     Kind::Collection => path.is_dir(),
-                    Kind::File => Stamp::read(path).is_ok_and(|now| now.fingerprint() == publication.fingerprint),
+                    Kind::File => Stamp::read(path).is_ok_and(|it| it.fingerprint() == publication.fingerprint),
                 }
         };
         let known = self.places.lock().remove(&publication.row);
         if publication.path.exists() {
             return None;
         }
-        let search = || self.search(known.as_deref().unwrap_or(&publication.path), inode).filter(is_source);
+        let search = || self.search(known.as_deref().unwrap_or(&publication.path), inode, clock).filter(is_source);
         let found = known.clone().filter(is_source).or_else(search)?;
         self.places.lock().insert(publication.row, found.clone());
         Some(found)
     }
 
-    fn search(&self, gone: &Path, inode: u64) -> Option<PathBuf> {
+    fn search(&self, gone: &Path, inode: u64, clock: &Clock) -> Option<PathBuf> {
         let folder = gone.ancestors().skip(1).find(|folder| folder.is_dir())?;
         let centre = (folder.to_owned(), fs::metadata(folder).and_then(|it| it.modified()).ok());
         let mut last = self.last_search.lock();
-        last.take_if(|it| it.centre != centre || it.searched_at.elapsed() > SEARCH_VALID_FOR);
-        let search = || Surroundings { paths: list_surroundings(folder), searched_at: Instant::now(), centre };
+        last.take_if(|it| it.centre != centre || clock.elapsed(it.searched_at) > SEARCH_VALID_FOR);
+        let search = || Surroundings { paths: list_surroundings(folder), searched_at: clock.now(), centre };
         last.get_or_insert_with(search).paths.get(&inode).cloned()
     }
 }
@@ -128,7 +129,7 @@ mod tests {
             ["pictures/2026/summer", "archive/old/holiday", ".local/share/Trash/files/holiday", "$RECYCLE.BIN/holiday"];
         let find = |place| {
             fs::rename(&published, path(place)).unwrap();
-            let found = MovedSources::default().search(&published, inode);
+            let found = MovedSources::default().search(&published, inode, &Clock::system());
             fs::rename(path(place), &published).unwrap();
             found
         };

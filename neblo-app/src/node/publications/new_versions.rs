@@ -1,8 +1,8 @@
 //! Publishes new versions of files and folders by itself, if their user wants that.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::{sync::mpsc, time::sleep};
+use tokio::sync::mpsc;
 
 use super::{
     scan::{SETTLED_AFTER, Scan},
@@ -68,6 +68,7 @@ impl Publications {
     }
 
     async fn try_new_version(&self, version: &Version, has_changed: bool) -> Result<Option<Duration>, NodeProblem> {
+        let clock = self.node.clock();
         let options = PublishOptions {
             path: version.source_path().display().to_string(),
             name: Some(version.publication.metadata.name.clone()),
@@ -76,11 +77,12 @@ impl Publications {
             ..PublishOptions::default()
         };
         let (last, request, contents) = (version.clone(), options.clone(), self.contents.clone());
+        let node = self.node.clone();
         let looking = self.node.run_at(version.source_path(), move || {
             last.check_drive(&request)?;
             let mut scan = Scan::take_own(last.source_path(), last.upkeep.extras(), &contents.fetched)?;
             let is_same = Some(scan.digest()) == last.upkeep.digest;
-            let is_busy = !is_same && !scan.leave_out_busy().is_empty();
+            let is_busy = !is_same && !scan.leave_out_busy(node.clock().system_time()).is_empty();
             Ok((is_same || Some(scan.digest()) == last.upkeep.digest, is_busy))
         });
         let (is_same, is_busy) = looking.await?;
@@ -89,14 +91,14 @@ impl Publications {
         }
         if is_busy {
             // Somebody may just have saved a file. Only one that is still busy afterwards stays out.
-            sleep(SETTLED_AFTER).await;
+            clock.sleep(SETTLED_AFTER).await;
         }
         let (events, mut lines) = mpsc::channel(1);
-        let (began, mut took) = (Instant::now(), None);
+        let (began, mut took) = (clock.now(), None);
         let watching = async {
             while let Some(event) = lines.recv().await {
                 if event == PublishEvent::Announcing {
-                    took = Some(began.elapsed());
+                    took = Some(clock.elapsed(began));
                 }
             }
         };

@@ -9,7 +9,6 @@ use futures::{StreamExt, stream};
 use neblo_behaviour::swarm::OfferState;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until};
 
 use super::{
     announcements::Announcements,
@@ -216,6 +215,7 @@ impl Publications {
     }
 
     async fn keep_checking(&self) {
+        let clock = self.node.clock();
         loop {
             self.check_publications().await;
             // Thousands are lost at once when a disk is removed.
@@ -231,9 +231,9 @@ impl Publications {
             }
             // Without the time for announcements, which says nothing about the drives.
             let took = Duration::from_micros(self.offers.check_micros.swap(0, Ordering::Relaxed));
-            let next_check = Instant::now() + choose_pause(took);
-            while Instant::now() < next_check {
-                sleep_until(next_check.min(Instant::now() + LOOK_EVERY)).await;
+            let next_check = clock.now() + choose_pause(took);
+            while clock.now() < next_check {
+                clock.sleep_until(next_check.min(clock.now() + LOOK_EVERY)).await;
                 self.offer_returned().await;
             }
         }
@@ -274,7 +274,7 @@ impl Publications {
         let disk = self.node.disks.find(&publication.path);
         let check = disk.run(move || {
             let offers = &publications.offers;
-            let started = Instant::now();
+            let started = publications.node.clock().now();
             let state = check_source(
                 &checked.publication,
                 publications.node.store(),
@@ -293,7 +293,7 @@ impl Publications {
             if state.as_ref().is_ok_and(|state| *state == SourceState::Same) {
                 publications.note_inode(&checked);
             }
-            let took = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
+            let took = u64::try_from(publications.node.clock().elapsed(started).as_micros()).unwrap_or(u64::MAX);
             offers.check_micros.fetch_add(took, Ordering::Relaxed);
             state.map_err(NodeProblem::from)
         });
@@ -474,7 +474,7 @@ mod tests {
     use crate::{
         content::hash_file,
         metadata::Metadata,
-        node::{mount::Place, tests::node},
+        node::{mount::Place, tests::start_node},
     };
     use std::{fs, ops::ControlFlow, path::Path};
 
@@ -498,52 +498,58 @@ mod tests {
         Publication { row, ..publication }
     }
 
-    #[tokio::test]
-    async fn a_slow_command_does_not_forget_a_newer_version() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let path = dir.path().join("a.txt");
-        let [_first, second, third] =
-            ["1", "22", "333"].map(|text| save(&node.service.publications, &path, text.as_bytes()));
-        node.service.publications.forget_earlier(&second).await;
-        assert_eq!(node.service.publications.node.store().publications().unwrap(), [second, third]);
+    #[test]
+    fn a_slow_command_does_not_forget_a_newer_version() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let path = dir.path().join("a.txt");
+            let [_first, second, third] =
+                ["1", "22", "333"].map(|text| save(&node.service.publications, &path, text.as_bytes()));
+            node.service.publications.forget_earlier(&second).await;
+            assert_eq!(node.service.publications.node.store().publications().unwrap(), [second, third]);
+        });
     }
 
-    #[tokio::test]
-    async fn a_file_on_a_missing_drive_is_not_an_earlier_version() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let (publications, path) = (&node.service.publications, dir.path().join("a.txt"));
-        let [first, second] = ["1", "22"].map(|text| save(publications, &path, text.as_bytes()));
-        let set_place = |place: serde_json::Value| {
-            publications.node.store().set_publication_place(first.row, &place.to_string()).unwrap();
-        };
-        let mut place = serde_json::to_value(Place::of_source(&path).unwrap()).unwrap();
-        let mounts = place["mounts"].as_u64().unwrap();
-        place["mounts"] = (mounts + 1).into();
-        set_place(place.clone());
-        publications.forget_earlier(&second).await;
-        assert_eq!(publications.node.store().publications().unwrap().len(), 2);
-        place["mounts"] = mounts.into();
-        set_place(place);
-        publications.forget_earlier(&second).await;
-        assert_eq!(publications.node.store().publications().unwrap(), [second]);
+    #[test]
+    fn a_file_on_a_missing_drive_is_not_an_earlier_version() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let (publications, path) = (&node.service.publications, dir.path().join("a.txt"));
+            let [first, second] = ["1", "22"].map(|text| save(publications, &path, text.as_bytes()));
+            let set_place = |place: serde_json::Value| {
+                publications.node.store().set_publication_place(first.row, &place.to_string()).unwrap();
+            };
+            let mut place = serde_json::to_value(Place::of_source(&path).unwrap()).unwrap();
+            let mounts = place["mounts"].as_u64().unwrap();
+            place["mounts"] = (mounts + 1).into();
+            set_place(place.clone());
+            publications.forget_earlier(&second).await;
+            assert_eq!(publications.node.store().publications().unwrap().len(), 2);
+            place["mounts"] = mounts.into();
+            set_place(place);
+            publications.forget_earlier(&second).await;
+            assert_eq!(publications.node.store().publications().unwrap(), [second]);
+        });
     }
 
-    #[tokio::test]
-    async fn a_node_whose_database_was_replaced_deletes_no_files() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let publications = &node.service.publications;
-        // Long enough to need a hash tree.
-        let file = save(publications, &dir.path().join("a.txt"), &[7; 2 << 20]);
-        let tree = publications.contents.outboards.path(&file.metadata.root);
-        let copy = publications.node.data.path().join("copies/notes");
-        fs::write(&copy, "notes").unwrap();
-        fs::remove_file(publications.node.store().path()).unwrap();
-        publications.forget(file.row).await.unwrap();
-        publications.contents.remove_unused().await;
-        assert!(tree.exists() && copy.exists());
+    #[test]
+    fn a_node_whose_database_was_replaced_deletes_no_files() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let publications = &node.service.publications;
+            // Long enough to need a hash tree.
+            let file = save(publications, &dir.path().join("a.txt"), &[7; 2 << 20]);
+            let tree = publications.contents.outboards.path(&file.metadata.root);
+            let copy = publications.node.data.path().join("copies/notes");
+            fs::write(&copy, "notes").unwrap();
+            fs::remove_file(publications.node.store().path()).unwrap();
+            publications.forget(file.row).await.unwrap();
+            publications.contents.remove_unused().await;
+            assert!(tree.exists() && copy.exists());
+        });
     }
 
     #[test]

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, oneshot};
-use tokio::time::{Instant, sleep, timeout};
 
 use super::{lessor::Lessor, upkeep::Upkeep, versions::Version};
 use crate::{
@@ -84,13 +83,14 @@ impl Publications {
 
     /// Gives each folder with photos its previews, until the node stops.
     pub(super) async fn keep_previews(&self) {
+        let clock = self.node.clock();
         let _is_tried_again = self.list_folders_without_previews().await;
         self.node.wait_after_start().await;
         loop {
-            let began = Instant::now();
+            let began = clock.now();
             let folders = self.list_folders_without_previews().await.unwrap_or_default();
             // Somebody may publish thousands of folders in a row.
-            sleep(began.elapsed().saturating_mul(10).min(RETRY_EVERY)).await;
+            clock.sleep(clock.elapsed(began).saturating_mul(10).min(RETRY_EVERY)).await;
             for folder in folders {
                 let root = folder.publication.metadata.root;
                 if let Err(problem) = self.publish_previews(folder).await {
@@ -98,7 +98,7 @@ impl Publications {
                     self.offers.previews.failed.lock().insert(root);
                 }
             }
-            if timeout(RETRY_EVERY, self.offers.previews.wake.notified()).await.is_err() {
+            if clock.timeout(RETRY_EVERY, self.offers.previews.wake.notified()).await.is_err() {
                 self.offers.previews.failed.lock().clear();
             }
         }
@@ -183,6 +183,7 @@ impl Publications {
 
     /// Returns the saved thumbnail of a photo, or makes it. Fails if the file is no longer the published one.
     async fn read_thumbnail(&self, photo: &Entry) -> Result<Vec<u8>, NodeProblem> {
+        let clock = self.node.clock();
         let (contents, Entry { path, root, fingerprint, .. }) = (self.contents.clone(), photo.clone());
         let reading = self.node.run_at(&photo.path, move || {
             let file = File::open(path).map_err(explain)?;
@@ -202,13 +203,17 @@ impl Publications {
             ControlFlow::Break(saved) => return Ok(saved),
             ControlFlow::Continue(bytes) => bytes,
         };
-        let turn =
-            timeout(DECODE_WITHIN, self.offers.previews.decoder.clone().acquire_owned()).await.map_err(explain)?;
+        let turn = clock
+            .timeout(DECODE_WITHIN, self.offers.previews.decoder.clone().acquire_owned())
+            .await
+            .map_err(explain)?;
         let (sender, made) = oneshot::channel();
         // The runtime would wait for a thread of its own when the node stops.
-        let decode = move || drop((sender.send(make_thumbnail(&bytes)), turn));
+        let hold = clock.hold();
+        let decode = move || drop((sender.send(make_thumbnail(&bytes)), turn, hold));
         std::thread::Builder::new().name("thumbnail".to_owned()).spawn(decode).map_err(explain)?;
-        let thumbnail = timeout(DECODE_WITHIN, made)
+        let thumbnail = clock
+            .timeout(DECODE_WITHIN, made)
             .await
             .ok()
             .and_then(Result::ok)

@@ -317,7 +317,9 @@ impl Publications {
         let last = earlier.named(&metadata.name).next_back();
         let mut scan =
             Scan::take_own(path, Extras { hidden: options.hidden, secrets: options.secrets }, &self.contents.fetched)?;
-        let mut notes = Vec::from_iter(options.is_automatic.then(|| describe_busy(&scan.leave_out_busy())).flatten());
+        let now = self.node.clock().system_time();
+        let mut notes =
+            Vec::from_iter(options.is_automatic.then(|| describe_busy(&scan.leave_out_busy(now))).flatten());
         let digest = Some(scan.digest());
         if options.clean && !scan.is_empty() {
             let copy = self.choose_cleaned_copy(&job);
@@ -476,29 +478,31 @@ pub(super) fn save_publication(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::node;
+    use crate::node::tests::start_node;
 
-    #[tokio::test]
-    async fn a_link_that_took_the_place_of_the_checked_file_is_not_followed() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let [path, other] = ["a.txt", "other.txt"].map(|name| dir.path().join(name));
-        std::fs::write(&path, "a").unwrap();
-        std::fs::write(&other, "b").unwrap();
-        let mut options = PublishOptions { path: path.display().to_string(), ..PublishOptions::default() };
-        let (metadata, checked) = create_metadata(&options).unwrap();
-        options.file = Some(checked);
-        let (events, _lines) = mpsc::channel(9);
-        let read = || {
-            node.service.publications.read_source(
-                Job::for_copy(path.clone(), options.clone(), metadata.clone()),
-                0,
-                &events,
-            )
-        };
-        read().unwrap();
-        std::fs::remove_file(&path).unwrap();
-        std::os::unix::fs::symlink(&other, &path).unwrap();
-        assert!(read().unwrap_err().message.contains("took the place"));
+    #[test]
+    fn a_link_that_took_the_place_of_the_checked_file_is_not_followed() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let [path, other] = ["a.txt", "other.txt"].map(|name| dir.path().join(name));
+            std::fs::write(&path, "a").unwrap();
+            std::fs::write(&other, "b").unwrap();
+            let mut options = PublishOptions { path: path.display().to_string(), ..PublishOptions::default() };
+            let (metadata, checked) = create_metadata(&options).unwrap();
+            options.file = Some(checked);
+            let (events, _lines) = mpsc::channel(9);
+            let read = || {
+                node.service.publications.read_source(
+                    Job::for_copy(path.clone(), options.clone(), metadata.clone()),
+                    0,
+                    &events,
+                )
+            };
+            read().unwrap();
+            std::fs::remove_file(&path).unwrap();
+            std::os::unix::fs::symlink(&other, &path).unwrap();
+            assert!(read().unwrap_err().message.contains("took the place"));
+        });
     }
 }

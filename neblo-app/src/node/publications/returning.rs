@@ -10,7 +10,6 @@ use futures::{StreamExt, stream};
 use neblo_behaviour::protocol::interface::Announcement;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
 
 use super::{offers::MAX_CHECKS, scan::Scan, versions::Version};
 use crate::{
@@ -107,7 +106,7 @@ impl Publications {
         let mut attendance = self.node.attendance.subscribe();
         let find_start = |now: &Attendance| now.session().map(|session| session.joined_at());
         loop {
-            let looked_at = Instant::now();
+            let looked_at = self.node.clock().now();
             self.find_unchanged_sources().await;
             let joined_at = loop {
                 let now = attendance.borrow_and_update().clone();
@@ -184,7 +183,7 @@ impl Publications {
             if holds.all.lock().is_empty() {
                 return;
             }
-            sleep(MEMBER_POLL_INTERVAL).await;
+            self.node.clock().sleep(MEMBER_POLL_INTERVAL).await;
         }
     }
 

@@ -102,8 +102,7 @@ impl Scan {
     }
 
     /// Removes the files that a program may still write to, and returns their names. They hold up only themselves.
-    pub(super) fn leave_out_busy(&mut self) -> Vec<String> {
-        let now = SystemTime::now();
+    pub(super) fn leave_out_busy(&mut self, now: SystemTime) -> Vec<String> {
         self.leave_out(|file| file.stamp.is_none_or(|stamp| stamp.is_recent(now, SETTLED_AFTER)))
     }
 

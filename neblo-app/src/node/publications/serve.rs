@@ -11,7 +11,6 @@ use futures::future::{BoxFuture, FutureExt};
 use neblo_behaviour::swarm::IncomingStream;
 use parking_lot::Mutex;
 use tokio::runtime;
-use tokio::time::sleep;
 
 use super::{endings::Ending, upkeep::Upkeep};
 use crate::{
@@ -31,8 +30,9 @@ impl Publications {
     /// Serves a stream to a publication of this node.
     pub(in crate::node) fn accept(&self, stream: IncomingStream) {
         let publications = self.clone();
-        self.served_streams
-            .spawn(stream, |stream, activity| async move { publications.serve_one(stream, activity).await });
+        self.served_streams.spawn(stream, self.node.clock().now(), |stream, activity| async move {
+            publications.serve_one(stream, activity).await
+        });
     }
 
     async fn serve_one(&self, stream: IncomingStream, activity: Activity) {
@@ -167,7 +167,7 @@ impl Offered {
     async fn watch_file(&self) -> ! {
         let mut last = None;
         loop {
-            sleep(LOOK_EVERY).await;
+            self.publications.node.clock().sleep(LOOK_EVERY).await;
             let reading = self.reading.lock().clone();
             let Some((path, published)) = reading else { continue };
             let (looked_at, found) = (path.clone(), move || Ok(fs::metadata(path).ok().map(|it| Fingerprint::of(&it))));
@@ -254,43 +254,45 @@ impl Catalogue for Offered {
 #[cfg(test)]
 mod tests {
     use super::{super::source::Source, *};
-    use crate::{content::Outboards, metadata::Metadata, node::tests::node, store::PublicationState};
+    use crate::{content::Outboards, metadata::Metadata, node::tests::start_node, store::PublicationState};
 
-    #[tokio::test]
-    async fn of_many_files_with_one_content_any_intact_one_is_served() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = node(dir.path()).await;
-        let (publications, folder) = (&node.service.publications, dir.path().join("folder"));
-        fs::create_dir(&folder).unwrap();
-        let path = |name: &str| folder.join(name);
-        ["a", "b", "c", "d"].iter().for_each(|name| fs::write(path(name), "same").unwrap());
-        let source = Source::read_all(&folder, Extras::default(), &publications.contents.outboards).unwrap();
-        let publication = Publication {
-            row: 0,
-            metadata: Metadata::collection("folder".into(), source.root, source.len, source.size),
-            path: folder.clone(),
-            copy: None,
-            fingerprint: source.fingerprint,
-            secret_key: [7; 32],
-            expiry_day: publications.node.today() + 20,
-            created: 1,
-            state: PublicationState::Published,
-            allow_weak: false,
-        };
-        let row = publications.node.store().put_publication(&publication, &source.entries).unwrap();
-        let offered = publications.catalogue(row).unwrap();
-        let root = blake3::hash(b"same").into();
-        ["a", "b"].iter().for_each(|name| fs::remove_file(path(name)).unwrap());
-        for _ in 0..2 {
-            assert!(offered.open(&root).unwrap().is_ok());
-        }
-        // The lost ones are not tried again for each file.
-        assert_eq!(offered.lost.lock()[&root], "b");
-        ["c", "d"].iter().for_each(|name| fs::remove_file(path(name)).unwrap());
-        for _ in 0..2 {
-            assert!(matches!(offered.open(&root), Some(Err(ContentError::SourceGone { .. }))));
-        }
-        assert!(offered.open(&[9; 32]).is_none());
+    #[test]
+    fn of_many_files_with_one_content_any_intact_one_is_served() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let (publications, folder) = (&node.service.publications, dir.path().join("folder"));
+            fs::create_dir(&folder).unwrap();
+            let path = |name: &str| folder.join(name);
+            ["a", "b", "c", "d"].iter().for_each(|name| fs::write(path(name), "same").unwrap());
+            let source = Source::read_all(&folder, Extras::default(), &publications.contents.outboards).unwrap();
+            let publication = Publication {
+                row: 0,
+                metadata: Metadata::collection("folder".into(), source.root, source.len, source.size),
+                path: folder.clone(),
+                copy: None,
+                fingerprint: source.fingerprint,
+                secret_key: [7; 32],
+                expiry_day: publications.node.today() + 20,
+                created: 1,
+                state: PublicationState::Published,
+                allow_weak: false,
+            };
+            let row = publications.node.store().put_publication(&publication, &source.entries).unwrap();
+            let offered = publications.catalogue(row).unwrap();
+            let root = blake3::hash(b"same").into();
+            ["a", "b"].iter().for_each(|name| fs::remove_file(path(name)).unwrap());
+            for _ in 0..2 {
+                assert!(offered.open(&root).unwrap().is_ok());
+            }
+            // The lost ones are not tried again for each file.
+            assert_eq!(offered.lost.lock()[&root], "b");
+            ["c", "d"].iter().for_each(|name| fs::remove_file(path(name)).unwrap());
+            for _ in 0..2 {
+                assert!(matches!(offered.open(&root), Some(Err(ContentError::SourceGone { .. }))));
+            }
+            assert!(offered.open(&[9; 32]).is_none());
+        });
     }
 
     #[test]

@@ -3,24 +3,30 @@
 use std::fs;
 use std::ops::ControlFlow;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use neblo_behaviour::Clock;
 
 use super::{offers::RENEWAL_DAYS, publish::save_publication, source::Source};
 use crate::{
     api::{self, PublishEvent, PublishRequest},
     content::{Extras, hash_file},
     metadata::Metadata,
-    node::{Node, tests::node},
+    node::{
+        Node,
+        tests::{node, start_node},
+    },
     store::{Details, Publication, PublicationState},
     tasks,
     transfer::Status,
 };
 
 async fn wait_until(what: &str, mut done: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let clock = Clock::system();
+    let deadline = clock.now() + Duration::from_secs(20);
     while !done().await {
-        assert!(Instant::now() < deadline, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        assert!(clock.now() < deadline, "not in time: {what}");
+        clock.sleep(Duration::from_millis(10)).await;
     }
 }
 
@@ -45,66 +51,72 @@ fn publication(node: &Node, dir: &Path, name: &str) -> Publication {
     }
 }
 
-#[tokio::test]
-async fn a_failed_renewal_is_retried_at_the_next_check() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path()).await;
-    let mut old = Publication {
-        expiry_day: node.service.publications.node.today() + RENEWAL_DAYS,
-        ..publication(&node, dir.path(), "a.txt")
-    };
-    old.row = node.service.publications.node.store().put_publication(&old, &[]).unwrap();
-    // Announcements fail from here on.
-    node.net.host().kill();
-    node.service.publications.maintain(old.clone()).await;
-    assert_eq!(node.service.publications.node.store().publication(old.row).unwrap(), Some(old));
+#[test]
+fn a_failed_renewal_is_retried_at_the_next_check() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let mut old = Publication {
+            expiry_day: node.service.publications.node.today() + RENEWAL_DAYS,
+            ..publication(&node, dir.path(), "a.txt")
+        };
+        old.row = node.service.publications.node.store().put_publication(&old, &[]).unwrap();
+        // Announcements fail from here on.
+        node.net.host().kill();
+        node.service.publications.maintain(old.clone()).await;
+        assert_eq!(node.service.publications.node.store().publication(old.row).unwrap(), Some(old));
+    });
 }
 
-#[tokio::test]
-async fn unpublishing_keeps_hash_trees_that_others_need() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path()).await;
-    let publications = &node.service.publications;
-    let mut file = publication(&node, dir.path(), "a.txt");
-    file.row = publications.node.store().put_publication(&file, &[]).unwrap();
-    let tree = publications.contents.outboards.path(&file.metadata.root);
-    // Another task has hashed the folder and is about to publish it.
-    let publishing = publications.contents.publishing.read().await;
-    publications.forget(file.row).await.unwrap();
-    assert!(tree.exists());
-    drop(publishing);
-    publications.contents.remove_unused().await;
-    assert!(!tree.exists());
+#[test]
+fn unpublishing_keeps_hash_trees_that_others_need() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let publications = &node.service.publications;
+        let mut file = publication(&node, dir.path(), "a.txt");
+        file.row = publications.node.store().put_publication(&file, &[]).unwrap();
+        let tree = publications.contents.outboards.path(&file.metadata.root);
+        // Another task has hashed the folder and is about to publish it.
+        let publishing = publications.contents.publishing.read().await;
+        publications.forget(file.row).await.unwrap();
+        assert!(tree.exists());
+        drop(publishing);
+        publications.contents.remove_unused().await;
+        assert!(!tree.exists());
 
-    // A lost tree is rebuilt from the source.
-    let row = publications.node.store().put_publication(&file, &[]).unwrap();
-    // Announcements fail from here on, without a delay.
-    node.net.host().kill();
-    publications.maintain(publications.node.store().publication(row).unwrap().unwrap()).await;
-    assert!(tree.exists());
-    assert_eq!(node.service.publications().await.unwrap()[0].state, api::PublicationState::Announcing);
+        // A lost tree is rebuilt from the source.
+        let row = publications.node.store().put_publication(&file, &[]).unwrap();
+        // Announcements fail from here on, without a delay.
+        node.net.host().kill();
+        publications.maintain(publications.node.store().publication(row).unwrap().unwrap()).await;
+        assert!(tree.exists());
+        assert_eq!(node.service.publications().await.unwrap()[0].state, api::PublicationState::Announcing);
+    });
 }
 
-#[tokio::test]
-async fn secrets_are_published_only_with_consent() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path()).await;
-    let (events, mut lines) = tokio::sync::mpsc::channel(9);
-    let data = node.data.path();
-    let keys = dir.path().join(".ssh");
-    fs::create_dir(&keys).unwrap();
-    fs::write(keys.join("config"), "Host x").unwrap();
-    for path in [data.to_owned(), data.join("identity"), data.join("neblo.sqlite"), keys.join("config"), keys] {
-        let request =
-            PublishRequest { path: path.display().to_string(), allow_weak: true, ..PublishRequest::default() };
-        let problem = node.service.publish(request, events.clone()).await.unwrap_err();
-        assert!(problem.hint.unwrap().contains("--secrets"), "{}", path.display());
-    }
-    // This path means the node's own third file, not the user's.
-    let request = PublishRequest { path: "/dev/fd/3".into(), allow_weak: true, ..PublishRequest::default() };
-    assert!(node.service.publish(request, events).await.is_err());
-    assert!(lines.recv().await.is_none());
-    assert!(node.service.publications().await.unwrap().is_empty());
+#[test]
+fn secrets_are_published_only_with_consent() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let (events, mut lines) = tokio::sync::mpsc::channel(9);
+        let data = node.data.path();
+        let keys = dir.path().join(".ssh");
+        fs::create_dir(&keys).unwrap();
+        fs::write(keys.join("config"), "Host x").unwrap();
+        for path in [data.to_owned(), data.join("identity"), data.join("neblo.sqlite"), keys.join("config"), keys] {
+            let request =
+                PublishRequest { path: path.display().to_string(), allow_weak: true, ..PublishRequest::default() };
+            let problem = node.service.publish(request, events.clone()).await.unwrap_err();
+            assert!(problem.hint.unwrap().contains("--secrets"), "{}", path.display());
+        }
+        // This path means the node's own third file, not the user's.
+        let request = PublishRequest { path: "/dev/fd/3".into(), allow_weak: true, ..PublishRequest::default() };
+        assert!(node.service.publish(request, events).await.is_err());
+        assert!(lines.recv().await.is_none());
+        assert!(node.service.publications().await.unwrap().is_empty());
+    });
 }
 
 #[tokio::test]
@@ -133,67 +145,74 @@ async fn a_command_that_stops_waiting_publishes_nothing() {
     assert!(node.service.publications().await.unwrap().is_empty());
 }
 
-#[tokio::test]
-async fn an_earlier_source_replaces_a_lost_one() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path()).await;
-    let publications = &node.service.publications;
-    let first = publication(&node, dir.path(), "a.txt");
-    let last = Publication { path: dir.path().join("b.txt"), ..first.clone() };
-    fs::copy(&first.path, &last.path).unwrap();
-    let (row, _) = save_publication(publications.node.store(), first.clone(), &[], &Details::default()).unwrap();
-    let (again, earlier) = save_publication(publications.node.store(), last.clone(), &[], &Details::default()).unwrap();
-    assert_eq!((again, earlier.unwrap().path), (row, first.path.clone()));
-    // Replacing it with itself changes nothing.
-    save_publication(publications.node.store(), last.clone(), &[], &Details::default()).unwrap();
-    let offered = async || node.service.publications().await.unwrap().remove(0);
-    fs::remove_file(&last.path).unwrap();
-    publications.withdraw_lost(row, "it is gone".into(), Status::SourceLost).await;
-    let shown = offered().await;
-    assert_eq!(Path::new(&shown.path), first.path);
-    assert_eq!(shown.state, api::PublicationState::Announcing);
-    fs::write(&first.path, "changed").unwrap();
-    publications.withdraw_lost(row, "it has changed".into(), Status::SourceLost).await;
-    assert_eq!(offered().await.state, api::PublicationState::Changed);
-}
-
-#[tokio::test]
-async fn a_file_that_two_commands_publish_at_once_is_listed_once() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path()).await;
-    let (store, file) = (node.service.publications.node.store(), publication(&node, dir.path(), "a.txt"));
-    std::thread::scope(|threads| {
-        (0..8).for_each(|_| {
-            _ = threads.spawn(|| save_publication(store, file.clone(), &[], &Details::default()).unwrap())
-        });
+#[test]
+fn an_earlier_source_replaces_a_lost_one() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let publications = &node.service.publications;
+        let first = publication(&node, dir.path(), "a.txt");
+        let last = Publication { path: dir.path().join("b.txt"), ..first.clone() };
+        fs::copy(&first.path, &last.path).unwrap();
+        let (row, _) = save_publication(publications.node.store(), first.clone(), &[], &Details::default()).unwrap();
+        let (again, earlier) =
+            save_publication(publications.node.store(), last.clone(), &[], &Details::default()).unwrap();
+        assert_eq!((again, earlier.unwrap().path), (row, first.path.clone()));
+        // Replacing it with itself changes nothing.
+        save_publication(publications.node.store(), last.clone(), &[], &Details::default()).unwrap();
+        let offered = async || node.service.publications().await.unwrap().remove(0);
+        fs::remove_file(&last.path).unwrap();
+        publications.withdraw_lost(row, "it is gone".into(), Status::SourceLost).await;
+        let shown = offered().await;
+        assert_eq!(Path::new(&shown.path), first.path);
+        assert_eq!(shown.state, api::PublicationState::Announcing);
+        fs::write(&first.path, "changed").unwrap();
+        publications.withdraw_lost(row, "it has changed".into(), Status::SourceLost).await;
+        assert_eq!(offered().await.state, api::PublicationState::Changed);
     });
-    assert_eq!(store.publications().unwrap().len(), 1);
 }
 
-#[tokio::test]
-async fn a_folder_is_offered_from_its_earlier_place_without_the_hidden_files_there() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path()).await;
-    let publications = &node.service.publications;
-    let [first, last] = ["first", "last"].map(|name| dir.path().join(name));
-    for folder in [&first, &last] {
-        fs::create_dir(folder).unwrap();
-        fs::write(folder.join("a.txt"), "a").unwrap();
-        fs::write(folder.join(".hidden"), "b").unwrap();
-    }
-    let outboards = &publications.contents.outboards;
-    let source = Source::read_all(&last, Extras::default(), outboards).unwrap();
-    let folder = Publication {
-        metadata: Metadata::collection("folder".into(), source.root, source.len, source.size),
-        path: last.clone(),
-        copy: Some(first.clone()),
-        fingerprint: source.fingerprint,
-        ..publication(&node, dir.path(), "b.txt")
-    };
-    let row = publications.node.store().put_publication(&folder, &source.entries).unwrap();
-    fs::remove_dir_all(&last).unwrap();
-    publications.withdraw_lost(row, "it is gone".into(), Status::SourceLost).await;
-    assert_eq!(publications.node.store().publication(row).unwrap().unwrap().path, first);
-    let entries = publications.node.store().entries(row).unwrap();
-    assert_eq!(entries.iter().map(|it| it.path.clone()).collect::<Vec<_>>(), [first.join("a.txt")]);
+#[test]
+fn a_file_that_two_commands_publish_at_once_is_listed_once() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let (store, file) = (node.service.publications.node.store(), publication(&node, dir.path(), "a.txt"));
+        std::thread::scope(|threads| {
+            (0..8).for_each(|_| {
+                _ = threads.spawn(|| save_publication(store, file.clone(), &[], &Details::default()).unwrap())
+            });
+        });
+        assert_eq!(store.publications().unwrap().len(), 1);
+    });
+}
+
+#[test]
+fn a_folder_is_offered_from_its_earlier_place_without_the_hidden_files_there() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let publications = &node.service.publications;
+        let [first, last] = ["first", "last"].map(|name| dir.path().join(name));
+        for folder in [&first, &last] {
+            fs::create_dir(folder).unwrap();
+            fs::write(folder.join("a.txt"), "a").unwrap();
+            fs::write(folder.join(".hidden"), "b").unwrap();
+        }
+        let outboards = &publications.contents.outboards;
+        let source = Source::read_all(&last, Extras::default(), outboards).unwrap();
+        let folder = Publication {
+            metadata: Metadata::collection("folder".into(), source.root, source.len, source.size),
+            path: last.clone(),
+            copy: Some(first.clone()),
+            fingerprint: source.fingerprint,
+            ..publication(&node, dir.path(), "b.txt")
+        };
+        let row = publications.node.store().put_publication(&folder, &source.entries).unwrap();
+        fs::remove_dir_all(&last).unwrap();
+        publications.withdraw_lost(row, "it is gone".into(), Status::SourceLost).await;
+        assert_eq!(publications.node.store().publication(row).unwrap().unwrap().path, first);
+        let entries = publications.node.store().entries(row).unwrap();
+        assert_eq!(entries.iter().map(|it| it.path.clone()).collect::<Vec<_>>(), [first.join("a.txt")]);
+    });
 }

@@ -15,7 +15,7 @@ use crate::{
     store::{PublicationRow, Store},
     tasks,
     transfer::{
-        FetchError, FetchOptions, Fetcher, NoMoreSources, Sources,
+        FetchError, FetchOptions, Fetcher, NoMoreSources, RateLimiter, Sources,
         keeping::{WITH_A_LEASE, send_lease},
     },
 };
@@ -58,11 +58,12 @@ impl Publications {
         let Some((_, Ok((mut stream, true)))) = finder.connect(WITH_A_LEASE).await else {
             return Err(VisitError::Unreachable);
         };
-        if !send_lease(&mut stream, &lease).await.map_err(|_| VisitError::Unreachable)? {
+        if !send_lease(&mut stream, self.node.clock(), &lease).await.map_err(|_| VisitError::Unreachable)? {
             return Err(VisitError::Failed);
         }
         let (root, len) = file.unwrap_or((publication.metadata.root, publication.metadata.len));
-        let options = FetchOptions { no_progress: SAMPLE_WITHIN, ..FetchOptions::default() };
+        let download = RateLimiter::with_clock(None, self.node.clock().clone());
+        let options = FetchOptions { no_progress: SAMPLE_WITHIN, download, ..FetchOptions::default() };
         let mut fetcher = Fetcher::new(OneStream(Some(stream)), options);
         match fetcher.fetch(Arc::new(Sample::draw(root, len)), &self.node.stopping, &mut |_| {}).await {
             Ok(()) => {

@@ -14,7 +14,6 @@ use neblo_behaviour::{
     },
     swarm::CatalogueState,
 };
-use tokio::time::{sleep, timeout};
 
 use super::rows::list_secret_keys;
 use crate::{
@@ -47,17 +46,18 @@ impl Publications {
 
     /// Withdraws saved rows until the node stops.
     pub(super) async fn keep_withdrawing(&self) {
+        let clock = self.node.clock();
         // Its leader must not see at once which rows belong to a node that has just joined.
         self.node.wait_after_start().await;
         let (mut gone_since, mut rounds) = (BTreeMap::new(), 0u32);
         loop {
-            sleep(PAUSE.first).await;
+            clock.sleep(PAUSE.first).await;
             match self.withdraw_listed(&mut gone_since).await {
                 Ok(AT_ONCE) => rounds = 0,
                 Ok(_) => rounds = rounds.saturating_add(1),
                 Err(problem) => tracing::debug!(target: "neblo", %problem, "cannot withdraw rows yet"),
             }
-            if timeout(PAUSE.after(rounds), self.offers.has_withdrawals.notified()).await.is_ok() {
+            if clock.timeout(PAUSE.after(rounds), self.offers.has_withdrawals.notified()).await.is_ok() {
                 rounds = 0;
             }
         }
@@ -65,6 +65,7 @@ impl Publications {
 
     /// Withdraws rows that the catalogue still has, and returns their number.
     async fn withdraw_listed(&self, gone_since: &mut BTreeMap<[u8; 32], Instant>) -> Result<usize, NodeProblem> {
+        let clock = self.node.clock();
         let today = self.node.today();
         let saved = self.node.store().run(move |store| store.withdrawals(today)).await?;
         if saved.is_empty() {
@@ -89,10 +90,10 @@ impl Publications {
                 .collect::<Vec<_>>())
         });
         let (gone, listed): (Vec<_>, Vec<_>) = finding.await?.into_iter().partition(|(_, hits)| hits.is_empty());
-        let since = |key| gone_since.get(&key).copied().unwrap_or_else(Instant::now);
+        let since = |key| gone_since.get(&key).copied().unwrap_or_else(|| clock.now());
         *gone_since = gone.iter().filter(|_| is_whole).map(|(it, _)| (it.secret_key, since(it.secret_key))).collect();
         let done: Vec<_> =
-            gone_since.iter().filter(|(_, since)| since.elapsed() > GONE_FOR).map(|(key, _)| *key).collect();
+            gone_since.iter().filter(|(_, since)| clock.elapsed(**since) > GONE_FOR).map(|(key, _)| *key).collect();
         if !done.is_empty() {
             self.node.store().run(move |store| store.remove_withdrawals(&done)).await?;
         }

@@ -12,7 +12,7 @@ use neblo_behaviour::{
     protocol::interface::Hit,
     swarm::{CatalogueState, LookupEvent},
 };
-use tokio::{sync::mpsc, time::Instant};
+use tokio::sync::mpsc;
 
 use self::numbered_lists::{NumberedHits, NumberedLists};
 use super::{context::Context, failure};
@@ -79,13 +79,14 @@ impl Search {
         request: SearchOptions,
         events: mpsc::Sender<CommandSearchEvent>,
     ) -> Result<(), NodeProblem> {
+        let clock = self.node.clock();
         let query = query::parse(&request.query)
             .map_err(|error| NodeProblem::usage(error.to_string()).next(NextStep::ReadQueryHelp))?;
         // Nobody sees a search at home, so one other node is enough.
         if !request.is_typing {
             self.node.check_nodes("search", true).await?;
         }
-        let began = Instant::now();
+        let began = clock.now();
         let mut found = Found {
             numbered: request.numbered.then(|| self.numbered_lists.begin(request.terminal)),
             ..Found::default()
@@ -110,7 +111,7 @@ impl Search {
             more: found.exceeds_limit || found.is_cut,
             answered: leaders.answered,
             asked: leaders.asked,
-            milliseconds: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
+            milliseconds: u64::try_from(clock.elapsed(began).as_millis()).unwrap_or(u64::MAX),
         };
         let _reader_gone =
             events.send(CommandSearchEvent { is_at_home: state != CatalogueState::Partial, ..done.into() }).await;
@@ -125,7 +126,7 @@ impl Search {
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<CatalogueState, NodeProblem> {
-        let (catalogue, began) = (&self.node.catalogue, Instant::now());
+        let (catalogue, began) = (&self.node.catalogue, self.node.clock().now());
         let SearchOptions { order, looks_inside, preview, is_typing, .. } = *request;
         let (limit, today, window) = (clamp_limit(request), self.node.today(), clamp_window(request));
         let search = async || {

@@ -15,10 +15,10 @@ mod shutdown;
 mod status;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
-use tokio::{task::AbortHandle, time::interval};
+use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -57,7 +57,8 @@ impl Service {
         let index = Index::open(&Location::Memory).map_err(|error| NodeProblem::failed(error.to_string()))?;
         let (contents, node) = (Arc::new(Contents::open(node.data.clone())?), Arc::new(node));
         let limits = &node.config().limits;
-        let [upload, download] = [limits.upload_rate, limits.download_rate].map(|rate| RateLimiter::new(rate.bytes()));
+        let [upload, download] = [limits.upload_rate, limits.download_rate]
+            .map(|rate| RateLimiter::with_clock(rate.bytes(), node.clock().clone()));
         let rates = Rates { upload: upload.clone(), download: download.clone() };
         let served_streams = Arc::<ServedStreams>::default();
         let uploads = Uploads::new(upload);
@@ -100,7 +101,8 @@ impl Service {
 
     /// Passes incoming streams to the keeper or the publications, until the node stops.
     async fn keep_serving(self) {
-        let (mut incoming, mut checks) = (self.node.handle().incoming(), interval(END_IDLE_EVERY));
+        let clock = self.node.clock();
+        let (mut incoming, mut checks) = (self.node.handle().incoming(), clock.interval(END_IDLE_EVERY));
         loop {
             tokio::select! {
                 stream = incoming.next() => {
@@ -108,8 +110,8 @@ impl Service {
                     self.keeper.accept(stream).into_iter().for_each(|stream| self.publications.accept(stream));
                 }
                 _ = checks.tick() => {
-                    self.served_streams.end_idle(Instant::now());
-                    self.keeper.served_streams().end_idle(Instant::now());
+                    self.served_streams.end_idle(clock.now());
+                    self.keeper.served_streams().end_idle(clock.now());
                 }
             }
         }

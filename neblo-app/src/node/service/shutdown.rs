@@ -1,7 +1,5 @@
 //! Ends the node when a command asks for it, and tells its user who needs it.
 
-use std::time::Instant;
-
 use super::Service;
 use crate::api::{NodeNeed, NodeUse};
 
@@ -24,8 +22,8 @@ impl Service {
 
     /// Counts those who would notice the end of this node.
     pub(crate) fn describe_use(&self) -> NodeUse {
-        let uploads = self.served_streams.count_busy(Instant::now());
-        let uploads = uploads.saturating_add(self.keeper.served_streams().count_busy(Instant::now()));
+        let now = self.node.clock().now();
+        let uploads = self.served_streams.count_busy(now).saturating_add(self.keeper.served_streams().count_busy(now));
         let downloads = self.downloads.count_active();
         NodeUse { uploads, connections: self.tunnels.services().incoming, downloads }
     }

@@ -10,6 +10,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use neblo_behaviour::Clock;
 use neblo_platform::attributes::{is_executable, make_executable};
 use serde::{Deserialize, Serialize};
 
@@ -55,7 +56,8 @@ impl Attributes {
         if is_executable {
             make_executable(file)?;
         }
-        self.modified(SystemTime::now()).map_or(Ok(()), |date| file.set_modified(date))
+        // The system dates all other files, so its clock is the limit.
+        self.modified(Clock::system().system_time()).map_or(Ok(()), |date| file.set_modified(date))
     }
 }
 

@@ -16,6 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use neblo_behaviour::Clock;
 use neblo_platform::{
     attributes::mark_as_downloaded,
     disks::check_length,
@@ -70,6 +71,7 @@ struct State {
     present: Ranges,
     /// Bytes written since the last save.
     unsaved: u64,
+    /// On the system's clock, because a power cut comes in real time.
     saved_at: Instant,
     /// Attributes that a publisher sent for the file.
     attributes: Option<Attributes>,
@@ -134,7 +136,7 @@ impl PartFile {
             resumed: present.total() > 0,
             file,
             writing: Mutex::default(),
-            state: Mutex::new(State { present, unsaved: 0, saved_at: Instant::now(), attributes: None }),
+            state: Mutex::new(State { present, unsaved: 0, saved_at: Clock::system().now(), attributes: None }),
             saving: Mutex::new(()),
             part_path: part,
             ranges_path: ranges,
@@ -300,7 +302,7 @@ impl PartFile {
         finish::replace(&self.ranges_path, &encode_progress(self.root, self.len, present, &self.ranges_path)?)?;
         let mut state = self.state();
         state.unsaved = state.unsaved.saturating_sub(unsaved);
-        state.saved_at = Instant::now();
+        state.saved_at = Clock::system().now();
         Ok(())
     }
 }
@@ -333,7 +335,7 @@ impl Sink for PartFile {
             let mut state = self.state();
             state.present.insert(range);
             state.unsaved = state.unsaved.saturating_add(bytes.len() as u64);
-            state.unsaved >= SAVE_BYTES || state.saved_at.elapsed() >= SAVE_AFTER
+            state.unsaved >= SAVE_BYTES || Clock::system().elapsed(state.saved_at) >= SAVE_AFTER
         };
         if due { self.save_now() } else { Ok(()) }
     }

@@ -359,6 +359,7 @@ fn read_memory() -> u64 {
 
 #[test]
 #[ignore = "measures: cargo test --release -p neblo-app --lib index::tests::measure -- --ignored --nocapture"]
+#[expect(clippy::disallowed_methods, reason = "it measures real time")]
 fn measure_a_full_catalogue() {
     let (mut listing, before, mut rows) = (Listing::default(), read_memory(), 0);
     for size in [100, 1_000, 100_000] {

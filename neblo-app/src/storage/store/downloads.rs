@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, path::PathBuf};
 
 use rusqlite::{OptionalExtension, Row, params};
 
-use super::{Store, StoreError, decode_path, encode_path, unix_now};
+use super::{Store, StoreError, decode_path, encode_path};
 use crate::{
     codes::link::{Kind, Target},
     content::Root,
@@ -126,7 +126,7 @@ impl Store {
         }
         let target = new.target.to_string();
         let is_folder = matches!(&new.target, Target::Link(link) if link.kind == Kind::Collection);
-        let now = unix_now();
+        let now = self.unix_now();
         let size = new.size.cast_signed();
         self.write(|tx| {
             let before: Option<(DownloadId, i64)> = tx
@@ -175,7 +175,7 @@ impl Store {
     /// Saves the number of bytes received.
     pub fn set_download_present(&self, id: DownloadId, present: u64) -> Result<(), StoreError> {
         let sql = "UPDATE downloads SET present = ?, updated = ? WHERE id = ?";
-        self.execute(sql, params![present.cast_signed(), unix_now(), id]).map(drop)
+        self.execute(sql, params![present.cast_signed(), self.unix_now(), id]).map(drop)
     }
 
     /// Allows a download to continue with fewer than four subgroup members.
@@ -187,7 +187,7 @@ impl Store {
     /// arrived.
     pub fn set_download_size(&self, id: DownloadId, size: u64, overhead: u64) -> Result<(), StoreError> {
         let sql = "UPDATE downloads SET size = ?, overhead = ?, updated = ? WHERE id = ?";
-        self.execute(sql, params![size.cast_signed(), overhead.cast_signed(), unix_now(), id]).map(drop)
+        self.execute(sql, params![size.cast_signed(), overhead.cast_signed(), self.unix_now(), id]).map(drop)
     }
 
     /// Saves the state of a download, and the error if any.
@@ -198,7 +198,7 @@ impl Store {
         error: Option<&str>,
     ) -> Result<(), StoreError> {
         let sql = "UPDATE downloads SET state = ?, error = ?, updated = ? WHERE id = ?";
-        self.execute(sql, params![state.code(), error, unix_now(), id]).map(drop)
+        self.execute(sql, params![state.code(), error, self.unix_now(), id]).map(drop)
     }
 
     /// Identifies the folder in which a download began, as the node has saved it.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use rusqlite::params;
 use serde::{Deserialize, Serialize};
 
-use super::{DownloadId, MAX_DOWNLOADS, NewDownload, Store, StoreError, encode_path, unix_now};
+use super::{DownloadId, MAX_DOWNLOADS, NewDownload, Store, StoreError, encode_path};
 use crate::content::Root;
 
 /// The user's wish to get each version of a link.
@@ -37,7 +37,7 @@ impl Store {
             tx.execute(
                 "INSERT INTO downloads (target, root, destination, part, size, present, overwrite, state, created, updated, follow)
                  VALUES (?1, zeroblob(32), ?2, x'', 0, 0, 0, 0, ?3, ?3, ?4)",
-                params![link, encode_path(folder), unix_now(), follow],
+                params![link, encode_path(folder), self.unix_now(), follow],
             )?;
             Ok(tx.last_insert_rowid())
         })
@@ -62,7 +62,7 @@ impl Store {
         let (destination, part) = (encode_path(destination), encode_path(part));
         self.execute(
             "UPDATE downloads SET target = ?, root = ?, destination = ?, part = ?, size = ?, updated = ? WHERE id = ?",
-            params![target.to_string(), &target.root()[..], destination, part, size.cast_signed(), unix_now(), id],
+            params![target.to_string(), &target.root()[..], destination, part, size.cast_signed(), self.unix_now(), id],
         )
         .map(drop)
     }

@@ -17,9 +17,10 @@ use std::{
     io,
     path::{Path, PathBuf},
     sync::Arc,
-    time::{Duration, SystemTime},
+    time::Duration,
 };
 
+use neblo_behaviour::Clock;
 use neblo_platform::{
     file_id::{Id, identify, identify_open},
     paths::{decode_path, encode_path},
@@ -125,16 +126,22 @@ struct Shared {
     /// The file at this path when it was opened.
     file: Id,
     connection: Mutex<Connection>,
+    clock: Clock,
 }
 
 impl Store {
     /// Opens the database in a data directory, or creates it.
     pub fn open(data_dir: &Path) -> Result<Self, StoreError> {
+        Self::open_with_clock(data_dir, Clock::system())
+    }
+
+    /// Does the same. Its rows get their dates from `clock`.
+    pub(crate) fn open_with_clock(data_dir: &Path, clock: Clock) -> Result<Self, StoreError> {
         let path = data_dir.join(FILE_NAME);
         let file = create_private(&path).map_err(|source| StoreError::Open { path: path.clone(), source })?;
         let mut connection = connect(&path).map_err(|e| convert_error(&path, e))?;
         schema::prepare(&mut connection, &path)?;
-        Ok(Self { shared: Arc::new(Shared { path, file, connection: Mutex::new(connection) }) })
+        Ok(Self { shared: Arc::new(Shared { path, file, connection: Mutex::new(connection), clock }) })
     }
 
     /// Runs `work` on a thread that may block.
@@ -156,6 +163,15 @@ impl Store {
     /// older one.
     pub(crate) fn is_in_place(&self) -> bool {
         is_in_place(&self.shared.path, self.shared.file)
+    }
+
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.shared.clock
+    }
+
+    /// Seconds since 1970.
+    fn unix_now(&self) -> i64 {
+        i64::try_from(self.clock().unix_seconds()).unwrap_or(i64::MAX)
     }
 
     fn connection(&self) -> MutexGuard<'_, Connection> {
@@ -269,12 +285,6 @@ fn is_in_place(path: &Path, ours: Id) -> bool {
         Ok(found) => found == ours,
         Err(error) => !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory),
     }
-}
-
-/// Seconds since 1970.
-fn unix_now() -> i64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, OptionalExtension, Params, Row, params};
 
-use super::{Store, StoreError, decode_path, encode_path, unix_now};
+use super::{Store, StoreError, decode_path, encode_path};
 use crate::{
     cbor,
     content::{Attributes, Fingerprint, MAX_ATTRIBUTES, MAX_FILES, Root},
@@ -154,7 +154,7 @@ impl Store {
                     metadata,
                     &publication.secret_key[..],
                     publication.expiry_day,
-                    if publication.created == 0 { unix_now() } else { publication.created },
+                    if publication.created == 0 { self.unix_now() } else { publication.created },
                     publication.state.code(),
                     publication.allow_weak,
                     publication.copy.as_deref().map(encode_path),

@@ -27,6 +27,7 @@ pub(crate) fn clean(from: &Path, to: &Path) -> io::Result<Cleaning> {
 }
 
 /// Looks for places and names in files.
+#[expect(clippy::disallowed_methods, reason = "it limits real work")]
 pub(crate) fn check(names: &Names) -> Report {
     let found = survey(names.keys().cloned(), Instant::now() + CHECK_WITHIN);
     let list = |paths: Vec<&PathBuf>| list_examples(paths.into_iter().filter_map(|path| names.get(path)));

@@ -1,14 +1,10 @@
 //! Downloads content from any available publisher.
 
-use std::{
-    fmt,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{fmt, sync::Arc, time::Duration};
 
 use futures::io::{AsyncRead, AsyncWrite};
-use neblo_behaviour::protocol::backoff::Backoff;
-use tokio::{sync::mpsc, time::timeout};
+use neblo_behaviour::{Clock, protocol::backoff::Backoff};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -106,6 +102,12 @@ impl Default for FetchOptions {
             pause: Duration::from_millis(200),
             download: RateLimiter::unlimited(),
         }
+    }
+}
+
+impl FetchOptions {
+    pub(super) fn clock(&self) -> &Clock {
+        self.download.clock()
     }
 }
 
@@ -268,10 +270,11 @@ impl<S: Sources> Fetcher<S> {
         mut so_far: Progress,
         progress: &mut (dyn FnMut(Progress) + Send),
     ) -> Result<(), FetchError> {
+        let clock = self.options.clock().clone();
         // Start the clock after this. Opening the content is this node's own work.
         queue.first().await;
-        let mut progress_at = Instant::now();
-        let mut opened_at = Instant::now();
+        let mut progress_at = clock.now();
+        let mut opened_at = clock.now();
         let mut last = None;
         let mut pauses = 0u32;
         let mut options = self.options.clone();
@@ -280,19 +283,19 @@ impl<S: Sources> Fetcher<S> {
                 return Ok(());
             };
             if self.stream.is_none() {
-                let since = Instant::now();
+                let since = clock.now();
                 self.sources.wait_for_turn().await;
-                progress_at += since.elapsed();
+                progress_at += clock.elapsed(since);
             }
-            let time_left = self.options.no_progress.saturating_sub(progress_at.elapsed());
+            let time_left = self.options.no_progress.saturating_sub(clock.elapsed(progress_at));
             if time_left.is_zero() {
                 return Err(self.stalled(last));
             }
             let mut stream = match self.stream.take() {
                 Some(stream) => stream,
-                None => match timeout(time_left, self.open_stream(first)).await {
+                None => match clock.timeout(time_left, self.open_stream(first)).await {
                     Ok(Ok(stream)) => {
-                        opened_at = Instant::now();
+                        opened_at = clock.now();
                         stream
                     }
                     Ok(Err(_)) if !self.sources.has_turn() => continue,
@@ -302,7 +305,7 @@ impl<S: Sources> Fetcher<S> {
             };
             so_far.streams = self.streams;
             let mut arrived = |bytes| {
-                progress_at = Instant::now();
+                progress_at = clock.now();
                 pauses = 0;
                 so_far.present = so_far.present.saturating_add(bytes);
                 progress(so_far);
@@ -324,7 +327,7 @@ impl<S: Sources> Fetcher<S> {
                 // The path may be too slow for a whole window, whose data would be lost each time.
                 options.first = 0;
             }
-            if opened_at.elapsed() > STABLE_AFTER {
+            if clock.elapsed(opened_at) > STABLE_AFTER {
                 options.idle = self.options.idle;
             } else if was_idle {
                 options.idle = options.idle.saturating_mul(2).min(self.options.longest_idle);
@@ -354,11 +357,12 @@ impl<S: Sources> Fetcher<S> {
             let is_whole = match &self.padding {
                 None => true,
                 Some(padding) => {
-                    matches!(timeout(PAD_WITHIN, stream.pad(padding, &self.options)).await, Ok(Ok(())))
+                    let padded = self.options.clock().timeout(PAD_WITHIN, stream.pad(padding, &self.options));
+                    matches!(padded.await, Ok(Ok(())))
                 }
             };
             if is_whole {
-                stream.goodbye().await;
+                stream.goodbye(self.options.clock()).await;
             }
         }
         self.sources
@@ -377,7 +381,7 @@ impl<S: Sources> Fetcher<S> {
     async fn pause(&mut self, pauses: &mut u32) {
         if let Some(before) = pauses.checked_sub(1) {
             let first = self.options.pause;
-            tokio::time::sleep(Backoff { first, longest: first.saturating_mul(30) }.after(before)).await;
+            self.options.clock().sleep(Backoff { first, longest: first.saturating_mul(30) }.after(before)).await;
         }
         *pauses = pauses.saturating_add(1);
     }

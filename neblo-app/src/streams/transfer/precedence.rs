@@ -4,11 +4,11 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::io::{AsyncRead, AsyncWrite};
+use neblo_behaviour::swarm::clock::{Clock, Sleep};
 use parking_lot::Mutex;
-use tokio::time::{Instant, Sleep, sleep};
 
 /// People take precedence once they get so many bytes within [`BUSY_FOR`]. With fewer, anybody could cheaply test whether two
 /// publications have one owner.
@@ -26,16 +26,23 @@ struct Load {
 }
 
 /// The load that people put on this node's line. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Precedence(Arc<Mutex<Load>>);
+#[derive(Clone, Debug)]
+pub(crate) struct Precedence {
+    load: Arc<Mutex<Load>>,
+    clock: Clock,
+}
 
 impl Precedence {
+    pub(crate) fn new(clock: Clock) -> Self {
+        Self { load: Arc::default(), clock }
+    }
+
     pub(crate) fn wrap<S>(&self, stream: S, is_for_keeper: bool) -> RankedStream<S> {
         RankedStream { stream, precedence: self.clone(), is_for_keeper, pause: None }
     }
 
     fn record(&self, bytes: usize) {
-        let (mut load, now) = (self.0.lock(), Instant::now());
+        let (mut load, now) = (self.load.lock(), self.clock.now());
         let (since, before) = load.counted.filter(|(since, _)| now < *since + BUSY_FOR).unwrap_or((now, 0));
         load.counted = Some((since, before.saturating_add(bytes))).filter(|(_, all)| *all < BUSY_BYTES);
         if load.counted.is_none() {
@@ -44,7 +51,7 @@ impl Precedence {
     }
 
     fn is_busy(&self) -> bool {
-        self.0.lock().busy_until.is_some_and(|until| Instant::now() < until)
+        self.load.lock().busy_until.is_some_and(|until| self.clock.now() < until)
     }
 }
 
@@ -53,7 +60,7 @@ pub(crate) struct RankedStream<S> {
     stream: S,
     precedence: Precedence,
     is_for_keeper: bool,
-    pause: Option<Pin<Box<Sleep>>>,
+    pause: Option<Sleep>,
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for RankedStream<S> {
@@ -65,7 +72,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for RankedStream<S> {
 impl<S: AsyncWrite + Unpin> AsyncWrite for RankedStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         if let Some(pause) = &mut self.pause {
-            ready!(pause.as_mut().poll(cx));
+            ready!(Pin::new(pause).poll(cx));
             self.pause = None;
         }
         let must_yield = self.is_for_keeper && self.precedence.is_busy();
@@ -73,7 +80,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for RankedStream<S> {
         let written = ready!(Pin::new(&mut self.stream).poll_write(cx, portion))?;
         if must_yield {
             let share = TRICKLE_EVERY.mul_f64(written as f64 / TRICKLE_BYTES as f64);
-            self.pause = Some(Box::pin(sleep(share)));
+            self.pause = Some(self.precedence.clock.sleep(share));
         } else if !self.is_for_keeper {
             self.precedence.record(written);
         }
@@ -95,14 +102,16 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn a_keeper_gets_a_trickle_only_while_people_download() {
-        let (precedence, data) = (Precedence::default(), vec![0; BUSY_BYTES]);
-        let (mut person, mut keeper) = (precedence.wrap(sink(), false), precedence.wrap(sink(), true));
-        person.write_all(&data[1..]).await.unwrap();
-        assert_eq!(keeper.write(&data).await.unwrap(), BUSY_BYTES);
-        person.write_all(&data).await.unwrap();
-        assert_eq!(keeper.write(&data).await.unwrap(), TRICKLE_BYTES);
-        assert_eq!(person.write(&data).await.unwrap(), BUSY_BYTES);
+    #[test]
+    fn a_keeper_gets_a_trickle_only_while_people_download() {
+        neblo_testing::run(async |net| {
+            let (precedence, data) = (Precedence::new(net.clock().clone()), vec![0; BUSY_BYTES]);
+            let (mut person, mut keeper) = (precedence.wrap(sink(), false), precedence.wrap(sink(), true));
+            person.write_all(&data[1..]).await.unwrap();
+            assert_eq!(keeper.write(&data).await.unwrap(), BUSY_BYTES);
+            person.write_all(&data).await.unwrap();
+            assert_eq!(keeper.write(&data).await.unwrap(), TRICKLE_BYTES);
+            assert_eq!(person.write(&data).await.unwrap(), BUSY_BYTES);
+        });
     }
 }

@@ -7,7 +7,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use futures::{
@@ -15,10 +15,10 @@ use futures::{
     future::{Either, join, select},
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf},
 };
+use neblo_behaviour::Clock;
 use tokio::{
     sync::{Semaphore, mpsc},
     task::JoinHandle,
-    time::timeout,
 };
 
 use super::{
@@ -182,7 +182,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> PublisherStream<S> {
     }
 
     /// Ends the stream with `Done`, so that the publisher knows that the transfer is complete.
-    pub(super) async fn goodbye(mut self) {
+    pub(super) async fn goodbye(mut self, clock: &Clock) {
         let end = async {
             wire::write(&mut self.writer, &Request::Done).await?;
             self.writer.flush().await?;
@@ -190,7 +190,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> PublisherStream<S> {
             self.writer.close().await?;
             Ok::<_, WireError>(())
         };
-        if !matches!(timeout(GOODBYE, end).await, Ok(Ok(()))) {
+        if !matches!(clock.timeout(GOODBYE, end).await, Ok(Ok(()))) {
             tracing::debug!("the publisher did not answer the end of the stream");
         }
     }
@@ -253,7 +253,7 @@ impl<W: AsyncWrite + Unpin> Requester<'_, W> {
         }
         // If all content has arrived, no answer is pending. Only this time-out notices that the publisher stopped reading.
         let idle = self.options.idle;
-        timeout(idle, self.finish(queue)).await.unwrap_or(Err(StreamEnd::Idle(idle)))
+        self.options.clock().timeout(idle, self.finish(queue)).await.unwrap_or(Err(StreamEnd::Idle(idle)))
     }
 
     /// Takes the slots of a window, and waits until the rate limit allows its answer.
@@ -377,15 +377,15 @@ impl<R: AsyncRead + Unpin> Receiver<'_, R> {
     /// Reads the next answer. `None` after the last one.
     async fn receive(&mut self, pending: &mut mpsc::Receiver<RequestedWindow>) -> Result<Option<Answer>, StreamEnd> {
         let Some(RequestedWindow { content, range }) = pending.recv().await else { return Ok(None) };
-        let begun = Instant::now();
-        let limit = self.options.window;
+        let (clock, limit) = (self.options.clock(), self.options.window);
+        let begun = clock.now();
         let received =
-            timeout(limit, self.read_slice(&*content.sink, &range)).await.map_err(|_| StreamEnd::Idle(limit))?;
+            clock.timeout(limit, self.read_slice(&*content.sink, &range)).await.map_err(|_| StreamEnd::Idle(limit))?;
         self.slots.add_permits(count_slots(&range) as usize);
         let (root, len) = (content.sink.root(), content.sink.len());
         let slice = match received {
             Ok(slice) => {
-                self.adapt_window(begun.elapsed());
+                self.adapt_window(clock.elapsed(begun));
                 self.padding.iter().for_each(|padding| padding.record_arrival(root, len, &range));
                 Some(slice)
             }
@@ -433,7 +433,7 @@ impl<R: AsyncRead + Unpin> Receiver<'_, R> {
     async fn read_answer(&mut self, window: u64) -> Result<Received, StreamEnd> {
         let idle = self.options.idle;
         let late = |_| StreamEnd::Idle(idle);
-        let response = timeout(idle, wire::read(self.reader)).await.map_err(late)??;
+        let response = self.options.clock().timeout(idle, wire::read(self.reader)).await.map_err(late)??;
         let (len, attributes, zeros) = match response {
             Some(Response::Slice(len)) => (len, 0, 0),
             Some(Response::Described(len, attributes)) => (len, attributes, 0),
@@ -476,15 +476,27 @@ impl<R: AsyncRead + Unpin> Receiver<'_, R> {
     }
 
     async fn fill(&mut self, buffer: &mut [u8]) -> Result<(), StreamEnd> {
-        let idle = self.options.idle;
-        let mut filled = 0usize;
-        while let Some(rest) = buffer.get_mut(filled..).filter(|rest| !rest.is_empty()) {
-            match timeout(idle, self.reader.read(rest)).await.map_err(|_| StreamEnd::Idle(idle))?? {
-                0 => return Err(self.explain_end(buffer.get(..filled).and_then(wire::find_refusal))),
-                n => filled = filled.saturating_add(n),
+        let (clock, idle) = (self.options.clock(), self.options.idle);
+        let (mut filled, mut read_at, mut time_left) = (0usize, clock.now(), idle);
+        loop {
+            let reading = async {
+                while let Some(rest) = buffer.get_mut(filled..).filter(|rest| !rest.is_empty()) {
+                    match self.reader.read(rest).await? {
+                        0 => return Err(self.explain_end(buffer.get(..filled).and_then(wire::find_refusal))),
+                        n => (filled, read_at) = (filled.saturating_add(n), clock.now()),
+                    }
+                }
+                Ok(())
+            };
+            // One timer serves many reads, because starting one wakes another thread.
+            if let Ok(ended) = clock.timeout(time_left, reading).await {
+                return ended;
+            }
+            time_left = idle.saturating_sub(clock.elapsed(read_at));
+            if time_left.is_zero() {
+                return Err(StreamEnd::Idle(idle));
             }
         }
-        Ok(())
     }
 
     /// Chooses the size of the next window by the time that the last one took.

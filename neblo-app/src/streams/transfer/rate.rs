@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use neblo_behaviour::Clock;
 use neblo_behaviour::protocol::context::Time;
 use neblo_behaviour::protocol::rate::{Bucket, Limit};
 use parking_lot::Mutex;
@@ -14,6 +15,7 @@ const MIN_RATE: u64 = 4 * 1024;
 #[derive(Debug, Clone)]
 pub struct RateLimiter {
     state: Arc<Mutex<State>>,
+    clock: Clock,
     start: Instant,
 }
 
@@ -32,8 +34,14 @@ fn limit_to(rate: u64) -> Limit {
 impl RateLimiter {
     /// Limits to `rate` bytes a second, at least 4 KiB. `None` means no limit.
     pub fn new(rate: Option<u64>) -> Self {
+        Self::with_clock(rate, Clock::system())
+    }
+
+    /// Does the same on this clock. The transfers that it limits take their time from it too, because their released options have no
+    /// field for one.
+    pub(crate) fn with_clock(rate: Option<u64>, clock: Clock) -> Self {
         let state = State { rate: None, bucket: Bucket::new(limit_to(0), Time::default()) };
-        let limiter = Self { state: Arc::new(Mutex::new(state)), start: Instant::now() };
+        let limiter = Self { state: Arc::new(Mutex::new(state)), start: clock.now(), clock };
         limiter.set_rate(rate);
         limiter
     }
@@ -41,6 +49,10 @@ impl RateLimiter {
     /// Creates a limiter without a limit.
     pub fn unlimited() -> Self {
         Self::new(None)
+    }
+
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.clock
     }
 
     /// The limit in bytes a second.
@@ -55,9 +67,9 @@ impl RateLimiter {
 
     /// Waits until `bytes` more may pass.
     pub async fn acquire(&self, bytes: u64) {
-        let wait = self.reserve(bytes, Instant::now());
+        let wait = self.reserve(bytes, self.clock.now());
         if !wait.is_zero() {
-            tokio::time::sleep(wait).await;
+            self.clock.sleep(wait).await;
         }
     }
 
@@ -81,7 +93,7 @@ mod unit_tests {
     #[test]
     fn the_rate_holds_over_time_whatever_the_portions() {
         let limiter = RateLimiter::new(Some(100_000));
-        let start = Instant::now();
+        let start = limiter.start;
         let mut now = start + Duration::from_secs(60);
         let begun = now;
         for portion in [1, 50_000, 7, 100_000, 64_000, 85_992].iter().cycle().take(60) {
@@ -96,7 +108,7 @@ mod unit_tests {
     #[test]
     fn bytes_that_did_not_pass_are_free() {
         let limiter = RateLimiter::new(Some(1_000_000));
-        let now = Instant::now() + Duration::from_secs(60);
+        let now = limiter.start + Duration::from_secs(60);
         limiter.reserve(3_000_000, now);
         limiter.give_back(2_000_000);
         assert_eq!(limiter.reserve(0, now), Duration::from_millis(750));
@@ -105,7 +117,7 @@ mod unit_tests {
     #[test]
     fn a_pause_earns_no_more_than_the_burst() {
         let limiter = RateLimiter::new(Some(1_000_000));
-        let later = Instant::now() + Duration::from_secs(3600);
+        let later = limiter.start + Duration::from_secs(3600);
         assert_eq!(limiter.reserve(250_000, later), Duration::ZERO);
         assert_eq!(limiter.reserve(100_000, later), Duration::from_millis(100));
     }
@@ -113,7 +125,7 @@ mod unit_tests {
     #[test]
     fn clones_share_the_bucket_and_no_limit_never_waits() {
         let limiter = RateLimiter::new(Some(1_000_000));
-        let now = Instant::now() + Duration::from_secs(1);
+        let now = limiter.start + Duration::from_secs(1);
         limiter.clone().reserve(1_000_000, now);
         assert!(limiter.reserve(1, now) >= Duration::from_millis(700));
         assert_eq!(RateLimiter::unlimited().reserve(u64::MAX, now), Duration::ZERO);

@@ -137,12 +137,12 @@ where
     let (reader, mut writer) = stream.split();
     // One answer is written, one waits and one is prepared, so memory holds at most three windows.
     let (answers, waiting) = mpsc::channel(1);
-    let making = make_answers(disk, reader, first, catalogue.clone(), answers, options.idle);
+    let making = make_answers(disk, reader, first, catalogue.clone(), answers, &options);
     let writing = write_answers(&mut writer, waiting, &options, catalogue.wait_for_end());
     let (made, served) = future::join(making, writing).await;
     let served = served?;
     made?;
-    within(options.idle, writer.close()).await??;
+    options.within(writer.close()).await??;
     Ok(served)
 }
 
@@ -167,14 +167,14 @@ async fn make_answers<R: AsyncRead + Unpin>(
     mut first: Option<EarlyRequest>,
     catalogue: Arc<dyn Catalogue>,
     answers: mpsc::Sender<Answer>,
-    idle: Duration,
+    options: &ServeOptions,
 ) -> Result<(), ServeError> {
     let mut open: Option<Arc<dyn Content>> = None;
     loop {
         let request = match first.take() {
             Some(EarlyRequest(window)) => Some(Request::Window(window)),
             None => tokio::select! {
-                request = within(idle, wire::read(&mut reader)) => request??,
+                request = options.within(wire::read(&mut reader)) => request??,
                 () = answers.closed() => return Ok(()),
             },
         };
@@ -278,13 +278,13 @@ async fn write_answers<W: AsyncWrite + Unpin>(
             answer = answers.recv() => answer,
         };
         let Some(answer) = answer else { return Ok(served) };
-        within(options.idle, wire::write(writer, &answer.response)).await??;
+        options.within(wire::write(writer, &answer.response)).await??;
         if let Some(status) = write_data(writer, &answer.data, options, &mut end).await? {
             break status;
         }
         if answers.is_empty() {
             // Flushes several short answers together.
-            within(options.idle, writer.flush()).await??;
+            options.within(writer.flush()).await??;
         }
         match answer.response {
             Response::Slice(_) | Response::Described(..) | Response::Packed(..) => {
@@ -302,7 +302,7 @@ async fn write_answers<W: AsyncWrite + Unpin>(
         writer.close().await.map_err(WireError::from)
     };
     // A requester that does not read learns only that the stream broke.
-    let _told = tokio::time::timeout(GOODBYE, goodbye).await;
+    let _told = options.upload.clock().timeout(GOODBYE, goodbye).await;
     Err(ServeError::Stopped)
 }
 
@@ -324,7 +324,7 @@ async fn write_data<W: AsyncWrite + Unpin>(
         };
         // The requester finds the reason only if it ends before the slice does.
         if rest.len() <= REFUSAL_LEN {
-            within(options.idle, writer.write_all(rest)).await??;
+            options.within(writer.write_all(rest)).await??;
         }
         return Ok(Some(status));
     }
@@ -340,7 +340,7 @@ async fn write_portion<W: AsyncWrite + Unpin>(
     let rate = options.upload.rate();
     if rate.is_some() {
         // Flushes before the next pause. If the requester has disconnected, this fails, and no more bytes count against the limit.
-        within(options.idle, writer.flush()).await??;
+        options.within(writer.flush()).await??;
     }
     let mut left = choose_portion(rate).min(rest.len());
     options.upload.acquire(left as u64).await;
@@ -355,7 +355,7 @@ async fn write_portion<W: AsyncWrite + Unpin>(
         }
         Ok::<_, io::Error>(())
     };
-    Ok(within(options.idle, writing).await??)
+    Ok(options.within(writing).await??)
 }
 
 /// Bytes in one write for a rate limit.
@@ -367,9 +367,11 @@ fn choose_portion(rate: Option<u64>) -> usize {
     }
 }
 
-/// Waits for `future`, but not longer than `limit`.
-async fn within<F: Future>(limit: Duration, future: F) -> Result<F::Output, ServeError> {
-    tokio::time::timeout(limit, future).await.map_err(|_| ServeError::Idle)
+impl ServeOptions {
+    /// Waits for `future`, but not longer than a requester may be idle.
+    async fn within<F: Future>(&self, future: F) -> Result<F::Output, ServeError> {
+        self.upload.clock().timeout(self.idle, future).await.map_err(|_| ServeError::Idle)
+    }
 }
 
 impl From<std::io::Error> for ServeError {

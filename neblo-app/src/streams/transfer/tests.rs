@@ -21,6 +21,8 @@ use std::{
 };
 
 use futures::io::{AsyncRead, AsyncWrite};
+use neblo_behaviour::Clock;
+use neblo_testing::Testnet;
 use tokio::sync::mpsc;
 use tokio_util::{
     compat::{Compat, TokioAsyncReadCompatExt},
@@ -114,11 +116,12 @@ struct Publishers {
     rate: Option<u64>,
     /// Bytes that all streams have carried.
     sent: Arc<AtomicU64>,
+    clock: Clock,
 }
 
 impl Publishers {
-    fn new(shelves: impl IntoIterator<Item = Arc<Shelf>>) -> Self {
-        Self { shelves: shelves.into_iter().collect(), ..Self::default() }
+    fn new(net: &Testnet, shelves: impl IntoIterator<Item = Arc<Shelf>>) -> Self {
+        Self { shelves: shelves.into_iter().collect(), clock: net.clock().clone(), ..Self::default() }
     }
 }
 
@@ -132,7 +135,8 @@ impl Sources for Publishers {
         let (here, there) = tokio::io::duplex(64 * 1024);
         let left = self.cuts.pop_front().unwrap_or(usize::MAX);
         let stream = Cut { inner: there.compat(), left, sent: self.sent.clone() };
-        let options = ServeOptions { upload: RateLimiter::new(self.rate), ..ServeOptions::default() };
+        let options =
+            ServeOptions { upload: RateLimiter::with_clock(self.rate, self.clock.clone()), ..ServeOptions::default() };
         self.tasks.push(tasks::spawn(serve(stream, shelf, options)));
         Ok(here.compat())
     }
@@ -145,8 +149,12 @@ impl Sources for Publishers {
     }
 }
 
-fn options() -> FetchOptions {
-    FetchOptions { pause: Duration::ZERO, ..FetchOptions::default() }
+fn limit(net: &Testnet, rate: Option<u64>) -> RateLimiter {
+    RateLimiter::with_clock(rate, net.clock().clone())
+}
+
+fn options(net: &Testnet) -> FetchOptions {
+    FetchOptions { pause: Duration::ZERO, download: limit(net, None), ..FetchOptions::default() }
 }
 
 fn data(len: usize) -> Vec<u8> {

@@ -10,7 +10,7 @@ use crate::{
         ExtendedGetRequest, ExtendedPublishRequest, FileId, GetOptions, GetRequest, PublishOptions, build_router,
         openapi::generate, routes::REQUEST_HEADER,
     },
-    node::tests::node,
+    node::tests::start_node,
 };
 
 const SLIP: &str = "misspelt";
@@ -42,61 +42,68 @@ fn list_slips(schema: &Value, document: &Value) -> Vec<Value> {
     slips
 }
 
-#[tokio::test]
-async fn each_route_refuses_an_unknown_field_by_name() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path()).await;
-    let (router, document) = (build_router(node.service().clone()), generate());
-    let mut nested = 0;
-    for (path, methods) in document["paths"].as_object().unwrap().iter().filter(|(path, _)| *path != "/v1/page") {
-        for (method, operation) in methods.as_object().unwrap() {
-            let parameters = operation["parameters"].as_array().cloned().unwrap_or_default();
-            let required = parameters.iter().filter(|it| it["in"] == "query" && it["required"] == true);
-            let query: String = required.map(|it| format!("{}=1&", it["name"].as_str().unwrap())).collect();
-            let path = format!("{}?{query}", path.replace("{draft}", "1"));
-            let mut requests = vec![(format!("{path}{SLIP}=1"), Value::Null, Value::Null)];
-            let bodies = match operation.get("requestBody") {
-                Some(body) => list_slips(&body["content"]["application/json"]["schema"], &document),
-                None => vec![json!({ SLIP: true })],
-            };
-            nested += bodies.len().saturating_sub(1);
-            requests.extend(bodies.into_iter().map(|body| (path.clone(), Value::Null, body)));
-            let headers = parameters.iter().map(|it| &it["content"]["application/json"]["schema"]);
-            let headers = headers.flat_map(|schema| list_slips(schema, &document));
-            requests.extend(headers.map(|header| (path.clone(), header, Value::Null)));
-            for (path, header, body) in requests {
-                let (status, answer) = send(&router, method, &path, &header, &body.to_string()).await;
-                let context = format!("{method} {path} with {body} or {header}: {answer}");
-                assert_eq!(status, StatusCode::BAD_REQUEST, "{context}");
-                assert_eq!(answer["error"]["code"], "usage", "{context}");
-                assert!(answer["error"]["message"].as_str().unwrap().contains(SLIP), "{context}");
+#[test]
+fn each_route_refuses_an_unknown_field_by_name() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let (router, document) = (build_router(node.service().clone()), generate());
+        let mut nested = 0;
+        for (path, methods) in document["paths"].as_object().unwrap().iter().filter(|(path, _)| *path != "/v1/page") {
+            for (method, operation) in methods.as_object().unwrap() {
+                let parameters = operation["parameters"].as_array().cloned().unwrap_or_default();
+                let required = parameters.iter().filter(|it| it["in"] == "query" && it["required"] == true);
+                let query: String = required.map(|it| format!("{}=1&", it["name"].as_str().unwrap())).collect();
+                let path = format!("{}?{query}", path.replace("{draft}", "1"));
+                let mut requests = vec![(format!("{path}{SLIP}=1"), Value::Null, Value::Null)];
+                let bodies = match operation.get("requestBody") {
+                    Some(body) => list_slips(&body["content"]["application/json"]["schema"], &document),
+                    None => vec![json!({ SLIP: true })],
+                };
+                nested += bodies.len().saturating_sub(1);
+                requests.extend(bodies.into_iter().map(|body| (path.clone(), Value::Null, body)));
+                let headers = parameters.iter().map(|it| &it["content"]["application/json"]["schema"]);
+                let headers = headers.flat_map(|schema| list_slips(schema, &document));
+                requests.extend(headers.map(|header| (path.clone(), header, Value::Null)));
+                for (path, header, body) in requests {
+                    let (status, answer) = send(&router, method, &path, &header, &body.to_string()).await;
+                    let context = format!("{method} {path} with {body} or {header}: {answer}");
+                    assert_eq!(status, StatusCode::BAD_REQUEST, "{context}");
+                    assert_eq!(answer["error"]["code"], "usage", "{context}");
+                    assert!(answer["error"]["message"].as_str().unwrap().contains(SLIP), "{context}");
+                }
             }
         }
-    }
-    assert!(nested >= 4, "only {nested} nested objects were tried");
+        assert!(nested >= 4, "only {nested} nested objects were tried");
+    });
 }
 
-#[tokio::test]
-async fn other_wrong_requests_get_the_promised_form_too() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path()).await;
-    let router = build_router(node.service().clone());
-    let long = json!("a".repeat(1 << 20)).to_string();
-    for (method, path, body, word) in [
-        ("post", "/v1/publish", r#"{"unlisted": "yes"}"#, "unlisted"),
-        ("post", "/v1/publish", r#"{"unlisted": true, "unlisted": false}"#, "duplicate"),
-        ("post", "/v1/publish", "{", "EOF"),
-        ("post", "/v1/cache/empty", "false", "no fields"),
-        ("post", "/v1/drafts/first/discard", "", "first"),
-        ("post", "/v1/wishes/remove", &long, "limit"),
-        ("put", "/v1/status", "", "method"),
-    ] {
-        let (status, answer) = send(&router, method, path, &Value::Null, body).await;
-        assert!(status.is_client_error() && answer["error"]["message"].as_str().unwrap().contains(word), "{answer}");
-    }
-    for body in ["", "null", "{}"] {
-        assert_eq!(send(&router, "post", "/v1/cache/empty", &Value::Null, body).await.0, StatusCode::OK);
-    }
+#[test]
+fn other_wrong_requests_get_the_promised_form_too() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let router = build_router(node.service().clone());
+        let long = json!("a".repeat(1 << 20)).to_string();
+        for (method, path, body, word) in [
+            ("post", "/v1/publish", r#"{"unlisted": "yes"}"#, "unlisted"),
+            ("post", "/v1/publish", r#"{"unlisted": true, "unlisted": false}"#, "duplicate"),
+            ("post", "/v1/publish", "{", "EOF"),
+            ("post", "/v1/cache/empty", "false", "no fields"),
+            ("post", "/v1/drafts/first/discard", "", "first"),
+            ("post", "/v1/wishes/remove", &long, "limit"),
+            ("put", "/v1/status", "", "method"),
+        ] {
+            let (status, answer) = send(&router, method, path, &Value::Null, body).await;
+            assert!(
+                status.is_client_error() && answer["error"]["message"].as_str().unwrap().contains(word),
+                "{answer}"
+            );
+        }
+        for body in ["", "null", "{}"] {
+            assert_eq!(send(&router, "post", "/v1/cache/empty", &Value::Null, body).await.0, StatusCode::OK);
+        }
+    });
 }
 
 #[test]

@@ -1,12 +1,9 @@
 //! The task that follows one link.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use neblo_behaviour::protocol::backoff::Backoff;
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -145,7 +142,7 @@ impl Downloads {
             }
             // Leaders must not recognise this node by its rhythm.
             let pause = PAUSE.after(course.looks);
-            let pause = sleep(rand::random_range(pause / 2..=pause));
+            let pause = self.node.clock().sleep(rand::random_range(pause / 2..=pause));
             course.looks = course.looks.saturating_add(1);
             let Some(attempt) = &mut course.attempt else {
                 pause.await;
@@ -171,7 +168,7 @@ impl Downloads {
         let (saved, follow) = self.read_wish(course.row).await?;
         let latest = self.find_latest(link.clone(), saved.allow_weak).await?;
         let root = latest.root;
-        let rests = course.failed.is_some_and(|(failed, _, until)| failed == root && Instant::now() < until);
+        let rests = course.failed.is_some_and(|(failed, _, until)| failed == root && self.node.clock().now() < until);
         if rests || course.checked == Some(root) || course.attempt.as_ref().is_some_and(|it| it.root == root) {
             return Ok(());
         }
@@ -228,7 +225,7 @@ impl Downloads {
         let before = course.failed.filter(|(failed, ..)| *failed == root).map_or(0, |(_, count, _)| count);
         let is_away = matches!(problem.code, Code::Unreachable | Code::NotFound);
         let pause = if is_away { PAUSE.after(before) } else { RETRY.after(before) };
-        course.failed = Some((root, before.saturating_add(1), Instant::now() + pause));
+        course.failed = Some((root, before.saturating_add(1), self.node.clock().now() + pause));
         Ok(())
     }
 

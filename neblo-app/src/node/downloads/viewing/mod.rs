@@ -20,7 +20,6 @@ use axum::body::Bytes;
 use futures::{Stream, stream};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use self::{
@@ -136,7 +135,7 @@ impl Downloads {
     pub(in crate::node) async fn keep_freeing_cache(self) {
         loop {
             let uses = self.viewing.cache.lock().count_uses();
-            sleep(UNUSED_FOR).await;
+            self.node.clock().sleep(UNUSED_FOR).await;
             if self.viewing.cache.lock().count_uses() == uses {
                 self.empty_cache();
             }

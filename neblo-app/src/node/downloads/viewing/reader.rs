@@ -125,6 +125,7 @@ impl Reader {
     }
 
     fn join_or_start_load(&mut self, start: u64) -> Arc<Load> {
+        let clock = self.downloads.node.clock();
         let (viewing, root) = (self.downloads.viewing.clone(), self.view.link.root);
         let mut loads = viewing.loads.lock();
         loads.retain(|load| load.upgrade().is_some_and(|load| load.failure.has_changed().is_ok()));
@@ -137,7 +138,7 @@ impl Reader {
             Pattern::Whole => (self.rest.end, None),
             Pattern::Shared => (start.saturating_add(1).next_multiple_of(SHARED_LOAD), None),
             Pattern::Played { source, len, began } => {
-                if began.replace(Instant::now()).is_some_and(|last| last.elapsed() < QUICK) {
+                if began.replace(clock.now()).is_some_and(|last| clock.elapsed(last) < QUICK) {
                     *len = len.saturating_mul(2).min(LONGEST_LOAD);
                 }
                 (start.saturating_add(*len).min(self.rest.end.next_multiple_of(BLOCK)), Some(source.clone()))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
-use neblo_behaviour::swarm::LookupEvent;
+use neblo_behaviour::{Clock, swarm::LookupEvent};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
@@ -40,9 +40,9 @@ impl KnownPreviews {
         self.0.lock().clear();
     }
 
-    fn find(&self, folder: Root) -> Found {
+    fn find(&self, folder: Root, clock: &Clock) -> Found {
         let mut known = self.0.lock();
-        known.retain(|(_, found)| !matches!(found.get(), Some(Err((_, at))) if at.elapsed() > FAILED_FOR));
+        known.retain(|(_, found)| !matches!(found.get(), Some(Err((_, at))) if clock.elapsed(*at) > FAILED_FOR));
         if let Some((_, found)) = known.iter().find(|(root, _)| *root == folder) {
             return found.clone();
         }
@@ -52,8 +52,8 @@ impl KnownPreviews {
         found
     }
 
-    fn record_failure(&self, folder: Root, problem: &NodeProblem) {
-        let failed = || Arc::new(OnceCell::from(Err((problem.clone(), Instant::now()))));
+    fn record_failure(&self, folder: Root, problem: &NodeProblem, now: Instant) {
+        let failed = || Arc::new(OnceCell::from(Err((problem.clone(), now))));
         self.0.lock().iter_mut().filter(|(root, _)| *root == folder).for_each(|(_, found)| *found = failed());
     }
 }
@@ -65,14 +65,15 @@ fn explain_none() -> NodeProblem {
 impl Downloads {
     /// Returns the thumbnail of a photo in a folder. A stranger has made it, so it may be no JPEG.
     pub(crate) async fn read_thumbnail(&self, target: &str) -> Result<Vec<u8>, NodeProblem> {
+        let clock = self.node.clock();
         let Wanted::Inside(inside) = self.node.parse_wanted(target)? else { return Err(explain_none()) };
-        let (folder, found) = (inside.folder.root, self.viewing.previews.find(inside.folder.root));
+        let (folder, found) = (inside.folder.root, self.viewing.previews.find(inside.folder.root, clock));
         let read_index =
-            async || self.read_index(&inside).await.map(Arc::new).map_err(|problem| (problem, Instant::now()));
+            async || self.read_index(&inside).await.map(Arc::new).map_err(|problem| (problem, clock.now()));
         let previews = found.get_or_init(read_index).await.clone().map_err(|(problem, _)| problem)?;
         let place = inside.readings().into_iter().find_map(|path| previews.1.find(&path)).ok_or_else(explain_none)?;
         let thumbnail = Reader::read_shared(self.clone(), previews.0.clone(), place).await;
-        thumbnail.inspect_err(|problem| self.viewing.previews.record_failure(folder, problem))
+        thumbnail.inspect_err(|problem| self.viewing.previews.record_failure(folder, problem, clock.now()))
     }
 
     async fn read_index(&self, Inside { folder, .. }: &Inside) -> Result<(View, PreviewIndex), NodeProblem> {

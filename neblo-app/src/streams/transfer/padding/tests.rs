@@ -6,10 +6,9 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
 };
 
-use tokio::{io::DuplexStream, time::timeout};
+use tokio::io::DuplexStream;
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 
 use super::*;
@@ -101,24 +100,20 @@ async fn fetch_folder(fetcher: &mut Fetcher<Publisher>, files: &[Vec<u8>]) -> Ve
     refused
 }
 
-#[tokio::test]
-async fn a_folder_gets_its_padding_before_the_stream_pauses() {
-    let files = [300_000, 5_000, 100_000, 1_060_000, 200_000].map(file);
-    let publisher = Publisher::of(&files.iter().collect::<Vec<_>>());
-    let (sent, streams) = (publisher.sent.clone(), publisher.streams.clone());
-    let mut fetcher = Fetcher::new(publisher, FetchOptions::default()).with_padding(false);
-    assert!(fetch_folder(&mut fetcher, &files).await.is_empty());
-    // The files need 103 records. The requester asks for nothing more during the pause.
-    let count = || sent.load(Ordering::Relaxed).div_ceil(RECORD);
-    let is_padded = async {
-        while count() != 104 {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    };
-    assert!(timeout(Duration::from_secs(20), is_padded).await.is_ok(), "{} records", count());
-    let all = sent.load(Ordering::Relaxed);
-    fetcher.finish().await;
-    assert_eq!((sent.load(Ordering::Relaxed), streams.load(Ordering::Relaxed)), (all, 1));
+#[test]
+fn a_folder_gets_its_padding_before_the_stream_pauses() {
+    neblo_testing::run(async |net| {
+        let files = [300_000, 5_000, 100_000, 1_060_000, 200_000].map(file);
+        let publisher = Publisher::of(&files.iter().collect::<Vec<_>>());
+        let (sent, streams) = (publisher.sent.clone(), publisher.streams.clone());
+        let mut fetcher = Fetcher::new(publisher, FetchOptions::default()).with_padding(false);
+        assert!(fetch_folder(&mut fetcher, &files).await.is_empty());
+        // The files need 103 records. The requester asks for nothing more during the pause.
+        net.wait_until(async || sent.load(Ordering::Relaxed).div_ceil(RECORD) == 104).await;
+        let all = sent.load(Ordering::Relaxed);
+        fetcher.finish().await;
+        assert_eq!((sent.load(Ordering::Relaxed), streams.load(Ordering::Relaxed)), (all, 1));
+    });
 }
 
 #[tokio::test]

@@ -1,7 +1,6 @@
 //! Folders: the stream does not pause between files.
 
 use futures::{AsyncWriteExt, ready};
-use tokio::time::timeout;
 
 use super::{
     wire::{Request, Response},
@@ -51,17 +50,19 @@ async fn answer(mut stream: Duplex, files: Vec<Arc<MemoryContent>>) {
     }
 }
 
-#[tokio::test]
-async fn the_next_files_are_requested_before_one_is_complete() {
-    let lens = [300_000, 2_500_000, 300_001, 10, 16_385, 900_000, 300_002, 2_500_001, 20, 300_003];
-    let files = lens.map(|len| Arc::new(MemoryContent::new(data(len))));
-    let targets = files.clone().map(|file| Arc::new(MemoryTarget::new(file.root(), file.len(), 1 << 22).unwrap()));
-    let mut fetcher = Fetcher::new(Holding(files.to_vec()), options());
-    let fetched = timeout(Duration::from_secs(20), fetch_files(&mut fetcher, targets.clone())).await;
-    assert!(fetched.expect("the requester waits for the end of a file").is_empty());
-    for (target, len) in targets.iter().zip(lens) {
-        assert!(target.take() == Some(data(len)), "{len}");
-    }
+#[test]
+fn the_next_files_are_requested_before_one_is_complete() {
+    neblo_testing::run(async |net| {
+        let lens = [300_000, 2_500_000, 300_001, 10, 16_385, 900_000, 300_002, 2_500_001, 20, 300_003];
+        let files = lens.map(|len| Arc::new(MemoryContent::new(data(len))));
+        let targets = files.clone().map(|file| Arc::new(MemoryTarget::new(file.root(), file.len(), 1 << 22).unwrap()));
+        let mut fetcher = Fetcher::new(Holding(files.to_vec()), options(&net));
+        let fetched = net.clock().timeout(Duration::from_secs(20), fetch_files(&mut fetcher, targets.clone())).await;
+        assert!(fetched.expect("the requester waits for the end of a file").is_empty());
+        for (target, len) in targets.iter().zip(lens) {
+            assert!(target.take() == Some(data(len)), "{len}");
+        }
+    });
 }
 
 /// A stream that counts how often it sends collected bytes.
@@ -108,14 +109,16 @@ impl Sources for Counting {
     }
 }
 
-#[tokio::test]
-async fn requests_for_small_files_leave_together() {
-    let files: Vec<_> = (0..1_000).map(|len| Arc::new(MemoryContent::new(data(len + 1)))).collect();
-    let shelf = Shelf::of(files.iter().map(|file| file.clone() as Arc<dyn Content>));
-    let sent = Arc::<AtomicU64>::default();
-    let mut fetcher = Fetcher::new(Counting(Publishers::new([shelf]), sent.clone()), options());
-    let targets = files.iter().map(|file| Arc::new(MemoryTarget::new(file.root(), file.len(), 1 << 10).unwrap()));
-    assert!(fetch_files(&mut fetcher, targets).await.is_empty());
-    // 256 requests leave at first, and then 16 at a time.
-    assert!(sent.load(Ordering::Relaxed) < 200, "{sent:?}");
+#[test]
+fn requests_for_small_files_leave_together() {
+    neblo_testing::run(async |net| {
+        let files: Vec<_> = (0..1_000).map(|len| Arc::new(MemoryContent::new(data(len + 1)))).collect();
+        let shelf = Shelf::of(files.iter().map(|file| file.clone() as Arc<dyn Content>));
+        let sent = Arc::<AtomicU64>::default();
+        let mut fetcher = Fetcher::new(Counting(Publishers::new(&net, [shelf]), sent.clone()), options(&net));
+        let targets = files.iter().map(|file| Arc::new(MemoryTarget::new(file.root(), file.len(), 1 << 10).unwrap()));
+        assert!(fetch_files(&mut fetcher, targets).await.is_empty());
+        // 256 requests leave at first, and then 16 at a time.
+        assert!(sent.load(Ordering::Relaxed) < 200, "{sent:?}");
+    });
 }
