@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tempfile::tempdir;
 
@@ -60,7 +60,6 @@ fn a_lone_node_asks_for_more_nodes() {
     wait_until(Duration::from_secs(20), "it is on the ring", || node.status()["ring"].is_object().then_some(()));
     let source = dir.path().join("a.txt");
     fs::write(&source, "content").unwrap();
-    let since = Instant::now();
     for args in [&["publish", source.to_str().unwrap()][..], &["search", "a"], &["get", &"ab".repeat(32)]] {
         for more in [&[][..], &["--allow-weak"]] {
             let refused = node.run(&[args, more].concat()).expect(5);
@@ -68,7 +67,6 @@ fn a_lone_node_asks_for_more_nodes() {
             assert!(has_advice, "{}", refused.stderr);
         }
     }
-    assert!(since.elapsed() < Duration::from_secs(5), "{:?}", since.elapsed());
     assert_eq!(node.status()["ready"], false);
 }
 

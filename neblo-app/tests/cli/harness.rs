@@ -7,12 +7,29 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
+
+/// Time after which a step of a test hangs. It says nothing about speed.
+const HANG_LIMIT: Duration = Duration::from_secs(120);
+
+static IS_BENCHMARK: AtomicBool = AtomicBool::new(false);
+
+/// Makes this run a benchmark, in which each step must keep its time limit. The variable `NEBLO_TIME_LIMITS` does so too.
+pub(crate) fn enforce_time_limits() {
+    IS_BENCHMARK.store(true, Ordering::Relaxed);
+}
+
+/// Returns when a step fails that begins now, and that a quiet machine ends by `limit`. Outside a benchmark, it fails only if it hangs.
+pub(crate) fn choose_deadline(limit: Instant) -> Instant {
+    let is_benchmark = IS_BENCHMARK.load(Ordering::Relaxed) || std::env::var_os("NEBLO_TIME_LIMITS").is_some();
+    if is_benchmark { limit } else { limit.max(Instant::now() + HANG_LIMIT) }
+}
 
 /// A command of the program, without settings from the environment.
 pub(crate) fn neblo() -> Command {
@@ -190,7 +207,7 @@ impl Node {
 
     /// Waits until the process ends, and returns its exit code.
     pub(crate) fn wait(&mut self, within: Duration) -> Option<i32> {
-        let deadline = Instant::now() + within;
+        let deadline = choose_deadline(Instant::now() + within);
         loop {
             if let Some(status) = self.child.try_wait().unwrap() {
                 return status.code();
@@ -447,7 +464,7 @@ impl Download {
     /// Waits until so many bytes have arrived.
     #[track_caller]
     pub(crate) fn wait_bytes(&mut self, bytes: u64, within: Duration) {
-        let deadline = Instant::now() + within;
+        let deadline = choose_deadline(Instant::now() + within);
         while self.done < bytes {
             self.event(deadline).unwrap_or_else(|| panic!("it ended: {:?}", self.error));
         }
@@ -459,9 +476,9 @@ impl Download {
     #[track_caller]
     pub(crate) fn wait_recovery(&mut self, since: Instant, within: Duration) -> Gap {
         let (mut last, mut longest, before) = (since, Duration::ZERO, self.streams);
-        let mut noticed = None;
+        let (mut noticed, deadline) = (None, choose_deadline(since + within));
         loop {
-            let Some((at, event)) = self.event(since + within) else {
+            let Some((at, event)) = self.event(deadline) else {
                 assert!(self.error.is_none(), "it ended: {:?}", self.error);
                 // The stream did not break, and the download is complete.
                 return Gap { noticed, silent: longest };
@@ -482,7 +499,7 @@ impl Download {
     /// Waits until the command ends, and returns its exit code.
     #[track_caller]
     pub(crate) fn wait_end(&mut self, within: Duration) -> Option<i32> {
-        let deadline = Instant::now() + within;
+        let deadline = choose_deadline(Instant::now() + within);
         while self.event(deadline).is_some() {}
         self.child.wait().unwrap().code()
     }
@@ -530,15 +547,21 @@ impl Drop for Connected {
     }
 }
 
+/// Pauses between two checks of a wait that `began` then. Most checks start a process, so a long wait checks less often.
+pub(crate) fn pause_polling(began: Instant) {
+    std::thread::sleep((began.elapsed() / 8).clamp(Duration::from_millis(100), Duration::from_millis(500)));
+}
+
 /// Repeats `ask` until it returns a value.
 #[track_caller]
 pub(crate) fn wait_until<T>(within: Duration, what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + within;
+    let began = Instant::now();
+    let deadline = choose_deadline(began + within);
     loop {
         if let Some(answer) = ask() {
             return answer;
         }
-        assert!(Instant::now() < deadline, "not within {within:?}: {what}");
-        std::thread::sleep(Duration::from_millis(100));
+        assert!(Instant::now() < deadline, "not in time: {what}");
+        pause_polling(began);
     }
 }

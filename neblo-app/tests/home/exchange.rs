@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use crate::harness::choose_deadline;
 use crate::nodes::{Fetched, Net, Published, do_at_once};
 use crate::router::Kind;
 
@@ -36,11 +37,11 @@ struct Download {
 
 impl Exchange {
     /// Waits until all nodes are ready and lets each publish a file. Then it downloads one for each of `pairs`
-    /// (requester, publisher). Everything ends by `deadline`.
+    /// (requester, publisher). In a benchmark, everything ends by `deadline`.
     pub(crate) fn run(net: &Net, pairs: &[(usize, usize)], ready_within: Duration, deadline: Instant) -> Self {
         let all = net.all();
         let ready = net.wait_ready(&all, ready_within);
-        let soon = || deadline.min(Instant::now() + LONGEST);
+        let soon = || choose_deadline(deadline.min(Instant::now() + LONGEST));
         let published = do_at_once(AT_ONCE, &all, |number| net.publish(*number, LEN, soon()));
         let fetched = do_at_once(AT_ONCE, pairs, |(requester, publisher)| {
             let fetched = match &published[*publisher] {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::harness::wait_until;
+use crate::harness::{choose_deadline, wait_until};
 use crate::ipfs::found;
 use crate::lab::{Families, Host, Lab};
 use crate::nodes::Net;
@@ -197,7 +197,7 @@ pub(crate) fn shared_address() {
 pub(crate) fn forwarded_by_hand() {
     let lab = Lab::open();
     let mut net = Net::start(lab, &[Kind::Open, Kind::Open, Kind::Port]);
-    let end = Instant::now() + 2 * WITHIN;
+    let end = choose_deadline(Instant::now() + 2 * WITHIN);
     let ask = |net: &Net| net.ask(2, &["status"], end).ok().map(|status| status["reachability"].clone());
     let advice = wait_until(WITHIN, "the node advises to forward its ports", || {
         let advice = ask(&net)?["to_do"].as_str()?.to_owned();

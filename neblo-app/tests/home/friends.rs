@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::exchange::show;
-use crate::harness::{Signal, wait_until};
+use crate::harness::{Signal, choose_deadline, pause_polling, wait_until};
 use crate::lab::Lab;
 use crate::nodes::{Net, Published};
 use crate::router::Kind;
@@ -28,11 +28,12 @@ const HOMES: [(Kind, &str); 3] = [(Kind::Port, "udp"), (Kind::Cone, "tcp"), (Kin
 
 /// Waits until all nodes are connected directly. Returns how long it took since `since`, or `None` if it was too slow.
 fn wait_direct(net: &Net, since: Instant, within: Duration) -> Option<Duration> {
-    while since.elapsed() < within {
+    let deadline = choose_deadline(since + within);
+    while Instant::now() < deadline {
         if net.list_indirect().is_empty() {
             return Some(since.elapsed());
         }
-        thread::sleep(Duration::from_millis(200));
+        pause_polling(since);
     }
     None
 }
@@ -45,7 +46,7 @@ fn publish(net: &Net, number: usize) -> Published {
 /// Downloads a photo. Returns how long it took.
 fn fetch(net: &Net, number: usize, photo: &Published) -> Duration {
     let began = Instant::now();
-    net.fetch(number, photo, began + Duration::from_secs(60)).result.unwrap();
+    net.fetch(number, photo, choose_deadline(began + Duration::from_secs(60))).result.unwrap();
     began.elapsed()
 }
 
@@ -73,9 +74,9 @@ pub(crate) fn relayed_friends() {
     let took = [2, 3].map(|number| fetch(&net, number, &photo));
     println!("a relayed photo took {took:.1?}");
     assert!(!net.list_indirect().is_empty());
-    let film = net.publish(2, 64 << 20, Instant::now() + READY).unwrap();
+    let film = net.publish(2, 64 << 20, choose_deadline(Instant::now() + READY)).unwrap();
     let began = Instant::now();
-    net.fetch(3, &film, began + 2 * READY).result.unwrap();
+    net.fetch(3, &film, choose_deadline(began + 2 * READY)).result.unwrap();
     println!("64 MiB took {:.1?}", began.elapsed());
 }
 

@@ -11,13 +11,13 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::harness::{Download, Node, Signal, bytes, keep_logs, neblo, wait_until};
+use crate::harness::{Download, Node, Signal, bytes, choose_deadline, keep_logs, neblo, pause_polling, wait_until};
 use crate::lab::{Host, Lab};
 use crate::router::Kind;
 use crate::space::tie;
 
-/// Pause between two checks.
-const POLL_EVERY: Duration = Duration::from_millis(50);
+/// Pause between two checks whether a command has ended.
+const POLL_EVERY: Duration = Duration::from_millis(10);
 
 /// A network of nodes. All others join through the first one.
 #[derive(Debug)]
@@ -117,7 +117,7 @@ impl Net {
 
     /// Starts a node on a new host with an invitation from another node, as a friend does.
     pub(crate) fn join(&mut self, kind: Kind, inviter: usize) {
-        let soon = Instant::now() + Duration::from_secs(5);
+        let soon = choose_deadline(Instant::now() + Duration::from_secs(5));
         let invitation = self.ask(inviter, &["invite"], soon).expect("an invitation");
         self.join_with(kind, &invitation);
     }
@@ -233,14 +233,14 @@ impl Net {
 
     /// Waits until these nodes are ready. Returns the time that each needed, or `None` if it was too slow.
     pub(crate) fn wait_ready(&self, numbers: &[usize], within: Duration) -> Vec<Option<Duration>> {
-        let deadline = self.since + within;
+        let deadline = choose_deadline(self.since + within);
         let mut ready = vec![None; numbers.len()];
         while ready.contains(&None) && Instant::now() < deadline {
             for (at, number) in ready.iter_mut().zip(numbers).filter(|(at, _)| at.is_none()) {
                 let status = self.ask(*number, &["status"], deadline);
                 *at = status.is_ok_and(|status| status["ready"] == true).then(|| self.since.elapsed());
             }
-            thread::sleep(POLL_EVERY);
+            pause_polling(self.since);
         }
         ready
     }
@@ -275,7 +275,7 @@ impl Net {
                 let _reaped = child.wait();
                 return Err(format!("`{}` does not end in time", args[0]));
             }
-            thread::sleep(POLL_EVERY / 5);
+            thread::sleep(POLL_EVERY);
         }
         let output = child.wait_with_output().unwrap();
         let stdout = String::from_utf8_lossy(&output.stdout);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use crate::exchange::Exchange;
-use crate::harness::{Node, neblo, wait_until};
+use crate::harness::{Node, choose_deadline, neblo, wait_until};
 use crate::lab::{Families, Lab};
 use crate::nodes::Net;
 use crate::router::Kind;
@@ -44,8 +44,8 @@ pub(crate) fn families() {
     println!("{exchange}");
     assert!(exchange.failures().is_empty(), "not everything works, see above");
     // A relay of release 0.2 ended the connection after 4 MiB.
-    let large = net.publish(2, 16 << 20, end).unwrap();
-    net.fetch(3, &large, end).result.unwrap();
+    let large = net.publish(2, 16 << 20, choose_deadline(end)).unwrap();
+    net.fetch(3, &large, choose_deadline(end)).result.unwrap();
 }
 
 /// Nodes of release 0.1 and of this one are one network, and nodes at home reach both.

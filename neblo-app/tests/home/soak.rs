@@ -278,6 +278,7 @@ fn start_echo(socket: &Path) {
 }
 
 pub(crate) fn a_week_in_an_hour() {
+    crate::harness::enforce_time_limits();
     let program =
         PathBuf::from(env::var_os("NEBLO_SOAK_PROGRAM").unwrap_or_else(|| env!("CARGO_BIN_EXE_neblo").into()));
     let earlier = PathBuf::from(env::var_os("NEBLO_0_2_1").expect("NEBLO_0_2_1 names the program of release 0.2.1"));

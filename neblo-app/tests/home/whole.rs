@@ -56,6 +56,7 @@ fn sum_up(frames: &[Option<u64>]) -> [u64; 2] {
 }
 
 pub(crate) fn whole() {
+    crate::harness::enforce_time_limits();
     let homes = Kind::HOMES.iter().flat_map(|kind| [*kind; HOMES_OF_A_KIND]);
     let kinds: Vec<_> = [Kind::Open; PUBLIC].into_iter().chain(homes).collect();
     let pairs = pair_kinds(&kinds);
