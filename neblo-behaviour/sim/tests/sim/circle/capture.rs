@@ -1,5 +1,7 @@
 //! One of thirteen people runs false nodes, and gains nothing by their number.
 
+use std::sync::Mutex;
+
 use neblo_protocol::interface::Purpose;
 use neblo_protocol::node::Frame;
 use neblo_protocol::subgroup::SubgroupMessage;
@@ -10,6 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use super::*;
 
 const HONEST: usize = 12;
+const THREADS: usize = 3;
 
 /// Counts how often something was the attacker's.
 #[derive(Debug, Default)]
@@ -39,7 +42,7 @@ struct Outcome {
 /// Runs an hour in which an honest node restarts every two minutes.
 ///
 /// Half of the false nodes join the friends. The others ignore the friends' votes, and vote for a subgroup of their own.
-fn run_hour(seed: u64, false_nodes: usize, outcome: &mut Outcome) {
+fn run_hour(seed: u64, false_nodes: usize, outcome: &Mutex<Outcome>) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut friends = Friends::found(seed, Config::default());
     friends.sim.model_idle_links(true);
@@ -76,7 +79,7 @@ fn run_hour(seed: u64, false_nodes: usize, outcome: &mut Outcome) {
         friends.sim.run(Duration::from_secs(100));
         friends.sim.take_answers();
         friends.wait_until_together(&honest, 0);
-        let sim = &friends.sim;
+        let (sim, mut outcome) = (&friends.sim, outcome.lock().unwrap());
         outcome.leaders.count(leader_of(sim, 0).is_some_and(|leader| !honest.contains(&leader)));
         for owner in &honest {
             assert_eq!(sim.node(*owner).status().anonymity_set, HONEST + 1, "seed {seed}");
@@ -92,8 +95,16 @@ fn run_hour(seed: u64, false_nodes: usize, outcome: &mut Outcome) {
 
 /// Prints and checks the attacker's share. One person among eleven possible relays has 0.09. By nodes, he would have 0.5 or more.
 fn measure(false_nodes: usize, seeds: std::ops::Range<u64>) {
-    let mut outcome = Outcome::default();
-    seeds.clone().for_each(|seed| run_hour(seed, false_nodes, &mut outcome));
+    // With 500 nodes, this is the longest of all tests. So its hours share the cores.
+    let outcome = Mutex::default();
+    std::thread::scope(|threads| {
+        let outcome = &outcome;
+        for first in 0..THREADS {
+            let own = seeds.clone().skip(first).step_by(THREADS);
+            threads.spawn(move || own.for_each(|seed| run_hour(seed, false_nodes, outcome)));
+        }
+    });
+    let outcome: Outcome = outcome.into_inner().unwrap();
     let [first, second, leader] = [&outcome.first_relays, &outcome.second_relays, &outcome.leaders].map(Share::value);
     let hours = seeds.count();
     println!(
