@@ -270,8 +270,10 @@ impl Behaviour {
             self.last_incarnations.insert(peer, incarnation);
         }
         if state.kind == PeerKind::Neblo {
-            // A relayed connection also ends with its relay or at the relay's limit, so the peer may be alive.
-            self.inputs.push_back(if circuit { Input::ConnectionLost(peer) } else { Input::Disconnected(peer) });
+            // A relayed connection also ends with its relay or at the relay's limit, so the peer may be alive. So may one that has
+            // given up on this node during its stall.
+            let may_be_alive = circuit || self.held.contains(&peer) && self.timers.has_stalled();
+            self.inputs.push_back(if may_be_alive { Input::ConnectionLost(peer) } else { Input::Disconnected(peer) });
         } else if state.is_requested && state.kind == PeerKind::Unknown {
             self.unreachable.insert(peer);
         }

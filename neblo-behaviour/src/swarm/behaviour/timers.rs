@@ -74,6 +74,13 @@ impl Timers {
         self.health.grace(now).unwrap_or_default()
     }
 
+    /// Returns whether this node has just stalled for so long that its peers may have taken it for dead.
+    pub(super) fn has_stalled(&mut self) -> bool {
+        let now = self.now();
+        self.measure_lateness(now);
+        self.grace(now) > LATE
+    }
+
     /// Removes and returns the next expired timer. On a slow node, the timer of a link runs on for a while.
     pub(super) fn pop_expired(&mut self, now: Time) -> Option<Timer<PeerId>> {
         while self.next_deadline()? <= now {

@@ -10,6 +10,7 @@ mod network_time;
 mod offers;
 mod open;
 mod paused_streams;
+mod stalls;
 mod streams;
 mod testnet;
 
@@ -33,10 +34,8 @@ use crate::protocol::interface::Lane;
 use crate::protocol::link::LinkMessage;
 use crate::protocol::node::{Frame, Input, Output};
 
-/// Virtual time in which each step of a test must be done.
+/// Time in which each step of a test must be done.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// Ends a test that hangs in real time. It says nothing about speed.
-const HANG_LIMIT: Duration = Duration::from_secs(180);
 
 fn scripted(keypair: &Keypair, config: Config, swarm: SwarmConfig) -> Behaviour {
     let mut behaviour = Behaviour::with_swarm_config(keypair, config, swarm);
@@ -47,7 +46,7 @@ fn scripted(keypair: &Keypair, config: Config, swarm: SwarmConfig) -> Behaviour 
 /// Starts a listening node over TCP, Noise and Yamux with lazy negotiation.
 async fn tcp() -> Swarm<Behaviour> {
     let script = |key: &Keypair| scripted(key, Config::default(), SwarmConfig::default());
-    tcp_idle(Keypair::generate_ed25519(), script, HANG_LIMIT, Version::V1Lazy).await
+    tcp_idle(Keypair::generate_ed25519(), script, 2 * PATIENCE, Version::V1Lazy).await
 }
 
 /// Starts a swarm over TCP that closes unused connections after `idle`, and negotiates substreams in this way.
@@ -125,8 +124,7 @@ impl<B: NetworkBehaviour> Polled for Swarm<B> {
 }
 
 async fn in_time<T>(work: impl Future<Output = T>) -> T {
-    let clock = testnet::find_clock();
-    clock.timeout(if clock.is_system() { HANG_LIMIT } else { PATIENCE }, work).await.expect("in time")
+    testnet::find_clock().timeout(PATIENCE, work).await.expect("in time")
 }
 
 /// Polls all swarms until `done`.

@@ -38,6 +38,24 @@ fn starved_nodes_keep_each_other() {
     });
 }
 
+/// Its peers have taken it for dead, and have closed their connections.
+#[test]
+fn a_node_returns_after_a_long_stall() {
+    run_seeds(1..=5, async |net| {
+        let nodes = net.start_nodes(5).await;
+        net.advance(30 * SECOND).await;
+        let (handles, slow) = (Vec::from_iter(nodes.iter().map(Node::handle)), &nodes[net.seed() as usize % 5]);
+        serve_greeting(slow.handle()).await;
+        slow.stall(15 * SECOND);
+        net.advance(15 * SECOND).await;
+        assert!(nodes.iter().any(|node| !node.with_swarm(|swarm| swarm.is_connected(&slow.peer_id()))));
+        net.advance(SECOND).await;
+        let took = wait_for_ring(&net, handles.iter().copied()).await;
+        assert!(took < 15 * SECOND, "{took:?}");
+        expect_greeting(handles[(net.seed() as usize + 1) % 5]).await;
+    });
+}
+
 #[test]
 fn a_healthy_node_notices_a_death_after_its_idle_time_and_three_probes() {
     run_seeds(1..=5, async |net| {
