@@ -129,11 +129,13 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn a_connection_closes_even_if_its_peer_does_not_read() {
-        let (socket, _peer) = duplex(1);
-        let config = MuxerConfig::default();
-        let muxer = config.upgrade_outbound(socket.compat(), "/yamux/1.0.0").await.unwrap();
-        Clock::system().timeout(40 * CLOSES_WITHIN, muxer.close()).await.expect("it closes").unwrap();
+    #[test]
+    fn a_connection_closes_even_if_its_peer_does_not_read() {
+        neblo_testing::run(async |net| {
+            let (socket, _peer) = duplex(1);
+            let config = MuxerConfig { clock: net.clock().clone(), ..MuxerConfig::default() };
+            let muxer = config.upgrade_outbound(socket.compat(), "/yamux/1.0.0").await.unwrap();
+            net.clock().timeout(2 * CLOSES_WITHIN, muxer.close()).await.expect("it closes in time").unwrap();
+        });
     }
 }

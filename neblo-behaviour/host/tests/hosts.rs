@@ -1,11 +1,17 @@
 //! Tests hosts with their folders in a testnet, as a program uses them.
 
+use std::time::Duration;
+
 use futures::StreamExt;
 use libp2p::{gossipsub, identity::Keypair};
-use neblo_host::circle::{InviteOptions, Network};
+use neblo_host::circle::{CircleStatus, InviteOptions, Network};
 use neblo_host::{Builder, Error, Folder, Host, JoinCode, Joined};
 use neblo_testing::{Machine, Testnet, run};
 use tempfile::{TempDir, tempdir};
+
+const MINUTE: Duration = Duration::from_secs(60);
+/// Time in which a host saves what it knows of its circle.
+const SAVED_WITHIN: Duration = Duration::from_secs(5);
 
 /// A machine with a folder.
 type Home = (Machine, TempDir);
@@ -37,6 +43,10 @@ async fn stop(net: &Testnet, host: Host, (_, dir): &Home) {
 
 fn invite(host: &Host) -> JoinCode {
     host.invite(InviteOptions::default()).unwrap().code.to_string().parse().unwrap()
+}
+
+async fn wait_for_circle(net: &Testnet, host: &Host, holds: impl Fn(&CircleStatus) -> bool) {
+    net.wait_until(async || holds(&host.describe_circle().await.unwrap())).await;
 }
 
 fn make_chat(identity: &Keypair) -> gossipsub::Behaviour {
@@ -104,5 +114,67 @@ fn a_friend_joins_a_circle_resumes_and_is_removed() {
         founder.remove(founder.find_code(&code).await.unwrap()).await.unwrap();
         assert!(founder.list_codes().await.unwrap()[0].is_removed);
         net.wait_until(async || friend.is_removed()).await;
+    });
+}
+
+#[test]
+fn a_new_computer_becomes_the_founder_and_the_old_one_may_return() {
+    run(async |net| {
+        let [old_home, new_home, one, two, three] = [(); 5].map(|()| add_home(&net));
+        let (old, _) = start(configure(&old_home).found_as(name_network(), "Chess club").unwrap()).await;
+        let (first, second) = (invite(&old), invite(&old));
+        let (friend, _) = start(configure(&one).accept(&first).unwrap()).await;
+        let (other, _) = start(configure(&two).accept(&second).unwrap()).await;
+        assert_eq!(friend.write_recovery_text(), Err(Error::NoFounderKey));
+        wait_for_circle(&net, &friend, |circle| circle.people_here == 3).await;
+        net.advance(SAVED_WITHIN).await;
+        assert!(old.describe_circle().await.unwrap().needs_recovery_text);
+        let text = old.write_recovery_text().unwrap().to_string().to_lowercase();
+        assert!(!old.describe_circle().await.unwrap().needs_recovery_text);
+        stop(&net, old, &old_home).await;
+
+        let (new, _) = start(configure(&new_home).recover(&text.parse().unwrap()).unwrap()).await;
+        wait_for_circle(&net, &new, |circle| circle.people_here == 3 && circle.is_founder).await;
+        assert_eq!(new.list_codes().await.unwrap().len(), 2);
+        let number = new.find_code(&second).await.unwrap();
+        new.remove(number).await.unwrap();
+        net.wait_until(async || other.is_removed()).await;
+        assert_eq!(friend.accept_addresses(&other.write_address_message().unwrap()).await, Err(Error::NoMember));
+        let _newcomer = start(configure(&three).accept(&invite(&new)).unwrap()).await;
+        new.close_code(new.find_code(&first).await.unwrap()).await.unwrap();
+
+        let (old, _) = start(configure(&old_home)).await;
+        wait_for_circle(&net, &old, |circle| circle.people_here == 3).await;
+        let has_both_changes = async || matches!(&old.list_codes().await.unwrap()[..], [one, two, _, _] if one.is_closed && two.is_removed);
+        net.wait_until(has_both_changes).await;
+        assert!(!old.has_twin() && !new.has_twin() && !friend.is_removed());
+        assert!(net.elapsed() < MINUTE);
+    });
+}
+
+#[test]
+fn a_friend_finds_a_node_that_has_moved_through_its_message() {
+    run(async |net| {
+        let [one, two, three] = [(); 3].map(|()| add_home(&net));
+        let (founder, _) = start(configure(&one).found_as(name_network(), "Chess club").unwrap()).await;
+        let (friend, _) = start(configure(&two).accept(&invite(&founder)).unwrap()).await;
+        let knows_address = || serde_json::to_string(&founder.membership().circle).unwrap().contains("/tcp/");
+        net.wait_until(async || knows_address()).await;
+        net.advance(SAVED_WITHIN).await;
+        stop(&net, friend, &two).await;
+        stop(&net, founder, &one).await;
+        let [one, two] = [one, two].map(|(_, dir)| (net.add_machine(), dir));
+        let (founder, friend) = (start(configure(&one)).await.0, configure(&two).start().await.unwrap());
+        let send_message = async {
+            wait_for_circle(&net, &founder, |circle| circle.has_moved).await;
+            let message = founder.write_address_message().unwrap().to_string().parse().unwrap();
+            let stranger = configure(&three).found_as(name_network(), "Chess club").unwrap();
+            assert_eq!(stranger.accept_addresses(&message).unwrap_err(), Error::OtherNetwork);
+            assert_eq!(founder.accept_addresses(&message).await, Err(Error::OwnCode));
+            friend.accept_addresses(&message).await.unwrap();
+        };
+        tokio::join!(friend.join(|| ()), send_message).0.unwrap();
+        wait_for_circle(&net, &founder, |circle| circle.people_here == 2 && !circle.has_moved).await;
+        assert!(net.elapsed() < MINUTE);
     });
 }

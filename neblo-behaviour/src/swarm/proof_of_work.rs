@@ -98,6 +98,19 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "a benchmark: cargo test --workspace --lib proof_of_work -- --ignored --nocapture"]
+    fn the_caller_does_not_wait_for_a_proof() {
+        let (proofs, cost, clock) = (JoinProofs::default(), JoinCost::new("test", 22), Clock::system());
+        let ask = || proofs.get(|| vec![7; 36], &cost, 3);
+        let begun = clock.now();
+        assert_eq!(ask(), None);
+        let waited = clock.elapsed(begun);
+        wait_for(ask);
+        println!("the caller waits {waited:?}, and the proof takes {:?}", clock.elapsed(begun));
+        assert!(waited < Duration::from_millis(500));
+    }
+
+    #[test]
     fn a_thread_computes_each_proof_once_and_ends_with_its_owner() {
         let (proofs, cost) = (JoinProofs::default(), JoinCost::new("test", 15));
         let identity = || vec![7; 36];

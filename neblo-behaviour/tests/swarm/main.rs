@@ -21,8 +21,6 @@ use neblo_testing::{Node, Testnet, run};
 /// A proof of work that is quick to find. By default, each takes 0.3 s of processor time.
 const JOIN_COST: u8 = 3;
 const MINUTE: Duration = Duration::from_secs(60);
-/// Ends a test that hangs in real time. It says nothing about speed.
-const HANG_LIMIT: Duration = Duration::from_secs(180);
 
 /// Starts nodes with these options, and waits until they form one ring.
 async fn network(net: &Testnet, count: usize, config: Config) -> Vec<Node> {
@@ -64,6 +62,5 @@ async fn wait_on_clock_of(handle: &Handle, mut condition: impl AsyncFnMut() -> b
             handle.clock().sleep(Duration::from_millis(100)).await;
         }
     };
-    let limit = if handle.clock().is_system() { HANG_LIMIT } else { MINUTE };
-    handle.clock().timeout(limit, waiting).await.expect("in time");
+    handle.clock().timeout(MINUTE, waiting).await.expect("in time");
 }

@@ -15,7 +15,7 @@ fn listen_on_quic(config: &Config) -> Swarm<Behaviour> {
 }
 
 async fn in_time<T>(work: impl Future<Output = T>) -> T {
-    neblo_behaviour::Clock::system().timeout(HANG_LIMIT, work).await.expect("in time")
+    neblo_behaviour::Clock::system().timeout(MINUTE, work).await.expect("in time")
 }
 
 /// Answers searches like a leader's application, with the rows that contain the query.

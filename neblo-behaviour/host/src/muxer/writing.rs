@@ -24,7 +24,6 @@ const MAX_READ_AHEAD: usize = 16 << 20;
 #[derive(Debug)]
 pub(super) struct WatchedWrites<C> {
     connection: C,
-    within: Duration,
     clock: Clock,
     /// Since when a write waits.
     blocked_since: Option<Instant>,
@@ -38,7 +37,7 @@ pub(super) struct WatchedWrites<C> {
 
 impl<C> WatchedWrites<C> {
     pub(super) fn new(connection: C, clock: Clock) -> Self {
-        Self { connection, within: READS_WITHIN, clock, blocked_since: None, timer: None, read_ahead: 0, reader: None }
+        Self { connection, clock, blocked_since: None, timer: None, read_ahead: 0, reader: None }
     }
 
     /// Passes the result of a write on, unless it has waited for too long.
@@ -49,10 +48,10 @@ impl<C> WatchedWrites<C> {
             return result;
         }
         let since = *self.blocked_since.get_or_insert_with(|| self.clock.now());
-        let timer = self.timer.get_or_insert_with(|| self.clock.sleep(self.within));
+        let timer = self.timer.get_or_insert_with(|| self.clock.sleep(READS_WITHIN));
         loop {
             ready!(Pin::new(&mut *timer).poll(cx));
-            match self.within.saturating_sub(self.clock.elapsed(since)) {
+            match READS_WITHIN.saturating_sub(self.clock.elapsed(since)) {
                 Duration::ZERO => return Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
                 left => timer.reset(left),
             }
@@ -100,15 +99,15 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn a_peer_that_stops_reading_is_cut_off() {
-        let (socket, _peer) = duplex(8);
-        let within = Duration::from_millis(20);
-        let mut connection = WatchedWrites { within, ..WatchedWrites::new(socket.compat(), Clock::system()) };
-        let begun = Clock::system().now();
-        let written = connection.write_all(&[0; 99]).await;
-        assert_eq!(written.unwrap_err().kind(), io::ErrorKind::TimedOut);
-        assert!(Clock::system().elapsed(begun) >= within);
+    #[test]
+    fn a_peer_that_stops_reading_is_cut_off() {
+        neblo_testing::run(async |net| {
+            let (socket, _peer) = duplex(8);
+            let mut connection = WatchedWrites::new(socket.compat(), net.clock().clone());
+            let written = connection.write_all(&[0; 99]).await;
+            assert_eq!(written.unwrap_err().kind(), io::ErrorKind::TimedOut);
+            assert_eq!(net.elapsed(), READS_WITHIN);
+        });
     }
 
     #[tokio::test]

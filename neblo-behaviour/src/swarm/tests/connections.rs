@@ -167,7 +167,7 @@ async fn leave_foreign_peer_alone(negotiation: Version) {
     let script = |key: &Keypair| scripted(key, Config::default(), SwarmConfig::default());
     let mut node = tcp_idle(ours, script, Duration::from_secs(1), negotiation).await;
     // The foreign peer would keep the connection for longer than the test waits.
-    let foreign = tcp_idle(theirs, |_| libp2p::ping::Behaviour::default(), 2 * HANG_LIMIT, negotiation).await;
+    let foreign = tcp_idle(theirs, |_| libp2p::ping::Behaviour::default(), 2 * PATIENCE, negotiation).await;
     let peer = contact(&foreign);
     // Another behaviour opened this connection, so NEBLO sends nothing.
     node.dial(foreign.external_addresses().next().unwrap().clone()).unwrap();

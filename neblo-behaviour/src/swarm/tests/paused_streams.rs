@@ -1,15 +1,17 @@
 //! Frames pass even when nobody reads the data streams of a connection.
 
-use futures::AsyncWriteExt;
 use futures::future::join_all;
+use futures::{AsyncWriteExt, FutureExt};
 
 use super::streams::chain;
 use super::*;
 
-/// Each stream accepts at least this many bytes before it blocks: the first window of Yamux. Buffers add more.
-const TAKEN: usize = 256 * 1024;
+const CHUNK: [u8; 16 * 1024] = [7; 16 * 1024];
+/// The first window of Yamux.
+const YAMUX_WINDOW: usize = 256 * 1024;
 
-async fn frames_pass(mut nodes: Vec<Swarm<Behaviour>>) {
+/// Each stream must accept `window` bytes before it blocks. Buffers add more.
+async fn frames_pass(mut nodes: Vec<Swarm<Behaviour>>, window: usize) {
     // Open as many streams from each side as may be paused.
     let mut streams = Vec::new();
     for _ in 0..2 {
@@ -20,35 +22,43 @@ async fn frames_pass(mut nodes: Vec<Swarm<Behaviour>>) {
         streams.iter_mut().for_each(|(one, other)| std::mem::swap(one, other));
         nodes.reverse();
     }
-    let chunk = [7; 16 * 1024];
-    let fill = streams.iter_mut().map(async |(from, _unread)| {
-        let mut taken = 0;
-        // A busy machine may pause before the stream is full.
-        let patience = |taken: usize| Duration::from_secs(if taken < TAKEN { 60 } else { 1 });
-        while let Ok(written) = Clock::system().timeout(patience(taken), from.write_all(&chunk)).await {
-            written.unwrap();
-            taken += chunk.len();
-        }
-        taken
-    });
-    let taken = while_running(&mut nodes, join_all(fill)).await;
-    assert!(taken.iter().all(|taken| *taken >= TAKEN), "{taken:?}");
+    for _ in 0..window / CHUNK.len() {
+        let writes = streams.iter_mut().map(async |(from, _unread)| from.write_all(&CHUNK).await.unwrap());
+        while_running(&mut nodes, join_all(writes)).await;
+    }
 
-    let peers: Vec<_> = nodes.iter().map(contact).collect();
-    for (from, to) in [(0, 1), (1, 0)] {
-        for (nonce, lane) in [(1, Lane::Urgent), (2, Lane::App)] {
+    // The streams are full once they have taken nothing in the time that frames need there and back.
+    let (peers, mut nonce) = (Vec::from_iter(nodes.iter().map(contact)), 0);
+    let mut has_taken = true;
+    while std::mem::take(&mut has_taken) {
+        for (from, to, lane) in [Lane::Urgent, Lane::App].into_iter().flat_map(|lane| [(0, 1, lane), (1, 0, lane)]) {
+            nonce += 1;
             send(&mut nodes[from], &peers[to], lane, probe(nonce));
             run(&mut nodes, |nodes| nonces(&mut nodes[to], peers[from].peer).contains(&nonce)).await;
+        }
+        for (from, _unread) in &mut streams {
+            while let Some(written) = from.write(&CHUNK).now_or_never() {
+                has_taken = written.unwrap() > 0;
+            }
         }
     }
 }
 
+#[test]
+fn frames_pass_paused_streams_in_a_testnet() {
+    neblo_testing::run(async |net| {
+        frames_pass(vec![start_lazy(&net).await, start_lazy(&net).await], YAMUX_WINDOW).await
+    });
+}
+
 #[tokio::test]
 async fn frames_pass_paused_streams_over_tcp() {
-    frames_pass(vec![tcp().await, tcp().await]).await;
+    frames_pass(vec![tcp().await, tcp().await], YAMUX_WINDOW).await;
 }
 
 #[tokio::test]
 async fn frames_pass_paused_streams_over_quic() {
-    frames_pass(vec![quic().await, quic().await]).await;
+    // The header of a stream takes some bytes of its window.
+    let window = QuicWindows::of(&Config::default()).stream as usize - CHUNK.len();
+    frames_pass(vec![quic().await, quic().await], window).await;
 }

@@ -6,6 +6,7 @@ use futures::channel::oneshot;
 use futures::{AsyncReadExt, AsyncWriteExt};
 
 use super::connections::connected_twice;
+use super::testnet::start_with;
 use super::*;
 use crate::protocol::interface::{Answer, Failure, PublicationId, Refusal, StreamHeader};
 use crate::protocol::seal::Keys;
@@ -344,7 +345,7 @@ fn more_streams_than_a_neighbour_may_have_are_refused() {
     neblo_testing::run(async |net| {
         let mut config = Config::default();
         config.max_streams_per_neighbour = 32;
-        let mut nodes = vec![start(&net).await, super::testnet::start_with(&net, None, config, |swarm| swarm).await];
+        let mut nodes = vec![start(&net).await, start_with(&net, None, config, |swarm| swarm).await];
         let next = contact(&nodes[1]);
         let usual = std::mem::replace(&mut nodes[0].behaviour_mut().answer_within, Duration::from_secs(1));
         let mut streams = Vec::new();
