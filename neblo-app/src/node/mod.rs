@@ -39,7 +39,7 @@ mod service;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod trouble;
-#[allow(clippy::disallowed_methods, reason = "tunnels are not on the node's clock yet")]
+#[cfg_attr(test, allow(clippy::disallowed_methods, reason = "its tests use real sockets"))]
 mod tunnels;
 mod uploads;
 

@@ -149,12 +149,8 @@ pub(super) struct ActiveStream<S> {
 }
 
 impl<S> ActiveStream<S> {
-    pub(super) fn new(stream: S, activity: Activity) -> Self {
-        Self { stream, activity, clock: Clock::system() }
-    }
-
-    pub(super) fn with_clock(self, clock: Clock) -> Self {
-        Self { clock, ..self }
+    pub(super) fn new(stream: S, activity: Activity, clock: Clock) -> Self {
+        Self { stream, activity, clock }
     }
 
     fn record(&self, carried: &Poll<io::Result<usize>>) {
@@ -277,7 +273,7 @@ mod tests {
             let activity = Activity::new(start);
             let (here, there) = tokio::io::duplex(4);
             let (mut stream, mut other) =
-                (ActiveStream::new(here.compat(), activity.clone()).with_clock(net.clock().clone()), there.compat());
+                (ActiveStream::new(here.compat(), activity.clone(), net.clock().clone()), there.compat());
             let mut buffer = [0; 4];
             net.advance(IDLE_AFTER).await;
             assert!(futures::poll!(stream.read(&mut buffer)).is_pending());

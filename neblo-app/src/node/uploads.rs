@@ -37,7 +37,7 @@ impl Uploads {
         } else if !early.is_empty() && !is_for_keeper {
             return tracing::debug!(target: "neblo", "a stream began with an invalid request");
         }
-        let stream = ActiveStream::new(stream, activity).with_clock(self.rate.clock().clone());
+        let stream = ActiveStream::new(stream, activity, self.rate.clock().clone());
         let stream = self.precedence.wrap(stream, is_for_keeper);
         let options = ServeOptions { upload: self.rate.clone(), ..ServeOptions::default() };
         match serve_from(&disk, stream, first, catalogue, options).await {

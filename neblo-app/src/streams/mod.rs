@@ -2,5 +2,5 @@
 
 pub(crate) mod parting;
 pub mod transfer;
-#[allow(clippy::disallowed_methods, reason = "tunnels are not on the node's clock yet")]
+#[cfg_attr(test, allow(clippy::disallowed_methods, reason = "its tests use real sockets"))]
 pub mod tunnel;
