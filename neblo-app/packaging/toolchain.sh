@@ -1,4 +1,4 @@
-# Gives a Linux machine the tools that compile for Windows and macOS. The scripts in both folders read this file.
+# Gives a Linux machine the tools that compile for Windows, macOS and other processors. The other scripts read this file.
 
 target_dir=${CARGO_TARGET_DIR:-$PWD/target}
 
@@ -10,6 +10,14 @@ install_missing() {
         return 1
     fi
     { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "${@:2}"; } >&2
+}
+
+name_for_debian() {
+    case $1 in
+        x86_64) echo amd64 ;;
+        aarch64) echo arm64 ;;
+        *) dpkg --print-architecture ;;
+    esac
 }
 
 # Lets cargo find Rust's standard library for a target. It comes from rustup, or else from conda-forge.

@@ -2,6 +2,7 @@
 
 mod file;
 mod ipfs;
+mod memory;
 mod released;
 pub(crate) mod settings;
 
@@ -29,6 +30,8 @@ pub const CONFIG_FILE: &str = "neblo.toml";
 
 /// Fewest connections that keep ring and paths.
 pub const MIN_CONNECTIONS: u32 = 16;
+pub(crate) use self::memory::MemoryShares;
+
 /// Least memory for others. The idle connections of a full node take half of it.
 const MIN_MEMORY: u64 = 64 << 20;
 
@@ -143,7 +146,7 @@ impl Default for LimitSettings {
             upload_rate: Cap::Unlimited,
             download_rate: Cap::Unlimited,
             disk: Cap::mib(64 * 1024),
-            memory: Cap::mib(512),
+            memory: Cap::Bytes(MemoryShares::measure().buffers),
         }
     }
 }

@@ -3,6 +3,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
+import http from 'node:http';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -21,6 +22,7 @@ export async function waitUntil(what, check) {
 
 export class Node {
   log = '';
+  program = process.env.NEBLO;
 
   constructor(home, settings = '', listen = '/ip4/127.0.0.1/tcp/0') {
     this.home = home;
@@ -28,6 +30,7 @@ export class Node {
     for (const name of ['xdg-open', 'systemctl', 'loginctl']) {
       fs.chmodSync(this.write(`bin/${name}`, '#!/bin/sh\nprintf "%s\\n" "$*" >>"$HOME/shown"\n'), 0o755);
     }
+    fs.chmodSync(this.write('bin/systemd-run', '#!/bin/sh\necho "$*" >>"$HOME/units"\nwhile [ "${1#-}" != "$1" ]; do shift; done\nexec "$@"\n'), 0o755);
     this.write('shown', '');
     this.env = { HOME: home, NEBLO_DATA_DIR: `${home}/data`, PATH: `${home}/bin:${process.env.PATH}` };
   }
@@ -40,7 +43,7 @@ export class Node {
 
   /** Starts the node. It joins through `first`, if there is one. */
   async start(first) {
-    this.process = spawn(process.env.NEBLO, ['up', '--json', ...(first ? ['--bootstrap', first.address] : [])], { env: this.env });
+    this.process = spawn(this.program, ['up', '--json', ...(first ? ['--bootstrap', first.address] : [])], { env: this.env });
     process.on('exit', () => this.process.kill('SIGKILL'));
     this.process.stderr.on('data', text => (this.log += text));
     for await (const line of createInterface(this.process.stdout)) {
@@ -57,6 +60,12 @@ export class Node {
   /** Runs a command, and returns its output. */
   async run(...args) {
     return (await promisify(execFile)(process.env.NEBLO, args, { env: this.env, cwd: this.home, timeout: 3 * DEADLINE })).stdout.trim();
+  }
+
+  /** Posts an empty request to the node's socket. */
+  async call(path) {
+    const [response] = await once(http.request({ socketPath: `${this.home}/data/neblo.sock`, method: 'POST', path }).end(), 'response');
+    if (response.resume().statusCode !== 200) throw new Error(`${path} answers ${response.statusCode}`);
   }
 
   async waitReady() {

@@ -9,6 +9,7 @@ import os from 'node:os';
 import { after, test } from 'node:test';
 import { browser, click, drop, faults, findRow, go, readClipboard, see, visit, waitInPage } from './browser.js';
 import { Node, waitUntil } from './nodes.js';
+import { testAlbums } from './albums.js';
 import { PDF, drawPhotos, makeSong } from './samples.js';
 
 const HOSTILE = '<img src=x onerror=document.title=1>&lt;b&gt; film.mp4.exe';
@@ -16,6 +17,8 @@ const HOSTILE = '<img src=x onerror=document.title=1>&lt;b&gt; film.mp4.exe';
 const folder = fs.mkdtempSync(`${os.tmpdir()}/neblo-page-`);
 const founder = await new Node(`${folder}/founder`).start();
 const guest = new Node(`${folder}/guest`, '[limits]\ndownload_rate = "512 KiB/s"\n');
+guest.program = `${guest.home}/neblo`;
+fs.copyFileSync(process.env.NEBLO, guest.program);
 const others = [3, 4].map(number => new Node(`${folder}/${number}`));
 const newcomer = new Node(`${folder}/newcomer`).useDefaultDirectory();
 const rejoiner = new Node(`${folder}/rejoiner`).useDefaultDirectory();
@@ -153,7 +156,7 @@ test('a hostile name stays text, and a program looks like one', async () => {
   await click(row, 'Get');
   await see(row, 'On your computer');
   assert.equal(await row.getByRole('button', { name: /^Open/ }).count(), 0);
-  assert.equal(await getting.locator('main :is(img, script, b)').count(), 0);
+  assert.equal(await getting.locator('main :is(img:not([src*="/v1/thumbnail?"]), script, b)').count(), 0);
 });
 
 test('a download pauses, survives a closed page, and resumes', async () => {
@@ -198,7 +201,7 @@ test('a folder is shared in place, and a friend sees its photos without saving t
   photos.forEach((photo, nth) => founder.write(`Pictures/Alps/IMG_${nth + 8}.jpg`, photo));
   const script = '<script>fetch("http://evil.test/");document.title=1</script>';
   const svg = `<svg xmlns="http://www.w3.org/2000/svg">${script}</svg>`;
-  const files = { 'a.svg': svg, 'a.html': script, 'svg.jpg': svg, 'html.txt': script, 'list.mp4': '#EXTM3U\nhttp://evil.test/', 'map.pdf': PDF, 'song.wav': makeSong(600) };
+  const files = { 'a.svg': svg, 'a.html': script, 'svg.jpg': svg, 'html.txt': script, 'list.mp4': '#EXTM3U\nhttp://evil.test/', 'map.pdf': PDF, 'prices.csv': Buffer.from('Grüße', 'latin1'), 'song.wav': makeSong(600) };
   // One second of ffmpeg's test pattern, in VP8, which every build of Chromium plays.
   founder.write('Pictures/Alps/clip.webm', fs.readFileSync(new URL('clip.webm', import.meta.url)));
   Object.entries(files).forEach(([name, content]) => founder.write(`Pictures/Alps/${name}`, content));
@@ -240,7 +243,9 @@ test('a song plays and jumps while it loads; a film, text and PDF open; nothing 
   await view(/^html/, () => see(getting.locator('pre'), '<script>'));
   let address;
   await view(/^map/, async () => (address = await getting.locator('iframe').getAttribute('src')));
-  for (const name of [/^svg/, /^list/]) await view(name, () => see(getting, 'It cannot be shown'));
+  await view(/^svg/, () => see(getting, 'It cannot be shown here'));
+  await view(/^list/, () => see(getting, 'cannot show this film'));
+  await view(/^prices/, () => see(getting.locator('pre'), 'Grüße'));
   assert.equal(await getting.locator('.opener', { hasText: /^a\./ }).count(), 0);
 
   assert.notEqual(new URL(address).origin, new URL(getting.url()).origin);
@@ -252,7 +257,11 @@ test('a song plays and jumps while it loads; a film, text and PDF open; nothing 
   assert.match(disguised.headers.get('content-security-policy'), /sandbox/);
   const end = Buffer.from(await (await ask('song.wav', { range: 'bytes=-300000' })).arrayBuffer());
   assert.ok(end.equals(founder.read('Pictures/Alps/song.wav').subarray(-300_000)));
-  assert.equal((await ask('song.wav', { range: 'bytes=99999999-' })).status, 416);
+  const beyond = await ask('song.wav', { range: 'bytes=99999999-' });
+  assert.deepEqual([beyond.status, (await beyond.json()).error.code], [416, 'usage']);
+  const whole = await ask('map.pdf', { range: 'bytes=-99999' });
+  assert.equal(await whole.text(), PDF);
+  for (const [tag, status] of [[whole.headers.get('etag'), 206], ['"other"', 200]]) assert.equal((await ask('map.pdf', { range: 'bytes=0-1', 'if-range': tag })).status, status);
 });
 
 test('a document opens only after a warning, also from the viewer', async () => {
@@ -279,25 +288,7 @@ test('a filter finds files inside folders, and the list is sorted', async () => 
   await click(getting, /^All$/);
 });
 
-test('several photos become one album without places, and the same album replaces it', async () => {
-  const share = async names => {
-    await sharing.locator('[multiple]').setInputFiles(names.map(name => ({ name, mimeType: 'image/jpeg', buffer: PLACE })));
-    // The focus stays on Cancel when Share appears.
-    await sharing.getByRole('button', { name: /^Cancel/ }).focus();
-    await sharing.getByLabel('Name of the album').waitFor();
-    assert.equal(await sharing.evaluate(() => document.activeElement.textContent), 'Cancel');
-    await sharing.getByLabel('Name of the album').fill('Sunday');
-    await click(sharing, 'Share: Sunday');
-    await sharing.locator('.drafts').waitFor({ state: 'detached' });
-  };
-  await share(['a.jpg', 'b.jpg']);
-  await share(['a.jpg', 'b.jpg', 'c.jpg']);
-  const albums = (await list(founder)).filter(it => it.name === 'Sunday');
-  assert.equal(albums.length, 1);
-  await others[0].run('get', albums[0].link);
-  assert.ok(others[0].read('Sunday/c.jpg').length < PLACE.length);
-  assert.doesNotMatch(await others[0].run('publish', 'Sunday', '--unlisted', '--json'), /photo was taken/);
-});
+testAlbums(() => ({ founder, guest, friend: others[0], sharing, getting }));
 
 test('settings need no terminal, and a keeper serves the thumbnails of a friend who is away', async () => {
   await go(getting, 'Settings');
@@ -314,8 +305,13 @@ test('settings need no terminal, and a keeper serves the thumbnails of a friend 
   await getting.getByRole('heading', { name: 'Look around' }).waitFor();
   assert.equal(typeof (await getting.evaluate(() => history.state)), 'string');
   await go(getting, 'Settings');
+  // An upgrade replaces the program while its node runs.
+  fs.copyFileSync(guest.program, `${guest.program}.new`);
+  fs.renameSync(`${guest.program}.new`, guest.program);
   await getting.getByLabel('Start with the computer').check();
   await waitUntil('the service is enabled', () => String(guest.read('shown')).includes('--user enable'));
+  const units = '.config/systemd/user';
+  assert.ok(String(guest.read(`${units}/${fs.readdirSync(`${guest.home}/${units}`)[0]}`)).includes(`ExecStart="${guest.program}" `));
   guest.write('Inbox/.keep', '');
   await click(getting, 'Choose another folder');
   await click(getting.getByRole('dialog'), /^Inbox/);
@@ -432,6 +428,8 @@ test('a newcomer joins on the page, and a link of a followed folder leads to its
   others[1].write('album/1.txt', 'the second');
   await others[1].run('publish', 'album', '--follow');
 
+  // As a service, it must not start the node as its own child.
+  newcomer.env.NOTIFY_SOCKET = `${newcomer.home}/systemd`;
   const opening = newcomer.run('open');
   const page = await visit(`file://${await newcomer.waitShown('.html')}`);
   const code = await founder.run('invite');
@@ -442,6 +440,7 @@ test('a newcomer joins on the page, and a link of a followed folder leads to its
   await click(page, 'Join');
   await see(page, 'Connected.');
   await opening;
+  assert.match(String(newcomer.read('units')), /KillMode=process -- .* join /);
   await page.getByRole('searchbox').fill(`our album: ${link}`);
   await click(page, 'Get each new version');
   await see(findRow(page, 'album'), 'Folder');
@@ -539,7 +538,7 @@ test('stopping and leaving say until when a keeper still serves something', asyn
 });
 
 test('the copy goes when sharing stops, and the page says when its node is off', async () => {
-  for (const name of ['Holiday', 'Grüße.txt', 'Sunday', 'Alps']) {
+  for (const name of ['Holiday', 'Grüße.txt', 'Sunday', 'Walk', 'Alps']) {
     await click(findRow(sharing, name), 'Stop sharing');
     await click(sharing.getByRole('group'), 'Stop sharing');
     await findRow(sharing, name).waitFor({ state: 'detached' });

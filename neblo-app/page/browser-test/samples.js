@@ -55,3 +55,12 @@ export function makeSong(seconds) {
 
 export const PDF = '%PDF-1.1\n1 0 obj<</Type/Catalog/Pages 2 0 R>>endobj\n2 0 obj<</Type/Pages/Kids[3 0 R]/Count 1>>endobj\n' +
   '3 0 obj<</Type/Page/Parent 2 0 R/MediaBox[0 0 300 200]>>endobj\ntrailer<</Root 1 0 R>>\n%%EOF\n';
+
+/** Gives a JPEG an author, and the time when it was taken. */
+export function addExif(photo, taken) {
+  const entry = (tag, kind, count, value) => Buffer.from([tag >> 8, tag & 255, 0, kind, 0, 0, 0, count, 0, 0, 0, value]);
+  const table = (...entries) => Buffer.concat([Buffer.from([0, entries.length]), ...entries, Buffer.alloc(4)]);
+  const tables = [table(entry(0x13b, 2, 6, 56), entry(0x8769, 4, 1, 38)), table(entry(0x9003, 2, 20, 62))];
+  const exif = Buffer.concat([Buffer.from('Exif\0\0MM\0*\0\0\0\x08'), ...tables, Buffer.from(`Agnes\0${taken}\0`)]);
+  return Buffer.concat([photo.subarray(0, 2), Buffer.from([0xff, 0xe1, 0, exif.length + 2]), exif, photo.subarray(2)]);
+}

@@ -16,6 +16,7 @@ const INLINE_SCRIPT: &str = "if (navigator.serviceWorker?.controller) { document
     navigator.serviceWorker.getRegistration().then(it => it?.unregister()).then(() => location.reload()); stop(); }";
 
 pub(crate) const FILES: &[(&str, &str)] = embed![
+    "albums.js",
     "api.js",
     "dom.js",
     "dropping.js",

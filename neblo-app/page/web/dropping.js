@@ -1,7 +1,8 @@
 // Reads the files and folders that the user drops or chooses. Each becomes `{ name, isFolder, list }`. `list` returns its files with their
 // paths, which begin with its name.
 
-import { findKind, splitName } from './format.js';
+import { findRole, isPicture } from './albums.js';
+import { splitName } from './format.js';
 
 export function watchDrops(showDragging, take) {
   const hasFiles = event => event.dataTransfer?.types.includes('Files');
@@ -35,10 +36,10 @@ async function listEntry(entry, path) {
   return (await Promise.all(found)).flat();
 }
 
-/** Puts several loose photos and films into one folder, so that they take one row in everybody's list. */
-export function gatherAlbum(sources, name) {
-  const pictures = sources.filter(source => ['photo', 'video'].includes(findKind(source.name, source.isFolder)));
-  if (pictures.length < 2) return sources;
+/** Puts loose photos and films into one folder, if there are at `least` so many. They then take one row in everybody's list. */
+export function gatherAlbum(sources, name, least) {
+  const pictures = sources.filter(source => isPicture(source) || (!source.isFolder && findRole(source)));
+  if (!pictures.some(isPicture) || pictures.length < least) return sources;
   const list = async () => {
     const [files, taken] = [(await Promise.all(pictures.map(source => source.list()))).flat(), new Set()];
     return files.map(({ path, file }) => {

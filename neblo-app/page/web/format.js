@@ -9,14 +9,14 @@ const UNITS = ['byte', 'kilobyte', 'megabyte', 'gigabyte', 'terabyte'];
 const ENDINGS = {
   program: 'exe msi msix bat cmd com scr pif cpl hta lnk reg ps1 vbs vbe js jse wsf jar apk app dmg pkg command deb rpm appimage desktop run sh py',
   photo: 'jpg jpeg png gif webp heic heif avif bmp tif tiff',
-  video: 'mp4 m4v mkv mov avi webm mpg mpeg wmv',
+  video: 'mp4 m4v mkv mov avi webm mpg mpeg wmv 3gp mts m2ts',
   music: 'mp3 m4a flac ogg opus wav aac',
   document: 'pdf txt md rtf doc docx odt xls xlsx ods csv ppt pptx odp epub',
   archive: 'zip 7z rar tar gz xz zst bz2 iso',
 };
 /** Endings that the page shows itself. The node has the same list, and refuses all others. */
 const SHOWN = {
-  img: 'jpg jpeg png gif webp avif bmp',
+  img: 'jpg jpeg png gif webp avif bmp heic heif',
   video: 'mp4 m4v mov webm mkv',
   audio: 'mp3 m4a aac flac ogg opus wav',
   pdf: 'pdf',
@@ -32,8 +32,10 @@ export function splitName(name) {
   return { stem, ending };
 }
 
+export const findEnding = name => splitName(name).ending.slice(1).toLowerCase();
+
 export function findKind(name, isFolder) {
-  return isFolder ? 'folder' : (KINDS.get(splitName(name).ending.slice(1).toLowerCase()) ?? 'file');
+  return isFolder ? 'folder' : (KINDS.get(findEnding(name)) ?? 'file');
 }
 
 /** Names the way in which the page shows a file, if there is one. */

@@ -58,9 +58,9 @@ export function fileName(name) {
 export const facts = (...all) => h('p.facts', {}, all.flat().filter(Boolean).map(fact => (fact.name ? fact : h('span', {}, fact))));
 
 /** A line of a list: a tile for its kind, words, buttons, and more below them. */
-export function row({ key, kind, tick, title, details, actions, below }) {
+export function row({ key, kind, cover, tick, title, details, actions, below }) {
   return h('li.row', { key },
-    h(tick ? 'label.front' : 'span.front', {}, tick, h('span.tile', { class: kind }, icon(kind))),
+    h(tick ? 'label.front' : 'span.front', {}, tick, h('span.tile', { class: kind }, icon(kind), cover)),
     h('div.words', {}, title, details),
     h('div.actions', {}, actions),
     h('div.below', {}, below));

@@ -27,8 +27,7 @@ pub fn find_downloads() -> Option<PathBuf> {
 
 /// Shows a file or folder in the program that the user has chosen for it.
 pub fn show(path: &Path) -> io::Result<()> {
-    let is_service = std::env::var_os("NOTIFY_SOCKET").is_some();
-    if is_service { start_outside_service(path) } else { open::that_detached(path) }
+    if crate::process::is_service() { start_outside_service(path) } else { open::that_detached(path) }
 }
 
 /// Lets systemd start the program. A child of the node would have its restrictions, and would end with it.

@@ -9,6 +9,7 @@ pub mod desktop;
 pub mod disks;
 pub mod durable;
 pub mod file_id;
+pub mod memory;
 pub mod paths;
 pub mod ports;
 pub mod positioned;

@@ -1,7 +1,76 @@
 //! Processes that run without a terminal.
 
+use std::ffi::OsStr;
 use std::io;
-use std::process::{Child, Command};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+/// Returns the path that this program had at its start. After an upgrade, Linux would report that path as deleted.
+pub fn find_program() -> io::Result<PathBuf> {
+    static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+    match PROGRAM.get() {
+        Some(program) => Ok(program.clone()),
+        None => std::env::current_exe().map(|program| PROGRAM.get_or_init(|| program).clone()),
+    }
+}
+
+/// Whether systemd runs this process as a service.
+pub(crate) fn is_service() -> bool {
+    std::env::var_os("NOTIFY_SOCKET").is_some()
+}
+
+/// Prepares this program for a command whose children outlive this process. It blocks for a moment.
+///
+/// systemd ends all processes of a service together, and they share its restrictions. So there, the command gets a unit of its own.
+pub fn prepare_independent(args: &[&str], variables: &[(&str, &OsStr)]) -> io::Result<Command> {
+    let program = find_program()?;
+    let create_unit = || {
+        let mut command = Command::new("systemd-run");
+        command.args(["--user", "--quiet", "--collect", "--pipe", "--wait", "--property=KillMode=process"]);
+        command
+    };
+    // A service of the system has no manager for its user.
+    let can_create = || create_unit().arg("true").stdin(Stdio::null()).output().is_ok_and(|it| it.status.success());
+    if !is_service() || !can_create() {
+        let mut command = Command::new(program);
+        command.args(args).envs(variables.iter().copied());
+        return Ok(command);
+    }
+    let mut command = create_unit();
+    command.args(
+        variables.iter().map(|(name, value)| [format!("--setenv={name}=").as_ref(), *value].join(OsStr::new(""))),
+    );
+    // systemd replaces variables in arguments.
+    command.arg("--").arg(program).args(args.iter().map(|arg| arg.replace('$', "$$")));
+    Ok(command)
+}
+
+/// Keeps Windows from opening a console for a child.
+pub fn hide_console(command: &mut Command) -> &mut Command {
+    #[cfg(windows)]
+    std::os::windows::process::CommandExt::creation_flags(
+        command,
+        windows_sys::Win32::System::Threading::CREATE_NO_WINDOW,
+    );
+    command
+}
+
+/// Lets the system end this process, without a core dump, if it takes more. Only Linux enforces the memory, and Windows neither.
+pub fn limit_self(memory: u64, processor_time: Duration) {
+    #[cfg(unix)]
+    {
+        use rustix::process::{Resource, Rlimit, setrlimit};
+        for (resource, most) in
+            [(Resource::Data, memory), (Resource::Cpu, processor_time.as_secs()), (Resource::Core, 0)]
+        {
+            let _is_lower_already = setrlimit(resource, Rlimit { current: Some(most), maximum: Some(most) });
+        }
+    }
+    #[cfg(windows)]
+    let _has_no_such_limits = (memory, processor_time);
+}
 
 /// Starts a process that outlives this one and its terminal. It must call [`leave_terminal`].
 pub fn start_detached(command: &mut Command) -> io::Result<Child> {
@@ -37,6 +106,7 @@ pub fn report_ready() {
 
 /// Runs `main` in a process that is set up as on Unix. Call it first.
 pub fn run_main<T: Send + 'static>(main: fn() -> T) -> T {
+    let _fails_again_when_needed = find_program();
     // Windows gives the first thread 1 MiB of stack, and Unix 8 MiB.
     #[cfg(windows)]
     {

@@ -120,6 +120,8 @@ pub(crate) enum NextStep {
     StopCleaning,
     /// Publish the dates of the files again.
     TellDates,
+    /// Clean the files of the time at which they were taken too.
+    RemoveTimeTaken,
     /// Let keepers hold a copy again.
     AllowCopies,
     /// Look at what this node keeps for others.

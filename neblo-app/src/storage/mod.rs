@@ -5,6 +5,5 @@ pub(crate) mod disks;
 pub mod index;
 pub(crate) mod kept_files;
 pub mod store;
-#[cfg_attr(not(feature = "thumbnails"), path = "no_thumbnails.rs")]
 pub(crate) mod thumbnails;
 pub(crate) mod traces;

@@ -1,74 +1,144 @@
-//! Makes a small JPEG from the pixels of a photo. None of its metadata gets there.
+//! Decodes photos, one at a time, and bounded in time and memory (design D39).
+//!
+//! The program `neblo` starts itself again for each photo, so a decoder that hangs or crashes costs only that photo. Other programs
+//! cannot be started so. They use a thread, and decode neither HEIC nor AVIF.
 
-use std::io::Cursor;
+use std::io::{self, Read, Write};
+use std::path::PathBuf;
+use std::process::{Command, ExitCode, Stdio};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
-use image::{DynamicImage, ImageDecoder, ImageReader, Limits, codecs::jpeg::JpegEncoder, metadata::Orientation};
+use neblo_behaviour::Clock;
+use neblo_platform::process::{find_program, hide_console, limit_self};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use crate::metadata::{extension_of, previews::MAX_THUMBNAIL_LEN};
+use crate::{
+    config::MemoryShares,
+    metadata::{extension_of, previews::MAX_THUMBNAIL_LEN},
+};
 
-/// Pixels of a thumbnail's longer side. A tile of the page's grid shows about as many.
-const SIDE: u32 = 360;
-const QUALITY: u8 = 70;
 /// Longest photo. It is read into memory.
 const MAX_LEN: u64 = 100 << 20;
-/// The cameras of phones have 12 to 64 million pixels.
-const MAX_PIXELS: u64 = 65_000_000;
-/// Most memory for the pixels.
-const MAX_MEMORY: u64 = 4 * MAX_PIXELS;
+/// Longest picture for a screen. Pure noise gives a little less.
+const MAX_PICTURE_LEN: usize = 8 << 20;
+/// A photo that takes longer gives nothing. A laptop needs about a second, and a small computer ten times as long.
+const DECODE_WITHIN: Duration = Duration::from_secs(60);
+/// Memory of a decoder's process besides the file and its pixels: the program itself, and the result.
+const OVERHEAD: u64 = 96 << 20;
+
+/// This program, if it answers to the arguments of [`Size::name_argument`].
+static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Size {
+    Thumbnail,
+    Screen,
+}
+
+impl Size {
+    /// A running node may start the program of a later release, so these stay.
+    fn name_argument(self) -> &'static str {
+        match self {
+            Self::Thumbnail => "--decode-thumbnail",
+            Self::Screen => "--decode-picture",
+        }
+    }
+
+    fn limit_len(self) -> usize {
+        match self {
+            Self::Thumbnail => MAX_THUMBNAIL_LEN,
+            Self::Screen => MAX_PICTURE_LEN,
+        }
+    }
+}
 
 /// Returns whether such a file may get a thumbnail.
 pub(crate) fn is_photo(name: &str, len: u64) -> bool {
-    (1..=MAX_LEN).contains(&len) && matches!(extension_of(name).as_str(), "jpg" | "jpeg" | "png" | "gif" | "webp")
+    let is_read = match extension_of(name).as_str() {
+        "jpg" | "jpeg" | "png" | "gif" | "webp" => cfg!(feature = "thumbnails"),
+        "heic" | "heif" | "avif" => cfg!(feature = "heif") && PROGRAM.get().is_some(),
+        _ => false,
+    };
+    is_read && (1..=MAX_LEN).contains(&len)
 }
 
-/// Returns `None` if the photo is damaged or too large. This takes a while.
-pub(crate) fn make_thumbnail(photo: &[u8]) -> Option<Vec<u8>> {
-    let (mut reader, mut limits) =
-        (ImageReader::new(Cursor::new(photo)).with_guessed_format().ok()?, Limits::default());
-    limits.max_alloc = Some(MAX_MEMORY);
-    reader.limits(limits);
-    let mut decoder = reader.into_decoder().ok()?;
-    let (width, height) = decoder.dimensions();
-    if u64::from(width).saturating_mul(height.into()) > MAX_PIXELS || decoder.total_bytes() > MAX_MEMORY {
-        return None;
+/// Decodes standard input to standard output, if a node has started this process for that. A program calls it first.
+pub(crate) fn run_as_decoder() -> Option<ExitCode> {
+    let _is_known_already = find_program().map(|program| PROGRAM.set(program));
+    let argument = std::env::args_os().nth(1)?;
+    let size = [Size::Thumbnail, Size::Screen].into_iter().find(|size| argument == size.name_argument())?;
+    let mut photo = Vec::new();
+    let read = io::stdin().take(MAX_LEN).read_to_end(&mut photo);
+    photo.shrink_to_fit();
+    limit_self(MemoryShares::measure().pixels.saturating_add(OVERHEAD + photo.len() as u64), DECODE_WITHIN);
+    let written = read.ok().and_then(|_| render(&photo, size)).map(|jpeg| io::stdout().write_all(&jpeg));
+    Some(if matches!(written, Some(Ok(()))) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+#[cfg(feature = "thumbnails")]
+fn render(photo: &[u8], size: Size) -> Option<Vec<u8>> {
+    let size = if size == Size::Screen { neblo_photos::Size::Screen } else { neblo_photos::Size::Thumbnail };
+    let is_safe = PROGRAM.get().is_some() || !neblo_photos::is_heif(photo);
+    is_safe.then(|| neblo_photos::render(photo, size, MemoryShares::measure().pixels))?
+}
+
+#[cfg(not(feature = "thumbnails"))]
+fn render(_: &[u8], _: Size) -> Option<Vec<u8>> {
+    None
+}
+
+/// The decoder of one node.
+#[derive(Debug)]
+pub(crate) struct Decoder(Arc<Semaphore>);
+
+impl Default for Decoder {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(1)))
     }
-    let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
-    let mut small = DynamicImage::from_decoder(decoder).ok()?.thumbnail(SIDE.min(width), SIDE.min(height));
-    small.apply_orientation(orientation);
-    let mut jpeg = Vec::new();
-    JpegEncoder::new_with_quality(&mut jpeg, QUALITY).encode_image(&lay_on_white(&small)).ok()?;
-    Some(jpeg).filter(|jpeg| jpeg.len() <= MAX_THUMBNAIL_LEN)
 }
 
-/// JPEG has no transparency. Dropping it would show pixels that the picture hides.
-fn lay_on_white(picture: &DynamicImage) -> image::RgbImage {
-    let mut white = image::RgbaImage::from_pixel(picture.width(), picture.height(), [u8::MAX; 4].into());
-    image::imageops::overlay(&mut white, &picture.to_rgba8(), 0, 0);
-    DynamicImage::from(white).into_rgb8()
-}
-
-#[cfg(test)]
-mod tests {
-    use image::{ImageEncoder, RgbImage};
-
-    use super::*;
-
-    #[test]
-    fn a_thumbnail_is_small_upright_and_without_metadata() {
-        // The left half is white. The camera was turned, so it belongs on top.
-        let pixels = RgbImage::from_fn(720, 40, |x, _| [if x < 360 { 255 } else { 0 }; 3].into());
-        let (mut photo, exif) = (Vec::new(), b"MM\0*\0\0\0\x08\0\x01\x01\x12\0\x03\0\0\0\x01\0\x06\0\0\0\0\0\0Anna");
-        let mut encoder = JpegEncoder::new(&mut photo);
-        encoder.set_exif_metadata(exif.to_vec()).unwrap();
-        encoder.encode_image(&pixels).unwrap();
-        let thumbnail = make_thumbnail(&photo).unwrap();
-        assert!(memchr::memmem::find(&thumbnail, b"Exif").is_none() && memchr::memmem::find(&photo, b"Anna").is_some());
-        let read = image::load_from_memory(&thumbnail).unwrap().into_luma8();
-        assert_eq!((read.dimensions(), read[(9, 9)].0[0] > 200, read[(9, 350)].0[0] > 200), ((20, 360), true, false));
-
-        // The same photo claims four billion pixels.
-        let frame = memchr::memmem::find(&photo, &[0xff, 0xc0]).unwrap();
-        photo[frame + 5..frame + 9].fill(0xff);
-        assert_eq!([&photo[..], &photo[..100], b"<svg/>"].map(make_thumbnail), [None, None, None]);
+impl Decoder {
+    /// Returns a JPEG, or `None` if the photo is damaged or too large. An error says nothing about the photo.
+    pub(crate) async fn decode(&self, photo: Vec<u8>, size: Size, clock: &Clock) -> io::Result<Option<Vec<u8>>> {
+        let turn = clock.timeout(2 * DECODE_WITHIN, self.0.clone().acquire_owned()).await;
+        let turn = turn.map_err(io::Error::other)?.map_err(io::Error::other)?;
+        let decoding = async {
+            match PROGRAM.get() {
+                Some(program) => decode_in_process(Command::new(program), photo, size, turn).await,
+                None => decode_in_thread(photo, size, (turn, clock.hold())).await,
+            }
+        };
+        let jpeg = clock.timeout(DECODE_WITHIN, decoding).await.unwrap_or(Ok(None))?;
+        Ok(jpeg.filter(|jpeg| (1..=size.limit_len()).contains(&jpeg.len())))
     }
+}
+
+async fn decode_in_process(
+    mut command: Command,
+    photo: Vec<u8>,
+    size: Size,
+    _turn: OwnedSemaphorePermit,
+) -> io::Result<Option<Vec<u8>>> {
+    hide_console(&mut command).arg(size.name_argument());
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+    let (mut child, mut jpeg) = (tokio::process::Command::from(command).kill_on_drop(true).spawn()?, Vec::new());
+    if let Some(mut input) = child.stdin.take() {
+        let _has_ended_early = input.write_all(&photo).await;
+    }
+    drop(photo);
+    if let Some(output) = child.stdout.take() {
+        output.take(size.limit_len() as u64 + 1).read_to_end(&mut jpeg).await?;
+    }
+    Ok(child.wait().await?.success().then_some(jpeg))
+}
+
+/// Nobody can stop a thread. One that is late keeps the turn, so that memory stays bounded.
+async fn decode_in_thread(photo: Vec<u8>, size: Size, turn: impl Send + 'static) -> io::Result<Option<Vec<u8>>> {
+    let (sender, made) = oneshot::channel();
+    // The runtime would wait for a thread of its own when the node stops.
+    let decode = move || drop((sender.send(render(&photo, size)), turn));
+    std::thread::Builder::new().name("thumbnail".to_owned()).spawn(decode)?;
+    Ok(made.await.ok().flatten())
 }

@@ -5,17 +5,37 @@ mod reader;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::reader::{check, clean};
-use crate::names::is_deceptive;
+pub(crate) use self::reader::{check, clean, find_refusal, find_time_taken};
+use crate::{metadata::media_type_of, names::is_deceptive};
 
 /// Most files, and most people, that one warning names.
 const MAX_EXAMPLES: usize = 5;
 
+/// Time for trying to clean a folder. People wait for it.
+const REHEARSE_WITHIN: Duration = Duration::from_secs(20);
+
 /// The names of files as others see them, by path on disk.
 pub(crate) type Names = BTreeMap<PathBuf, String>;
+
+/// The files that a cleaned copy lacks, by the reason.
+pub(crate) type Refused = BTreeMap<String, Vec<String>>;
+
+/// Whether a file of this name may say when it was taken.
+pub(crate) fn may_tell_time(name: &str) -> bool {
+    ["image/", "video/"].iter().any(|kind| media_type_of(name).starts_with(kind))
+}
+
+/// Says which files a cleaned copy lacks. Each one is named, because the user must not believe that it is shared.
+pub(crate) fn describe_refused(refused: &Refused) -> impl Iterator<Item = String> {
+    refused.iter().map(|(why, names)| {
+        let names = names.join(", ").replace(is_deceptive, "\u{fffd}");
+        format!("left out of the copy, since NEBLO cannot clean them: {names} ({why})")
+    })
+}
 
 /// The result of a check.
 #[derive(Debug, Default)]
@@ -24,6 +44,33 @@ pub(crate) struct Report {
     pub(crate) warnings: Vec<String>,
     /// The sorts of traces in them.
     pub(crate) sorts: Sorts,
+}
+
+/// What cleaning would do to some files.
+#[derive(Debug, Default)]
+pub(crate) struct Rehearsal {
+    /// The files that would lose the time taken.
+    pub(crate) timed: usize,
+    pub(crate) refused: Refused,
+    /// The files whose turn came too late.
+    pub(crate) untried: usize,
+}
+
+/// Tries to clean files, each with its name, and writes nothing. Blocks on the disk.
+#[expect(clippy::disallowed_methods, reason = "it limits real work")]
+pub(crate) fn rehearse<'a>(files: impl IntoIterator<Item = (&'a str, &'a Path)>) -> Rehearsal {
+    let (mut rehearsal, deadline) = (Rehearsal::default(), Instant::now() + REHEARSE_WITHIN);
+    for (name, path) in files {
+        let name = if name.is_empty() { path.file_name().unwrap_or_default().to_string_lossy() } else { name.into() };
+        if Instant::now() >= deadline {
+            rehearsal.untried += 1;
+        } else if let Some(why) = find_refusal(path) {
+            rehearsal.refused.entry(why).or_default().push(name.into_owned());
+        } else if may_tell_time(&name) && find_time_taken(path).is_some() {
+            rehearsal.timed += 1;
+        }
+    }
+    rehearsal
 }
 
 /// The result of cleaning one file.

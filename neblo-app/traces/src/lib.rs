@@ -14,7 +14,7 @@
 //! All else is refused, as are raw photos, signed or encrypted documents, films that still hold what was cut off, and files that hold any of these.
 //!
 //! The first bytes of a file decide its kind, not its name. What a reader sees or hears is not searched. So the dates beside comments and
-//! tracked changes stay. The dates at which a file was taken, made, saved or printed do not.
+//! tracked changes stay. The dates at which a file was taken, made, saved or printed do not. [`Options`] can keep the first of these.
 
 mod bytes;
 mod document;
@@ -24,6 +24,7 @@ mod media;
 mod metadata;
 mod picture;
 mod scan;
+mod taken;
 mod text;
 mod traces;
 
@@ -84,6 +85,51 @@ impl fmt::Display for Remark {
     }
 }
 
+/// Choices for a cleaned copy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Options {
+    keeps_time_taken: bool,
+}
+
+impl Options {
+    /// Keeps when a film or a photo in JPEG, PNG, WebP, HEIC or AVIF was taken. A photo then tells its time zone too.
+    #[must_use]
+    pub fn with_time_taken(mut self, keeps: bool) -> Self {
+        self.keeps_time_taken = keeps;
+        self
+    }
+
+    /// Does the same as [`write_cleaned_with_remarks`], with these choices.
+    ///
+    /// # Errors
+    ///
+    /// As for [`write_cleaned`].
+    pub fn write_cleaned(self, from: &Path, to: &Path) -> Result<Vec<Remark>, CleanError> {
+        let mut original = open(from).map_err(CleanError::classify)?;
+        let mut copy = BufWriter::new(File::create_new(to).map_err(CleanError::Io)?);
+        let written = Scan::clean(&mut original, &mut copy, self).and_then(|remarks| copy.flush().map(|()| remarks));
+        drop(copy);
+        written.and_then(|remarks| Scan::verify(&mut open(to)?).map(|()| remarks)).map_err(|error| {
+            let _ = fs::remove_file(to);
+            CleanError::classify(error)
+        })
+    }
+}
+
+/// Returns when a photo or film was taken, in seconds since 1970. A time without a zone counts as UTC.
+pub fn find_time_taken(path: &Path) -> Option<i64> {
+    taken::read(&mut open(path).ok()?)
+}
+
+/// Tries to clean a file, and writes nothing. Of a film, it reads little more than the tables.
+///
+/// # Errors
+///
+/// As for [`write_cleaned`]. That also inspects its copy, so it refuses a few more files.
+pub fn try_cleaning(path: &Path) -> Result<(), CleanError> {
+    open(path).and_then(|mut file| Scan::rehearse(&mut file)).map_err(CleanError::classify)
+}
+
 /// Inspects files until the deadline. It blocks, so async code calls it on a thread of its own.
 pub fn survey(paths: impl IntoIterator<Item = PathBuf>, deadline: Instant) -> Survey {
     let mut survey = Survey::default();
@@ -125,7 +171,7 @@ pub fn inspect(path: &Path) -> io::Result<Traces> {
 /// The file cannot be cleaned, or is larger than [`MAX_BYTES`].
 pub fn clean(path: &Path) -> io::Result<Vec<u8>> {
     let mut cleaned = Vec::new();
-    Scan::clean(&mut Cursor::new(bytes::read_bounded(open(path)?, MAX_BYTES)?), &mut cleaned)?;
+    Scan::clean(&mut Cursor::new(bytes::read_bounded(open(path)?, MAX_BYTES)?), &mut cleaned, Options::default())?;
     Scan::verify(&mut Cursor::new(&cleaned))?;
     Ok(cleaned)
 }
@@ -147,14 +193,7 @@ pub fn write_cleaned(from: &Path, to: &Path) -> Result<(), CleanError> {
 ///
 /// As for [`write_cleaned`].
 pub fn write_cleaned_with_remarks(from: &Path, to: &Path) -> Result<Vec<Remark>, CleanError> {
-    let mut original = open(from).map_err(CleanError::classify)?;
-    let mut copy = BufWriter::new(File::create_new(to).map_err(CleanError::Io)?);
-    let written = Scan::clean(&mut original, &mut copy).and_then(|remarks| copy.flush().map(|()| remarks));
-    drop(copy);
-    written.and_then(|remarks| Scan::verify(&mut open(to)?).map(|()| remarks)).map_err(|error| {
-        let _ = fs::remove_file(to);
-        CleanError::classify(error)
-    })
+    Options::default().write_cleaned(from, to)
 }
 
 /// Opens a regular file. Opening a pipe would wait for its writer.

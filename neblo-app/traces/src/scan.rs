@@ -10,7 +10,7 @@ use std::time::Instant;
 use crate::bytes::{Source, read_bounded};
 use crate::error::{CleanError, TOO_LARGE, UNKNOWN, refuse, require};
 use crate::kind::{Kind, START};
-use crate::{MAX_BYTES, Remark, Traces, document, media, metadata, picture, text};
+use crate::{MAX_BYTES, Options, Remark, Traces, document, media, metadata, picture, text};
 
 /// Levels of files within files. A photo in a table in a letter in an archive needs 3, and each object around one of them 1 more.
 const MAX_DEPTH: usize = 8;
@@ -19,10 +19,14 @@ const MAX_GROWTH: u64 = 20;
 /// So many bytes at the start of a format that is not read are searched for Exif and XMP.
 const UNREAD_WINDOW: u64 = 1 << 20;
 
+#[derive(Default)]
 pub(crate) struct Scan {
     pub(crate) traces: Traces,
     /// Whether the cleaned bytes are wanted. If not, formats skip the work that finds nothing.
     pub(crate) is_cleaning: bool,
+    /// Whether only the refusal is wanted.
+    pub(crate) is_rehearsal: bool,
+    options: Options,
     remarks: Vec<Remark>,
     depth: usize,
     /// The bytes that may still be unpacked.
@@ -37,33 +41,37 @@ pub(crate) struct Scan {
 impl Scan {
     /// Returns the traces of a file, and the reason if there may be more.
     pub(crate) fn find(from: &mut dyn Source, deadline: Option<Instant>) -> (Traces, Option<io::Error>) {
-        let scan = Self::run(from, &mut io::sink(), false, deadline);
+        let scan = Self { deadline, ..Self::default() }.run(from, &mut io::sink());
         (scan.traces, scan.failure)
     }
 
     /// Writes a cleaned copy. After an error, what was written is of no use.
-    pub(crate) fn clean(from: &mut dyn Source, to: &mut dyn Write) -> io::Result<Vec<Remark>> {
-        let scan = Self::run(from, to, true, None);
+    pub(crate) fn clean(from: &mut dyn Source, to: &mut dyn Write, options: Options) -> io::Result<Vec<Remark>> {
+        let scan = Self { is_cleaning: true, options, ..Self::default() }.run(from, to);
         scan.refusal.or(scan.failure).map_or(Ok(scan.remarks), Err)
+    }
+
+    /// Fails if cleaning would.
+    pub(crate) fn rehearse(from: &mut dyn Source) -> io::Result<()> {
+        let scan = Self { is_cleaning: true, is_rehearsal: true, ..Self::default() }.run(from, &mut io::sink());
+        scan.refusal.or(scan.failure).map_or(Ok(()), Err)
     }
 
     /// Inspects a cleaned copy, so that a mistake of ours ends in a refusal.
     pub(crate) fn verify(copy: &mut dyn Source) -> io::Result<()> {
-        let scan = Self::run(copy, &mut io::sink(), false, None);
+        let scan = Self::default().run(copy, &mut io::sink());
         require(scan.traces.is_empty(), "it has traces that cannot be removed")?;
         scan.refusal.or(scan.failure).map_or(Ok(()), Err)
     }
 
-    fn run(from: &mut dyn Source, to: &mut dyn Write, is_cleaning: bool, deadline: Option<Instant>) -> Self {
-        let budget = from.measure().unwrap_or(0).saturating_mul(MAX_GROWTH).saturating_add(MAX_BYTES);
-        let (traces, remarks) = Default::default();
-        let mut scan = Self { traces, remarks, is_cleaning, depth: 0, budget, deadline, refusal: None, failure: None };
+    fn run(mut self, from: &mut dyn Source, to: &mut dyn Write) -> Self {
+        self.budget = from.measure().unwrap_or(0).saturating_mul(MAX_GROWTH).saturating_add(MAX_BYTES);
         // People publish files that strangers wrote. A library that panics on one must not end the program.
-        let result = catch_unwind(AssertUnwindSafe(|| scan.scrub(from, to)));
+        let result = catch_unwind(AssertUnwindSafe(|| self.scrub(from, to)));
         if let Err(error) = result.unwrap_or_else(|_| Err(refuse("it made a parser fail"))) {
-            scan.fail(error);
+            self.fail(error);
         }
-        scan
+        self
     }
 
     fn scrub(&mut self, from: &mut dyn Source, to: &mut dyn Write) -> io::Result<()> {
@@ -145,6 +153,11 @@ impl Scan {
 
     pub(crate) fn is_embedded(&self) -> bool {
         self.depth > 0
+    }
+
+    /// A photo within a document never keeps its time.
+    pub(crate) fn keeps_time_taken(&self) -> bool {
+        self.options.keeps_time_taken && !self.is_embedded()
     }
 
     pub(crate) fn remark(&mut self, remark: Remark) {

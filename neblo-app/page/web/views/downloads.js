@@ -1,5 +1,6 @@
 // Downloads: starts them, and shows each with its progress and buttons, here and where the user found it.
 
+import { listParts } from '../albums.js';
 import { post } from '../api.js';
 import { h } from '../dom.js';
 import { findKind, formatDuration, formatSentence, formatSize } from '../format.js';
@@ -121,7 +122,7 @@ export function describeItem(item, label = words.get) {
   const [{ target, name }, transfer, wish] = [item, findTransfer(item), findWish(item)];
   if (transfer) return describe(transfer, findKind(name, item.isFolder));
   if (wish) return describeWish(wish, name);
-  return { actions: item.isOwn ? h('span.badge', {}, words.own) : button(label, () => download([target]), { symbol: 'down', about: name }) };
+  return { actions: item.isOwn ? h('span.badge', {}, words.own) : button(label, () => download(listParts(item).map(it => it.target)), { symbol: 'down', about: name }) };
 }
 
 export function noticeOfArrivals() {

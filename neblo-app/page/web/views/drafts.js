@@ -26,13 +26,15 @@ const queue = work => (turn = turn.then(work, work));
 
 /** Finds the publication that a draft replaces. */
 function findEarlier({ path, name, isFolder }) {
-  const isSame = it => (path ? (it.original ?? it.path) === path : isFolder && it.collection && it.name === name && it.is_dropped);
+  const isSame = it => (path ? (it.original ?? it.path) === path : isFolder && it.collection && it.name === name.trim() && it.is_dropped);
   return state.publications.findLast(isSame);
 }
 
 export function addDrafts(sources) {
   if (!sources.length) return;
-  for (const source of sources[0].path ? sources : gatherAlbum(sources, words.albumName(new Date()))) {
+  const name = words.albumName(new Date());
+  // One photo is enough for an album that is there.
+  for (const source of sources[0].path ? sources : gatherAlbum(sources, name, findEarlier({ name, isFolder: true }) ? 1 : 2)) {
     const draft = { ...source, place: `draft ${++count}`, request: new AbortController(), done: 0, total: 0, chosen: {} };
     drafts.push(draft);
     queue(() => act(draft.place, async () => (draft.preview = await (draft.path ? post('/v1/local/preview', draft.path) : copy(draft)))));
@@ -78,7 +80,10 @@ async function copy(draft) {
 function readChoices(draft) {
   const earlier = findEarlier(draft);
   const usual = {
-    clean: draft.preview.traces || Boolean(earlier?.original),
+    clean: draft.preview.traces || Boolean(earlier?.is_cleaned),
+    keepTime: Boolean(earlier?.keeps_time),
+    // Only the user's own choice removes files that friends can see.
+    add: !draft.path && draft.isFolder,
     follow: Boolean(earlier?.follow),
     unlisted: Boolean(earlier?.unlisted),
     copies: !earlier || earlier.unlisted || earlier.copies !== undefined,
@@ -89,11 +94,12 @@ function readChoices(draft) {
 }
 
 function publish(draft) {
-  const { clean, follow, unlisted, copies } = readChoices(draft);
+  const { clean, keepTime, add, follow, unlisted, copies } = readChoices(draft);
   const { path, name, request: { signal }, preview } = draft;
   // Only a switch that the user has seen and changed ends an earlier choice for privacy.
   const endings = findEarlier(draft) && { no_clean: draft.chosen.clean === false, listed: draft.chosen.unlisted === false, copies: draft.chosen.copies };
-  const options = { path, name: name.trim(), unlisted, follow, clean, no_copies: !copies && !unlisted, replace: true, ...endings };
+  const options = { path, name: name.trim(), unlisted, follow, clean, no_copies: !copies && !unlisted, replace: true, add, ...endings };
+  if (clean && (findEarlier(draft) || 'keepTime' in draft.chosen)) options.keep_time = keepTime;
   return act(draft.place, async () => {
     Object.assign(draft, { done: 0, total: 0 });
     await waitUntilReady(signal);
@@ -101,7 +107,8 @@ function publish(draft) {
       for await (const { event, message, done, total } of stream(path ? '/v1/publish/discreetly' : `/v1/drafts/${draft.id}/publish`, options, signal)) {
         // There is one for each file. The next poll draws it.
         if (event === 'hashing') Object.assign(draft, { done, total });
-        if (event === 'warning' && !preview.warnings.includes(message) && !message.startsWith('weak anonymity')) notes.push(message);
+        // The row of the publication lists the files that its cleaned copy lacks.
+        if (event === 'warning' && !preview.warnings.includes(message) && !/^(weak anonymity|left out of the copy)/.test(message)) notes.push(message);
       }
     });
     drafts = drafts.filter(it => it !== draft);
@@ -122,12 +129,28 @@ addEventListener('pagehide', () => drafts.forEach(discard));
 /** The node's warnings end with options of the commands. */
 const warn = warning => h('p.warning', {}, formatSentence(warning.replace(/[;\n][^;]*( --[a-z]|neblo [a-z]).*$/s, '')));
 
+function describeWarning(warning, isCleaned) {
+  // A file that cannot be searched cannot be cleaned either, and the list names it.
+  if (isCleaned && warning.startsWith('cannot look for places')) return null;
+  return isCleaned && warning.startsWith('others can see') ? h('p.note', {}, words.removed(warning)) : warn(warning);
+}
+
+/** Names each file that a cleaned copy lacks. */
+export function leftOutList(byReason, describe, open) {
+  const all = Object.entries(byReason ?? {});
+  return all.length > 0 && h('details.warning', { class: 'left-out', open },
+    h('summary', {}, describe(all.reduce((sum, [, names]) => sum + names.length, 0))),
+    h('dl', { tabindex: 0 }, all.map(([why, names]) => [h('dt', {}, formatSentence(why)), h('dd', {}, h('bdi', {}, names.join(', ')))])));
+}
+
 function switches(draft) {
   const [choices, earlier] = [readChoices(draft), findEarlier(draft)];
   const choice = (name, note, isFixed) =>
     toggle(words.choices[name], note, choices[name], to => (draft.chosen[name] = to), { disabled: isFixed || isRunning(draft.place) });
   return h('div.toggles', {},
-    (draft.preview.traces || earlier?.original) && choice('clean', draft.path ? words.cleanInPlace(formatSize(draft.preview.size)) : words.clean),
+    earlier && !draft.path && choice('add', choices.add ? words.adds : words.removesEarlier(formatSize(earlier.size))),
+    (draft.preview.traces || earlier?.is_cleaned) && choice('clean', draft.path ? words.cleanInPlace(formatSize(draft.preview.size)) : words.clean),
+    choices.clean && (draft.preview.timed > 0 || draft.preview.untried > 0 || earlier?.keeps_time) && choice('keepTime', choices.keepTime ? words.keepsTime : words.losesTime(draft.preview.timed)),
     draft.path && choice('follow', words.follow, choices.unlisted || earlier?.follow),
     choice('unlisted', words.unlisted, earlier?.follow),
     choice('copies', words.copies, choices.unlisted));
@@ -156,8 +179,10 @@ function draftRow(draft) {
     ],
     below: [
       isRunning(place) && h('progress', { max: Math.max(1, total), value: done > 0 && done < total ? done : null, 'aria-label': name }),
-      preview?.warnings.map(warning => (isCleaned && warning.startsWith('others can see') ? h('p.note', {}, words.removed(warning)) : warn(warning))),
-      preview && findEarlier(draft) && h('p.warning', {}, words.replaces),
+      preview?.warnings.map(warning => describeWarning(warning, isCleaned)),
+      isCleaned && leftOutList(preview.left_out, words.willLeaveOut, true),
+      isCleaned && preview.untried > 0 && h('p.warning', {}, words.untried(preview.untried)),
+      preview && findEarlier(draft) && !readChoices(draft).add && h('p.warning', {}, words.replaces),
       preview && switches(draft),
       problemAt(place),
     ],

@@ -1,15 +1,19 @@
 // A friend's folder. The node answers at once with the files that it knows, so an absent friend holds up nothing.
 
+import { isPicture } from '../albums.js';
 import { post } from '../api.js';
 import { h } from '../dom.js';
-import { fold, formatSize, joinLink } from '../format.js';
-import { findPlace, goTo } from '../places.js';
+import { findKind, fold, formatSize, joinLink } from '../format.js';
+import { findPlace, goTo, replacePlace } from '../places.js';
 import { remember } from '../seen.js';
 import { listen, redraw, state } from '../state.js';
 import { texts } from '../texts.js';
 import { button, empty, facts, icon, showProblem } from '../widgets.js';
 import { describeItem } from './downloads.js';
 import { findList, showItems, toolbar } from './items.js';
+
+/** Pauses before the page asks again when the photos were taken. Their publisher may still be reading them. */
+const [FIRST_PAUSE, LONGEST_PAUSE] = [2000, 60_000];
 
 const words = texts.folder;
 /** The folder that was open last. */
@@ -21,8 +25,27 @@ export function openFolder(folder, path = []) {
   queueMicrotask(() => document.querySelector('h1')?.focus({ preventScroll: true }));
 }
 
+/** Moves the open folder to the version that has replaced it. `listed` has the latest versions of all that is shared. */
+export function moveToNewVersion(listed) {
+  const { folder, viewed, ...place } = findPlace();
+  if (!folder || listed.some(it => it.root === folder.root)) return;
+  const newer = listed.find(it => it.collection && it.name === folder.name && it.replaces?.includes(folder.root));
+  if (!newer) return;
+  const { link, name, size, root, is_kept: isKept } = newer;
+  replacePlace({ ...place, folder: { link, name, size, root, isKept }, viewed: viewed?.replace(folder.link, () => link) });
+}
+
+async function loadTimes(folder) {
+  if (folder.times || performance.now() < folder.asksAt || !folder.files.some(file => isPicture({ name: file.path }))) return;
+  folder.asksAt = Infinity;
+  const times = await post('/v1/folder/times', folder.link).catch(() => null);
+  Object.assign(folder, { times: times && new Map(times), signature: null, asksAt: performance.now() + folder.pause, pause: Math.min(2 * folder.pause, LONGEST_PAUSE) });
+  redraw();
+}
+
 async function load(folder) {
-  if (folder.isLoading || folder.isWhole) return;
+  if (folder.isChecked) return loadTimes(folder);
+  if (folder.isLoading) return;
   folder.isLoading = true;
   try {
     const { files, is_whole: isChecked, trouble } = await post('/v1/folder/known', folder.link);
@@ -32,12 +55,13 @@ async function load(folder) {
       const isNew = isWhole ? remember(`folder ${folder.name}`, files.map(String)) : () => false;
       Object.assign(folder, { files: files.map(file => ({ path: file[0], size: file[1], isNew: isNew(String(file)) })), signature: null });
     }
-    Object.assign(folder, { isWhole, problem: null, trouble: trouble ?? folder.trouble });
+    Object.assign(folder, { isWhole, isChecked, problem: null, trouble: trouble ?? folder.trouble });
   } catch (problem) {
     folder.problem = problem;
   }
   folder.isLoading = false;
   redraw();
+  if (folder.isChecked) loadTimes(folder);
 }
 
 listen('forget', () => (open = null));
@@ -57,9 +81,11 @@ function listItems(place, kind) {
     const [inner, isFolder] = isFlat ? [file.path, false] : [prefix + names[0], names.length > 1];
     const item = items.get(inner) ?? {
       name: isFlat ? names.at(-1) : names[0], path: inner, target: joinLink(folder.link, inner), folderRoot: folder.root, isFolder, isOwn, size: 0,
+      taken: open.times?.get(inner),
       facts: [isFlat && names.length > 1 && h('bdi', {}, texts.look.inside(names.slice(0, -1).join('/')))],
       open: () => openFolder(folder, inner.split('/')),
     };
+    if (isFolder && findKind(file.path) === 'photo') item.cover ??= joinLink(folder.link, file.path);
     items.set(inner, Object.assign(item, { size: item.size + file.size, isNew: item.isNew || file.isNew }));
   }
   return Object.assign(open, { signature, items: [...items.values()] }).items;
@@ -67,8 +93,8 @@ function listItems(place, kind) {
 
 export function folderView(place) {
   const { folder, path } = place;
-  if (open?.link !== folder.link) load((open = { ...folder, files: [], typed: '' }));
-  const list = findList(`${folder.link}/${path.join('/')}`, 'name');
+  if (open?.link !== folder.link) load((open = { ...folder, files: [], typed: '', asksAt: 0, pause: FIRST_PAUSE }));
+  const list = findList(`${folder.name}/${path.join('/')}`, open.times?.size ? 'taken' : 'name');
   const [count, items] = showItems(list, listItems(place, list.kind), true);
   const name = path.at(-1) ?? folder.name;
   const inner = path.join('/');

@@ -1,9 +1,11 @@
-// A list of friends' files and folders: its filter and order, rows and a grid of photos, and the ticks that get several at once.
+// A list of friends' files and folders: its filter and order, rows and a grid of photos and films, and the ticks that get several at once.
 // An item has `target`, `name`, `size` and `isFolder`. In a folder it has `folderRoot` and `path`, elsewhere `root`.
+// A folder may have the target of its `cover`, and a photo the time when it was `taken`.
 
+import { findPart, isPicture, joinParts, listParts } from '../albums.js';
 import { h } from '../dom.js';
 import { byName, findKind, findViewer, formatSize } from '../format.js';
-import { locateThumbnail, noteMissing } from '../media.js';
+import { locateThumbnail, thumbnail } from '../media.js';
 import { listen, redraw } from '../state.js';
 import { texts } from '../texts.js';
 import { button, facts, fileName, icon, problemAt, row } from '../widgets.js';
@@ -13,7 +15,10 @@ import { openViewer, viewerDialog } from './viewer.js';
 /** Items that are added when the user scrolls near the end. */
 const STEP = 120;
 const KINDS = ['all', 'photo', 'video', 'music', 'document', 'folder'];
-const ORDERS = { date: (a, b) => (b.day ?? 0) - (a.day ?? 0), name: (a, b) => byName(a.path ?? a.name, b.path ?? b.name), size: (a, b) => b.size - a.size };
+const byPath = (a, b) => byName(a.path ?? a.name, b.path ?? b.name);
+/** Files that do not say when they were taken come last. */
+const byTime = (a, b) => (a.taken ?? Infinity) - (b.taken ?? Infinity) || byPath(a, b);
+const ORDERS = { date: (a, b) => (b.day ?? 0) - (a.day ?? 0), taken: byTime, name: byPath, size: (a, b) => b.size - a.size };
 
 const words = texts.items;
 /** The filter, order and length of each list that the user has seen. */
@@ -25,9 +30,12 @@ let lastTicked = null;
 /** The last description of each item that is not being downloaded. Drawing thousands again each second would slow the page. */
 const drawn = new WeakMap();
 
+/** The list has this `order` until the user chooses another. */
 export function findList(name, order) {
-  if (!lists.has(name)) lists.set(name, { kind: 'all', order, orders: Object.keys(ORDERS).filter(it => it !== 'date' || order === it), shown: STEP });
-  return lists.get(name);
+  if (!lists.has(name)) lists.set(name, { kind: 'all', shown: STEP });
+  const list = lists.get(name);
+  const orders = [...new Set([order, 'name', 'size'])];
+  return Object.assign(list, { orders, order: orders.includes(list.chosenOrder) ? list.chosenOrder : order });
 }
 
 export function toolbar(list, onchange) {
@@ -35,7 +43,7 @@ export function toolbar(list, onchange) {
   const chip = kind => h('button.chip', { type: 'button', 'aria-pressed': String(list.kind === kind), onclick: () => change({ kind }) }, words.kinds[kind]);
   return h('div.toolbar', {},
     h('div.chips', { role: 'group', 'aria-label': words.filter }, KINDS.map(chip)),
-    h('select', { key: list.orders.join(), 'aria-label': words.order, onchange: event => change({ order: event.target.value }) },
+    h('select', { key: list.orders.join(), 'aria-label': words.order, onchange: event => change({ order: event.target.value, chosenOrder: event.target.value }) },
       list.orders.map(order => h('option', { value: order, selected: order === list.order }, words.orders[order]))));
 }
 
@@ -44,11 +52,12 @@ function arrange(list, items, hasGrid) {
   const signature = `${list.kind} ${list.order} ${hasGrid}`;
   if (list.items === items && list.signature === signature) return list.arranged;
   const rank = item => (list.order === 'date' ? 0 : -item.isFolder);
-  const all = items.filter(item => list.kind === 'all' || findKind(item.name, item.isFolder) === list.kind);
+  const all = (hasGrid ? joinParts(items) : items).filter(item => list.kind === 'all' || findKind(item.name, item.isFolder) === list.kind);
   all.sort((a, b) => rank(a) - rank(b) || ORDERS[list.order](a, b));
-  const isTile = item => hasGrid && findKind(item.name, item.isFolder) === 'photo';
-  const [rows, tiles] = [all.filter(item => !isTile(item)), all.filter(isTile)];
-  return Object.assign(list, { items, signature, arranged: { rows, tiles, all: [...rows, ...tiles] } }).arranged;
+  const tiles = hasGrid ? all.filter(isPicture) : [];
+  // Folders lead to more photos, so they stay on top.
+  const [above, below] = [true, false].map(isAbove => all.filter(item => !(hasGrid && isPicture(item)) && isAbove === (!tiles.length || Boolean(item.isFolder))));
+  return Object.assign(list, { items, signature, arranged: { above, tiles, below, all: [...above, ...tiles, ...below] } }).arranged;
 }
 
 /** With Shift, a tick holds for all since the last one. */
@@ -72,6 +81,7 @@ function itemRow(item, list) {
   return row({
     key: target,
     kind,
+    cover: thumbnail(item.cover),
     tick: item.isOwn ? h('span.tick', {}) : tickBox(item, list),
     title: open ? h('button.opener', { type: 'button', onclick: open }, fileName(name), isFolder && icon('chevron')) : fileName(name),
     details: facts(newMark(item), describeKind(kind), !shown.hasAmount && [formatSize(size), ...(item.facts ?? [])].filter(Boolean).map(it => h('span', {}, it)), shown.facts),
@@ -82,12 +92,14 @@ function itemRow(item, list) {
 
 function itemTile(item, list) {
   const { name, target } = item;
-  const [src, transfer] = [item.folderRoot && locateThumbnail(target), findTransfer(item)];
+  const [kind, transfer] = [findKind(name), findTransfer(item)];
+  const marks = ['live', 'raw'].filter(role => findPart(item, role)).map(role => words.parts[role]);
   const stage = transfer?.state === 'done' ? 'check' : (transfer || findWish(item)) && 'down';
-  return h('li.photo', { key: target },
+  return h('li', { key: target, class: kind },
     h('button.frame', { type: 'button', title: name, 'aria-label': name, onclick: () => openViewer(item) },
-      icon('photo'), fileName(name),
-      src && h('img', { src, alt: '', loading: 'lazy', onerror: () => noteMissing(target) })),
+      icon(kind === 'video' ? 'play' : kind), fileName(name),
+      kind === 'photo' && item.folderRoot && thumbnail(target)),
+    marks.length > 0 && h('span.parts', {}, marks.join(' · ')),
     !item.isOwn && tickBox(item, list),
     newMark(item),
     stage && h('span.stage', { role: 'img', 'aria-label': stage === 'check' ? texts.downloads.done : words.coming }, icon(stage)));
@@ -95,15 +107,16 @@ function itemTile(item, list) {
 
 function drawOnce(describe, item, list) {
   if (findTransfer(item) || findWish(item)) return describe(item, list);
-  const signature = `${describe.name} ${ticked.has(item.target)} ${item.isOwn} ${describe === itemTile && locateThumbnail(item.target)}`;
+  const signature = `${describe.name} ${ticked.has(item.target)} ${item.isOwn} ${item.parts?.length} ${locateThumbnail(item.cover ?? item.target)}`;
   if (drawn.get(item)?.signature !== signature) drawn.set(item, { signature, description: describe(item, list) });
   return drawn.get(item).description;
 }
 
 function tickBar(all) {
   if (!ticked.size) return null;
-  const size = [...ticked.values()].reduce((sum, item) => sum + item.size, 0);
-  const get = async () => (await download([...ticked.keys()])) && (ticked.clear(), redraw());
+  const files = [...ticked.values()].flatMap(listParts);
+  const size = files.reduce((sum, item) => sum + item.size, 0);
+  const get = async () => (await download(files.map(item => item.target))) && (ticked.clear(), redraw());
   return h('div.ticks', { role: 'group', 'aria-label': words.ticks },
     h('p', { role: 'status' }, h('strong', {}, words.ticked(ticked.size)), ' ', formatSize(size)),
     button(words.tickAll, () => (all.forEach(item => item.isOwn || ticked.set(item.target, item)), redraw()), { look: 'quiet' }),
@@ -113,8 +126,9 @@ function tickBar(all) {
 
 /** Returns the number of items that pass the filter, and their description. */
 export function showItems(list, items, hasGrid) {
-  const { rows, tiles, all } = arrange(list, items, hasGrid);
-  const shownTiles = tiles.slice(0, Math.max(0, list.shown - rows.length));
+  const { above, tiles, below, all } = arrange(list, items, hasGrid);
+  const draw = (look, describe, some, before) =>
+    some.length > 0 && list.shown > before && h(look, { key: some === below ? 'below' : look }, some.slice(0, list.shown - before).map(item => drawOnce(describe, item, list)));
   const showMore = () => ((list.shown += STEP), redraw());
   const watchEnd = node => {
     const observer = new IntersectionObserver(([{ isIntersecting }]) => isIntersecting && (observer.disconnect(), showMore()), { rootMargin: '800px' });
@@ -122,8 +136,9 @@ export function showItems(list, items, hasGrid) {
   };
   return [all.length, [
     problemAt('download'),
-    rows.length > 0 && h('ul.list', {}, rows.slice(0, list.shown).map(item => drawOnce(itemRow, item, list))),
-    shownTiles.length > 0 && h('ul.grid', {}, shownTiles.map(item => drawOnce(itemTile, item, list))),
+    draw('ul.list', itemRow, above, 0),
+    draw('ul.grid', itemTile, tiles, above.length),
+    draw('ul.list', itemRow, below, above.length + tiles.length),
     all.length > list.shown && h('p.summary', { key: `after ${list.shown}`, onmount: watchEnd }, words.more(all.length - list.shown)),
     tickBar(all),
     viewerDialog(all),

@@ -9,7 +9,7 @@ import { remember } from '../seen.js';
 import { act, isRunning, listen, redraw, state } from '../state.js';
 import { texts } from '../texts.js';
 import { button, empty, heading, icon, problemAt } from '../widgets.js';
-import { folderView, openFolder } from './folder.js';
+import { folderView, moveToNewVersion, openFolder } from './folder.js';
 import { findList, showItems, toolbar } from './items.js';
 import { findLink, linkRow, useLink } from './links.js';
 
@@ -106,6 +106,8 @@ function describeHit(hit) {
   const tags = Object.entries(hit.tags).slice(0, 3).map(([key, value]) => h('bdi.tag', {}, `${key}: ${value}`));
   return {
     ...(inside ? { folderRoot: root, path: [...inside.split('/').slice(1), name].join('/') } : { root }),
+    // Without the whole catalogue, leaders would be asked for each cover.
+    cover: collection && everything.isAtHome && link,
     target: link, name, size, day, isFolder: collection, isOwn: isOwn(hit), isNew: !inside && !isOwn(hit) && isNew(root),
     facts: [inside && h('bdi', {}, words.inside(inside)), day && formatDay(day), isKept && h('span.good', {}, words.kept), ...tags],
     open: () => openFolder({ link, name, size, root, isKept }),
@@ -161,6 +163,7 @@ function results() {
 }
 
 export function lookView() {
+  moveToNewVersion(everything?.hits ?? []);
   if (findPlace().folder) return folderView(findPlace());
   const oninput = event => ((typed = event.target.value), redraw(), narrow());
   return [

@@ -33,6 +33,8 @@ function findHost(link, at) {
 
 function connectedRow({ link, at, problem }) {
   const host = findHost(link, at);
+  // Safari asks the provider for names below `localhost`, and gets no answer.
+  const isUnknown = host && host.includes('.localhost') && navigator.vendor.startsWith('Apple');
   const isWarned = localStorage.getItem(WARNED);
   const visit = (label, onclick) => h('a.button', { href: `http://${host}/`, target: '_blank', rel: 'noopener noreferrer', onclick }, label);
   const warn = to => () => ((warning = to), redraw());
@@ -43,13 +45,14 @@ function connectedRow({ link, at, problem }) {
     title: h('span.name', {}, at ? words.friendsAt(at) : words.friends),
     details: facts(at ? words.connected : !problem && words.connecting),
     actions: [
-      host && (isWarned ? visit(words.visit) : button(words.visit, warn(link))),
+      host && (isWarned && !isUnknown ? visit(words.visit) : button(words.visit, warn(link))),
       problem && button(texts.downloads.retry, () => connect(link), { place: link }),
       button(words.disconnect, () => act(link, () => post('/v1/connections/remove', link)), { look: 'quiet' }),
     ],
     below: showProblem(problem) ?? (warning === link && h('div.question', { role: 'group', 'aria-label': words.visit },
       h('p', {}, words.visitWarning),
-      h('div.buttons', {}, visit(words.visitAnyway, accept), button(words.visitNot, warn(null))))),
+      isUnknown && h('p', {}, words.inSafari(`http://${at}/`, `http://${host}/`)),
+      h('div.buttons', {}, !isUnknown && visit(words.visitAnyway, accept), button(words.visitNot, warn(null))))),
   });
 }
 

@@ -21,6 +21,8 @@ pub(crate) const MAX_THUMBNAILS: usize = 20_000;
 pub(crate) const MAX_THUMBNAIL_LEN: usize = 128 * 1024;
 /// An entry takes at most 15 bytes.
 const MAX_INDEX_LEN: usize = 16 * MAX_THUMBNAILS;
+/// Times in one list. Each takes at most 19 bytes, and a list must not be longer than a thumbnail.
+const TIMES_IN_LIST: usize = 5000;
 /// The place of the index's length.
 pub(crate) const HEADER: Range<u64> = 0..4;
 
@@ -45,8 +47,25 @@ impl Metadata {
 }
 
 /// Names a photo by its path in the folder.
-fn hash_path(path: &str) -> u64 {
+pub(crate) fn hash_path(path: &str) -> u64 {
     blake3::hash(path.as_bytes()).as_bytes().first_chunk().copied().map_or(0, u64::from_be_bytes)
+}
+
+/// No file has such a path, so earlier releases never ask for it.
+fn name_time_list(nth: usize) -> String {
+    format!("/times/{nth}")
+}
+
+/// Writes when photos and films were taken. Each list goes into the index under its name, like a thumbnail.
+pub(crate) fn encode_times(times: &[(String, i64)]) -> Result<Vec<(String, Vec<u8>)>, CborError> {
+    let hashed: Vec<_> = times.iter().map(|(path, time)| (hash_path(path), time)).collect();
+    let lists = hashed.chunks(TIMES_IN_LIST).enumerate();
+    lists.map(|(nth, list)| Ok((name_time_list(nth), cbor::encode(&list, MAX_THUMBNAIL_LEN)?))).collect()
+}
+
+/// Reads an untrusted list of times, by the hashes of their paths.
+pub(crate) fn decode_times(list: &[u8]) -> Vec<(u64, i64)> {
+    cbor::decode(list, MAX_THUMBNAIL_LEN).unwrap_or_default()
 }
 
 /// The places of the thumbnails.
@@ -82,6 +101,16 @@ impl PreviewIndex {
     pub(crate) fn find(&self, path: &str) -> Option<Range<u64>> {
         self.0.get(&hash_path(path)).cloned()
     }
+
+    pub(crate) fn list_time_lists(&self) -> Vec<Range<u64>> {
+        (0..MAX_THUMBNAILS / TIMES_IN_LIST).map_while(|nth| self.find(&name_time_list(nth))).collect()
+    }
+
+    /// Finds the first thumbnail.
+    pub(crate) fn find_cover(&self) -> Option<Range<u64>> {
+        let time_lists = self.list_time_lists();
+        self.0.values().filter(|place| !time_lists.contains(place)).min_by_key(|place| place.start).cloned()
+    }
 }
 
 #[cfg(test)]
@@ -104,6 +133,17 @@ mod tests {
             damaged[at] = byte;
             assert!(PreviewIndex::decode(&damaged).is_none_or(|read| read.0.len() <= 3));
         }
+    }
+
+    #[test]
+    fn the_most_times_fit_and_are_no_cover() {
+        let times: Vec<_> = (0..MAX_THUMBNAILS).map(|nth| (nth.to_string(), i64::MIN)).collect();
+        let lists = encode_times(&times).unwrap();
+        let entries: Vec<_> = lists.iter().map(|(name, list)| (name.clone(), list.len())).collect();
+        let index = PreviewIndex::decode(&PreviewIndex::encode(&entries).unwrap()[4..]).unwrap();
+        assert_eq!((index.list_time_lists().len(), index.find_cover()), (4, None));
+        assert_eq!(decode_times(&lists[1].1)[0], (hash_path("5000"), i64::MIN));
+        assert_eq!(decode_times(&lists[1].1[..99]), []);
     }
 
     #[test]

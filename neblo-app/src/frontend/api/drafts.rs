@@ -29,4 +29,10 @@ pub(crate) struct Preview {
     pub(crate) warnings: Vec<String>,
     /// Whether some file tells a place or a name.
     pub(crate) traces: bool,
+    /// The photos and films that say when they were taken. Cleaning removes that, unless it is asked not to.
+    pub(crate) timed: usize,
+    /// The files that cleaning would leave out, by the reason.
+    pub(crate) left_out: crate::traces::Refused,
+    /// The files for which the last two took too long to find out.
+    pub(crate) untried: usize,
 }

@@ -127,6 +127,7 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         NextStep::List => "to list it, add --listed".into(),
         NextStep::StopCleaning => "to share your own files, add --no-clean".into(),
         NextStep::TellDates => "to tell them, add --dates".into(),
+        NextStep::RemoveTimeTaken => "to remove it, add --no-keep-time".into(),
         NextStep::AllowCopies => "to allow them, add --copies".into(),
         NextStep::ListKept => "`neblo keep` shows what is kept and refused".into(),
         NextStep::PublishChanged => "to share them as they are now: neblo publish --changed".into(),

@@ -8,7 +8,9 @@ use axum::{
     extract::{Path, Query, Request, State},
     http::HeaderMap,
 };
-use schemars::{JsonSchema, SchemaGenerator, generate::SchemaSettings};
+use schemars::{
+    JsonSchema, Schema, SchemaGenerator, generate::SchemaSettings, json_schema, transform::RecursiveTransform,
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -20,7 +22,8 @@ use super::{
 };
 
 const DESCRIPTION: &str = "HTTP over the Unix socket `neblo.sock` in the node's data directory. Paths of files are absolute. Long answers \
-                           are streams with one JSON object a line; their last line is a result or an error. Later releases may add \
+                           are streams with one JSON object a line; their last line is a result or an error. A generated client \
+                           gets them as bytes, and must split the lines itself. Later releases may add \
                            fields, events and steps. The node refuses a request with a field that it does not know.";
 
 pub(super) struct Document {
@@ -56,6 +59,24 @@ fn describe_json<T: JsonSchema>(schemas: &mut SchemaGenerator) -> Value {
     json!({ "application/json": { "schema": schemas.subschema_for::<T>() } })
 }
 
+fn describe_bytes() -> Value {
+    json!({ "schema": { "type": "string", "format": "binary" } })
+}
+
+/// Turns a choice among constants into an `enum`. Some generators of clients would accept only the first.
+fn merge_constants(schema: &mut Schema) {
+    let Some(Value::Array(variants)) = schema.get("oneOf") else { return };
+    let list_names = |variant: &Value| match (&variant["const"], &variant["enum"]) {
+        (name @ Value::String(_), _) => Some(vec![name.clone()]),
+        (_, names) => names.as_array().cloned(),
+    };
+    let Some(names) = variants.iter().map(list_names).collect::<Option<Vec<_>>>() else { return };
+    let explain = |it: &Value| Some(format!("- `{}`: {}", it["const"].as_str()?, it["description"].as_str()?));
+    let lead = schema.get("description").and_then(Value::as_str).map(|lead| format!("{lead}\n"));
+    let description = Vec::from_iter(lead.into_iter().chain(variants.iter().filter_map(explain))).join("\n");
+    *schema = json_schema!({ "description": description, "type": "string", "enum": names.concat() });
+}
+
 impl<S> Describe for State<S> {}
 
 impl<T: JsonSchema> Describe for Json<T> {
@@ -70,38 +91,39 @@ impl<T: JsonSchema> Describe for Json<T> {
 
 impl Describe for Body {
     fn describe_input(operation: &mut Value, _: &mut SchemaGenerator) {
-        operation["requestBody"] = json!({ "required": true, "content": { "application/octet-stream": {} } });
+        operation["requestBody"] =
+            json!({ "required": true, "content": { "application/octet-stream": describe_bytes() } });
     }
 }
 
 impl Describe for HeaderMap {
     fn describe_input(operation: &mut Value, schemas: &mut SchemaGenerator) {
-        let content = describe_json::<PublishOptions>(schemas);
-        add_parameter(
-            operation,
-            json!({ "name": REQUEST_HEADER, "in": "header", "required": true, "content": content }),
-        );
+        let options = schemas.subschema_for::<PublishOptions>();
+        let schema = json!({ "type": "string", "contentMediaType": "application/json", "contentSchema": options });
+        add_parameter(operation, json!({ "name": REQUEST_HEADER, "in": "header", "required": true, "schema": schema }));
     }
 }
 
 impl Describe for RequestedRange {
     fn describe_input(operation: &mut Value, _: &mut SchemaGenerator) {
-        add_parameter(
-            operation,
-            json!({ "name": "range", "in": "header", "required": false, "schema": { "type": "string" } }),
-        );
+        for name in ["range", "if-range"] {
+            let schema = json!({ "type": "string" });
+            add_parameter(operation, json!({ "name": name, "in": "header", "required": false, "schema": schema }));
+        }
     }
 }
 
 impl Describe for Media {
     fn describe_output(operation: &mut Value, _: &mut SchemaGenerator) {
-        operation["responses"]["2XX"] = json!({ "description": "The bytes", "content": { "*/*": {} } });
+        let content = json!({ "*/*": describe_bytes(), "application/octet-stream": describe_bytes() });
+        operation["responses"]["2XX"] = json!({ "description": "The bytes", "content": content });
     }
 }
 
 impl Describe for Request {
     fn describe_input(operation: &mut Value, _: &mut SchemaGenerator) {
-        operation["requestBody"] = json!({ "required": true, "content": { "multipart/form-data": {} } });
+        let parts = json!({ "schema": { "type": "object", "additionalProperties": describe_bytes()["schema"] } });
+        operation["requestBody"] = json!({ "required": true, "content": { "multipart/form-data": parts } });
     }
 }
 
@@ -131,7 +153,8 @@ impl<T: JsonSchema> Describe for Query<T> {
 impl<E: JsonSchema> Describe for Events<E> {
     fn describe_output(operation: &mut Value, schemas: &mut SchemaGenerator) {
         let line = json!({ "anyOf": [schemas.subschema_for::<E>(), schemas.subschema_for::<ErrorEvent>()] });
-        let content = json!({ "application/x-ndjson": { "schema": line } });
+        let content =
+            json!({ "application/x-ndjson": { "schema": line }, "application/octet-stream": describe_bytes() });
         operation["responses"]["200"] = json!({ "description": "One event a line", "content": content });
     }
 }
@@ -164,6 +187,7 @@ impl_handler!(A B C D);
 
 pub(super) fn generate() -> Value {
     let settings = SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
+    let settings = settings.with_transform(RecursiveTransform(merge_constants));
     let mut document = Document { paths: Value::Null, schemas: settings.into_generator() };
     describe_routes(&mut document);
     document.add("post", "/v1/page", "Returns an address that lets one browser into the page", super::page::open_page);

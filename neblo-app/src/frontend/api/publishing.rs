@@ -9,6 +9,7 @@ use crate::{
     codes::link::to_short,
     metadata::unlisted::UNLISTED_TAG,
     problem::{NodeProblem, Problem},
+    traces::Refused,
 };
 
 /// `neblo publish`: the request.
@@ -89,6 +90,9 @@ pub(crate) struct PublishOptions {
     /// Publish the user's own files again, after `clean`.
     #[serde(default)]
     pub(crate) no_clean: bool,
+    /// Whether a cleaned copy says when photos and films were taken. Without it, as in the last version, or else not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) keep_time: Option<bool>,
     /// Do not tell on which days the files were last changed.
     #[serde(default)]
     pub(crate) no_dates: bool,
@@ -110,6 +114,9 @@ pub(crate) struct PublishOptions {
     /// Take back the earlier version with this name. For a draft, that is the folder of this name that was dropped before.
     #[serde(default)]
     pub(crate) replace: bool,
+    /// For a draft: replace the dropped folder of this name, but keep its files. A new file whose name is taken gets a number.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) add: bool,
     /// Accept that it is on another drive than the last version.
     #[serde(default)]
     pub(crate) moved: bool,
@@ -229,6 +236,15 @@ pub(crate) struct ListedPublication {
     /// The user's file or folder, if `path` is a cleaned copy of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) original: Option<String>,
+    /// Whether it is a cleaned copy, also of something that was dropped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_cleaned: bool,
+    /// Whether that copy says when photos and films were taken.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) keeps_time: bool,
+    /// The files that it lacks, by the reason why they cannot be cleaned.
+    #[serde(default, skip_serializing_if = "Refused::is_empty")]
+    pub(crate) left_out: Refused,
     /// Says what the node has left out of this version, or why it publishes no new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) note: Option<String>,

@@ -94,7 +94,9 @@ routes! {
 
     post "/v1/folder/known" known_files: "Lists them at once, as far as the node knows them",
     get "/v1/view" viewing::view: "Sends a photo, film, song, text or PDF, or a range of it, without saving it",
-    get "/v1/thumbnail" viewing::thumbnail: "Sends the thumbnail of a photo in a folder",
+    get "/v1/thumbnail" viewing::thumbnail: "Sends the thumbnail of a photo in a folder, or the cover of a folder",
+    get "/v1/picture" viewing::picture: "Sends a photo as a JPEG that fills a screen. Few browsers show HEIC itself",
+    post "/v1/folder/times" viewing::list_times: "Lists when the photos and films of a folder were taken, in seconds since 1970",
     get "/v1/cache" viewing::measure_cache: "Counts the bytes that the node remembers of what was viewed",
     post "/v1/cache/empty" viewing::empty_cache: "Removes each trace of what was viewed",
     get "/v1/wishes" wishes: "Lists the downloads that have not begun",

@@ -65,6 +65,9 @@ pub(crate) struct CommandSearchEvent {
     /// For a hit: whether another one says that it is a newer version.
     #[serde(default)]
     pub(crate) is_outdated: bool,
+    /// For a hit: the roots of the earlier versions that it says it replaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) replaces: Vec<String>,
     /// For a hit: whether a keeper that is here has it.
     #[serde(default)]
     pub(crate) is_kept: bool,
@@ -87,6 +90,7 @@ impl From<SearchEvent> for CommandSearchEvent {
             event,
             since_day: None,
             is_outdated: false,
+            replaces: Vec::new(),
             is_kept: false,
             inside: None,
             first_files: Vec::new(),

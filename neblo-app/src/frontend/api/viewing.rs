@@ -1,5 +1,7 @@
 //! Sends shared files and thumbnails to a browser or player. Each gets a fixed media type that runs no script.
 
+use std::ops::Range;
+
 use axum::{
     Json,
     body::Body,
@@ -8,7 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use http_range_header::parse_range_header;
+use http_range_header::{EndPosition, StartPosition, parse_range_header};
 use serde::Deserialize;
 
 use super::responses::{Answer, ErrorResponse};
@@ -25,14 +27,32 @@ pub(super) struct ViewRequest {
     target: String,
 }
 
-/// The header `Range` of a request.
-pub(super) struct RequestedRange(Option<HeaderValue>);
+/// The headers `Range` and `If-Range` of a request.
+pub(super) struct RequestedRange {
+    range: Option<HeaderValue>,
+    condition: Option<HeaderValue>,
+}
+
+impl RequestedRange {
+    /// Returns `None` for the whole file, and an empty range if the file has none of the wanted bytes.
+    fn choose(&self, tag: &str, len: u64) -> Option<Range<u64>> {
+        // A server may ignore a header that it cannot read, or that has several ranges.
+        let header = self.range.as_ref().filter(|_| self.condition.as_ref().is_none_or(|it| it == tag))?;
+        let [wanted] = parse_range_header(header.to_str().ok()?).ok()?.ranges[..] else { return None };
+        Some(match (wanted.start, wanted.end) {
+            (StartPosition::FromLast(count), _) => len.saturating_sub(count)..len,
+            (StartPosition::Index(start), EndPosition::Index(last)) => start..last.saturating_add(1).min(len),
+            (StartPosition::Index(start), EndPosition::LastByte) => start..len,
+        })
+    }
+}
 
 impl<S: Sync> axum::extract::FromRequestParts<S> for RequestedRange {
     type Rejection = std::convert::Infallible;
 
     async fn from_request_parts(parts: &mut axum::http::request::Parts, _: &S) -> Result<Self, Self::Rejection> {
-        Ok(Self(parts.headers.get(header::RANGE).cloned()))
+        let read = |name| parts.headers.get(name).cloned();
+        Ok(Self { range: read(header::RANGE), condition: read(header::IF_RANGE) })
     }
 }
 
@@ -46,11 +66,7 @@ impl IntoResponse for Media {
 }
 
 fn write_headers(media_type: &'static str) -> HeaderMap {
-    let all = [
-        (header::CONTENT_TYPE, media_type),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::ACCEPT_RANGES, "bytes"),
-    ];
+    let all = [(header::CONTENT_TYPE, media_type), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
     all.into_iter().map(|(name, value)| (name, HeaderValue::from_static(value))).collect()
 }
 
@@ -58,29 +74,28 @@ fn write_headers(media_type: &'static str) -> HeaderMap {
 #[cfg(feature = "page")]
 pub(crate) fn build_media_router(service: Service) -> axum::Router {
     use super::requests::get;
-    axum::Router::new().route("/v1/view", get(view)).route("/v1/thumbnail", get(thumbnail)).with_state(service)
+    axum::Router::new()
+        .route("/v1/view", get(view))
+        .route("/v1/thumbnail", get(thumbnail))
+        .route("/v1/picture", get(picture))
+        .with_state(service)
 }
 
 pub(super) async fn view(
     State(service): State<Service>,
     Query(ViewRequest { target }): Query<ViewRequest>,
-    RequestedRange(wanted): RequestedRange,
+    wanted: RequestedRange,
 ) -> Result<Media, ErrorResponse> {
     let view = service.downloads.find_view(&target).await?;
     let refuse = || NodeProblem::usage("a file of this kind is only saved, not shown");
     let (media_type, len) = (choose_media_type(&view.link.name).ok_or_else(refuse)?, view.link.len);
-    // A server may ignore a header that it cannot read, or that has several ranges.
-    let wanted =
-        wanted.and_then(|wanted| parse_range_header(wanted.to_str().ok()?).ok()).filter(|it| it.ranges.len() == 1);
-    let range = match wanted.map(|wanted| wanted.validate(len).ok()?.pop().filter(|range| *range.start() < len)) {
-        Some(None) => {
-            return Ok(Media(
-                (StatusCode::RANGE_NOT_SATISFIABLE, [(header::CONTENT_RANGE, format!("bytes */{len}"))])
-                    .into_response(),
-            ));
-        }
-        range => range.flatten().map(|range| *range.start()..range.end().saturating_add(1)),
-    };
+    let tag = format!("\"{}\"", hex::encode(view.link.root));
+    let range = wanted.choose(&tag, len);
+    if range.as_ref().is_some_and(Range::is_empty) {
+        let refusal = ErrorResponse::from(NodeProblem::usage(format!("the file has only {len} bytes")));
+        let place = [(header::CONTENT_RANGE, format!("bytes */{len}"))];
+        return Ok(Media((StatusCode::RANGE_NOT_SATISFIABLE, place, refusal).into_response()));
+    }
     let sent = range.clone().unwrap_or(0..len);
     let mut pieces = Box::pin(service.downloads.read_view(view.clone(), range.clone())?);
     // Until the first bytes have come, a failure can still be the answer.
@@ -98,7 +113,10 @@ pub(super) async fn view(
     let place = range
         .map(|range| [(header::CONTENT_RANGE, format!("bytes {}-{}/{len}", range.start, range.end.saturating_sub(1)))]);
     let status = if place.is_some() { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK };
-    Ok(Media((status, head.0, head.1, place, body).into_response()))
+    Ok(Media(
+        (status, head.0, head.1, [(header::ETAG, tag), (header::ACCEPT_RANGES, "bytes".to_owned())], place, body)
+            .into_response(),
+    ))
 }
 
 pub(super) async fn thumbnail(
@@ -106,6 +124,20 @@ pub(super) async fn thumbnail(
     Query(ViewRequest { target }): Query<ViewRequest>,
 ) -> Result<Media, ErrorResponse> {
     Ok(Media((write_headers("image/jpeg"), service.downloads.read_thumbnail(&target).await?).into_response()))
+}
+
+pub(super) async fn picture(
+    State(service): State<Service>,
+    Query(ViewRequest { target }): Query<ViewRequest>,
+) -> Result<Media, ErrorResponse> {
+    Ok(Media((write_headers("image/jpeg"), service.downloads.read_picture(&target).await?).into_response()))
+}
+
+pub(super) async fn list_times(
+    State(service): State<Service>,
+    Json(target): Json<String>,
+) -> Answer<Vec<(String, i64)>> {
+    Ok(Json(service.downloads.list_times_taken(&target).await?))
 }
 
 pub(super) async fn measure_cache(State(service): State<Service>) -> Answer<usize> {

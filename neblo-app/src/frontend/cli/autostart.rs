@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use neblo_platform::{SYSTEM, System, desktop::find_home, terminal::find_user_id};
+use neblo_platform::{SYSTEM, System, desktop::find_home, process::find_program, terminal::find_user_id};
 
 use super::data_dir::{DataDirs, claim, find_default_network, is_running, read_network};
 use super::{Env, background, last_start::read_reach_args, stop::stop_node};
@@ -22,6 +22,15 @@ use crate::{
 
 /// Time for a node to learn whether others can reach it.
 const REACHED_WITHIN: Duration = Duration::from_secs(3);
+/// Tries of a step that may fail for a while, one each second. launchd takes up to some seconds to unload a job.
+const TRIES: u32 = 15;
+/// Tells a node that launchd has started it.
+pub(super) const UNDER_LAUNCHD: &str = "NEBLO_LAUNCHD";
+
+/// Chooses the exit code after a failure. launchd starts a node again after any but 0, and an error in the settings would stay.
+pub(super) fn choose_exit(code: Code) -> u8 {
+    if code == Code::Usage && std::env::var_os(UNDER_LAUNCHD).is_some() { 0 } else { code.exit() }
+}
 
 /// Start your node with the computer
 #[derive(Debug, Args)]
@@ -70,6 +79,8 @@ struct Step {
 
 enum OnFailure {
     Stop,
+    /// Stop only after all tries.
+    Retry,
     /// The service works, but only while its user is logged in.
     Warn,
     Ignore,
@@ -116,8 +127,7 @@ impl Autostart {
         let dir = path_text(data_dir)?;
         let unit = Unit {
             is_default: data_dirs.is_default(data_dir),
-            program: std::env::current_exe()
-                .map_err(|error| Problem::failed(format!("cannot find this program: {error}")))?,
+            program: find_program().map_err(|error| Problem::failed(format!("cannot find this program: {error}")))?,
             args: ["up", "--data-dir", &dir, "--network", &network]
                 .into_iter()
                 .map(str::to_owned)
@@ -257,7 +267,15 @@ fn delete(file: &Path) -> Result<(), Problem> {
 fn run_steps(out: Output, steps: &[Step]) -> Result<(), Problem> {
     for Step { command, on_failure } in steps {
         let Some((program, args)) = command.split_first() else { continue };
-        let why = match Command::new(program).args(args).output() {
+        let run = || Command::new(program).args(args).output();
+        let mut ended = run();
+        for _ in 1..if matches!(on_failure, OnFailure::Retry) { TRIES } else { 1 } {
+            if ended.as_ref().is_ok_and(|output| !output.status.success()) {
+                std::thread::sleep(Duration::from_secs(1));
+                ended = run();
+            }
+        }
+        let why = match ended {
             Ok(output) if output.status.success() => continue,
             Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
             Err(error) => error.to_string(),
@@ -265,7 +283,7 @@ fn run_steps(out: Output, steps: &[Step]) -> Result<(), Problem> {
         let words: Vec<_> = command.iter().map(|word| quote(Path::new(word))).collect();
         let message = format!("`{}` failed: {why}", words.join(" "));
         match on_failure {
-            OnFailure::Stop => {
+            OnFailure::Stop | OnFailure::Retry => {
                 return Err(Problem::failed(message)
                     .hint("if this computer has no such service manager, run `neblo up --background` at each login"));
             }
@@ -312,6 +330,16 @@ mod tests {
         let steps = (launchd::MANAGER.install)(Path::new("/a.plist"), &unit);
         let commands: Vec<_> = steps.iter().map(|step| step.command[1..].join(" ")).collect();
         assert_eq!(commands, ["bootout gui/501/neblo.node", "enable gui/501/neblo.node", "bootstrap gui/501 /a.plist"]);
+    }
+
+    #[test]
+    fn a_step_of_launchd_is_tried_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let steps = (launchd::MANAGER.install)(Path::new("/a.plist"), &unit("family", true));
+        let mark = dir.path().join("tried").display().to_string();
+        let fails_once = ["sh", "-c", r#"test -e "$0" || { touch "$0"; false; }"#, &mark];
+        let step = Step::try_to_run(&fails_once, steps.into_iter().last().unwrap().on_failure);
+        run_steps(Output::discard(), &[step]).unwrap();
     }
 
     #[test]

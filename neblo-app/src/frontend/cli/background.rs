@@ -59,7 +59,7 @@ pub(super) async fn start(env: &Env, data_dir: &Path, args: impl IntoIterator<It
     let log_path = data_dir.join(LOG_FILE);
     let failed = |error: std::io::Error| Problem::failed(format!("cannot start the node in the background: {error}"));
     let (log, begins) = open_log(&log_path).map_err(failed)?;
-    let mut command = Command::new(std::env::current_exe().map_err(failed)?);
+    let mut command = Command::new(process::find_program().map_err(failed)?);
     command.args(args).env(DETACHED, "1").stdin(Stdio::null()).stdout(log.try_clone().map_err(failed)?).stderr(log);
     let mut child = process::start_detached(&mut command).map_err(failed)?;
     wait_for_start(&mut child, data_dir, &log_path, begins).await?;

@@ -144,9 +144,15 @@ fn describe_browsing(at: &str, port: u16, link: &ConnectLink) -> String {
     let is_shared =
         at.parse::<std::net::SocketAddr>().is_ok_and(|at| at.ip().to_canonical() == std::net::Ipv4Addr::LOCALHOST);
     let host = if is_shared { format!("{name}.localhost:{port}") } else { at.to_owned() };
+    let for_safari = match is_shared && neblo_platform::SYSTEM == neblo_platform::System::MacOs {
+        true => format!(
+            "\n  Safari may not know that name: use another browser, or http://127.0.0.1:{port}/ in a private window"
+        ),
+        false => String::new(),
+    };
     format!(
         "note: a web site can tell its owner your IP address, for example through one image; NEBLO cannot prevent that\n  \
-         if you accept that, open http://{host}/ in a private window; at 127.0.0.1 it would get the cookies of your other programs"
+         if you accept that, open http://{host}/ in a private window; at 127.0.0.1 it would get the cookies of your other programs{for_safari}"
     )
 }
 

@@ -38,7 +38,7 @@ impl Demo {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let file = match self.file {
             Some(file) => file,
-            None => std::env::current_exe()
+            None => neblo_platform::process::find_program()
                 .map_err(|error| Problem::failed(format!("cannot find this program: {error}")))?,
         };
         let options = demo::Options { nodes: usize::from(self.nodes), file, transport: self.transport };

@@ -231,6 +231,9 @@ impl Env {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
+    if let Some(code) = crate::thumbnails::run_as_decoder() {
+        return code;
+    }
     let args = typed::mark_names(std::env::args_os(), &command());
     let json = args.iter().any(|arg| arg == "--json");
     let cli = match Cli::try_parse_from(args) {
@@ -262,7 +265,7 @@ pub fn main() -> ExitCode {
         Err(error) => {
             let problem = error.downcast::<Problem>().unwrap_or_else(|error| Problem::failed(format!("{error:#}")));
             out.problem(&problem);
-            ExitCode::from(problem.code.exit())
+            ExitCode::from(autostart::choose_exit(problem.code))
         }
     };
     output::finish();

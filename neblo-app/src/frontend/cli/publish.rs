@@ -56,8 +56,9 @@ publish them too, add --secrets. To publish hidden files in folders, add
 It warns of places and names in photos, films and documents. With --follow,
 later files stay out if they tell a sort of thing that it has not warned of.
 
---unlisted, --clean, --no-dates and --no-copies hold for each later version of a
-path, until you add --listed, --no-clean, --dates or --copies, or unpublish it.")]
+--unlisted, --clean, --keep-time, --no-dates and --no-copies hold for each later
+version of a path, until you add --listed, --no-clean, --no-keep-time, --dates
+or --copies, or unpublish it.")]
 pub(super) struct Publish {
     /// Files and folders, or - for standard input
     #[arg(required_unless_present = "changed", value_name = "PATH")]
@@ -78,11 +79,17 @@ pub(super) struct Publish {
     #[arg(long, conflicts_with = "unlisted")]
     listed: bool,
     /// Share the new versions of everything that you share and that has changed
-    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "dates", "moved", "no_copies", "copies"])]
+    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "no_keep_time", "dates", "moved", "no_copies", "copies"])]
     changed: bool,
     /// Publish a copy without places, names, devices and dates of making; what cannot be cleaned is left out
     #[arg(long)]
     clean: bool,
+    /// With --clean, keep when photos and films were taken, and the time zone
+    #[arg(long, requires = "clean")]
+    keep_time: bool,
+    /// Remove that again, after --keep-time
+    #[arg(long, conflicts_with = "keep_time")]
+    no_keep_time: bool,
     /// Publish your own files again, after --clean
     #[arg(long, conflicts_with = "clean")]
     no_clean: bool,
@@ -224,6 +231,7 @@ impl Publish {
                     follow,
                     clean,
                     no_clean,
+                    keep_time: (self.keep_time || self.no_keep_time).then_some(self.keep_time),
                     no_dates,
                     dates,
                     no_copies,
@@ -278,6 +286,9 @@ async fn start(
     mut options: PublishOptions,
     warned: &mut BTreeSet<String>,
 ) -> Result<Lines<PublishEvent>, Problem> {
+    if options.clean {
+        traces::warn_of_lost_time(env, client, &options).await?;
+    }
     options.clean = options.clean || ask_about_traces(env, client, &options, warned).await?;
     let route = if options.clean || options.no_dates { "/v1/publish/discreetly" } else { "/v1/publish" };
     client.lines(route, &options).await

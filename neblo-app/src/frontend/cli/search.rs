@@ -115,6 +115,7 @@ impl Search {
             event,
             since_day,
             is_outdated,
+            replaces: _,
             is_kept,
             inside,
             first_files,

@@ -10,7 +10,7 @@ use tokio::sync::RwLock;
 
 pub(super) use self::copies::Copies;
 use super::{datadir::DataDir, fetched::Fetched, run_blocking};
-use crate::{content::Outboards, problem::NodeProblem};
+use crate::{content::Outboards, problem::NodeProblem, thumbnails::Decoder};
 
 #[derive(Debug)]
 pub(super) struct Contents {
@@ -18,6 +18,7 @@ pub(super) struct Contents {
     pub(super) outboards: Outboards,
     pub(super) copies: Copies,
     pub(super) fetched: Fetched,
+    pub(super) decoder: Decoder,
     /// Held by each task that publishes, because it writes hash trees before the row that uses them.
     pub(super) publishing: RwLock<()>,
 }
@@ -26,7 +27,8 @@ impl Contents {
     pub(super) fn open(data: Arc<DataDir>) -> Result<Self, NodeProblem> {
         let outboards = Outboards::open(data.path()).map_err(|error| NodeProblem::failed(error.to_string()))?;
         let fetched = Fetched::open(data.path())?;
-        Ok(Self { outboards, copies: Copies::open(data.path())?, fetched, publishing: RwLock::default(), data })
+        let (decoder, publishing) = Default::default();
+        Ok(Self { outboards, copies: Copies::open(data.path())?, fetched, decoder, publishing, data })
     }
 
     /// Deletes unused hash trees and copies, such as those of an interrupted publication. While another task publishes,

@@ -19,7 +19,7 @@ use crate::{
     content::Stamp,
     node::mount::remove_empty_folders,
     problem::{Code, NextStep, NodeProblem},
-    traces::{self, Cleaning, list_examples},
+    traces::{self, Cleaning, Refused, describe_refused, list_examples},
 };
 
 /// The originals from which a copy was made.
@@ -27,6 +27,8 @@ use crate::{
 struct Stamps {
     /// The release that has cleaned them. Another one may remove more.
     release: String,
+    #[serde(default)]
+    keeps_time: bool,
     /// By name: the stamp of each original, and the reason if it cannot be cleaned.
     files: BTreeMap<String, (Stamp, Option<String>)>,
     /// By name: what the user should know about a cleaned file.
@@ -54,15 +56,20 @@ impl CleanedCopy {
         Some(Self { folder: path.ancestors().nth(2)?.to_owned(), path: path.to_owned() })
     }
 
-    /// Makes the copy match `original`. Returns a sentence for each kind of files that it lacks, and for each remark.
-    pub(super) fn update(&self, original: &Scan, is_stopped: impl Fn() -> bool) -> Result<Vec<String>, NodeProblem> {
-        let mut stamps = self.remove_outdated(original).map_err(|error| explain(&original.path, &error))?;
+    /// Makes the copy match `original`. Returns sentences for its user, and the files that it lacks.
+    pub(super) fn update(
+        &self,
+        original: &Scan,
+        keeps_time: bool,
+        is_stopped: impl Fn() -> bool,
+    ) -> Result<(Vec<String>, Refused), NodeProblem> {
+        let mut stamps = self.remove_outdated(original, keeps_time).map_err(|error| explain(&original.path, &error))?;
         let cleaned = original.files().try_for_each(|file| {
             let Some(stamp) = file.stamp.filter(|_| !stamps.files.contains_key(file.name)) else { return Ok(()) };
             if is_stopped() {
                 return Err(NodeProblem::new(Code::Interrupted, "nobody waits for the copy"));
             }
-            let refusal = match self.clean(file).map_err(|error| explain(file.path, &error))? {
+            let refusal = match self.clean(file, keeps_time).map_err(|error| explain(file.path, &error))? {
                 Cleaning::Done(remarks) => {
                     stamps.remarks.extend((!remarks.is_empty()).then(|| (file.name.to_owned(), remarks)));
                     None
@@ -85,18 +92,12 @@ impl CleanedCopy {
             return Err(NodeProblem::failed(format!("cannot clean {}: {why}", original.path.display()))
                 .next(NextStep::PublishUncleaned));
         }
-        // Each one is named, because the user must not believe that it is shared.
-        let mut by_reason = BTreeMap::<_, Vec<_>>::new();
-        refused.into_iter().for_each(|(name, why)| by_reason.entry(why).or_default().push(name));
-        let describe = |(why, names)| {
-            let names = list_examples(names)?;
-            Some(crate::api::write_warning(
-                &format!("left out of the copy, since NEBLO cannot clean them: {names} ({why})"),
-                &NextStep::PublishUncleaned,
-            ))
-        };
+        let mut by_reason = Refused::new();
+        refused.into_iter().for_each(|(name, why)| by_reason.entry(why.clone()).or_default().push(name.clone()));
+        let warnings =
+            describe_refused(&by_reason).map(|it| crate::api::write_warning(&it, &NextStep::PublishUncleaned));
         let left_out = original.folder.iter().flat_map(|folder| folder.left_out.sentences(&original.path));
-        Ok(left_out.chain(by_reason.into_iter().filter_map(describe)).chain(self.describe_remarks(&stamps)).collect())
+        Ok((left_out.chain(warnings).chain(self.describe_remarks(&stamps)).collect(), by_reason))
     }
 
     fn describe_remarks(&self, stamps: &Stamps) -> Vec<String> {
@@ -115,13 +116,15 @@ impl CleanedCopy {
     }
 
     /// Deletes the files whose originals have changed or are gone. Returns the stamps of the others.
-    fn remove_outdated(&self, original: &Scan) -> io::Result<Stamps> {
+    fn remove_outdated(&self, original: &Scan, keeps_time: bool) -> io::Result<Stamps> {
         let (release, list) = (env!("CARGO_PKG_VERSION").to_owned(), self.folder.join("stamps"));
         let saved = fs::read(&list).ok().and_then(|bytes| serde_json::from_slice::<Stamps>(&bytes).ok());
-        let is_usable = |it: &Stamps| it.release == release && self.path.is_dir() == original.folder.is_some();
+        let is_usable = |it: &Stamps| {
+            it.release == release && it.keeps_time == keeps_time && self.path.is_dir() == original.folder.is_some()
+        };
         let Some(mut stamps) = saved.filter(is_usable) else {
             ignore_missing(fs::remove_dir_all(&self.folder))?;
-            return Ok(Stamps { release, ..Stamps::default() });
+            return Ok(Stamps { release, keeps_time, ..Stamps::default() });
         };
         // After a crash, nothing would list the files that follow. Without this list, the next version begins again.
         fs::remove_file(list)?;
@@ -140,7 +143,7 @@ impl CleanedCopy {
     }
 
     /// Writes the copy of one file.
-    fn clean(&self, file: ScannedFile<'_>) -> io::Result<Cleaning> {
+    fn clean(&self, file: ScannedFile<'_>, keeps_time: bool) -> io::Result<Cleaning> {
         let (temporary, path) = (self.folder.join("next"), self.locate(file.name));
         fs::create_dir_all(&self.folder)?;
         ignore_missing(fs::remove_file(&temporary))?;
@@ -149,7 +152,7 @@ impl CleanedCopy {
         let Some(found) = found.ok().filter(|found| found.is_file() && File::open(file.path).is_ok()) else {
             return Ok(Cleaning::Refused("it cannot be read".to_owned()));
         };
-        let cleaning = traces::clean(file.path, &temporary)?;
+        let cleaning = traces::clean(file.path, &temporary, keeps_time)?;
         if matches!(cleaning, Cleaning::Refused(_)) {
             return Ok(cleaning);
         }
@@ -190,7 +193,7 @@ mod tests {
     fn each_version_updates_one_copy() {
         let dir = tempfile::tempdir().unwrap();
         let (album, copy) = (dir.path().join("album"), CleanedCopy::new(&dir.path().join("copies/1/album")));
-        let update = || copy.update(&Scan::take(&album, Extras::default()).unwrap(), || false);
+        let update = || copy.update(&Scan::take(&album, Extras::default()).unwrap(), false, || false).map(|it| it.0);
         let list = || walk(&copy.path).unwrap().files.into_iter().map(|(name, _)| name).collect::<Vec<_>>();
         fs::create_dir_all(album.join("day")).unwrap();
         for (name, bytes) in

@@ -20,8 +20,23 @@ use crate::{
     names::check_name,
     node::{contents::Copies, publications::Publications, run_blocking},
     problem::NodeProblem,
-    tasks, traces,
+    tasks,
+    traces::{self, Rehearsal, Report},
 };
+
+/// Blocks on the disk.
+fn describe_scan(scan: &Scan, warnings: Vec<String>, report: Report) -> Preview {
+    let Rehearsal { timed, refused, untried } = traces::rehearse(scan.files().map(|file| (file.name, file.path)));
+    Preview {
+        files: scan.files().count(),
+        size: scan.files().filter_map(|file| file.stamp).map(|stamp| stamp.len).sum(),
+        warnings: [warnings, report.warnings].concat(),
+        traces: report.sorts.any(),
+        timed,
+        left_out: refused,
+        untried,
+    }
+}
 
 impl Publications {
     /// Begins a draft, and returns its number.
@@ -84,8 +99,7 @@ impl Publications {
             let read = Source::read(&scan, outboards, KnownFiles::new(), &mut |_, _| ControlFlow::Continue(()))?;
             let files = if path.is_dir() { read.entries.len() } else { 1 };
             let report = read.check_traces(&path, &path.file_name().unwrap_or_default().to_string_lossy());
-            let warnings = [read.warnings, report.warnings].concat();
-            Ok(Preview { files, size: read.size, warnings, traces: report.sorts.any() })
+            Ok(Preview { files, size: read.size, ..describe_scan(&scan, read.warnings, report) })
         })
         .await
     }
@@ -105,9 +119,7 @@ impl Publications {
             let inside = scan.folder.iter().flat_map(|folder| folder.files.iter().cloned());
             let report = traces::check(&traces::name_files(&path, &name, inside));
             let left_out = scan.folder.iter().flat_map(|folder| folder.left_out.sentences(&path));
-            let size = scan.files().filter_map(|file| file.stamp).map(|stamp| stamp.len).sum();
-            let warnings = left_out.chain(report.warnings).collect();
-            Ok(Preview { files: scan.files().count(), size, warnings, traces: report.sorts.any() })
+            Ok(describe_scan(&scan, left_out.collect(), report))
         });
         looking.await
     }

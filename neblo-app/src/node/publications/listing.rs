@@ -91,6 +91,9 @@ impl Publications {
                 },
                 drive_silent: publication.reason == Some(self.explain_silence(&saved.path)),
                 undecided: !upkeep.follow && !upkeep.declined && has_user_files,
+                is_cleaned: original.is_some() || upkeep.is_cleaned,
+                keeps_time: upkeep.keeps_time,
+                left_out: upkeep.refused,
                 original: original.map(|path| path.display().to_string()),
                 note: self.find_note(saved.row, upkeep.follow).or(upkeep.note),
                 kept_until: lessor

@@ -15,6 +15,7 @@
 //! | serves their bytes to others, until they end | `serve`, `endings` |
 //! | lists them | `listing` |
 
+mod albums;
 mod announcements;
 mod cleaned;
 mod describing;

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::path::Path;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio::sync::Notify;
 
 use super::{lessor::Lessor, upkeep::Upkeep, versions::Version};
 use crate::{
@@ -18,36 +18,28 @@ use crate::{
     content::{Fingerprint, Root, hash_file, sync},
     metadata::{
         Metadata,
-        previews::{MAX_THUMBNAILS, PreviewIndex},
+        previews::{MAX_THUMBNAILS, PreviewIndex, encode_times},
     },
     node::{publications::Publications, run_blocking},
     problem::NodeProblem,
     store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
-    thumbnails::{is_photo, make_thumbnail},
+    thumbnails::{Size, is_photo},
+    traces::{find_time_taken, may_tell_time},
 };
 
 /// Interval of tries after a failure.
 const RETRY_EVERY: Duration = Duration::from_secs(300);
-/// A photo that takes longer gets no thumbnail.
-const DECODE_WITHIN: Duration = Duration::from_secs(20);
+/// Files whose times are read in one go.
+const TIMES_AT_ONCE: usize = 100;
 /// Is saved in place of a thumbnail if a photo cannot be decoded.
 const NO_THUMBNAIL: &[u8] = b"-";
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Previews {
     pub(super) rows: Mutex<BTreeSet<PublicationRow>>,
     /// Folders whose previews the node could not make in its last try.
     pub(super) failed: Mutex<BTreeSet<Root>>,
     pub(super) wake: Notify,
-    /// Nobody can stop a decoder. One that is late keeps this, so that memory stays bounded.
-    decoder: Arc<Semaphore>,
-}
-
-impl Default for Previews {
-    fn default() -> Self {
-        let (rows, failed, wake) = Default::default();
-        Self { rows, failed, wake, decoder: Arc::new(Semaphore::new(1)) }
-    }
 }
 
 fn explain(error: impl std::fmt::Display) -> NodeProblem {
@@ -144,11 +136,12 @@ impl Publications {
     async fn publish_previews(&self, folder: Version) -> Result<(), NodeProblem> {
         let (row, root) = (folder.publication.row, folder.publication.metadata.root);
         let mut photos = self.node.store().run(move |store| store.entries(row)).await?;
+        let times = self.list_times_taken(&folder.publication.path, &photos).await?;
+        let (time_lists, mut index) = (encode_times(&times).map_err(explain)?, Vec::new());
         photos.retain(|file| is_photo(&file.name, file.fingerprint.len));
         let data_dir = self.node.data.path().to_owned();
         let mut body = run_blocking(move || tempfile::tempfile_in(data_dir).map_err(explain)).await?;
-        let mut index = Vec::new();
-        for photo in photos.into_iter().take(MAX_THUMBNAILS) {
+        for photo in photos.into_iter().take(MAX_THUMBNAILS - time_lists.len()) {
             if self.node.store().run(move |store| store.publication(row)).await?.is_none() {
                 return Ok(());
             }
@@ -157,6 +150,10 @@ impl Publications {
                 index.push((photo.name, thumbnail.len()));
                 body = run_blocking(move || body.write_all(&thumbnail).map(|()| body).map_err(explain)).await?;
             }
+        }
+        for (name, list) in time_lists {
+            index.push((name, list.len()));
+            body = run_blocking(move || body.write_all(&list).map(|()| body).map_err(explain)).await?;
         }
         let publications = self.clone();
         let saved = {
@@ -181,6 +178,22 @@ impl Publications {
         Ok(())
     }
 
+    /// Reads when photos and films were taken. It tells only what the published files tell.
+    async fn list_times_taken(&self, folder: &Path, files: &[Entry]) -> Result<Vec<(String, i64)>, NodeProblem> {
+        let files: Vec<_> = files.iter().filter(|it| may_tell_time(&it.name)).take(MAX_THUMBNAILS).cloned().collect();
+        let read = |Entry { name, path, fingerprint, .. }| {
+            let time = find_time_taken(&path)?;
+            (Fingerprint::of(&path.metadata().ok()?) == fingerprint).then_some((name, time))
+        };
+        let mut times = Vec::new();
+        // A drive that is silent for long counts as gone.
+        for some in files.chunks(TIMES_AT_ONCE).map(<[_]>::to_vec) {
+            times
+                .extend(self.node.run_at(folder, move || Ok(Vec::from_iter(some.into_iter().filter_map(read)))).await?);
+        }
+        Ok(times)
+    }
+
     /// Returns the saved thumbnail of a photo, or makes it. Fails if the file is no longer the published one.
     async fn read_thumbnail(&self, photo: &Entry) -> Result<Vec<u8>, NodeProblem> {
         let clock = self.node.clock();
@@ -203,22 +216,8 @@ impl Publications {
             ControlFlow::Break(saved) => return Ok(saved),
             ControlFlow::Continue(bytes) => bytes,
         };
-        let turn = clock
-            .timeout(DECODE_WITHIN, self.offers.previews.decoder.clone().acquire_owned())
-            .await
-            .map_err(explain)?;
-        let (sender, made) = oneshot::channel();
-        // The runtime would wait for a thread of its own when the node stops.
-        let hold = clock.hold();
-        let decode = move || drop((sender.send(make_thumbnail(&bytes)), turn, hold));
-        std::thread::Builder::new().name("thumbnail".to_owned()).spawn(decode).map_err(explain)?;
-        let thumbnail = clock
-            .timeout(DECODE_WITHIN, made)
-            .await
-            .ok()
-            .and_then(Result::ok)
-            .flatten()
-            .unwrap_or_else(|| NO_THUMBNAIL.to_vec());
+        let thumbnail = self.contents.decoder.decode(bytes, Size::Thumbnail, clock).await.map_err(explain)?;
+        let thumbnail = thumbnail.unwrap_or_else(|| NO_THUMBNAIL.to_vec());
         let contents = self.contents.clone();
         run_blocking(move || {
             let _is_made_again = contents.outboards.save_thumbnail(&root, &thumbnail);

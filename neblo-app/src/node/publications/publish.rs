@@ -1,5 +1,6 @@
 //! Publishes and unpublishes files and folders. They stay where they are, and the node reads them there.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{RwLockReadGuard, mpsc};
 
 use super::{
+    albums,
     cleaned::CleanedCopy,
     describing::{add_tags, check_unlisted, choose_name, create_metadata, describe_unread},
     lessor::Lessor,
@@ -27,7 +29,7 @@ use crate::{
     problem::{Code, NodeProblem},
     store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
     thumbnails::is_photo,
-    traces::Sorts,
+    traces::{Refused, Sorts},
 };
 
 /// Default name for standard input.
@@ -43,12 +45,14 @@ struct Job {
     /// Still without root and lengths.
     metadata: Metadata,
     earlier: Versions,
+    /// For a draft that was cleaned before: whether it keeps the time taken, and the files that it lacks.
+    cleaned: Option<(bool, Refused)>,
 }
 
 impl Job {
     /// Publishes data that the node has received. It has no earlier versions.
     fn for_copy(path: PathBuf, options: PublishOptions, metadata: Metadata) -> Self {
-        Self { path, real_path: None, options, metadata, earlier: Versions::default() }
+        Self { path, real_path: None, options, metadata, earlier: Versions::default(), cleaned: None }
     }
 }
 
@@ -79,7 +83,7 @@ impl Publications {
                 earlier.find_last(&options).map_or(Ok(()), |last| last.check_drive(&options))?;
                 let (metadata, file) = create_metadata(&options)?;
                 options.file = Some(file);
-                Ok((Job { path, real_path: Some(real_path), options, metadata, earlier }, kept))
+                Ok((Job { path, real_path: Some(real_path), options, metadata, earlier, cleaned: None }, kept))
             }
         });
         let (job, kept) = checking.await?;
@@ -121,7 +125,10 @@ impl Publications {
     ) -> Result<(), NodeProblem> {
         let (name, is_folder) = (options.name.clone().map_or_else(|| choose_name(&path), Ok)?, path.is_dir());
         let (publications, named) = (self.clone(), name.clone());
-        let mut options = PublishOptions { again: false, follow: false, ..options };
+        let mut options =
+            PublishOptions { again: false, follow: false, replace: options.replace || options.add, ..options };
+        // Of two drafts for one folder, the second must see the files of the first.
+        let _one_version_at_a_time = self.offers.paths.lock(Path::new(&name)).await;
         let choosing = run_blocking(move || {
             let (store, copies) = (publications.node.store(), &publications.contents.copies);
             let earlier = (options.replace && is_folder).then(|| Versions::read_dropped(store, copies, &named));
@@ -133,19 +140,37 @@ impl Publications {
         self.prepare_to_publish(&options, &events).await?;
         let publishing = self.contents.publishing.read().await;
         let (publications, sender) = (self.clone(), events.clone());
-        let PublishOptions { clean, no_copies, no_dates, replace, allow_weak, .. } = options;
+        let PublishOptions { clean, keep_time, add, no_copies, no_dates, replace, allow_weak, .. } = options;
+        let (last, keeps_time) = (earlier.iter().next_back().filter(|_| add).cloned(), keep_time == Some(true));
         let preparing = run_blocking(move || {
+            let (copies, scan) = (&publications.contents.copies, |path: &Path| Scan::take(path, Extras::default()));
+            let cannot_add = |error| NodeProblem::failed(format!("cannot add to {name}: {error}"));
+            let (mut renamed, mut refused) = (None, Refused::new());
+            if let Some(last) = last {
+                let merged = copies.choose_path(&name);
+                let draft = scan(&path)?;
+                notes.extend(draft.folder.iter().flat_map(|folder| folder.left_out.sentences(&path)));
+                renamed = Some(albums::merge(&scan(&last.publication.path)?, &draft, &merged).map_err(cannot_add)?);
+                (path, refused) = (merged, last.upkeep.refused);
+            }
             if clean {
-                let copy = CleanedCopy::new(&publications.contents.copies.choose_path(&name));
-                notes.extend(copy.update(&Scan::take(&path, Extras::default())?, || sender.is_closed())?);
+                let copy = CleanedCopy::new(&copies.choose_path(&name));
+                let (sentences, lacking) = copy.update(&scan(&path)?, keeps_time, || sender.is_closed())?;
+                for (why, names) in lacking {
+                    let all = refused.entry(why).or_default();
+                    *all = BTreeSet::from_iter(all.drain(..).chain(names)).into_iter().collect();
+                }
+                notes.extend(sentences);
                 path = copy.path;
             }
-            Ok((path, notes))
+            renamed.map_or(Ok(()), |renamed| renamed.finish(&path)).map_err(cannot_add)?;
+            Ok((path, notes, clean.then_some((keeps_time, refused))))
         });
-        let (path, notes) = preparing.await?;
+        let (path, notes, cleaned) = preparing.await?;
         warn(&events, notes).await;
         let options = PublishOptions { no_copies, no_dates, replace, allow_weak, ..PublishOptions::default() };
-        self.publish_source(Job { earlier, ..Job::for_copy(path, options, metadata) }, events, publishing).await
+        self.publish_source(Job { earlier, cleaned, ..Job::for_copy(path, options, metadata) }, events, publishing)
+            .await
     }
 
     async fn prepare_to_publish(
@@ -321,9 +346,12 @@ impl Publications {
         let mut notes =
             Vec::from_iter(options.is_automatic.then(|| describe_busy(&scan.leave_out_busy(now))).flatten());
         let digest = Some(scan.digest());
+        let mut cleaned = job.cleaned.clone();
         if options.clean && !scan.is_empty() {
-            let copy = self.choose_cleaned_copy(&job);
-            notes.extend(copy.update(&scan, || events.is_closed())?);
+            let (copy, keeps_time) = (self.choose_cleaned_copy(&job), options.keep_time == Some(true));
+            let (sentences, refused) = copy.update(&scan, keeps_time, || events.is_closed())?;
+            notes.extend(sentences);
+            cleaned = Some((keeps_time, refused));
             check_file(options, FileId::of(path).ok())?;
             scan = Scan::take(&copy.path, scan.extras)?;
         }
@@ -357,7 +385,8 @@ impl Publications {
             && earlier.named(&metadata.name).all(|it| it.publication.metadata.root == source.root)
             && upkeep.signer.as_ref().is_some_and(|signer| signer.number >= highest)
         {
-            Upkeep { digest, note, ..upkeep.clone() }.save(self.node.store(), publication.row)?;
+            let refused = cleaned.map(|(_, refused)| refused).unwrap_or_default();
+            Upkeep { digest, note, refused, ..upkeep.clone() }.save(self.node.store(), publication.row)?;
             return Ok(None);
         }
         let same_copy = if options.clean { None } else { self.find_copy(path, &source.root)? };
@@ -366,6 +395,9 @@ impl Publications {
         let mut metadata = Metadata { root: source.root, len: source.len, size: source.size, ..metadata.clone() };
         let mut upkeep =
             Upkeep { digest, note, inode: Some(source.file.inode), ..earlier.begin_upkeep(options, &metadata, warned) };
+        if let Some((keeps_time, refused)) = cleaned {
+            upkeep = Upkeep { is_cleaned: true, keeps_time, refused, ..upkeep };
+        }
         upkeep.has_previews &= source.entries.iter().any(|file| is_photo(&file.name, file.fingerprint.len));
         upkeep.signer.iter_mut().for_each(|signer| signer.number = signer.number.max(highest));
         upkeep.add_tags(&mut metadata, self.node.now())?;

@@ -7,7 +7,7 @@ use crate::{
     metadata::{Metadata, signed::Signer},
     problem::NodeProblem,
     store::{PublicationRow, Store, StoreError},
-    traces::Sorts,
+    traces::{Refused, Sorts},
 };
 
 /// The options with which the node publishes a source again.
@@ -20,6 +20,12 @@ pub(super) struct Upkeep {
     pub(super) declined: bool,
     /// Whether to keep the dates of its files from others.
     pub(super) no_dates: bool,
+    /// Whether it is a cleaned copy. Earlier releases saved that only through the path of its original, which a draft lacks.
+    pub(super) is_cleaned: bool,
+    /// Whether that copy says when photos and films were taken.
+    pub(super) keeps_time: bool,
+    /// The files that it lacks.
+    pub(super) refused: Refused,
     /// Whether keepers must not hold a copy.
     pub(super) no_copies: bool,
     /// Whether it is a listed folder that may have photos. Those of earlier releases get no previews, which would show who has upgraded.

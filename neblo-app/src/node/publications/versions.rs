@@ -20,7 +20,7 @@ use crate::{
     },
     problem::{Code, NextStep, NodeProblem},
     store::{Publication, Store},
-    traces::Sorts,
+    traces::{Refused, Sorts},
 };
 
 /// A publication, with all that the node has saved about its source.
@@ -57,6 +57,10 @@ impl Version {
         &self.publication.metadata.name
     }
 
+    pub(super) fn is_cleaned(&self) -> bool {
+        self.original.is_some() || self.upkeep.is_cleaned
+    }
+
     fn is_unlisted(&self) -> bool {
         self.publication.metadata.is_unlisted()
     }
@@ -70,7 +74,8 @@ impl Version {
             tags.filter(|(key, _)| !is_version_tag(key)).collect::<BTreeSet<_>>()
         };
         has_same_key
-            && (self.original.is_some() || next.original.is_none())
+            && (self.is_cleaned() || !next.is_cleaned())
+            && (!self.upkeep.keeps_time || next.upkeep.keeps_time || !next.is_cleaned())
             && (self.upkeep.no_dates || !next.upkeep.no_dates)
             && list_tags(self).is_subset(&list_tags(next))
     }
@@ -150,9 +155,13 @@ impl Versions {
                 options.tags.push((UNLISTED_TAG.0.to_owned(), UNLISTED_TAG.1.to_owned()));
                 kept.push(write_warning("unlisted, as before", &NextStep::List));
             }
-            if last.original.is_some() && !options.no_clean && !options.clean {
+            if last.is_cleaned() && !options.no_clean && !options.clean {
                 options.clean = true;
                 kept.push(write_warning("cleaned, as before", &NextStep::StopCleaning));
+            }
+            if last.upkeep.keeps_time && options.clean && options.keep_time.is_none() {
+                options.keep_time = Some(true);
+                kept.push(write_warning("with the time taken, as before", &NextStep::RemoveTimeTaken));
             }
             if last.upkeep.no_dates && !options.dates && !options.no_dates && !options.clean {
                 options.no_dates = true;
@@ -191,6 +200,9 @@ impl Versions {
             follow,
             declined: !is_listed || self.iter().any(|it| it.upkeep.declined),
             no_dates: options.no_dates,
+            is_cleaned: false,
+            keeps_time: false,
+            refused: Refused::new(),
             no_copies: options.no_copies,
             has_previews: is_listed && metadata.kind == Kind::Collection,
             hidden: options.hidden,

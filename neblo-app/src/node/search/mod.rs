@@ -204,7 +204,8 @@ impl Search {
         if let Some(numbered) = &found.numbered {
             numbered.lock().push(hit.link.clone());
         }
-        CommandSearchEvent { since_day, is_outdated, inside, ..SearchEvent::Hit(hit).into() }
+        let replaces = metadata.earlier().filter(|_| inside.is_none()).map(hex::encode).collect();
+        CommandSearchEvent { since_day, is_outdated, replaces, inside, ..SearchEvent::Hit(hit).into() }
     }
 
     /// The link of a numbered hit.

@@ -5,7 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use neblo_traces::{CleanError, Finding, inspect, survey, write_cleaned_with_remarks};
+pub(crate) use neblo_traces::find_time_taken;
+use neblo_traces::{CleanError, Finding, Options, inspect, survey, try_cleaning};
 
 use super::{Cleaning, Names, Report, Sorts, list_examples};
 use crate::metadata::media_type_of;
@@ -18,12 +19,20 @@ pub(super) fn find_sorts(path: &Path) -> Sorts {
 }
 
 /// Writes a cleaned copy.
-pub(crate) fn clean(from: &Path, to: &Path) -> io::Result<Cleaning> {
-    match write_cleaned_with_remarks(from, to) {
+pub(crate) fn clean(from: &Path, to: &Path, keeps_time: bool) -> io::Result<Cleaning> {
+    match Options::default().with_time_taken(keeps_time).write_cleaned(from, to) {
         Ok(remarks) => Ok(Cleaning::Done(remarks.iter().map(ToString::to_string).collect())),
         Err(CleanError::Io(error)) => Err(error),
         Err(refusal) => Ok(Cleaning::Refused(refusal.to_string())),
     }
+}
+
+/// Returns the reason why a file cannot be cleaned.
+pub(crate) fn find_refusal(path: &Path) -> Option<String> {
+    try_cleaning(path).err().map(|error| match error {
+        CleanError::Io(_) => "it cannot be read".to_owned(),
+        refusal => refusal.to_string(),
+    })
 }
 
 /// Looks for places and names in files.

@@ -66,6 +66,21 @@ fn scripts_are_warned_and_may_leave_out_places_names_and_dates() {
         assert!(neblo_traces::inspect(&day.join(name)).unwrap().is_empty(), "{name}");
         assert_eq!(fs::read(folder.join("day").join(name)).unwrap(), fs::read(locate(name)).unwrap(), "{name}");
     }
+
+    // The choice to keep the time holds for later versions, until it is ended.
+    fs::copy(locate("wide.jpg"), folder.join("day/wide.jpg")).unwrap();
+    let mut link = link;
+    for (options, says, keeps) in [
+        (&["--clean"][..], "use --clean --keep-time", false),
+        (&["--clean", "--keep-time"], "", true),
+        (&[], "with the time taken, as before", true),
+        (&["--no-keep-time"], "", false),
+    ] {
+        let (said, next, day) = share(options, &format!("time {}", options.concat()));
+        assert!(said.contains(says), "{said}");
+        assert_eq!(neblo_traces::find_time_taken(&day.join("wide.jpg")).is_some(), keeps, "{options:?}");
+        link = next;
+    }
     from.run(&["unpublish", &link]).expect(0);
     let is_gone = || fs::read_dir(from.data_dir.join("copies")).unwrap().next().is_none().then_some(());
     wait_until(SOON, "the copy is deleted", is_gone);

@@ -89,7 +89,7 @@ fn reduce_item(kind: &[u8; 4], old: &[u8], scan: &mut Scan) -> Vec<u8> {
         b"jpeg" => (scan.scrub_embedded(old), 0),
         b"Exif" => {
             let tiff = old.skip(4 + old.read_be(0, 4).unwrap_or(0));
-            let kept = exif::reduce(tiff).filter(|it| it.len() <= tiff.len());
+            let kept = exif::reduce(tiff, scan.keeps_time_taken()).filter(|it| it.len() <= tiff.len());
             let start: &[u8] = if old.has_at(4, b"Exif") { b"\0\0\0\x06Exif\0\0" } else { &[0; 4] };
             ([start, kept.as_deref().unwrap_or(EMPTY_EXIF)].concat(), 0)
         }

@@ -179,6 +179,11 @@ pub(crate) fn reduce(kind: &[u8; 4], body: &mut [u8], scan: &mut Scan) {
                 tags::note_box(it, inner, &mut scan.traces);
                 child.blank(body);
             }
+            // Some programs read the time of the last change, so that becomes the time of the creation.
+            b"mvhd" if scan.keeps_time_taken() && inner.len() >= 20 => match inner.has_at(0, &[1]) {
+                true => inner.copy_within(4..12, 12),
+                false => inner.copy_within(4..8, 8),
+            },
             b"mvhd" | b"tkhd" | b"mdhd" => inner.zero(4..if inner.has_at(0, &[1]) { 20 } else { 12 }),
             b"hdlr" => inner.zero(12..inner.len()),
             it => reduce(it, inner, scan),

@@ -84,5 +84,9 @@ pub(crate) fn scrub(from: &mut dyn Source, to: &mut dyn Write, scan: &mut Scan) 
         }
         data.into_iter().try_for_each(|it| layout.keep(it))?;
     }
-    if scan.is_cleaning { scan.go_on().and_then(|()| layout.write(from, to, end)) } else { Ok(()) }
+    if scan.is_cleaning && (!scan.is_rehearsal || scan.is_embedded()) {
+        scan.go_on().and_then(|()| layout.write(from, to, end))
+    } else {
+        Ok(())
+    }
 }

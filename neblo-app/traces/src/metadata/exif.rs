@@ -13,6 +13,8 @@ const GPS_IFD: usize = 0x8825;
 const INTEROP_IFD: usize = 0xa005;
 const COLOUR_SPACE: usize = 0xa001;
 const GAMMA: usize = 0xa500;
+/// When the photo was taken, its time zone, and the fraction of its second.
+const TIME_TAKEN: [usize; 3] = [0x9003, 0x9011, 0x9291];
 /// The white point and the primary colours.
 const CHROMATICITIES: [usize; 2] = [0x13e, 0x13f];
 
@@ -54,8 +56,9 @@ pub(crate) fn note_ifd(tiff: &Tiff, ifd: &Ifd, traces: &mut Traces) {
     }
 }
 
-/// Writes Exif data with the orientation, the resolution and the mark of Adobe RGB. Returns `None` if viewers assume the same without.
-pub(crate) fn reduce(bytes: &[u8]) -> Option<Vec<u8>> {
+/// Writes Exif data with the orientation, the resolution the mark of Adobe RGB, and perhaps the time taken.
+/// Returns `None` if viewers assume the same without.
+pub(crate) fn reduce(bytes: &[u8], keeps_time: bool) -> Option<Vec<u8>> {
     let tiff = open(bytes)?;
     let (first, mut writer) = (tiff.read_first(), Writer::new(tiff.is_big_endian));
     let turn = tiff.get_number(&first, ORIENTATION).filter(|it| (2..=8).contains(it));
@@ -64,18 +67,22 @@ pub(crate) fn reduce(bytes: &[u8]) -> Option<Vec<u8>> {
     if matches!(fraction[..], [dots, per] if dots.checked_div(per).is_some_and(|it| it > 1 && it != 72)) {
         kept.extend(select(&first, &RESOLUTION));
     }
-    let pointer = if is_adobe_rgb(&tiff, &first) {
+    let (exif, is_adobe_rgb) = (tiff.follow(&first, EXIF_IFD), is_adobe_rgb(&tiff, &first));
+    let mut inner = select(&exif, if keeps_time { &TIME_TAKEN } else { &[] });
+    inner.retain(|it| it.value.iter().all(|byte| b"0123456789:+- \0".contains(byte)));
+    if is_adobe_rgb {
         kept.extend(select(&first, &CHROMATICITIES));
-        Some(writer.append_ifd(Writer::FIRST, kept, Some(EXIF_IFD)))
-    } else if kept.is_empty() {
+        inner.extend(select(&exif, &[COLOUR_SPACE, GAMMA]));
+    }
+    let has_inner = is_adobe_rgb || !inner.is_empty();
+    if kept.is_empty() && !has_inner {
         return None;
-    } else {
-        writer.append_ifd(Writer::FIRST, kept, None);
-        None
-    };
-    if let Some(pointer) = pointer {
-        let exif = tiff.follow(&first, EXIF_IFD);
-        let pointer = writer.append_ifd(pointer, select(&exif, &[COLOUR_SPACE, GAMMA]), Some(INTEROP_IFD));
+    }
+    let mut pointer = writer.append_ifd(Writer::FIRST, kept, has_inner.then_some(EXIF_IFD));
+    if has_inner {
+        pointer = writer.append_ifd(pointer, inner, is_adobe_rgb.then_some(INTEROP_IFD));
+    }
+    if is_adobe_rgb {
         writer.append_ifd(pointer, select(&tiff.follow(&exif, INTEROP_IFD), &[1]), None);
     }
     Some(writer.bytes)

@@ -98,7 +98,7 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
         if marker == APP1
             && !has_exif
             && body.starts_with(b"Exif\0")
-            && let Some(kept) = exif::reduce(body)
+            && let Some(kept) = exif::reduce(body, scan.keeps_time_taken())
         {
             cleaned.extend(encode_segment(APP1, &[b"Exif\0\0", &kept[..]].concat()));
             has_exif = true;

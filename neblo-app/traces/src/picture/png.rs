@@ -36,7 +36,7 @@ pub(crate) fn reduce(mut png: Png, scan: &mut Scan) -> io::Result<Vec<u8>> {
         };
         metadata::search(&value, &mut scan.traces);
         iptc::note(&value, &mut scan.traces);
-        kept_exif = kept_exif.or_else(|| exif::reduce(&value));
+        kept_exif = kept_exif.or_else(|| exif::reduce(&value, scan.keeps_time_taken()));
         match properties::classify(&name) {
             Some(field) => scan.traces.add(field, &value),
             None => drop(paths::mask(&mut value.clone(), &mut scan.traces)),

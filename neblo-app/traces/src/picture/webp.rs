@@ -22,7 +22,7 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
     for chunk in webp.chunks().iter().filter(|it| !is_among(it.id(), NEEDED)) {
         let Some(data) = chunk.content().data() else { continue };
         metadata::search(data, &mut scan.traces);
-        kept_exif = kept_exif.or_else(|| exif::reduce(data));
+        kept_exif = kept_exif.or_else(|| exif::reduce(data, scan.keeps_time_taken()));
     }
     let chunks = webp.chunks_mut();
     chunks.retain(|it| is_among(it.id(), NEEDED));

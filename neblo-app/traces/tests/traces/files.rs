@@ -180,3 +180,26 @@ fn a_file_beyond_the_bound_counts_as_unreadable() {
         assert_eq!(inspect(file.path()).unwrap_err().to_string(), "the file is too large", "{name}");
     }
 }
+
+#[test]
+fn the_time_taken_stays_only_if_it_is_asked_for() {
+    use neblo_traces::{Options, find_time_taken};
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["wide.jpg", "place.mov", "place.mp4"] {
+        assert_eq!(find_time_taken(&locate(name)), Some(1_580_702_706), "{name}");
+        for keeps in [false, true] {
+            let copy = folder.path().join(format!("{keeps} {name}"));
+            Options::default().with_time_taken(keeps).write_cleaned(&locate(name), &copy).unwrap();
+            assert_eq!(find_time_taken(&copy), keeps.then_some(1_580_702_706), "{name}");
+            assert!(inspect(&copy).unwrap().is_empty() && !holds(&std::fs::read(copy).unwrap(), "Test 1234"), "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_try_refuses_the_same_files_as_cleaning() {
+    for file in std::fs::read_dir(locate("")).unwrap().map(|it| it.unwrap().path()).filter(|it| it.is_file()) {
+        let tried = neblo_traces::try_cleaning(&file).err().map(|why| why.to_string());
+        assert_eq!(tried, try_cleaning(&std::fs::read(&file).unwrap()).err(), "{}", file.display());
+    }
+}

@@ -6,7 +6,7 @@ use std::{fmt, iter};
 
 use percent_encoding::percent_decode_str;
 
-use super::{Kind, Link, LinkError, Target, read, short::Part};
+use super::{Kind, Link, LinkError, Target, has_root, read, short::Part};
 
 /// The content that a user wants.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,9 +29,16 @@ pub(crate) struct Inside {
 impl Wanted {
     /// Parses a pasted link or root, which a path may follow.
     pub(crate) fn read(text: &str) -> Result<Self, LinkError> {
-        match Inside::read(text) {
-            Some(inside) => Ok(Self::Inside(inside)),
-            None => read(text).map(Self::Whole),
+        if let Some(inside) = Inside::read(text) {
+            return Ok(Self::Inside(inside));
+        }
+        // A path that cannot be read must not stand for its whole folder.
+        let is_file =
+            |link: &str| matches!(read(link.trim_end_matches('/')), Ok(Target::Link(Link { kind: Kind::File, .. })));
+        match (read(text)?, split_path(text).filter(|(link, path)| begins_with_path(path) && !is_file(link))) {
+            (target @ Target::Link(Link { kind: Kind::File, .. }), _) | (target, None) => Ok(Self::Whole(target)),
+            (_, Some((_, path))) if has_root(path) => Err(LinkError::Several),
+            _ => Err(LinkError::NotATarget(text.trim().chars().take(80).collect())),
         }
     }
 
@@ -66,15 +73,7 @@ impl fmt::Display for Wanted {
 impl Inside {
     /// Splits a folder's link from the path after it. `None` if no path follows.
     pub(crate) fn read(text: &str) -> Option<Self> {
-        const LAST: &str = "&dir=1/";
-        let text = text.trim();
-        let end = match text.find(LAST) {
-            Some(at) => at.saturating_add(LAST.len()),
-            // Root, network, length and name come first.
-            None => text.match_indices('/').nth(3)?.0.saturating_add(1),
-        };
-        let (link, path) = text.split_at_checked(end)?;
-        let path = path.trim_matches('/');
+        let (link, path) = split_path(text)?;
         match read(link.trim_end_matches('/')) {
             Ok(Target::Link(folder)) if folder.kind == Kind::Collection && is_path(path) => {
                 Some(Self { folder, path: path.to_owned() })
@@ -102,6 +101,22 @@ impl fmt::Display for Inside {
         }
         Ok(())
     }
+}
+
+/// Splits a text at the place where a folder's link would end.
+fn split_path(text: &str) -> Option<(&str, &str)> {
+    const LAST: &str = "&dir=1/";
+    let (text, lower) = (text.trim(), text.trim().to_ascii_lowercase());
+    let start = lower.find("neblo:").unwrap_or_default();
+    // Root, network, length and name come first.
+    let after_name = lower.get(start..)?.match_indices('/').nth(3).map(|(at, _)| start.saturating_add(at));
+    let end = lower.find(LAST).map(|at| at.saturating_add(LAST.len())).or(after_name.map(|at| at.saturating_add(1)))?;
+    text.split_at_checked(end).map(|(link, path)| (link, path.trim_matches('/')))
+}
+
+/// Whether a path begins here, whatever follows it.
+fn begins_with_path(text: &str) -> bool {
+    text.split("neblo:").next().and_then(|before| before.split(char::is_whitespace).next()).is_some_and(is_path)
 }
 
 /// Whether the text after a folder's link is a path. It may also be a sign or a word that surrounds the link.

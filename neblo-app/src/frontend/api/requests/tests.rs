@@ -62,7 +62,7 @@ fn each_route_refuses_an_unknown_field_by_name() {
                 };
                 nested += bodies.len().saturating_sub(1);
                 requests.extend(bodies.into_iter().map(|body| (path.clone(), Value::Null, body)));
-                let headers = parameters.iter().map(|it| &it["content"]["application/json"]["schema"]);
+                let headers = parameters.iter().map(|it| &it["schema"]["contentSchema"]);
                 let headers = headers.flat_map(|schema| list_slips(schema, &document));
                 requests.extend(headers.map(|header| (path.clone(), header, Value::Null)));
                 for (path, header, body) in requests {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{Manager, OnFailure, Step, Unit};
+use super::{Manager, OnFailure, Step, UNDER_LAUNCHD, Unit};
 
 pub(super) const MANAGER: Manager = Manager {
     when: "when you log in",
@@ -42,6 +42,11 @@ fn text(unit: &Unit) -> String {
   <string>{log}</string>
   <key>StandardErrorPath</key>
   <string>{log}</string>
+  <key>EnvironmentVariables</key>
+  <dict>
+    <key>{UNDER_LAUNCHD}</key>
+    <string>1</string>
+  </dict>
   <key>RunAtLoad</key>
   <true/>
   <key>KeepAlive</key>
@@ -70,7 +75,8 @@ fn install(file: &Path, unit: &Unit) -> Vec<Step> {
     let mut steps = remove(file, unit);
     // Earlier releases have disabled the job when they removed it.
     steps.push(Step::try_to_run(&["launchctl", "enable", &job], OnFailure::Ignore));
-    steps.push(Step::run(&["launchctl", "bootstrap", &name_domain(unit), &file.display().to_string()]));
+    let load = ["launchctl", "bootstrap", &name_domain(unit), &file.display().to_string()];
+    steps.push(Step::try_to_run(&load, OnFailure::Retry));
     steps
 }
 

@@ -14,10 +14,13 @@ use crate::{
 
 /// Most lines of one link. The longest link has 2,048 characters, and mail programs wrap at about 70.
 const MAX_LINES: usize = 32;
+/// So many characters show that a link begins.
+const START_LEN: usize = 20;
 
 /// Returns the `neblo-follow:` links, and all others.
 pub(super) fn find_links(lines: &[String]) -> Result<(Vec<String>, Vec<Wanted>), Problem> {
-    let (mut followed, mut found, mut rest) = (Vec::new(), Vec::new(), lines);
+    let lines: Vec<_> = lines.iter().flat_map(|line| line.split_terminator('\r')).flat_map(split_line).collect();
+    let (mut followed, mut found, mut rest) = (Vec::new(), Vec::new(), &lines[..]);
     while let Some(line) = rest.first() {
         // A link ends at the latest where the next one begins.
         let is_next = |line: &String| is_follow_link(line) || line.to_lowercase().contains("neblo:");
@@ -41,6 +44,25 @@ pub(super) fn find_links(lines: &[String]) -> Result<(Vec<String>, Vec<Wanted>),
         found.push(Wanted::read(first).map_err(explain_target)?);
     }
     Ok((followed, remove_repeats(found)))
+}
+
+/// Gives each of several links in a line a line of its own. Such a link ends with its word.
+fn split_line(line: &str) -> Vec<String> {
+    let lower = line.to_ascii_lowercase();
+    let is_start = |at: &usize| {
+        let word = lower.get(*at..).and_then(|rest| rest.get(..rest.len().min(START_LEN))).unwrap_or_default();
+        word.starts_with("neblo-follow:") || (word.starts_with("neblo:") && has_root(word))
+    };
+    let starts: Vec<_> = lower.match_indices("neblo").map(|(at, _)| at).filter(is_start).collect();
+    if starts.len() < 2 {
+        return vec![line.to_owned()];
+    }
+    let ends = starts.iter().skip(1).copied().chain([line.len()]);
+    let cut = |(start, end): (&usize, usize)| {
+        let word = line.get(*start..end)?.split(|c: char| c.is_whitespace() || "<>\"".contains(c)).next()?;
+        Some(word.trim_end_matches(|c: char| ",;.:!?'|*`()[]".contains(c)).to_owned())
+    };
+    starts.iter().zip(ends).filter_map(cut).collect()
 }
 
 /// Whether a plain link or a root begins in this line, possibly a damaged one. A subject line may name NEBLO too.
@@ -115,6 +137,18 @@ mod tests {
             Err(Code::Usage),
             "a damaged link is not skipped"
         );
+    }
+
+    #[test]
+    fn several_links_in_a_line_never_mean_their_folder() {
+        let folder = Link { network: "n".into(), root: [7; 32], len: 99, name: "trip".into(), kind: Kind::Collection };
+        let (a, b) = (format!("{}a.jpg", folder.short()), format!("{}b.jpg", folder.short()));
+        for between in [" and ", " ", ",", ", ", "\t", "\r", "> <"] {
+            assert_eq!(find(&format!("Look: {a}{between}{b}")).unwrap(), [a.clone(), b.clone()], "{between:?}");
+            assert!(Wanted::read(&format!("{a}{between}{b}")).is_err(), "{between:?}");
+        }
+        assert_eq!(find(&format!("see 1/2: {a}")).unwrap(), [&*a]);
+        assert_eq!(find(&a.replace("trip", "trap")), Err(Code::Usage), "the name is damaged");
     }
 
     #[test]

@@ -15,6 +15,26 @@ use crate::{
     units::human,
 };
 
+const LOSES_TIME: &str =
+    "note: a cleaned copy does not say when photos and films were taken; to keep that, use --clean --keep-time";
+
+/// Says beforehand that `--clean` removes the time taken, unless the user has chosen.
+pub(super) async fn warn_of_lost_time(env: &Env, client: &Client, options: &PublishOptions) -> Result<(), Problem> {
+    let published: Vec<ListedPublication> = client.get("/v1/publications").await?;
+    if options.keep_time.is_some() || published.iter().any(|it| it.keeps_time && it.source_path() == options.path) {
+        return Ok(());
+    }
+    let (path, extras) = (PathBuf::from(&options.path), Extras { hidden: options.hidden, secrets: options.secrets });
+    let looking = tasks::spawn_blocking(move || {
+        let files = traces::name_files(&path, "", extras.walk(&path).map(|folder| folder.files).unwrap_or_default());
+        files.keys().any(|it| traces::may_tell_time(&it.to_string_lossy()) && traces::find_time_taken(it).is_some())
+    });
+    if env.say_if_slow("looking at the files", looking).await? {
+        env.out.say(LOSES_TIME);
+    }
+    Ok(())
+}
+
 /// Shows what a file or folder tells, and returns whether its user wants a cleaned copy.
 ///
 /// It asks only in a terminal. Scripts get the same warnings from the node, which is why they go into `warned`.
@@ -41,16 +61,25 @@ pub(super) async fn ask_about_traces(
         // The node explains why a folder cannot be read.
         let files = extras.walk(&path).map(|folder| folder.files).unwrap_or_default();
         let names = traces::name_files(&path, &name, files);
+        let report = traces::check(&names);
+        let files = names.iter().filter(|_| report.sorts.any()).map(|(path, name)| (name.as_str(), path.as_path()));
+        let rehearsal = traces::rehearse(files);
         let size: u64 = names.keys().filter_map(|file| Some(file.metadata().ok()?.len())).sum();
-        (traces::check(&names), size)
+        (report, rehearsal, size)
     });
-    let (report, size) = env.say_if_slow("looking for places and names in the files", checking).await?;
+    let (report, rehearsal, size) = env.say_if_slow("looking for places and names in the files", checking).await?;
     if !report.sorts.any() {
         return Ok(false);
     }
     for warning in report.warnings {
         env.out.say(format_args!("warning: {warning}"));
         warned.insert(warning);
+    }
+    for sentence in traces::describe_refused(&rehearsal.refused) {
+        env.out.say(format_args!("note: if you say no, these are {sentence}"));
+    }
+    if rehearsal.timed > 0 {
+        env.out.say(LOSES_TIME);
     }
     let (later, size) = (if is_followed { ", also in later versions" } else { "" }, human(size));
     let question = format!(

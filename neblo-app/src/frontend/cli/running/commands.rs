@@ -3,14 +3,16 @@
 use std::path::PathBuf;
 use std::process::Stdio;
 
+use neblo_platform::process::prepare_independent;
 use tokio::{io::AsyncWriteExt, process::Command};
 
 use crate::{
     api::PageAddress,
-    cli::{background::DETACHED, data_dir::DataDirs},
+    cli::{autostart::UNDER_LAUNCHD, background::DETACHED, data_dir::DataDirs},
     codes::circle::Pasted,
     network::shorten_title,
     problem::{ErrorObject, Problem},
+    tasks,
 };
 
 const DATA_DIR: &str = "NEBLO_DATA_DIR";
@@ -48,12 +50,20 @@ impl Commands {
     /// Runs a command, and returns its last line of JSON.
     async fn run(&self, args: &[&str], input: &str) -> Result<String, Problem> {
         let running = async {
-            let mut command = Command::new(std::env::current_exe()?);
+            let (args, named): (Vec<String>, _) =
+                (["--json"].iter().chain(args).map(ToString::to_string).collect(), self.named.clone());
+            let preparing = tasks::spawn_blocking(move || {
+                let variables = Vec::from_iter(named.as_ref().map(|dir| (DATA_DIR, dir.as_os_str())));
+                prepare_independent(&Vec::from_iter(args.iter().map(String::as_str)), &variables)
+            });
+            let mut command = Command::from(preparing.await??);
             // These describe the node that runs this command.
-            for name in [DETACHED, DATA_DIR, "NEBLO_NETWORK", "NEBLO_METRICS", "NOTIFY_SOCKET"] {
+            for name in [DETACHED, UNDER_LAUNCHD, "NEBLO_NETWORK", "NEBLO_METRICS", "NOTIFY_SOCKET"] {
                 command.env_remove(name);
             }
-            command.arg("--json").args(args).envs(self.named.iter().map(|dir| (DATA_DIR, dir)));
+            if self.named.is_none() {
+                command.env_remove(DATA_DIR);
+            }
             let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
             if let Some(mut stdin) = child.stdin.take() {
                 stdin.write_all(input.as_bytes()).await?;

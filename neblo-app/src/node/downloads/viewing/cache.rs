@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 
 use axum::body::Bytes;
 
-use crate::content::Root;
+use crate::{config::MemoryShares, content::Root};
 
 /// A player waits for one block after each jump. That takes a tenth of a second at 20 Mbit/s.
 pub(super) const BLOCK: u64 = 256 * 1024;
-/// Most bytes in the cache.
-pub(super) const MAX_CACHED: usize = 128 << 20;
 /// A block counts as at least this long, so that the number of tiny ones is bounded too.
 const LEAST_COST: usize = 4096;
 
@@ -18,6 +16,9 @@ type Key = (Root, u64);
 
 /// The list of a folder's files is one block, at this place.
 pub(super) const FILE_LIST: u64 = u64::MAX;
+/// So are the thumbnail of a photo or the cover of a folder, and a photo's picture for the screen.
+pub(super) const THUMBNAIL: u64 = FILE_LIST - 1;
+pub(super) const PICTURE: u64 = FILE_LIST - 2;
 
 #[derive(Debug, Default)]
 pub(super) struct BlockCache {
@@ -52,7 +53,7 @@ impl BlockCache {
         (self.uses, self.size) = (self.uses.wrapping_add(1), self.size.saturating_add(block.len().max(LEAST_COST)));
         self.blocks.insert(key, (block, self.uses));
         self.by_use.insert(self.uses, key);
-        while self.size > MAX_CACHED
+        while self.size as u64 > MemoryShares::measure().cache
             && let Some((_, oldest)) = self.by_use.pop_first()
         {
             self.remove(oldest);
@@ -76,7 +77,7 @@ mod tests {
         let (mut cache, block) = (BlockCache::default(), Bytes::from(vec![7; BLOCK as usize]));
         for at in 0..1000 {
             cache.insert(([1; 32], at), block.clone());
-            assert!(cache.read(([1; 32], 0)).is_some() && cache.size() <= MAX_CACHED);
+            assert!(cache.read(([1; 32], 0)).is_some() && cache.size() <= 128 << 20);
         }
         assert_eq!([1, 999].map(|at| cache.contains(([1; 32], at))), [false, true]);
     }

@@ -4,11 +4,15 @@
 //! |---|---|
 //! | fetches the blocks that a reader needs | `reader` |
 //! | keeps them for a while | `cache` |
-//! | finds the thumbnails of a folder | `thumbnails` |
+//! | reads them from a file on this computer, if there is one | `local` |
+//! | finds the thumbnails of a folder, and when its photos were taken | `thumbnails` |
+//! | decodes a photo that browsers cannot show | `pictures` |
 //! | lists a folder at once, also if its publisher is away | `folders` |
 
 mod cache;
 mod folders;
+mod local;
+mod pictures;
 mod reader;
 mod thumbnails;
 
@@ -25,7 +29,8 @@ use tokio_util::sync::CancellationToken;
 use self::{
     cache::{BlockCache, FILE_LIST},
     folders::Listings,
-    reader::{Load, Reader},
+    local::{LocalFile, LocalFiles},
+    reader::{Load, Reader, RecentSources},
     thumbnails::KnownPreviews,
 };
 use crate::{
@@ -42,6 +47,8 @@ use crate::{
 const GIVE_UP_AFTER: Duration = Duration::from_secs(15);
 /// Most readers at once. The node refuses more.
 const MAX_READERS: usize = 64;
+/// Most whole photos that wait for the decoder. Further requests wait before they load theirs.
+const MAX_PHOTOS: usize = 2;
 /// The cache empties itself after one to two such periods without use.
 const UNUSED_FOR: Duration = Duration::from_secs(600);
 
@@ -51,6 +58,9 @@ pub(super) struct Viewing {
     /// The loads that run. Several readers may wait for one.
     loads: Mutex<Vec<Weak<Load>>>,
     readers: Arc<Semaphore>,
+    sources: RecentSources,
+    photos: Semaphore,
+    local: LocalFiles,
     previews: KnownPreviews,
     listings: Listings,
     /// Ends the loads that run, so that none fills the cache after it was emptied.
@@ -59,8 +69,9 @@ pub(super) struct Viewing {
 
 impl Default for Viewing {
     fn default() -> Self {
-        let (cache, loads, previews, listings, forgotten) = Default::default();
-        Self { cache, loads, readers: Arc::new(Semaphore::new(MAX_READERS)), previews, listings, forgotten }
+        let (cache, loads, sources, local, previews, listings, forgotten) = Default::default();
+        let (readers, photos) = (Arc::new(Semaphore::new(MAX_READERS)), Semaphore::new(MAX_PHOTOS));
+        Self { cache, loads, readers, sources, photos, local, previews, listings, forgotten }
     }
 }
 
@@ -69,6 +80,7 @@ impl Default for Viewing {
 pub(crate) struct View {
     pub(crate) link: Link,
     inside: Option<Inside>,
+    local: Option<LocalFile>,
 }
 
 impl Downloads {
@@ -78,14 +90,19 @@ impl Downloads {
             Wanted::Whole(Target::Link(link)) => (link, None),
             Wanted::Whole(Target::Root(root)) => (self.find_link(root, false).await?.0, None),
             Wanted::Inside(inside) => {
-                self.find_inside(inside, false, GIVE_UP_AFTER).await.map(|(link, at)| (link, Some(at)))?
+                let (link, inside) = match self.find_downloaded_part(&inside).await {
+                    Some(found) => found,
+                    None => self.find_inside(inside, false, GIVE_UP_AFTER).await?,
+                };
+                (link, Some(inside))
             }
         };
         if link.kind == Kind::Collection {
             return Err(NodeProblem::usage(format!("{} is a folder", link.name))
                 .next(NextStep::ListFolder { link: link.short().to_string() }));
         }
-        Ok(View { link, inside })
+        let view = View { link, inside, local: None };
+        Ok(View { local: self.find_local(&view).await, ..view })
     }
 
     /// Reads a range of a file, or all of it. The node fetches only a little ahead of the caller.
@@ -115,6 +132,7 @@ impl Downloads {
     fn empty_cache(&self) {
         *self.viewing.cache.lock() = BlockCache::default();
         self.viewing.previews.clear();
+        self.viewing.local.clear();
     }
 
     /// Reads the list of a folder's files, if the node shares or downloads the folder, or has listed it lately.

@@ -35,6 +35,8 @@ const FIRST_LOAD: u64 = 2 * BLOCK;
 const LONGEST_LOAD: u64 = 32 * BLOCK;
 /// After a load that has taken less, the next one is twice as long.
 const QUICK: Duration = Duration::from_secs(3);
+/// Time for which a player's stream stays open after a load. Safari asks for one short range after the other.
+const LINGER: Duration = Duration::from_secs(3);
 /// A load of thumbnails. It has about 80, which is more than a screen.
 const SHARED_LOAD: u64 = 4 * BLOCK;
 
@@ -51,13 +53,34 @@ pub(super) struct Load {
 /// A fetcher with its last reason for waiting.
 type Source = (Fetcher<Publishers>, watch::Sender<DownloadProgress>);
 
+/// A load takes the source out, and puts it back if it has ended well.
+type Slot = Mutex<Option<Source>>;
+
+/// The sources of files that are played.
+#[derive(Debug, Default)]
+pub(super) struct RecentSources(parking_lot::Mutex<Vec<(Root, Weak<Slot>)>>);
+
+impl RecentSources {
+    /// Returns an open source that loads nothing now, or else a new one.
+    fn find(&self, root: Root) -> Arc<Slot> {
+        let mut all = self.0.lock();
+        all.retain(|(_, source)| source.strong_count() > 0);
+        let mut same = all.iter().filter(|(other, _)| *other == root).filter_map(|(_, source)| source.upgrade());
+        same.find(|source| source.try_lock().is_ok_and(|slot| slot.is_some())).unwrap_or_else(|| {
+            let source = Arc::default();
+            all.push((root, Arc::downgrade(&source)));
+            source
+        })
+    }
+}
+
 enum Pattern {
     Whole,
     /// Other readers will need the blocks around this range. Its loads go on without it.
     Shared,
     /// All its loads use one stream.
     Played {
-        source: Arc<Mutex<Option<Source>>>,
+        source: Arc<Slot>,
         len: u64,
         began: Option<Instant>,
     },
@@ -81,7 +104,7 @@ impl Reader {
         let pattern = if is_whole {
             Pattern::Whole
         } else {
-            Pattern::Played { source: Arc::default(), len: FIRST_LOAD, began: None }
+            Pattern::Played { source: downloads.viewing.sources.find(view.link.root), len: FIRST_LOAD, began: None }
         };
         let rest = range.map_or(0..len, |range| range.start..range.end.min(len));
         Ok(Self { downloads, view, rest, pattern, load: None, _permit })
@@ -111,6 +134,15 @@ impl Reader {
                 let piece = block.slice(place(self.rest.start)..place(self.rest.end));
                 self.rest.start = start.saturating_add(BLOCK);
                 return Ok(Some(piece));
+            }
+            if let Some(file) = self.view.local.clone() {
+                let range = self.rest.start..self.rest.end.min(start.saturating_add(BLOCK));
+                let (path, end) = (file.path.clone(), range.end);
+                if let Ok(Ok(piece)) = self.downloads.node.run_at(&path, move || Ok(file.read(range))).await {
+                    self.rest.start = end;
+                    return Ok(Some(piece.into()));
+                }
+                self.view.local = None;
             }
             let load = self.join_or_start_load(start);
             let mut failure = self.load.insert(load).failure.clone();
@@ -152,17 +184,20 @@ impl Reader {
         let (downloads, view) = (self.downloads.clone(), self.view.clone());
         let forgotten = viewing.forgotten.lock().clone();
         tasks::spawn(forgotten.run_until_cancelled_owned(async move {
-            if let Err(problem) = downloads.load_blocks(&view, range, source, &sender, cancel).await {
+            if let Err(problem) = downloads.load_blocks(&view, range, source.clone(), &sender, cancel).await {
                 sender.send_replace(Some(problem));
             }
-            drop(kept);
+            drop((kept, sender));
+            if source.is_some() {
+                downloads.node.clock().sleep(LINGER).await;
+            }
         }));
         load
     }
 }
 
 impl Downloads {
-    fn create_source(&self, View { link, inside }: &View, is_padded: bool) -> Source {
+    fn create_source(&self, View { link, inside, .. }: &View, is_padded: bool) -> Source {
         let request = DownloadRequest {
             inside: inside.clone(),
             timeout: GIVE_UP_AFTER,
@@ -179,7 +214,7 @@ impl Downloads {
         &self,
         view: &View,
         range: Range<u64>,
-        shared: Option<Arc<Mutex<Option<Source>>>>,
+        shared: Option<Arc<Slot>>,
         news: &watch::Sender<Option<NodeProblem>>,
         cancel: CancellationToken,
     ) -> Result<(), NodeProblem> {

@@ -1,0 +1,33 @@
+"""Writes the photos of the tests. It needs `pip install pillow pillow-heif`.
+
+Upright, each is 192 by 128 pixels. Its quarters are red and green above, and blue and grey below.
+"""
+
+from pathlib import Path
+
+import pillow_heif
+from PIL import Image
+
+pillow_heif.register_heif_opener()
+HERE = Path(__file__).parent
+upright = Image.new("RGB", (192, 128))
+for nth, colour in enumerate([(200, 40, 40), (30, 160, 60), (40, 60, 200), (20, 20, 20)]):
+    upright.paste(colour, (96 * (nth % 2), 64 * (nth // 2), 96 * (nth % 2 + 1), 64 * (nth // 2 + 1)))
+
+
+def write(name, picture, orientation=1, **options):
+    exif = Image.Exif()
+    exif[0x112] = orientation
+    exif.get_ifd(0x8769)[0x9003] = "2020:02:03 04:05:06"
+    picture.save(HERE / name, exif=exif.tobytes(), quality=70, **options)
+
+
+hidden = upright.convert("RGBA")
+hidden.paste((20, 20, 20, 0), (96, 64, 192, 128))
+for ending in ["heic", "avif"]:
+    write(f"turned.{ending}", upright.transpose(Image.Transpose.ROTATE_90), 6)
+    write(f"mirrored.{ending}", upright.transpose(Image.Transpose.TRANSVERSE), 7)
+    write(f"transparent.{ending}", hidden)
+# As an iPhone writes it: in tiles, and without a word on how its colours are coded.
+write("grid.heic", upright, tile_size=64, save_nclx_profile=False)
+write("p3.heic", upright, color_primaries=12, transfer_characteristics=13, matrix_coefficients=1, full_range_flag=0)
