@@ -48,6 +48,10 @@ use neblo_protocol::{Config, ReturnWay};
 use neblo_sim::{Conditions, Simulation};
 use network::*;
 
+/// The nodes allocate all the time, and this allocator is faster than that of the system.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Returns how many of its `all` cases a seeded search tries: a quarter, or all of them if `NEBLO_ALL_SEEDS` is set.
 fn count_tries(all: u64) -> u64 {
     if std::env::var_os("NEBLO_ALL_SEEDS").is_some() { all } else { all.div_ceil(4) }
