@@ -27,8 +27,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 /// Pauses while the router forwards too few ports. The first ones are shorter, because it may be starting.
 const RETRY: Backoff = Backoff { first: Duration::from_secs(20), longest: Duration::from_secs(300) };
-/// Longest time until a lease is renewed. A router that restarts forgets permanent ones too.
-const RENEWED_WITHIN: Duration = Duration::from_secs(1_800);
+/// Longest time until a lease is renewed. A router that restarts forgets all of them, and the node does not hear its announcement.
+const RENEWED_WITHIN: Duration = Duration::from_secs(300);
 
 /// A protocol, and the router that may speak it.
 #[derive(Clone, Debug)]
@@ -108,11 +108,8 @@ impl Forwarder {
             }
             if let Some(host) = host.filter(|_| !ports.is_empty() && self.clock.now() >= due) {
                 let answer = self.ask(host, &ports).await;
-                let leases = answer.list_leases();
-                let is_complete = leases.len() == ports.len();
-                let retry = (!is_complete).then(|| RETRY.after(failures));
-                let renewals = leases.iter().filter_map(|lease| lease.lasts).map(|lasts| lasts / 2);
-                due = self.clock.now() + renewals.chain(retry).fold(RENEWED_WITHIN, Duration::min);
+                let is_complete = answer.list_leases().len() == ports.len();
+                due = self.clock.now() + choose_pause(&answer, (!is_complete).then(|| RETRY.after(failures)));
                 failures = if is_complete { 0 } else { failures.saturating_add(1) };
                 self.tell(report, Some(host), answer);
                 self.clock.sleep(SHORTEST_PAUSE).await;
@@ -142,9 +139,10 @@ impl Forwarder {
 
     /// Tries all protocols, until the router forwards ports in one.
     async fn ask(&mut self, host: IpAddr, ports: &[Port]) -> RouterAnswer {
-        let ways = list_ways(host, find_gateway(host).await);
+        let gateway = find_gateway(host).await;
+        let (ways, gateway) = (list_ways(host, gateway), gateway.map(|gateway| gateway.ip()));
         // The search for UPnP takes seconds if nobody answers, so it runs meanwhile.
-        let mut search = pin!(maybe_done(upnp::search(self.clock.clone(), host, (ROUTERS, SSDP_PORT).into())));
+        let mut search = pin!(maybe_done(upnp::search(self.clock.clone(), host, (ROUTERS, SSDP_PORT).into(), gateway)));
         let first = {
             let mut asking = pin!(self.ask_in_turn(ways, ports));
             tokio::select! {
@@ -210,6 +208,12 @@ impl Forwarder {
     }
 }
 
+/// Returns the time until the node asks again. It wants to `retry` if a port is missing.
+fn choose_pause(answer: &RouterAnswer, retry: Option<Duration>) -> Duration {
+    let renewals = answer.list_leases().iter().filter_map(|lease| lease.lasts).map(|lasts| lasts / 2);
+    renewals.chain(retry).fold(RENEWED_WITHIN, Duration::min)
+}
+
 /// Lists the ports on which this node listens at an address.
 pub(crate) fn list_ports(listening: &[Multiaddr], host: Option<IpAddr>) -> Vec<Port> {
     let read = |own: &Multiaddr| match (ip(own).filter(|ip| Some(*ip) == host)?, port(own)?) {
@@ -254,6 +258,33 @@ fn list_ways(host: IpAddr, gateway: Option<SocketAddr>) -> Vec<Way> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_router_that_has_restarted_is_asked_again_within_five_minutes() {
+        let router = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let way = Way::Pcp(router.local_addr().unwrap());
+        let ports = [Port { inside: "127.0.0.1:4001".parse().unwrap(), is_tcp: true }];
+        let mut forwarder = Forwarder::new(false, [7; 32], Clock::system());
+        // It grants the hour that the node asks for, and has another address after its restart.
+        for outside in [[203, 0, 113, 7], [203, 0, 113, 8]] {
+            let granting = async {
+                loop {
+                    let mut message = [0; 60];
+                    let (_, from) = router.recv_from(&mut message).await.unwrap();
+                    message[1] |= 0x80;
+                    message[56..].copy_from_slice(&outside);
+                    router.send_to(&message, from).await.unwrap();
+                }
+            };
+            let answer = tokio::select! {
+                answer = forwarder.ask_over(way.clone(), &ports) => answer,
+                never = granting => never,
+            };
+            let lease = answer.list_leases()[0];
+            assert_eq!((lease.outside, lease.lasts), ((outside, 4001).into(), Some(Duration::from_secs(3_600))));
+            assert_eq!(choose_pause(&answer, None), Duration::from_secs(300));
+        }
+    }
 
     #[test]
     fn the_router_hears_of_one_address_alone() {

@@ -26,6 +26,8 @@ const FIRST_FREE_PORT: u16 = 49_152;
 const DESCRIPTION: &str = "libp2p";
 
 /// Error codes of UPnP.
+const INVALID_ARGUMENTS: u16 = 402;
+const ACTION_FAILED: u16 = 501;
 const NOT_AUTHORIZED: u16 = 606;
 const CONFLICT: u16 = 718;
 const SAME_PORTS_REQUIRED: u16 = 724;
@@ -78,8 +80,11 @@ pub(super) async fn forward(
         let (mut outside, mut seconds) = (outside, LEASE_SECONDS);
         while let Err(refusal) = add_mapping(router, port, outside, seconds).await {
             match refusal {
-                Refusal::Code(ONLY_PERMANENT_LEASES) if seconds > 0 => seconds = 0,
+                // ARRIS routers call a timed lease an invalid argument.
+                Refusal::Code(ONLY_PERMANENT_LEASES | INVALID_ARGUMENTS) if seconds > 0 => seconds = 0,
                 Refusal::Code(CONFLICT) => outside = others.next().ok_or(Refusal::NoFreePort)?,
+                // Some routers give no other reason for a port that is taken.
+                Refusal::Code(ACTION_FAILED) => outside = others.next().ok_or(refusal)?,
                 refusal => return Err(refusal),
             }
         }

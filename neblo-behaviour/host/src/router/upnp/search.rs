@@ -23,8 +23,11 @@ const MAX_DEVICES: usize = 8;
 const REQUEST: &str = "M-SEARCH * HTTP/1.1\r\nHOST: 239.255.255.250:1900\r\n\
     ST: urn:schemas-upnp-org:device:InternetGatewayDevice:1\r\nMAN: \"ssdp:discover\"\r\nMX: 2\r\n\r\n";
 
-/// Searches for the router from the address `host`, and sends the packets to `routers`. UPnP knows only IPv4 here.
-pub(crate) async fn search(clock: Clock, host: IpAddr, routers: SocketAddr) -> Option<Service> {
+/// Searches for the router from the address `host`, and sends the packets to the multicast `group`. UPnP knows only IPv4 here.
+///
+/// They also go to the `gateway` itself. A stateful firewall on this machine would drop its answer otherwise.
+pub(crate) async fn search(clock: Clock, host: IpAddr, group: SocketAddr, gateway: Option<IpAddr>) -> Option<Service> {
+    let gateway = gateway.map(|gateway| SocketAddr::new(gateway, group.port()));
     let socket = UdpSocket::bind(host.is_ipv4().then_some((host, 0))?).await.ok()?;
     let (mut timer, mut sent, mut packet) = (clock.interval(PACKET_EVERY), 0, [0; 1500]);
     let (mut seen, mut reading) = (BTreeSet::new(), FuturesUnordered::new());
@@ -33,7 +36,10 @@ pub(crate) async fn search(clock: Clock, host: IpAddr, routers: SocketAddr) -> O
             tokio::select! {
                 () = timer.tick(), if sent < PACKETS => {
                     sent += 1;
-                    let _lost = socket.send_to(REQUEST.as_bytes(), routers).await;
+                    // The gateway comes first, so that the firewall is open when any answer arrives.
+                    for to in gateway.into_iter().chain([group]) {
+                        let _lost = socket.send_to(REQUEST.as_bytes(), to).await;
+                    }
                 }
                 received = socket.recv_from(&mut packet) => {
                     let location = received.ok().and_then(|(len, from)| read_location(&packet[..len], from.ip()));

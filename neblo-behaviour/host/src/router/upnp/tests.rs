@@ -80,7 +80,7 @@ async fn a_dsl_router_is_found_although_two_packets_are_lost() {
         std::future::pending().await
     };
     let found = tokio::select! {
-        found = search(Clock::system(), HOST, ssdp.local_addr().unwrap()) => found,
+        found = search(Clock::system(), HOST, ssdp.local_addr().unwrap(), None) => found,
         never = answering => never,
     };
     assert_eq!(found.as_ref(), Some(&online));
@@ -88,6 +88,41 @@ async fn a_dsl_router_is_found_although_two_packets_are_lost() {
         forward(&Clock::system(), &online, PORT, 4001, &[7; 32]).await.unwrap().outside.to_string(),
         "203.0.113.7:4001"
     );
+}
+
+/// Only Linux has more than one loopback address.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_router_is_found_although_multicast_brings_no_answer() {
+    let (online, _) = start_router(|_| None).await;
+    let gateway = UdpSocket::bind((HOST, 0)).await.unwrap();
+    let group = UdpSocket::bind(("127.0.0.2", gateway.local_addr().unwrap().port())).await.unwrap();
+    let answering = async {
+        let (_, from) = gateway.recv_from(&mut [0; 1500]).await.unwrap();
+        assert_eq!(group.recv_from(&mut [0; 1500]).await.unwrap().1, from, "a firewall knows the socket by its port");
+        let answer = format!("HTTP/1.1 200 OK\r\nLocation: {}\r\n\r\n", online.control.join("/root.xml").unwrap());
+        gateway.send_to(answer.as_bytes(), from).await.unwrap();
+        std::future::pending().await
+    };
+    let found = tokio::select! {
+        found = search(Clock::system(), HOST, group.local_addr().unwrap(), Some(HOST)) => found,
+        never = answering => never,
+    };
+    assert_eq!(found, Some(online));
+}
+
+#[tokio::test]
+async fn a_router_that_calls_a_timed_lease_invalid_gives_a_permanent_one() {
+    let (router, _) = start_router(|request| request.contains("<NewLeaseDuration>3600<").then_some(402)).await;
+    let lease = forward(&Clock::system(), &router, PORT, 4001, &[7; 32]).await.unwrap();
+    assert_eq!((lease.lasts, lease.outside.port()), (None, 4001));
+}
+
+#[tokio::test]
+async fn a_router_that_only_fails_at_a_taken_port_forwards_another() {
+    let (router, _) = start_router(|request| request.contains("<NewExternalPort>4001<").then_some(501)).await;
+    let lease = forward(&Clock::system(), &router, PORT, 4001, &[7; 32]).await.unwrap();
+    assert!(lease.lasts.is_some() && lease.outside.port() >= FIRST_FREE_PORT, "{lease:?}");
 }
 
 #[tokio::test]
@@ -118,7 +153,8 @@ async fn a_router_with_permanent_leases_and_a_taken_port_forwards_another() {
 
 #[tokio::test]
 async fn refusals_end_the_requests_and_are_named() {
-    let refusals: [(Refuse, _); 4] = [
+    let refusals: [(Refuse, _); 5] = [
+        (|_| Some(402), Refusal::Code(402)),
         (|_| Some(606), Refusal::NotAllowed),
         (|_| Some(718), Refusal::NoFreePort),
         (|_| Some(725), Refusal::Unsupported),
