@@ -12,11 +12,11 @@
 //!
 //! NEBLO also sends a folder of small files over the same paths. The benchmark copies the folder for comparison.
 //!
-//! With `--lines home`, 14 nodes have lines that upload 5 to 50 Mbit/s. A direct connection is the comparison then. This needs root
-//! on Linux:
+//! With `--lines home`, 14 nodes have lines that upload 5 to 50 Mbit/s, delay packets and lose some. A direct connection is the
+//! comparison then. This needs root on Linux:
 //!
 //! ```text
-//! cargo bench -p neblo-app --bench relay -- --lines home [--size 12MiB] [--runs 1]
+//! cargo bench -p neblo-app --bench relay -- --lines home [--size 12MiB] [--runs 3] [--delay 40] [--loss 0.002]
 //! ```
 //!
 //! Another command compares an exposed port with a Tor onion service. It needs Debian's package `tor`:
@@ -76,11 +76,17 @@ struct Options {
     #[arg(long, value_enum, default_value = "both")]
     transport: Transports,
     /// Number of measurements of each side
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, default_value_t = 1, default_value_if("lines", "home", "3"))]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     runs: u16,
-    /// Measure without delay, then with this round trip on each link. Both use proxies. It needs TCP
+    /// Measure without delay, then with this round trip on each link. Both use proxies. It needs TCP. On home lines, it
+    /// is the round trip between two homes, and 40 by default
     #[arg(long, value_name = "MILLISECONDS", value_parser = clap::value_parser!(u64).range(1..=1000))]
     delay: Option<u64>,
+    /// On home lines, the share of the packets that is lost between two homes
+    #[cfg(target_os = "linux")]
+    #[arg(long, default_value_t = 0.002)]
+    loss: f64,
     /// Number of small files in the folder
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=200_000))]
     files: u32,
@@ -140,7 +146,10 @@ fn main() -> anyhow::Result<()> {
         None => match options.lines {
             Lines::Loopback => runtime.block_on(compare::run(&options)),
             #[cfg(target_os = "linux")]
-            Lines::Home => runtime.block_on(network::lines::run(options.size.as_u64(), options.runs)),
+            Lines::Home => {
+                let round_trip = std::time::Duration::from_millis(options.delay.unwrap_or(40));
+                runtime.block_on(network::lines::run(options.size.as_u64(), options.runs, round_trip, options.loss))
+            }
         },
     }
 }

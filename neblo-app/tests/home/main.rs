@@ -30,6 +30,8 @@ mod kubo;
 #[cfg(target_os = "linux")]
 mod lab;
 #[cfg(target_os = "linux")]
+mod line;
+#[cfg(target_os = "linux")]
 mod nodes;
 #[cfg(target_os = "linux")]
 mod offline;
@@ -53,6 +55,8 @@ mod space;
 mod views;
 #[cfg(target_os = "linux")]
 mod whole;
+#[cfg(target_os = "linux")]
+mod wire;
 
 #[cfg(target_os = "linux")]
 fn main() -> std::process::ExitCode {
@@ -104,6 +108,7 @@ fn main() -> std::process::ExitCode {
         friends::a_friend_sleeps: [Lab, Request],
         ipfs::twelve_homes_meet: [Lab, KUBO, Request],
         ipfs::an_old_code_leads_to_a_friend: [Lab, KUBO, Request],
+        line::measure_one_link: [Lab, Request],
         places::a_full_relay_is_named: [Lab, Request],
         quick::released: [Lab, Request],
         soak::a_week_in_an_hour: [Lab, Request],

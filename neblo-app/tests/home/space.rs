@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::time::Duration;
 use std::{fs, io, thread};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
@@ -48,6 +49,12 @@ impl Space {
     pub(crate) fn set_links<T: AsRef<str>>(&self, lines: &[T]) -> Result<(), String> {
         let text: String = lines.iter().flat_map(|line| [line.as_ref(), "\n"]).collect();
         self.feed("ip", &["-batch", "-"], text)
+    }
+
+    /// Limits what a device sends. Packets wait in its queue for that long at most.
+    pub(crate) fn limit_rate(&self, device: &str, megabits: u8, queue: Duration) -> Result<(), String> {
+        let limit = format!("tbf rate {megabits}mbit burst 16kb latency {}ms", queue.as_millis());
+        self.feed("tc", &["-batch", "-"], format!("qdisc add dev {device} root {limit}\n"))
     }
 
     /// Loads `nft` tables.

@@ -10,7 +10,7 @@ mod peers;
 mod quic;
 
 pub use neblo_behaviour::budget::{Account, Charge, MemoryBudget, MultiplexedStream, Multiplexer};
-use neblo_behaviour::budget::{CONNECTION, COPY_BUFFER, Owner, Revocable, STREAM};
+use neblo_behaviour::budget::{COPY_BUFFER, Owner, Revocable, STREAM};
 
 pub(crate) use self::peers::PeerAccounts;
 pub(crate) use self::quic::QuicMuxer;

@@ -1,19 +1,23 @@
 //! Downloads over home lines, beside a direct connection over the same line.
 //!
-//! Each node has a network namespace whose upload `tc` limits. The namespaces lead nowhere else.
+//! Each node has a network namespace. Its line delays packets and loses some, and `tc` limits its upload. The namespaces lead nowhere else.
 
 #[expect(dead_code, reason = "the tests with home routers use more of it")]
 #[path = "../../../tests/home/space.rs"]
 mod space;
+#[expect(dead_code, reason = "the tests with home routers use more of it")]
+#[path = "../../../tests/home/wire.rs"]
+mod wire;
 
-use std::io::{self, Read};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{anyhow, ensure};
 use tokio::process::Command;
 
 use self::space::Space;
+use self::wire::{Faults, Wire};
 use super::node::Node;
 use crate::files::{check_file, write_file};
 
@@ -24,6 +28,11 @@ const FAST: u8 = 40;
 /// Its line uploads 40 Mbit/s.
 const KEEPER: usize = 3;
 const READY_WITHIN: Duration = Duration::from_secs(90);
+/// The longest wait of a packet in a line's queue.
+const QUEUE: Duration = Duration::from_millis(60);
+/// Small requests between two hosts, and the bytes of each and of its answer.
+const REQUESTS: usize = 21;
+const REQUEST_SIZE: usize = 100;
 
 /// A computer with its line.
 struct Host {
@@ -33,16 +42,37 @@ struct Host {
 
 impl Host {
     /// Connects a host to the bridge. Each has a /24 of its own, because NEBLO limits the members from one network.
-    fn connect(internet: &Space, number: u8, line: u8) -> anyhow::Result<Self> {
-        let (space, address) = (Space::new().map_err(|why| anyhow!(why))?, Ipv4Addr::new(198, 18, number, 2));
-        let cable = format!("link add host{number} type veth peer name wan netns {}", space.process_id());
-        let plugged = internet.set_links(&[cable, format!("link set host{number} master internet up")]);
-        let configured = [format!("addr add {address}/15 dev wan"), "link set wan up".to_owned()];
-        plugged.and_then(|()| space.set_links(&configured)).map_err(|why| anyhow!(why))?;
-        let limit = format!("qdisc add dev wan root tbf rate {line}mbit burst 64kb latency 60ms");
-        let status = space.inside(move || std::process::Command::new("tc").args(limit.split(' ')).status());
-        ensure!(status.context("cannot run tc")?.success(), "cannot limit a line");
+    fn connect(internet: &Space, number: u8, line: u8, faults: Faults) -> Result<Self, String> {
+        let (space, address, plug) = (Space::new()?, Ipv4Addr::new(198, 18, number, 2), format!("host{number}"));
+        Wire::lay([(internet, &plug), (&space, "wan")], faults)?;
+        internet.set_links(&[format!("link set {plug} master internet up")])?;
+        space.set_links(&[format!("addr add {address}/15 dev wan"), "link set wan up".to_owned()])?;
+        space.limit_rate("wan", line, QUEUE)?;
         Ok(Self { space, address })
+    }
+
+    /// Starts a server that answers each byte with itself. Returns its port.
+    fn start_echo(&self) -> io::Result<u16> {
+        let listener = self.space.inside(|| TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)))?;
+        let port = listener.local_addr()?.port();
+        let answer = |stream: TcpStream| stream.set_nodelay(true).and_then(|()| io::copy(&mut &stream, &mut &stream));
+        std::thread::spawn(move || {
+            listener.incoming().flatten().for_each(|stream| _ = std::thread::spawn(move || answer(stream)))
+        });
+        Ok(port)
+    }
+
+    /// Returns the median round trip of small requests over one connection, in milliseconds.
+    fn time_requests(&self, at: SocketAddr) -> io::Result<f64> {
+        let (mut stream, mut times) = (self.space.inside(move || TcpStream::connect(at))?, Vec::new());
+        stream.set_nodelay(true)?;
+        for _ in 0..REQUESTS {
+            let began = Instant::now();
+            stream.write_all(&[7; REQUEST_SIZE])?;
+            stream.read_exact(&mut [0; REQUEST_SIZE])?;
+            times.push(began.elapsed().as_secs_f64() * 1e3);
+        }
+        Ok(find_median(&mut times))
     }
 
     /// Sends bytes straight to another host. Returns how long that took.
@@ -58,68 +88,95 @@ impl Host {
     }
 }
 
-/// Prints the share of its publisher's line that each download gets. Each run has a new network, ten downloads from publishers, and ten
-/// from a keeper.
-pub(crate) async fn run(size: u64, runs: u16) -> anyhow::Result<()> {
-    let [mut shares, mut direct, mut kept, mut kept_direct] = [const { Vec::new() }; 4];
+/// The figures of each network, in the order in which `measure` returns them.
+const FIGURES: [&str; 6] = [
+    "NEBLO, share of the line",
+    "direct, share of the line",
+    "from a keeper, Mbit/s",
+    "from a keeper, times a direct connection",
+    "NEBLO, a small request in ms",
+    "direct, a small request in ms",
+];
+
+fn find_median(values: &mut [f64]) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+/// Measures so many new networks, and prints the spread of their medians. Packets between two homes have this round trip and loss.
+pub(crate) async fn run(size: u64, runs: u16, round_trip: Duration, loss: f64) -> anyhow::Result<()> {
+    ensure!((0.0..1.0).contains(&loss), "the loss is a share, such as 0.01");
+    // A packet crosses two lines on each way.
+    let (faults, mut networks) = (Faults { delay: round_trip / 4, loss: loss / 2.0, burst: 1 }, Vec::new());
     for _ in 0..runs {
-        let internet =
-            Space::new().map_err(|why| anyhow!("home lines need root, unshare, setpriv, nsenter, ip and tc: {why}"))?;
-        internet.set_links(&["link add internet type bridge", "link set internet up"]).map_err(|why| anyhow!(why))?;
-        let hosts = (1..).zip(LINES).map(|(number, line)| Host::connect(&internet, number, line));
-        let hosts = hosts.collect::<anyhow::Result<Vec<_>>>()?;
-        let dir = tempfile::tempdir()?;
-        let nodes = start_nodes(&hosts, dir.path()).await?;
-        let (source, target) = (dir.path().join("source"), dir.path().join("target"));
-        let publishers = (0..LINES.len()).filter(|number| LINES[*number] >= FAST).cycle();
-        for (round, publisher) in publishers.take(10).enumerate() {
-            let requester = (publisher + 1 + round) % nodes.len();
-            let find_share = |took: Duration| size as f64 * 8e-6 / took.as_secs_f64() / f64::from(LINES[publisher]);
-            write_file(&source, size, &format!("round {round}"))?;
-            let link = nodes[publisher].publish(&source).await?;
-            let began = Instant::now();
-            nodes[requester].fetch(&link, &target).await?;
-            shares.push(find_share(began.elapsed()));
-            check_file(&source, &target)?;
-            nodes[publisher].unpublish(link).await?;
-            std::fs::remove_file(&source)?;
-            direct.push(find_share(hosts[publisher].send_directly(&hosts[requester], size)?));
-            println!(
-                "{:2} Mbit/s: NEBLO {:.2}, direct {:.2}",
-                LINES[publisher],
-                shares[shares.len() - 1],
-                direct[direct.len() - 1]
-            );
-        }
-        nodes[KEEPER].run(&["keep", "10GB"]).await?;
-        let others: Vec<_> = (0..LINES.len()).filter(|number| *number != KEEPER).collect();
-        for (round, &publisher) in others.iter().enumerate().take(10) {
-            let requester = others[(round + 3) % others.len()];
-            let find_rate = |took: Duration| size as f64 * 8e-6 / took.as_secs_f64();
-            write_file(&source, size, &format!("kept {round}"))?;
-            let link = nodes[publisher].run(&["publish", &source.to_string_lossy(), "--wait-kept"]).await?;
-            let began = Instant::now();
-            nodes[requester].fetch(&link, &target).await?;
-            let rate = find_rate(began.elapsed());
-            check_file(&source, &target)?;
-            nodes[publisher].unpublish(link).await?;
-            std::fs::remove_file(&source)?;
-            let straight = find_rate(hosts[publisher].send_directly(&hosts[requester], size)?);
-            println!("{:2} Mbit/s: from the keeper {rate:.1} Mbit/s, direct {straight:.1}", LINES[publisher]);
-            kept.push(rate);
-            kept_direct.push(rate / straight);
-        }
+        networks.push(measure(size, faults).await?);
     }
-    for (name, mut all) in [
-        ("NEBLO, share of the line", shares),
-        ("direct, share of the line", direct),
-        ("from a keeper, Mbit/s", kept),
-        ("from a keeper, times a direct connection", kept_direct),
-    ] {
-        all.sort_by(f64::total_cmp);
-        println!("{name}: median {:.2}, least {:.2}, most {:.2}", all[all.len() / 2], all[0], all[all.len() - 1]);
+    println!("{runs} networks, a round trip of {round_trip:?}, {} % loss", loss * 100.0);
+    for (figure, name) in FIGURES.iter().enumerate() {
+        let mut all: Vec<_> = networks.iter().map(|medians| medians[figure]).collect();
+        let median = find_median(&mut all);
+        println!("{name}: median {median:.2}, networks from {:.2} to {:.2}", all[0], all[all.len() - 1]);
     }
     Ok(())
+}
+
+/// Starts a network, and returns its medians. It has ten downloads from publishers, and ten from a keeper.
+async fn measure(size: u64, faults: Faults) -> anyhow::Result<[f64; FIGURES.len()]> {
+    let [mut shares, mut direct, mut kept, mut kept_direct, mut requests, mut direct_requests] =
+        [const { Vec::new() }; 6];
+    let internet =
+        Space::new().map_err(|why| anyhow!("home lines need root, unshare, setpriv, nsenter, ip and tc: {why}"))?;
+    internet.set_links(&["link add internet type bridge", "link set internet up"]).map_err(|why| anyhow!(why))?;
+    let hosts = (1..).zip(LINES).map(|(number, line)| Host::connect(&internet, number, line, faults));
+    let hosts = hosts.collect::<Result<Vec<_>, _>>().map_err(|why| anyhow!(why))?;
+    let dir = tempfile::tempdir()?;
+    let nodes = start_nodes(&hosts, dir.path()).await?;
+    let (source, target) = (dir.path().join("source"), dir.path().join("target"));
+    let publishers = (0..LINES.len()).filter(|number| LINES[*number] >= FAST).cycle();
+    for (round, publisher) in publishers.take(10).enumerate() {
+        let requester = (publisher + 1 + round) % nodes.len();
+        let find_share = |took: Duration| size as f64 * 8e-6 / took.as_secs_f64() / f64::from(LINES[publisher]);
+        write_file(&source, size, &format!("round {round}"))?;
+        let link = nodes[publisher].publish(&source).await?;
+        let began = Instant::now();
+        nodes[requester].fetch(&link, &target).await?;
+        shares.push(find_share(began.elapsed()));
+        check_file(&source, &target)?;
+        nodes[publisher].unpublish(link).await?;
+        std::fs::remove_file(&source)?;
+        direct.push(find_share(hosts[publisher].send_directly(&hosts[requester], size)?));
+        println!(
+            "{:2} Mbit/s: NEBLO {:.2}, direct {:.2}",
+            LINES[publisher],
+            shares[shares.len() - 1],
+            direct[direct.len() - 1]
+        );
+    }
+    for server in (0..LINES.len()).step_by(3) {
+        let (client, port) = ((server + 5) % LINES.len(), hosts[server].start_echo()?);
+        let opened = nodes[client].open(&nodes[server].expose(port).await?).await?;
+        requests.push(hosts[client].time_requests(opened.at.parse()?)?);
+        direct_requests.push(hosts[client].time_requests((hosts[server].address, port).into())?);
+    }
+    nodes[KEEPER].run(&["keep", "10GB"]).await?;
+    let others: Vec<_> = (0..LINES.len()).filter(|number| *number != KEEPER).collect();
+    for (round, &publisher) in others.iter().enumerate().take(10) {
+        let requester = others[(round + 3) % others.len()];
+        let find_rate = |took: Duration| size as f64 * 8e-6 / took.as_secs_f64();
+        write_file(&source, size, &format!("kept {round}"))?;
+        let link = nodes[publisher].run(&["publish", &source.to_string_lossy(), "--wait-kept"]).await?;
+        let began = Instant::now();
+        nodes[requester].fetch(&link, &target).await?;
+        let rate = find_rate(began.elapsed());
+        check_file(&source, &target)?;
+        nodes[publisher].unpublish(link).await?;
+        std::fs::remove_file(&source)?;
+        let straight = find_rate(hosts[publisher].send_directly(&hosts[requester], size)?);
+        println!("{:2} Mbit/s: from the keeper {rate:.1} Mbit/s, direct {straight:.1}", LINES[publisher]);
+        kept.push(rate);
+        kept_direct.push(rate / straight);
+    }
+    Ok([shares, direct, kept, kept_direct, requests, direct_requests].map(|mut all| find_median(&mut all)))
 }
 
 /// Starts a node on each host, and waits until all are ready.

@@ -1,68 +1,175 @@
 //! A QUIC connection that counts its buffers.
 //!
-//! libp2p does not tell how much waits in a stream. So a stream counts with its whole window while it has any unread data, and with
-//! another while a write waits. Data behind a missing packet stays unseen.
+//! `windows` decides how much it may hold, from what each `stream` reports.
+
+mod stream;
+mod windows;
 
 use std::collections::VecDeque;
 use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker, ready};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
-use futures::{AsyncRead, AsyncWrite, task::AtomicWaker};
-use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent, StreamMuxerExt};
-use libp2p::quic;
-use parking_lot::Mutex;
+use futures::{FutureExt, future::BoxFuture};
+use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
+use neblo_behaviour::swarm::QuicWindows;
+use neblo_behaviour::swarm::clock::{Clock, Sleep};
+use noq::{Connection, ConnectionError, PathId, RecvStream, SendStream, TransportConfig, VarInt};
 
-use super::{Account, CONNECTION, COPY_BUFFER, Charge, Revocable, STREAM};
+use self::stream::{Arrival, Stream, Traffic};
+use self::windows::{QUIET_RECEIVE, QUIET_SEND, Usage, Windows};
+use super::{Account, Charge, Revocable};
 
-/// Shortest read that suggests more data, if it fills its buffer. Such a stream counts as full without a further check.
-const LONG_READ: usize = 4 * 1024;
+/// Bytes that a connection needs without its windows.
+const STATE: usize = 64 * 1024;
+/// Interval between looks at a busy connection. Frames may wait twice as long behind a stream that has just paused.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The same while nothing arrives. The library does not report further data for a paused stream.
+const LOOK_RARELY_EVERY: Duration = Duration::from_millis(500);
+
+type NextStream = BoxFuture<'static, Result<(SendStream, RecvStream), ConnectionError>>;
 
 pub(crate) struct QuicMuxer {
-    connection: quic::Connection,
+    connection: Connection,
+    /// The host with which the handshake took place.
+    host: Option<IpAddr>,
+    inbound: NextStream,
+    outbound: Option<NextStream>,
     /// Streams that the peer has opened, and that the swarm has not taken yet. QUIC limits their number.
     accepted: VecDeque<Revocable<Stream>>,
-    window: usize,
+    arrivals: Vec<Weak<Arrival>>,
+    traffic: Arc<Traffic>,
+    windows: Windows,
+    /// The use at the last look.
+    usage: Usage,
+    /// `None` while the connection is quiet.
+    next_look: Option<Sleep>,
+    /// Whether that look is one of the rare ones. Any traffic brings it forward.
+    looks_rarely: bool,
+    clock: Clock,
     account: Account,
-    _charge: Charge,
+    charge: Charge,
 }
 
 impl QuicMuxer {
-    /// Counts a connection whose streams have this window.
-    pub(crate) fn new(connection: quic::Connection, window: u32, account: Account) -> Self {
-        let mut charge = account.open_charge();
-        charge.set(CONNECTION);
-        Self { connection, accepted: VecDeque::new(), window: window as usize, account, _charge: charge }
+    /// Sets the windows with which each connection must begin.
+    pub(crate) fn set_first_windows(config: &mut TransportConfig) {
+        config.receive_window(to_var_int(QUIET_RECEIVE)).send_window(QUIET_SEND);
     }
 
-    fn count(&self, stream: quic::Stream) -> Revocable<Stream> {
-        let (unread, reader) = (self.account.open_charge().into(), AtomicWaker::new());
-        let arrival = Arc::new(Arrival { unread, window: self.window, reader });
-        let (waker, charge) = (arrival.clone().into(), self.account.open_charge());
-        let mut stream = Stream { stream, arrival, waker, ahead: None, copied: 0, is_blocked: false, charge };
-        stream.update_charge();
-        stream.read_ahead();
+    /// Counts a connection whose windows may grow to these limits.
+    pub(crate) fn new(connection: Connection, limits: QuicWindows, account: Account, clock: Clock) -> Self {
+        let (windows, mut charge) = (Windows::new(limits, clock.now()), account.open_charge());
+        charge.set(STATE + windows.count_bytes());
+        Self {
+            host: find_host(&connection),
+            inbound: accept_next(connection.clone()),
+            outbound: None,
+            connection,
+            accepted: VecDeque::new(),
+            arrivals: Vec::new(),
+            traffic: Arc::default(),
+            windows,
+            usage: Usage::default(),
+            next_look: None,
+            looks_rarely: false,
+            clock,
+            account,
+            charge,
+        }
+    }
+
+    fn count(&mut self, halves: (SendStream, RecvStream)) -> Revocable<Stream> {
+        let stream = Stream::new(halves, self.traffic.clone(), self.account.open_charge());
+        self.arrivals.retain(|arrival| arrival.strong_count() > 0);
+        self.arrivals.push(Arc::downgrade(&stream.arrival));
         Revocable::new(stream, &self.account)
     }
 
     /// Accepts all new streams, because they hold data before the swarm asks for them.
     fn accept(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         self.account.watch(cx)?;
-        while let Poll::Ready(stream) = self.connection.poll_inbound_unpin(cx) {
-            self.accepted.push_back(self.count(stream.map_err(io::Error::other)?));
+        while let Poll::Ready(halves) = self.inbound.poll_unpin(cx) {
+            self.inbound = accept_next(self.connection.clone());
+            let stream = self.count(halves.map_err(io::Error::other)?);
+            self.accepted.push_back(stream);
             cx.waker().wake_by_ref();
         }
         Ok(())
     }
+
+    /// Looks at the connection when that is due.
+    fn watch_traffic(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        self.traffic.task.register(cx.waker());
+        if self.traffic.is_narrow.swap(false, SeqCst) {
+            self.windows.widen(self.traffic.blocked.load(SeqCst));
+            self.adjust_windows(cx)?;
+        }
+        self.next_look.take_if(|_| self.looks_rarely && self.traffic.is_new.load(SeqCst));
+        while self.next_look.as_mut().is_none_or(|sleep| sleep.poll_unpin(cx).is_ready()) {
+            let is_new = self.traffic.is_new.swap(false, SeqCst);
+            if !is_new && self.usage.paused == 0 && !self.windows.may_shrink(self.usage) {
+                self.next_look = None;
+                break;
+            }
+            let received = self.usage.received;
+            self.look(cx)?;
+            self.looks_rarely = !is_new && received == self.usage.received;
+            self.next_look = Some(self.clock.sleep(if self.looks_rarely { LOOK_RARELY_EVERY } else { LOOK_EVERY }));
+        }
+        Ok(())
+    }
+
+    fn look(&mut self, cx: &Context<'_>) -> io::Result<()> {
+        // A connection may change its port. But limits for a network go by its first host, and identify would go on naming that.
+        if find_host(&self.connection).is_some_and(|host| Some(host) != self.host) {
+            self.close();
+            return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the peer has moved to another address"));
+        }
+        let arrivals = self.arrivals.iter().filter_map(Weak::upgrade);
+        self.usage.paused = arrivals.filter(|arrival| arrival.check_paused()).count() as u64;
+        self.adjust_windows(cx)
+    }
+
+    /// Pays for the windows first, and then passes them to the library.
+    fn adjust_windows(&mut self, cx: &Context<'_>) -> io::Result<()> {
+        let Traffic { read, written, blocked, .. } = &*self.traffic;
+        let [read, written, blocked] = [read, written, blocked].map(|count| count.load(SeqCst));
+        self.usage = Usage { received: self.connection.stats().udp_rx.bytes, read, written, blocked, ..self.usage };
+        self.windows.adjust(self.usage, self.clock.now());
+        self.charge.set(STATE + self.windows.count_bytes());
+        self.account.watch(cx)?;
+        self.traffic.may_block.store(self.windows.count_senders(), SeqCst);
+        self.connection.set_receive_window(to_var_int(self.windows.receive));
+        self.connection.set_send_window(self.windows.send);
+        Ok(())
+    }
+
+    fn close(&self) {
+        self.connection.close(0u8.into(), &[]);
+    }
+}
+
+fn accept_next(connection: Connection) -> NextStream {
+    async move { connection.accept_bi().await }.boxed()
+}
+
+fn find_host(connection: &Connection) -> Option<IpAddr> {
+    Some(connection.path(PathId::ZERO)?.remote_address().ok()?.ip())
+}
+
+fn to_var_int(bytes: u64) -> VarInt {
+    VarInt::from_u64(bytes).unwrap_or(VarInt::MAX)
 }
 
 impl Drop for QuicMuxer {
-    /// Closes the connection if it was cut off. It would stay open while any part of the program has one of its streams.
+    /// Closes the connection. It would stay open while any part of the program has one of its streams, and nobody would count it.
     fn drop(&mut self) {
-        if self.account.is_cut_off() {
-            let _closes_by_itself = self.connection.poll_close_unpin(&mut Context::from_waker(Waker::noop()));
-        }
+        self.close();
     }
 }
 
@@ -78,113 +185,21 @@ impl StreamMuxer for QuicMuxer {
     }
 
     fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Self::Substream>> {
-        self.connection.poll_outbound_unpin(cx).map_ok(|stream| self.count(stream)).map_err(io::Error::other)
+        let connection = self.connection.clone();
+        let opening = self.outbound.get_or_insert_with(|| async move { connection.open_bi().await }.boxed());
+        let halves = ready!(opening.poll_unpin(cx));
+        self.outbound = None;
+        Poll::Ready(Ok(self.count(halves.map_err(io::Error::other)?)))
     }
 
-    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.connection.poll_close_unpin(cx).map_err(io::Error::other)
+    fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.close();
+        Poll::Ready(Ok(()))
     }
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<StreamMuxerEvent>> {
         self.accept(cx)?;
-        self.connection.poll_unpin(cx).map_err(io::Error::other)
-    }
-}
-
-/// Learns that data has arrived in a stream, also if nobody reads it.
-struct Arrival {
-    unread: Mutex<Charge>,
-    window: usize,
-    reader: AtomicWaker,
-}
-
-impl Wake for Arrival {
-    fn wake(self: Arc<Self>) {
-        self.unread.lock().set(self.window);
-        self.reader.wake();
-    }
-}
-
-pub(crate) struct Stream {
-    stream: quic::Stream,
-    arrival: Arc<Arrival>,
-    /// Wakes `arrival`.
-    waker: Waker,
-    /// The next byte or error, if it was read ahead.
-    ahead: Option<io::Result<u8>>,
-    /// The size of the reader's own buffer, at most.
-    copied: usize,
-    /// Whether the last write had to wait.
-    is_blocked: bool,
-    /// All but the unread data.
-    charge: Charge,
-}
-
-impl Stream {
-    fn update_charge(&mut self) {
-        self.charge.set(STREAM + self.copied + if self.is_blocked { self.arrival.window } else { 0 });
-    }
-
-    fn read(&mut self, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        // Data may arrive right after the read, so this comes first.
-        self.arrival.unread.lock().set(0);
-        let read = Pin::new(&mut self.stream).poll_read(&mut Context::from_waker(&self.waker), buffer);
-        if matches!(read, Poll::Ready(Ok(1..))) {
-            self.arrival.unread.lock().set(self.arrival.window);
-        }
-        read
-    }
-
-    /// Finds out whether the stream is empty.
-    fn read_ahead(&mut self) {
-        let mut byte = [0];
-        self.ahead = match self.read(&mut byte) {
-            Poll::Pending | Poll::Ready(Ok(0)) => None,
-            Poll::Ready(read) => Some(read.map(|_| byte[0])),
-        };
-    }
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        let Some((first, rest)) = buffer.split_first_mut() else { return Poll::Ready(Ok(0)) };
-        self.arrival.reader.register(cx.waker());
-        let read = match self.ahead.take().transpose()? {
-            None => ready!(self.read(buffer))?,
-            Some(byte) => {
-                *first = byte;
-                match if rest.is_empty() { Poll::Pending } else { self.read(rest) } {
-                    Poll::Ready(Ok(more)) => 1 + more,
-                    Poll::Ready(Err(error)) => {
-                        self.ahead = Some(Err(error));
-                        return Poll::Ready(Ok(1));
-                    }
-                    Poll::Pending => 1,
-                }
-            }
-        };
-        if read > 0 && read < buffer.len().max(LONG_READ) {
-            self.read_ahead();
-        }
-        self.copied = (self.copied + read).min(COPY_BUFFER);
-        self.update_charge();
-        Poll::Ready(Ok(read))
-    }
-}
-
-impl AsyncWrite for Stream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.is_blocked = written.is_pending();
-        self.update_charge();
-        written
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_close(cx)
+        self.watch_traffic(cx)?;
+        Poll::Pending
     }
 }

@@ -1,0 +1,81 @@
+//! The settings of QUIC endpoints and connections.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::identity::Keypair;
+use neblo_behaviour::{Clock, swarm::QuicWindows};
+use noq::congestion::Bbr3Config;
+use noq::crypto::rustls::{QuicClientConfig, QuicServerConfig};
+use noq::rustls::client::Resumption;
+use noq::{ClientConfig, Endpoint, EndpointConfig, NoneTokenStore, ServerConfig, TokioRuntime, TransportConfig};
+use socket2::{Domain, Socket, Type};
+
+use crate::budget::QuicMuxer;
+
+/// Streams a peer may open on one connection. Two control, 448 data and 64 circuit streams fit, with those of identify and ping.
+const STREAMS: u32 = 640;
+/// Idle time before a connection sends a packet, so that home routers do not forget it. Many forget UDP after 30 s.
+const KEEP_ALIVE: Duration = Duration::from_secs(25);
+/// Time after which a silent connection ends. A lost packet of those above is repeated several times.
+const SILENT: Duration = Duration::from_secs(40);
+/// Most handshakes that wait for the swarm, and the bytes that each may hold. Further ones are dropped, and their peers repeat them.
+const MAX_WAITING: usize = 256;
+const WAITING_BYTES: u64 = 16 * 1024;
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct QuicConfig {
+    pub(super) client: ClientConfig,
+    server: ServerConfig,
+    pub(super) clock: Clock,
+}
+
+impl QuicConfig {
+    pub(crate) fn new(identity: &Keypair, windows: QuicWindows, clock: Clock) -> io::Result<Self> {
+        let transport = Arc::new(configure_connections(windows)?);
+
+        let mut tls = libp2p_tls::make_client_config(identity, None).map_err(io::Error::other)?;
+        // All peers have one name in TLS. So one peer would get the tickets and tokens of another.
+        tls.resumption = Resumption::disabled();
+        let mut client = ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls).map_err(io::Error::other)?));
+        client.transport_config(transport.clone()).token_store(Arc::new(NoneTokenStore));
+
+        let tls = libp2p_tls::make_server_config(identity).map_err(io::Error::other)?;
+        let mut server =
+            ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(tls).map_err(io::Error::other)?));
+        server.transport_config(transport).max_incoming(MAX_WAITING).incoming_buffer_size(WAITING_BYTES);
+        // A router that has forgotten a connection gives it another port.
+        server.migration(true);
+        Ok(Self { client, server, clock })
+    }
+
+    /// Opens a socket, and starts the task that serves it. That ends with the last use of the endpoint.
+    pub(super) fn bind(&self, at: SocketAddr, is_listener: bool) -> io::Result<Endpoint> {
+        let socket = Socket::new(Domain::for_address(at), Type::DGRAM, None)?;
+        if at.is_ipv6() {
+            // Another listener may have the same port over IPv4.
+            socket.set_only_v6(true)?;
+        }
+        socket.bind(&at.into())?;
+        let mut config = EndpointConfig::default();
+        config.supported_versions(vec![1]);
+        Endpoint::new(config, is_listener.then(|| self.server.clone()), socket.into(), Arc::new(TokioRuntime))
+    }
+}
+
+fn configure_connections(windows: QuicWindows) -> io::Result<TransportConfig> {
+    let mut config = TransportConfig::default();
+    // libp2p uses only streams in both directions.
+    config.max_concurrent_bidi_streams(STREAMS.into()).max_concurrent_uni_streams(0u8.into());
+    config.datagram_receive_buffer_size(None);
+    config.keep_alive_interval(Some(KEEP_ALIVE)).max_idle_timeout(Some(SILENT.try_into().map_err(io::Error::other)?));
+    // This bit would show the round trip to all who see the packets.
+    config.allow_spin(false);
+    config.stream_receive_window(windows.stream.into());
+    QuicMuxer::set_first_windows(&mut config);
+    config.congestion_controller_factory(Arc::new(Bbr3Config::default()));
+    Ok(config)
+}
