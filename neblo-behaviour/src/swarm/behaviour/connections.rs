@@ -141,6 +141,7 @@ impl Behaviour {
             return self.abandon_connections(peer, [connection]);
         }
         self.twins.record(self.timers.now(), peer, incarnation);
+        self.unsteady.record_hello(self.timers.now(), peer, incarnation);
         if let Some(link) = state.links.get_mut(&connection) {
             link.incarnation = Some(incarnation);
         }
@@ -314,6 +315,9 @@ impl Behaviour {
         self.last_incarnations.remove(&peer);
         let Some(state) = self.peers.get(&peer).filter(|state| state.kind != PeerKind::Foreign) else { return };
         tracing::debug!(connections = state.connections.len(), "a peer is declared dead");
+        if let Some((_, incarnation)) = state.incarnation() {
+            self.unsteady.record_death(self.timers.now(), peer, incarnation);
+        }
         self.abandon_connections(peer, state.connections.keys().copied().collect::<Vec<_>>());
         self.forget_peer(peer, Refusal::Unreachable);
     }

@@ -7,6 +7,7 @@
 //! | carries out the node's decisions | `outputs` |
 //! | dials peers, and picks a connection for frames and one for streams | `dialling`, `connections`, `peer`, `addresses` |
 //! | opens, accepts and refuses streams | `streams` |
+//! | waits for peers whose link has stalled before | `unsteady_links` |
 //! | finds nodes with the same identity | `twins` |
 //! | runs timers, and estimates the network's time | `timers`, `network_time` |
 //! | notices that it is slow itself, or has slept | `local_health`, `sleep_detector` |
@@ -27,6 +28,7 @@ mod sleep_detector;
 mod streams;
 mod timers;
 mod twins;
+mod unsteady_links;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::fmt;
@@ -51,6 +53,7 @@ use self::sleep_detector::SleepDetector;
 use self::streams::Streams;
 use self::timers::Timers;
 use self::twins::Twins;
+use self::unsteady_links::UnsteadyLinks;
 use super::callbacks::Callbacks;
 use super::connection::upgrade::{ProtocolNames, SubstreamKind};
 use super::connection::{BatchGuard, IdleTimeouts};
@@ -140,6 +143,7 @@ pub struct Behaviour {
     /// The incarnation of each held peer when its last connection closed.
     last_incarnations: BTreeMap<PeerId, u64>,
     twins: Twins,
+    unsteady: UnsteadyLinks,
     /// Peers whose last connection was relayed, and that got no direct one in time.
     indirect: BTreeSet<PeerId>,
     /// Peers with a dial, a waiting stream, a probe or a move of frames that has a deadline.
@@ -230,6 +234,7 @@ impl Behaviour {
             held: BTreeSet::new(),
             last_incarnations: BTreeMap::new(),
             twins: Twins::default(),
+            unsteady: UnsteadyLinks::default(),
             indirect: BTreeSet::new(),
             with_deadlines: BTreeSet::new(),
             streams,

@@ -180,10 +180,19 @@ impl Behaviour {
             self.inputs.push_front(Input::Late(late));
         }
         while let Some(timer) = self.timers.pop_expired(now) {
-            if let Timer::Link(link) = &timer
-                && let Some(at) = self.last_stream_activity(link.peer())
-            {
-                self.inputs.push_back(Input::Heard { from: link.peer(), at });
+            if let Timer::Link(link) = &timer {
+                let peer = link.peer();
+                if let Some(at) = self.last_stream_activity(peer) {
+                    self.inputs.push_back(Input::Heard { from: peer, at });
+                }
+                // A closed connection is no stall.
+                let is_connected = self.peers.get(&peer).is_some_and(|state| state.is_connected());
+                if let Some(after) =
+                    self.unsteady.postpone(now, peer, is_connected && self.node.links().is_missing(peer))
+                {
+                    self.timers.arm(after, timer);
+                    continue;
+                }
             }
             self.inputs.push_back(Input::Expired(timer));
         }
