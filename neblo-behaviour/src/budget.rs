@@ -25,7 +25,7 @@ pub use self::revocable::Revocable;
 use self::revocable::Revoke;
 use crate::protocol::{circle::Party, prefix::Prefix};
 
-/// Bytes that a connection needs without any stream: mostly three buffers of Noise, or the state of QUIC.
+/// Bytes that a connection needs without any stream: mostly three buffers of Noise.
 #[doc(hidden)]
 pub const CONNECTION: usize = 128 * 1024;
 /// The same for a stream.
