@@ -25,6 +25,8 @@ use super::wire::{Faults, Wire};
 const SENDER: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 2);
 const RECEIVER: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 2);
 const BULK: StreamProtocol = StreamProtocol::new("/bulk");
+/// The link carries only frames at first, as real ones do.
+const QUIET: Duration = Duration::from_secs(8);
 /// The time after the start that does not count, and the time that does.
 const WARM_UP: Duration = Duration::from_secs(3);
 const MEASURED: Duration = Duration::from_secs(12);
@@ -82,6 +84,7 @@ fn measure(line: Line, transport: &str) -> String {
     let wire = connect(line, [&sender, &router, &receiver]).unwrap();
     let to = End::start(&receiver, format!("/ip4/{RECEIVER}/{transport}"), Vec::new());
     let from = End::start(&sender, format!("/ip4/{SENDER}/{transport}"), to.host.addresses());
+    thread::sleep(QUIET);
     let counts = [send_bulk(&from, &to), if line.is_shared { send_cubic(&sender, &receiver) } else { Arc::default() }];
     thread::sleep(WARM_UP);
     wire.set_mtu(line.mtu);

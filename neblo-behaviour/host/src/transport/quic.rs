@@ -4,7 +4,8 @@
 //!
 //! | the transport | in |
 //! |---|---|
-//! | sets up TLS, time-outs and congestion control | `config` |
+//! | sets up TLS, time-outs and the size of packets | `config` |
+//! | decides how fast to send | `congestion` |
 //! | accepts connections, and reports its addresses | `listener` |
 //! | reads and writes multiaddresses | `address` |
 //!
@@ -12,6 +13,7 @@
 
 mod address;
 mod config;
+mod congestion;
 mod listener;
 #[cfg(test)]
 mod tests;
@@ -93,7 +95,7 @@ impl Transport for QuicTransport {
         // A dial in the role of a listener punches a hole, and that must lead to the listener's port.
         let port_use = if opts.role.is_listener() { PortUse::Reuse } else { opts.port_use };
         let endpoint = self.choose_endpoint(to.ip(), port_use).map_err(TransportError::Other)?;
-        let (client, clock) = (self.config.client.clone(), self.config.clock.clone());
+        let (client, clock) = (self.config.choose_client(to.ip()), self.config.clock.clone());
         // The swarm creates more dials than it starts, so nothing is sent before the first poll.
         let dial = async move {
             let connecting = endpoint.connect_with(client, to, SERVER_NAME).map_err(io::Error::other)?;

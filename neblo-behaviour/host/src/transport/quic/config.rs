@@ -1,18 +1,18 @@
 //! The settings of QUIC endpoints and connections.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::identity::Keypair;
 use neblo_behaviour::{Clock, swarm::QuicWindows};
-use noq::congestion::Bbr3Config;
 use noq::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use noq::rustls::client::Resumption;
 use noq::{ClientConfig, Endpoint, EndpointConfig, NoneTokenStore, ServerConfig, TokioRuntime, TransportConfig};
 use socket2::{Domain, Socket, Type};
 
+use super::congestion::BbrFactory;
 use crate::budget::QuicMuxer;
 
 /// Streams a peer may open on one connection. Two control, 448 data and 64 circuit streams fit, with those of identify and ping.
@@ -28,14 +28,19 @@ const WAITING_BYTES: u64 = 16 * 1024;
 /// Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct QuicConfig {
-    pub(super) client: ClientConfig,
+    client: ClientConfig,
     server: ServerConfig,
+    /// Replaces their settings for connections within this machine.
+    loopback: Arc<TransportConfig>,
     pub(super) clock: Clock,
 }
 
 impl QuicConfig {
     pub(crate) fn new(identity: &Keypair, windows: QuicWindows, clock: Clock) -> io::Result<Self> {
-        let transport = Arc::new(configure_connections(windows)?);
+        let (mut transport, loopback) = (configure_connections(windows)?, Arc::new(configure_connections(windows)?));
+        // Packets keep the 1,200 bytes that every path carries. Larger ones save 1 % of a line, but stall for seconds if the MTU falls.
+        transport.mtu_discovery_config(None);
+        let transport = Arc::new(transport);
 
         let mut tls = libp2p_tls::make_client_config(identity, None).map_err(io::Error::other)?;
         // All peers have one name in TLS. So one peer would get the tickets and tokens of another.
@@ -49,7 +54,23 @@ impl QuicConfig {
         server.transport_config(transport).max_incoming(MAX_WAITING).incoming_buffer_size(WAITING_BYTES);
         // A router that has forgotten a connection gives it another port.
         server.migration(true);
-        Ok(Self { client, server, clock })
+        Ok(Self { client, server, loopback, clock })
+    }
+
+    pub(super) fn choose_client(&self, to: IpAddr) -> ClientConfig {
+        let mut client = self.client.clone();
+        if to.is_loopback() {
+            client.transport_config(self.loopback.clone());
+        }
+        client
+    }
+
+    pub(super) fn choose_server(&self, from: IpAddr) -> ServerConfig {
+        let mut server = self.server.clone();
+        if from.is_loopback() {
+            server.transport_config(self.loopback.clone());
+        }
+        server
     }
 
     /// Opens a socket, and starts the task that serves it. That ends with the last use of the endpoint.
@@ -76,6 +97,6 @@ fn configure_connections(windows: QuicWindows) -> io::Result<TransportConfig> {
     config.allow_spin(false);
     config.stream_receive_window(windows.stream.into());
     QuicMuxer::set_first_windows(&mut config);
-    config.congestion_controller_factory(Arc::new(Bbr3Config::default()));
+    config.congestion_controller_factory(Arc::new(BbrFactory));
     Ok(config)
 }

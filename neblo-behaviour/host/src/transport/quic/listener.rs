@@ -9,7 +9,6 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, Stream, StreamExt, future};
 use if_watch::{IfEvent, tokio::IfWatcher};
 use libp2p::core::transport::{ListenerId, TransportEvent};
-use neblo_behaviour::Clock;
 use noq::Endpoint;
 
 use super::address::write_address;
@@ -27,7 +26,7 @@ pub(super) struct Listener {
     /// `None` after the last event.
     incoming: Option<BoxStream<'static, noq::Incoming>>,
     is_open: bool,
-    clock: Clock,
+    config: QuicConfig,
 }
 
 impl Listener {
@@ -39,7 +38,7 @@ impl Listener {
             Some((incoming, endpoint))
         };
         let (addresses, incoming) = (watch_addresses(id, at)?, Some(stream::unfold(endpoint.clone(), accept).boxed()));
-        Ok(Self { id, at, endpoint, addresses, incoming, is_open: true, clock: config.clock.clone() })
+        Ok(Self { id, at, endpoint, addresses, incoming, is_open: true, config: config.clone() })
     }
 
     pub(super) fn endpoint(&self) -> &Endpoint {
@@ -71,9 +70,11 @@ impl Listener {
 
     fn accept(&self, incoming: noq::Incoming) -> Event {
         let (local_addr, send_back_addr) = (write_address(self.at), write_address(incoming.remote_address()));
-        let clock = self.clock.clone();
+        let (server, clock) = (self.config.choose_server(incoming.remote_address().ip()), self.config.clock.clone());
         // The handshake begins only if the swarm has room for it. Dropping this refuses the peer.
-        let upgrade = async move { finish_handshake(incoming.accept().map_err(io::Error::other)?, clock).await };
+        let upgrade = async move {
+            finish_handshake(incoming.accept_with(server.into()).map_err(io::Error::other)?, clock).await
+        };
         TransportEvent::Incoming { listener_id: self.id, upgrade: upgrade.boxed(), local_addr, send_back_addr }
     }
 }
