@@ -1,6 +1,6 @@
 //! The library's BBRv3, for connections that are quiet most of the time.
 //!
-//! Left alone, it takes the rate of a few probes for that of the line. It then needs many seconds to speed up for a download. So this
+//! Left alone, it can take the rate of a few probes for that of the line, and is then slow to speed up for a download. So this
 //! wrapper tells it when there was nothing to send, and lets it start again after a pause if its window is small.
 
 use std::any::Any;
