@@ -15,6 +15,8 @@ use crate::measured::median;
 const NODES: usize = 9;
 /// Small requests in each run.
 const REQUESTS: usize = 200;
+/// The default limit of a listener.
+const CALLERS: usize = 200;
 /// The least speed of a connection, as a part of a raw stream's.
 const LEAST_SHARE: f64 = 0.9;
 
@@ -70,7 +72,19 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
     let pairs: Vec<_> = connections.iter().zip(&raw).collect();
     let share = median(&pairs, |(connection, raw)| connection.rate / raw.rate);
     println!("a connection has {share:.2} of a raw stream's speed");
+    fill_listener(server, &nodes[2..]).await?;
     ensure!(share >= LEAST_SHARE, "that is less than {LEAST_SHARE}");
+    Ok(())
+}
+
+/// Lets all callers that a listener holds dial at once, and then one more.
+async fn fill_listener(server: &Handle, clients: &[Handle]) -> anyhow::Result<()> {
+    let (listener, began) = (server.listen("crowd").await?, Instant::now());
+    let dials = clients.iter().cycle().take(CALLERS).map(|client| client.dial(listener.address()));
+    let _callers = futures::future::try_join_all(dials).await?;
+    let (filled, began) = (began.elapsed(), Instant::now());
+    let refusal = clients[0].dial(listener.address()).await.err().context("a full listener takes another caller")?;
+    println!("{CALLERS} callers connect in {filled:.1?}; the next one learns in {:.1?}: {refusal}", began.elapsed());
     Ok(())
 }
 

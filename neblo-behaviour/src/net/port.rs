@@ -105,7 +105,7 @@ impl Port {
                 let (incoming, (running, stopped)) = (handle.incoming_to(announcement)?.into(), oneshot::channel());
                 let (handle, state) = (handle.clone(), Mutex::default());
                 let port = Arc::new(Self { handle, address, accepts_plain, incoming, state, _running: running });
-                port.handle.shared.spawn(greet_callers(Arc::downgrade(&port), stopped).boxed());
+                port.handle.shared.spawn(greet_callers(BacklogGuard(Arc::downgrade(&port)), stopped).boxed());
                 ports.insert(announcement.id(), Arc::downgrade(&port));
                 port
             }
@@ -204,10 +204,8 @@ impl Drop for Reservation {
 }
 
 /// Greets the streams to a port until that is dropped, or the node shuts down.
-async fn greet_callers(port: Weak<Port>, mut stopped: oneshot::Receiver<Void>) {
-    // Tells the listener when the node drops this task.
-    let _guard = BacklogGuard(port.clone());
-    let mut greetings = FuturesUnordered::new();
+async fn greet_callers(guard: BacklogGuard, mut stopped: oneshot::Receiver<Void>) {
+    let (port, mut greetings) = (&guard.0, FuturesUnordered::new());
     poll_fn(|cx| {
         loop {
             while let Poll::Ready(Some(_failed_or_done)) = greetings.poll_next_unpin(cx) {}
@@ -225,6 +223,7 @@ async fn greet_callers(port: Weak<Port>, mut stopped: oneshot::Receiver<Void>) {
     .await;
 }
 
+/// Tells the listener when the node drops the task that greets.
 struct BacklogGuard(Weak<Port>);
 
 impl Drop for BacklogGuard {

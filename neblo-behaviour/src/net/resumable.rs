@@ -306,7 +306,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ResumableStream<S> {
             self.is_closing |= self.stream.is_some() && self.segments.is_sent();
             // This also reads the other side's report on another stream.
             let read = self.as_mut().poll_read(cx, &mut [0; CHUNK]);
-            if read.is_pending() && (self.is_closing || !self.segments.is_sent()) {
+            let can_begin = !self.is_closing && self.stream.is_some() && self.segments.is_sent();
+            if read.is_pending() && !can_begin {
                 return Poll::Pending;
             }
         }

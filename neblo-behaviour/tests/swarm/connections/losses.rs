@@ -91,6 +91,20 @@ proptest! {
 }
 
 #[test]
+fn the_last_bytes_arrive_although_the_path_dies_while_the_connection_closes() {
+    run(async |net| {
+        let nodes = net.start_nodes(8).await;
+        let (_listener, caller, callee) = connect(nodes[0].handle(), nodes[1].handle()).await;
+        let (mut near, mut far) = open(&caller, &callee).await;
+        let_happen(&net, &nodes, Accident::RelayFallsSilent, 0).await;
+        near.write_all(b"last words").await.unwrap();
+        near.close().await.unwrap();
+        caller.close().await.unwrap();
+        assert_eq!(read_all(&mut far).await.unwrap(), b"last words");
+    });
+}
+
+#[test]
 fn an_end_that_leaves_tells_the_other_one() {
     run(async |net| {
         let nodes = net.start_nodes(6).await;
