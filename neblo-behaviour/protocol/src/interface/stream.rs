@@ -43,8 +43,8 @@ pub enum Refusal {
     /// The peer does not know this path or ticket. It may have expired.
     #[error("no such path or ticket")]
     Unknown,
-    /// The relay is at its stream limit.
-    #[error("a relay is at its limit of streams")]
+    /// A relay is at its limit of streams, or the service at its limit of callers.
+    #[error("the service or a relay is at its limit")]
     Full,
     /// The relay cannot reach the next peer.
     #[error("the next relay could not be reached")]

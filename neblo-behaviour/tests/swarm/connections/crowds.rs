@@ -55,7 +55,7 @@ fn a_caller_with_many_streams_takes_one_place_and_waits_its_turn() {
             streams.push(greedy.open_stream().await.unwrap());
             streams.last_mut().unwrap().write_all(b"g").await.unwrap();
         }
-        assert!(tokio::time::timeout(SECOND, greedy.open_stream()).await.is_err(), "it has all its streams");
+        assert!(nodes[2].clock().timeout(SECOND, greedy.open_stream()).await.is_err(), "it has all its streams");
         let modest = nodes[3].handle().dial(listener.address()).await.unwrap();
         modest.open_stream().await.unwrap().write_all(b"m").await.unwrap();
         net.advance(SECOND).await;

@@ -58,10 +58,11 @@ proptest! {
                 let (near, far) = open(from, to).await;
                 for (stream, sends, gets) in [(near, number, number + 1), (far, number + 1, number)] {
                     let ((mut from, mut to), progress) = (stream.split(), progress.clone());
+                    let clock = nodes[0].clock().clone();
                     tokio::spawn(async move {
                         for part in create_bytes(LEN, sends).chunks(20_000) {
                             to.write_all(part).await.unwrap();
-                            tokio::time::sleep(Duration::from_millis(20)).await;
+                            clock.sleep(Duration::from_millis(20)).await;
                         }
                         to.close().await.unwrap();
                     });

@@ -95,7 +95,7 @@ fn streams_that_both_ends_drop_with_full_windows_are_freed() {
         let (near, far) = open(&caller, &callee).await;
         let mut streams = [near, far];
         for stream in &mut streams {
-            assert!(tokio::time::timeout(SECOND, stream.write_all(&vec![7; LARGE])).await.is_err());
+            assert!(nodes[2].clock().timeout(SECOND, stream.write_all(&vec![7; LARGE])).await.is_err());
         }
         drop(streams);
         net.wait_until(async || caller.count_streams() + callee.count_streams() == 0).await;
