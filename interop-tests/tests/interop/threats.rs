@@ -10,7 +10,7 @@ const FOLDERS: [(&str, &str); 9] = [
     ("swarm", "neblo-behaviour/tests/swarm"),
     ("protocol", "neblo-behaviour/protocol/src"),
     ("lib", "neblo-behaviour/src"),
-    ("host", "neblo-behaviour/host/src"),
+    ("host", "neblo-behaviour/host"),
     ("app", "neblo-app/src"),
     ("cli", "neblo-app/tests/cli"),
     ("interop", "interop-tests/tests/interop"),

@@ -74,7 +74,7 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
   relayed_rate = \"unlimited\"     # number of bytes per second, or \"10 MiB/s\"
   upload_rate = \"unlimited\"
   download_rate = \"unlimited\"
-  memory = \"512 MiB\"             # for buffers that others can fill; less below 4 GiB
+  memory = \"512 MiB\"             # that others can fill; less below 4 GiB
   disk = \"64 GiB\"                # for unfinished and failed downloads")]
 pub(super) struct Up {
     #[command(flatten)]
