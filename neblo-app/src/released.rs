@@ -14,6 +14,7 @@ use crate::{
     problem::Problem,
     store::{DataDirLock, Entry, PublicationRow, Store, StoreError},
     transfer::{Fetcher, RateLimiter, Sources},
+    tunnel::Tunnel,
 };
 
 /// Programs pass these types into `catch_unwind`. The locks of `parking_lot` inside them would forbid that.
@@ -24,7 +25,7 @@ macro_rules! unwind_safe {
     )*};
 }
 
-unwind_safe!(DataDir, DataDirLock, Index, MemoryTarget, Net, OrderedTarget, PartFile, RateLimiter, Store);
+unwind_safe!(DataDir, DataDirLock, Index, MemoryTarget, Net, OrderedTarget, PartFile, RateLimiter, Store, Tunnel);
 
 impl From<ExtendedGetRequest> for GetOptions {
     fn from(request: ExtendedGetRequest) -> Self {
