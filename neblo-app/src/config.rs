@@ -85,12 +85,22 @@ pub(crate) struct PathSettings {
     pub(crate) search_anew: u64,
     pub(crate) return_within: u64,
     pub(crate) allow_weak: Option<bool>,
+    /// Seconds between two batches, and from 1970 to the first. All members of a circle need the same.
+    pub(crate) batch_every: u64,
+    pub(crate) batch_offset: u64,
 }
 
 /// Longest [`PathSettings::return_within`]: a day.
 const MAX_RETURN_WITHIN: u64 = 86_400;
+/// Longest [`PathSettings::batch_every`]: a week.
+const MAX_BATCH_EVERY: u64 = 7 * 86_400;
 
 impl PathSettings {
+    pub(crate) fn describe_batches(&self) -> neblo_behaviour::topic::BatchSchedule {
+        let [period, offset] = [self.batch_every, self.batch_offset].map(std::time::Duration::from_secs);
+        neblo_behaviour::topic::BatchSchedule::new(period, offset)
+    }
+
     /// Converts these settings to the library's policy.
     pub(crate) fn policy(&self) -> neblo_behaviour::PathPolicy {
         let policy = match self.policy {
@@ -117,6 +127,8 @@ impl Default for PathSettings {
             // People expect that a link works again some seconds after a restart.
             return_within: 5,
             allow_weak: None,
+            batch_every: 3 * 86_400,
+            batch_offset: 4 * 3_600,
         }
     }
 }
@@ -252,6 +264,10 @@ impl Settings {
         if self.paths.return_within > MAX_RETURN_WITHIN {
             return Err(Problem::usage(format!("paths.return_within = {} is too long", self.paths.return_within))
                 .hint(format!("choose at most {MAX_RETURN_WITHIN} seconds, which is a day")));
+        }
+        if !(1..=MAX_BATCH_EVERY).contains(&self.paths.batch_every) {
+            return Err(Problem::usage(format!("paths.batch_every = {} is not allowed", self.paths.batch_every))
+                .hint(format!("choose from 1 to {MAX_BATCH_EVERY} seconds, which is a week")));
         }
         if self.limits.connections < MIN_CONNECTIONS {
             return Err(Problem::usage(format!(

@@ -11,6 +11,8 @@ pub mod net;
 mod released;
 #[cfg(feature = "swarm")]
 pub mod swarm;
+#[cfg(feature = "swarm")]
+pub mod topic;
 
 #[doc(inline)]
 pub use neblo_protocol as protocol;

@@ -224,7 +224,19 @@ pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
     let (founder, code, member, signature) = (bytes(1, 36), bytes(2, 36), bytes(3, 36), bytes(4, 64));
     let closing = cbor!({ 1 => { 1 => founder }, 2 => founder, 3 => code, 4 => NOW, 5 => [member], 6 => signature });
     let (closing, digest) = (closing.unwrap(), bytes(5, 8));
+    let (topic, hash, peer) = (Value::Bytes(b"board".to_vec()), bytes(6, 32), bytes(7, 38));
+    let (id, key, sealed) = (bytes(8, 16), bytes(1, 17), bytes(9, 48));
+    let post = cbor!({ 1 => [0, { 1 => topic, 2 => 20_000, 3 => hash, 4 => digest }], 2 => NOW }).unwrap();
+    let withdrawal = cbor!({ 1 => [1, { 1 => topic, 2 => 20_000, 3 => hash, 4 => hash }], 2 => NOW }).unwrap();
+    let holder = cbor!({ 1 => peer, 2 => 259_200, 3 => 14_400 }).unwrap();
     let frames = [
+        ("topic-summary", cbor!([10, [0, { 1 => 7, 2 => 2, 3 => NOW, 4 => [holder], 5 => true }]])),
+        ("topic-ask-keys", cbor!([10, [1, { 1 => 3, 2 => 1 }]])),
+        ("topic-key-list", cbor!([10, [2, { 1 => 3, 2 => 2, 3 => [key] }]])),
+        ("topic-ask-entries", cbor!([10, [3, { 1 => 4, 2 => [id] }]])),
+        ("topic-entries", cbor!([10, [4, { 1 => 4, 2 => 2, 3 => [post, withdrawal] }]])),
+        ("topic-forward", cbor!([10, [5, { 1 => 5, 2 => sealed }]])),
+        ("topic-forwarded", cbor!([10, [6, { 1 => 5, 2 => sealed }]])),
         ("connectivity-report", cbor!([8, { 1 => true }])),
         ("closing-compare", cbor!([9, [0, { 1 => digest, 2 => true }]])),
         ("closing-closings", cbor!([9, [1, { 1 => [closing] }]])),

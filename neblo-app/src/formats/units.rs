@@ -104,6 +104,12 @@ pub(crate) fn describe_day(day: u32) -> String {
     date.map_or_else(|_| "further notice".to_owned(), |date| date.date().to_string())
 }
 
+/// Describes a moment, given in seconds since 1970: `2027-01-31 at 04:00 UTC`.
+pub(crate) fn describe_moment(unix: u64) -> String {
+    let day = describe_day(u32::try_from(unix / 86_400).unwrap_or(u32::MAX));
+    format!("{day} at {:02}:{:02} UTC", unix % 86_400 / 3_600, unix % 3_600 / 60)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

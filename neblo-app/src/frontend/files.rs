@@ -170,7 +170,7 @@ impl Files {
     /// This node does not publish the link.
     pub async fn unpublish(&self, link: &str) -> Result<(), Problem> {
         let request = UnpublishRequest { target: link.to_owned() };
-        self.node.service().publications.unpublish(request).await.map(drop).map_err(hints::word)
+        self.node.service().publications.unpublish(request.into()).await.map(drop).map_err(hints::word)
     }
 
     /// Searches the names and tags of everything that the network publishes, and returns up to 100 hits. Each has a link for

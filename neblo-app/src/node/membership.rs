@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use libp2p::identity::Keypair;
 use neblo_host::circle::{CircleStatus, Membership};
-use neblo_host::{Builder, Error, Host, SavedState, Storage};
+use neblo_host::{Builder, Error, Host, PostFiles, SavedState, Storage, topic::PostRecord};
 
 use super::{DataDir, IDENTITY_FILE};
 use crate::{
@@ -28,6 +28,16 @@ struct HostStorage {
 
 fn explain_storage(error: impl std::fmt::Display) -> Error {
     Error::Storage(error.to_string())
+}
+
+impl HostStorage {
+    /// Each circle has a folder of its own. Otherwise, a node that changes circles would carry posts from one to the other.
+    fn locate_posts(&self) -> PostFiles {
+        let network = &self.configured.network;
+        let secret = network.secret.map(|secret| secret.to_string()).unwrap_or_default();
+        let hash = blake3::derive_key("neblo 1 posts folder", format!("{} {secret}", network.name).as_bytes());
+        PostFiles::new(self.data.path().join("posts").join(hex::encode(hash.split_at(8).0)))
+    }
 }
 
 impl Storage for HostStorage {
@@ -70,6 +80,15 @@ impl Storage for HostStorage {
 
     fn save(&self, state: &SavedState) {
         self.data.remember(|remembered| remembered.write_host(&self.configured.network.name, state));
+    }
+
+    fn load_posts(&self) -> Option<Vec<Vec<u8>>> {
+        Some(self.locate_posts().load())
+    }
+
+    fn save_posts(&self, records: &[PostRecord]) -> Result<(), Error> {
+        // The directory may belong to the next node.
+        if self.data.store().is_in_place() { self.locate_posts().save(records) } else { Err(Error::Stopped) }
     }
 }
 

@@ -131,6 +131,7 @@ fn configure_protocol(config: &Settings) -> neblo_behaviour::Config {
     let bandwidth = config.limits.relayed_rate.bytes().map(|rate| u32::try_from(rate / 1024).unwrap_or(u32::MAX));
     let mut protocol = neblo_behaviour::Config::default()
         .with_path_policy(config.paths.policy())
+        .with_batch_schedule(config.paths.describe_batches())
         .with_resources(Resources { cpu, bandwidth });
     protocol.max_streams = config.limits.relayed_streams;
     protocol

@@ -124,6 +124,12 @@ pub(crate) enum NextStep {
     RemoveTimeTaken,
     /// Let keepers hold a copy again.
     AllowCopies,
+    /// Publish at once, and not with a batch.
+    PublishNow,
+    /// Say whether it happens at once, or with the next batch.
+    ChooseWhen,
+    /// Wait until a keeper of this release is online.
+    WaitForKeeper,
     /// Look at what this node keeps for others.
     ListKept,
     /// Publish the new versions of all that has changed.

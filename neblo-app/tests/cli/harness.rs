@@ -31,6 +31,12 @@ pub(crate) fn choose_deadline(limit: Instant) -> Instant {
     if is_benchmark { limit } else { limit.max(Instant::now() + HANG_LIMIT) }
 }
 
+/// Returns the same as a time-out, for a read from a socket or a channel.
+pub(crate) fn choose_timeout(limit: Duration) -> Duration {
+    let now = Instant::now();
+    choose_deadline(now + limit) - now
+}
+
 /// A command of the program, without settings from the environment.
 pub(crate) fn neblo() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_neblo"));
@@ -532,7 +538,7 @@ impl Connected {
     /// Sends a request, closes that direction, and returns the answer.
     pub(crate) fn ask(&self, request: &[u8]) -> std::io::Result<Vec<u8>> {
         let mut stream = TcpStream::connect(&self.at)?;
-        stream.set_read_timeout(Some(Duration::from_secs(60)))?;
+        stream.set_read_timeout(Some(choose_timeout(Duration::from_secs(60))))?;
         stream.write_all(request)?;
         stream.shutdown(Shutdown::Write)?;
         let mut answer = Vec::new();

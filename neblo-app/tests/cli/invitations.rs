@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tempfile::{TempDir, tempdir};
 
-use crate::harness::{Finished, Node, Signal, finish, neblo, run, wait_until};
+use crate::harness::{Finished, Node, Signal, choose_timeout, finish, neblo, run, wait_until};
 
 const LISTEN: [&str; 2] = ["--listen", "/ip4/127.0.0.1/tcp/0"];
 const SOON: Duration = Duration::from_secs(30);
@@ -38,7 +38,7 @@ impl User {
         let id = child.id().to_string();
         let (sender, ended) = sync_channel(1);
         std::thread::spawn(move || sender.send(child.wait_with_output().unwrap()));
-        match ended.recv_timeout(SOON) {
+        match ended.recv_timeout(choose_timeout(SOON)) {
             Ok(output) => finish(output),
             Err(_) => {
                 Command::new("kill").arg(id).status().unwrap();

@@ -1,6 +1,7 @@
 //! Tests keepers: a circle of a publisher, a keeper and friends who download.
 
 mod lasting;
+mod later;
 mod privacy;
 mod publisher;
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::tempdir;
 
-use crate::harness::{Net, Node, Signal, is_member, neblo, run, wait_until};
+use crate::harness::{Net, Node, Signal, choose_timeout, is_member, neblo, run, wait_until};
 
 const LISTEN: [&str; 2] = ["--listen", "/ip4/127.0.0.1/tcp/0"];
 
@@ -96,7 +96,7 @@ fn a_node_whose_output_stands_still_works_and_ends() {
     wait_until(Duration::from_secs(20), "it answers", || answers().then_some(()));
     let mut said = String::new();
     let (mut buffer, wanted) = ([0; 4096], "/ip4/127.0.0.1/tcp/");
-    reader.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    reader.set_read_timeout(Some(choose_timeout(Duration::from_secs(20)))).unwrap();
     while !said.contains(wanted) {
         let read = reader.read(&mut buffer).expect("it says what it could not say before");
         said.push_str(&String::from_utf8_lossy(&buffer[..read]));

@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use crate::failures::{CONFIG, find_relay};
-use crate::harness::{Connected, Net, Signal, bytes, wait_until};
+use crate::harness::{Connected, Net, Signal, bytes, choose_timeout, wait_until};
 
 const WITHIN: Duration = Duration::from_secs(60);
 
@@ -40,7 +40,7 @@ fn a_session_survives_relays_that_leave_and_die_and_a_node_that_sleeps() {
     let connected = Connected::start(&net.nodes[client], &link);
     let connect = || {
         let session = TcpStream::connect(&connected.at).unwrap();
-        session.set_read_timeout(Some(WITHIN)).unwrap();
+        session.set_read_timeout(Some(choose_timeout(WITHIN))).unwrap();
         session
     };
     let session = connect();
@@ -78,7 +78,7 @@ fn a_session_survives_relays_that_leave_and_die_and_a_node_that_sleeps() {
     }
 
     net.nodes[server].run(&["unpublish", &link]).expect(0);
-    session.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    session.set_read_timeout(Some(choose_timeout(Duration::from_secs(10)))).unwrap();
     let ended = (&session).read(&mut [0]);
     assert!(!matches!(&ended, Err(error) if error.kind() == std::io::ErrorKind::WouldBlock), "it ends at once");
 }

@@ -10,14 +10,16 @@ use std::thread::JoinHandle;
 use data_encoding::HEXLOWER;
 use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::OverlayAddr;
+use neblo_behaviour::topic::PostRecord;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, SavedState, Storage, circle::Membership};
+use crate::{Error, PostFiles, SavedState, Storage, circle::Membership};
 
 const IDENTITY: &str = "identity";
 const MEMBERSHIP: &str = "membership.json";
 const STATE: &str = "state.json";
+const POSTS: &str = "posts";
 
 /// A [`Storage`] in a folder of its own. On Unix, only its owner can read the files. One host at a time can use it.
 #[derive(Debug)]
@@ -107,6 +109,14 @@ impl Storage for Folder {
     fn save(&self, state: &SavedState) {
         *self.latest.lock() = state.clone().into();
         let _is_pending = self.writer.as_ref().map(|(changed, _)| changed.try_send(()));
+    }
+
+    fn load_posts(&self) -> Option<Vec<Vec<u8>>> {
+        Some(PostFiles::new(self.path.join(POSTS)).load())
+    }
+
+    fn save_posts(&self, records: &[PostRecord]) -> Result<(), Error> {
+        PostFiles::new(self.path.join(POSTS)).save(records)
     }
 }
 

@@ -5,12 +5,14 @@
 //! | opens its listeners | `listen` |
 //! | polls its swarm, and keeps a snapshot of it | `task`, `events`, `state` |
 //! | joins its network | `join` |
+//! | saves the posts of its circle | `posts` |
 //! | stays in reach of its circle | `circle_watch` |
 
 mod circle_watch;
 mod events;
 mod join;
 mod listen;
+mod posts;
 mod state;
 mod task;
 #[cfg(test)]
@@ -127,6 +129,9 @@ impl Host {
             reach.announce(&mut *swarm, address);
         }
         let (peer_id, handle) = (*swarm.local_peer_id(), swarm.behaviour().neblo.handle());
+        if protocol.has_topics() {
+            posts::attach_storage(&handle, &storage).await;
+        }
         let (requests, received) = mpsc::channel(4);
         let running =
             run_swarm(swarm, shared.clone(), reach, PeerAccounts::new(budget.clone()), received, builder.uses_sockets);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use libp2p::{Multiaddr, PeerId, identity::Keypair};
 use neblo_behaviour::OverlayAddr;
 use neblo_behaviour::swarm::address::is_circuit;
+use neblo_behaviour::topic::PostRecord;
 
 use crate::address::{find_peer, is_named};
 use crate::{Error, circle::Membership};
@@ -33,6 +34,18 @@ pub trait Storage: std::fmt::Debug + Send + Sync + 'static {
 
     /// Saves a state that has changed. The swarm waits meanwhile, so write to a disk on another thread.
     fn save(&self, state: &SavedState);
+
+    /// Returns the content of all records of posts. [`PostFiles`](crate::PostFiles) implements this method and the next.
+    ///
+    /// The default is `None`. The node then keeps its circle's posts only in memory, and holds none for others.
+    fn load_posts(&self) -> Option<Vec<Vec<u8>>> {
+        None
+    }
+
+    /// Writes and deletes records of posts in this order, and stops at an error.
+    fn save_posts(&self, _records: &[PostRecord]) -> Result<(), Error> {
+        Ok(())
+    }
 }
 
 /// What a host remembers of one network. It names peers, so keep it private.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::circle::{CIRCLE_HASH, Circle};
 use super::cost::{MAX_JOIN_COST, USUAL_JOIN_COST};
+use super::interface::BatchSchedule;
 use super::policy::PathPolicy;
 
 /// Idle time before probing a link that carries streams. Their bytes count as signs of life.
@@ -53,6 +54,8 @@ pub struct Config {
     ///
     /// Keep it below the multiplexer's limit. libp2p's Yamux ends a connection that has more than 512 streams.
     pub max_streams_per_neighbour: usize,
+    /// When posts for later appear. A node hands them only to holders with the same schedule. Default: every third day, at 04:00 UTC.
+    pub batch_schedule: BatchSchedule,
 }
 
 /// How responses return to the requester, whom no forwarder knows (NEBLO paper §3.2, §6.1, design D7).
@@ -97,6 +100,7 @@ impl Default for Config {
             resources: Resources::default(),
             max_streams: 1_024,
             max_streams_per_neighbour: 448,
+            batch_schedule: BatchSchedule::default(),
         }
     }
 }
@@ -156,6 +160,15 @@ impl Config {
     pub fn with_resources(mut self, resources: Resources) -> Self {
         self.resources = resources;
         self
+    }
+    /// Sets when posts for later appear. All members of a circle must use the same.
+    pub fn with_batch_schedule(mut self, schedule: BatchSchedule) -> Self {
+        self.batch_schedule = schedule;
+        self
+    }
+    /// Returns whether the network has topics. They need a circle, subgroups and the usual path policy.
+    pub fn has_topics(&self) -> bool {
+        self.circle.is_some() && self.subgroups && !self.path_policy.is_paper()
     }
     /// Returns the part of protocol names that identifies the network: the first 16 hex digits of a BLAKE3 hash.
     ///

@@ -212,6 +212,29 @@ choice! {
     }
 }
 
+/// Bytes of every sealed handover. The largest post fits.
+pub(crate) const HANDOVER_SIZE: usize = 9 * 1024;
+
+/// A post or cover traffic, sealed to its recipient (design D41).
+pub(crate) type SealedHandover = Blob<HANDOVER_SIZE>;
+
+record! {
+    /// Brings a handover to the leader itself, or through the leader to a holder.
+    pub(crate) struct Delivery { 1 => recipient: Blob<64>, 2 => sealed: SealedHandover }
+}
+
+choice! {
+    /// A request over a one-shot path. Its kinds go on from those of [`LeaderRequest`].
+    pub(crate) enum OneShotRequest {
+        8 => Delivery(Delivery),
+    }
+}
+
+record! {
+    /// An [`Envelope`] without a key for the reply, which the recipient seals.
+    pub(crate) struct OneShotEnvelope { 2 => request: OneShotRequest }
+}
+
 record! {
     /// The leader has stored the publication in the row with this number.
     pub struct Announced { 1 => request: u64, 2 => row: u64 }

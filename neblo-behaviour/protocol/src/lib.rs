@@ -15,6 +15,7 @@
 //! | `directory` | as a leader: keeps what members publish, searches in it, and prepares downloads |
 //! | `client` | publishes, searches and requests downloads over this node's paths |
 //! | `catalogue` | keeps a copy of all leaders' rows, so that a search needs nobody else |
+//! | `topics` | in a circle: spreads anonymous posts, at once or in batches |
 //! | `line` | measures how fast this node sends, and limits its relaying |
 //! | `link` | notices when a neighbour dies |
 //! | `connectivity` | finds out which members this node reaches directly |
@@ -100,6 +101,7 @@ pub mod stand_in;
 #[doc(hidden)]
 pub mod subgroup;
 mod timers;
+mod topics;
 
 pub use address::{AddrRange, OverlayAddr};
 pub use codec::{Blob, List, Shared, WireError};

@@ -7,6 +7,7 @@ use std::fmt;
 
 use rand::Rng;
 
+use super::codec::{Blob, Wire, from_bytes, to_bytes};
 use super::context::{Contact, Part, Peer, Sink, Time};
 use super::cost::JoinCost;
 
@@ -75,6 +76,34 @@ pub trait Keys<P: Peer>: Send {
     fn verify_key(&self, _identity: &[u8], _message: &[u8], _signature: &[u8]) -> bool {
         false
     }
+}
+
+/// Seals a value, padded to the first of these sizes that it fits. Returns `None` if it fits none.
+pub(crate) fn seal_padded<P: Peer, const MAX: usize>(
+    keys: &dyn Keys<P>,
+    rng: &mut dyn Rng,
+    to: &[u8; 32],
+    value: &impl Wire,
+    sizes: &[usize],
+) -> Option<Blob<MAX>> {
+    let bytes = to_bytes(value);
+    let fits = sizes.iter().find(|size| bytes.len() + 4 + SEAL_OVERHEAD <= **size)?;
+    let mut plain = u32::try_from(bytes.len()).ok()?.to_be_bytes().to_vec();
+    plain.extend(bytes);
+    plain.resize(fits - SEAL_OVERHEAD, 0);
+    Blob::new(keys.seal(rng, to, &plain))
+}
+
+/// Opens a padded message with the secret of its key, and returns its bytes without the padding.
+pub(crate) fn open_bytes<P: Peer>(keys: &dyn Keys<P>, secret: &[u8; 32], sealed: &[u8]) -> Option<Vec<u8>> {
+    let plain = keys.open(secret, sealed)?;
+    let (len, rest) = plain.split_first_chunk::<4>()?;
+    rest.get(..usize::try_from(u32::from_be_bytes(*len)).ok()?).map(<[u8]>::to_vec)
+}
+
+/// Opens a padded message, and decodes its value.
+pub(crate) fn open_padded<P: Peer, T: Wire>(keys: &dyn Keys<P>, secret: &[u8; 32], sealed: &[u8]) -> Option<T> {
+    from_bytes(&open_bytes(keys, secret, sealed)?).ok()
 }
 
 /// The environment of a part that signs or seals: a [`Ctx`](super::context::Ctx) with the node's keys and addresses.

@@ -21,6 +21,7 @@ use crate::swarm::rate_limit::RateLimiter;
 use crate::swarm::stream::OpenStream;
 use crate::swarm::tasks::Task;
 use crate::swarm::{Clock, SwarmConfig};
+use crate::topic::{PostIndex, UnsavedPosts};
 
 /// Notes for the behaviour from code that cannot wait, such as `drop`. A list holds at most one for each live stream, command, request or
 /// receiver.
@@ -58,6 +59,8 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) limiter: RateLimiter,
     pub(crate) catalogue: Mutex<CatalogueCopy>,
+    pub(crate) posts: Mutex<PostIndex>,
+    pub(crate) unsaved_posts: Mutex<UnsavedPosts>,
     pub(crate) clock: Clock,
     pub(crate) budget: MemoryBudget,
     /// The anonymous listeners and connections.
@@ -91,6 +94,8 @@ impl Shared {
             counters: Counters::default(),
             limiter: RateLimiter::new(config.relay_rate),
             catalogue: Mutex::default(),
+            posts: Mutex::default(),
+            unsaved_posts: Mutex::default(),
             clock: config.clock.clone(),
             budget: config.budget.clone().unwrap_or_default(),
             net: Registry::default(),
@@ -144,6 +149,7 @@ impl Shared {
         drop(left);
         self.offers.lock().close();
         self.catalogue.lock().close();
+        self.posts.lock().close();
     }
 }
 

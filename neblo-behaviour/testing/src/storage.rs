@@ -1,9 +1,11 @@
 //! Keeps a host's saved state in memory, across its restarts.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use libp2p::identity::Keypair;
 use neblo_host::circle::Membership;
+use neblo_host::topic::PostRecord;
 use neblo_host::{Error, SavedState, Storage};
 use parking_lot::Mutex;
 
@@ -13,11 +15,12 @@ pub(crate) struct MemoryStorage {
     identity: Keypair,
     membership: Arc<Mutex<Option<Membership>>>,
     state: Arc<Mutex<SavedState>>,
+    posts: Arc<Mutex<BTreeMap<String, Vec<u8>>>>,
 }
 
 impl MemoryStorage {
     pub(crate) fn new(identity: Keypair) -> Self {
-        Self { identity, membership: Arc::default(), state: Arc::default() }
+        Self { identity, membership: Arc::default(), state: Arc::default(), posts: Arc::default() }
     }
 }
 
@@ -41,5 +44,20 @@ impl Storage for MemoryStorage {
 
     fn save(&self, state: &SavedState) {
         self.state.lock().clone_from(state);
+    }
+
+    fn load_posts(&self) -> Option<Vec<Vec<u8>>> {
+        Some(self.posts.lock().values().cloned().collect())
+    }
+
+    fn save_posts(&self, records: &[PostRecord]) -> Result<(), Error> {
+        let mut posts = self.posts.lock();
+        for PostRecord { name, bytes, .. } in records {
+            match bytes {
+                Some(bytes) => posts.insert(name.clone(), bytes.clone()),
+                None => posts.remove(name),
+            };
+        }
+        Ok(())
     }
 }

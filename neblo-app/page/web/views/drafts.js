@@ -86,19 +86,23 @@ function readChoices(draft) {
     add: !draft.path && draft.isFolder,
     follow: Boolean(earlier?.follow),
     unlisted: Boolean(earlier?.unlisted),
+    later: Boolean(earlier?.later),
     copies: !earlier || earlier.unlisted || earlier.copies !== undefined,
   };
   const choices = { ...usual, ...draft.chosen };
+  // Only a keeper can list it later.
+  if (choices.later) return { ...choices, unlisted: false, copies: true };
   // Nobody can follow or keep what is unlisted.
   return choices.unlisted ? { ...choices, follow: false, copies: false } : choices;
 }
 
 function publish(draft) {
-  const { clean, keepTime, add, follow, unlisted, copies } = readChoices(draft);
+  const { clean, keepTime, add, follow, unlisted, copies, later } = readChoices(draft);
   const { path, name, request: { signal }, preview } = draft;
   // Only a switch that the user has seen and changed ends an earlier choice for privacy.
   const endings = findEarlier(draft) && { no_clean: draft.chosen.clean === false, listed: draft.chosen.unlisted === false, copies: draft.chosen.copies };
   const options = { path, name: name.trim(), unlisted, follow, clean, no_copies: !copies && !unlisted, replace: true, add, ...endings };
+  if (later || 'later' in draft.chosen) options.later = later;
   if (clean && (findEarlier(draft) || 'keepTime' in draft.chosen)) options.keep_time = keepTime;
   return act(draft.place, async () => {
     Object.assign(draft, { done: 0, total: 0 });
@@ -152,8 +156,9 @@ function switches(draft) {
     (draft.preview.traces || earlier?.is_cleaned) && choice('clean', draft.path ? words.cleanInPlace(formatSize(draft.preview.size)) : words.clean),
     choices.clean && (draft.preview.timed > 0 || draft.preview.untried > 0 || earlier?.keeps_time) && choice('keepTime', choices.keepTime ? words.keepsTime : words.losesTime(draft.preview.timed)),
     draft.path && choice('follow', words.follow, choices.unlisted || earlier?.follow),
-    choice('unlisted', words.unlisted, earlier?.follow),
-    choice('copies', words.copies, choices.unlisted));
+    (state.status.keepers > 0 || state.status.is_keeper || earlier?.later) && choice('later', words.later, earlier && !earlier.later),
+    choice('unlisted', words.unlisted, earlier?.follow || choices.later),
+    choice('copies', words.copies, choices.unlisted || choices.later));
 }
 
 function describeStage(draft) {

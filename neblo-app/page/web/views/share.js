@@ -19,8 +19,8 @@ const WARN_BEFORE = 7 * 86_400_000;
 /** Copies that keepers serve although the user has stopped sharing them. */
 let stillKept = [];
 
-async function unpublish(link) {
-  stillKept = stillKept.concat((await post('/v1/unpublish', { target: link })).still_kept ?? []);
+async function unpublish(link, later) {
+  stillKept = stillKept.concat((await post('/v1/unpublish', { target: link, later })).still_kept ?? []);
 }
 
 function stillKeptNotice() {
@@ -44,8 +44,10 @@ function publicationRow(publication) {
   const path = publication.original ?? publication.path;
   const [kind, place] = [findKind(name, publication.collection), `publication ${link}`];
   const tools = linkTools(publication.share_link, name);
-  const work = () => act(place, () => unpublish(link));
-  const stop = askFirst(place, { label: words.stop, about: name, question: publication.is_dropped ? words.stopDropped : words.stopQuestion, work });
+  const question = publication.is_dropped ? words.stopDropped : words.stopQuestion;
+  const askToStop = (at, label, note, later) => askFirst(at, { label, about: name, question: `${note}${question}`, work: () => act(place, () => unpublish(link, later)) });
+  const stop = publication.later ? askToStop(place, words.stopLater, words.stopLaterNote, true) : askToStop(place, words.stop, '');
+  const stopNow = publication.later ? askToStop(`${place} now`, words.stopNow, words.stopNowNote, false) : null;
   const renew = () => act(place, async () => { for await (const _ of stream('/v1/publish', { path, name, again: true })); });
   const isPartly = stage === 'offered' && reason;
   const why = isPartly ? words.partly : (words.why[stage]?.(path) ?? (reason && formatSentence(reason)));
@@ -54,10 +56,10 @@ function publicationRow(publication) {
     key: link,
     kind,
     title: fileName(name),
-    details: facts(texts.kinds[kind], formatSize(publication.size), h('span', { class: MOODS[stage] }, words.stages[stage]), publication.follow && words.follows,
+    details: facts(texts.kinds[kind], formatSize(publication.size), h('span', { class: MOODS[stage] }, publication.appears_at && stage === 'offered' ? words.appears(new Date(publication.appears_at * 1000)) : words.stages[stage]), publication.follow && words.follows,
       publication.unlisted && words.unlisted, publication.is_cleaned && words.cleaned, publication.keeps_time && words.withTime, state.status.keepers > 0 && words.copies(copies), keptUntil && words.keptUntil(formatDate(keptUntil))),
-    actions: [(stage === 'changed' || isPartly) && !publication.follow ? button(words.renew, renew, { look: 'main', place, about: name }) : stage !== 'missing' && tools.buttons, stop.button],
-    below: [why && h('p.note', {}, why), leftOutList(publication.left_out, words.leftOut), endsSoon && h('p.note', {}, words.endsSoon(formatDate(keptUntil))), publication.note && h('p.note', {}, formatSentence(publication.note)), tools.panel, stop.panel, problemAt(place)],
+    actions: [(stage === 'changed' || isPartly) && !publication.follow ? button(words.renew, renew, { look: 'main', place, about: name }) : stage !== 'missing' && tools.buttons, stop.button, stopNow?.button],
+    below: [why && h('p.note', {}, why), leftOutList(publication.left_out, words.leftOut), endsSoon && h('p.note', {}, words.endsSoon(formatDate(keptUntil))), publication.note && h('p.note', {}, formatSentence(publication.note)), tools.panel, stop.panel, stopNow?.panel, problemAt(place)],
   });
 }
 

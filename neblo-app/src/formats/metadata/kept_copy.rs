@@ -71,6 +71,12 @@ pub(crate) struct KeptCopy {
     pub(crate) checked_day: u32,
     /// The keeper's check round at that time. Each unclean stop begins a new one. None has the number 0.
     pub(crate) check_round: u32,
+    /// The time of the batch for which its row, or its renewal, waits. It counts seconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) batch: Option<u64>,
+    /// Whether it has no row until then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_hidden: bool,
 }
 
 impl KeptCopy {
@@ -93,6 +99,8 @@ impl KeptCopy {
             active_day: to_day(now),
             checked_day: to_day(now),
             check_round: 0,
+            batch: None,
+            is_hidden: false,
         }
     }
 

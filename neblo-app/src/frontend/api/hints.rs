@@ -129,6 +129,11 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         NextStep::TellDates => "to tell them, add --dates".into(),
         NextStep::RemoveTimeTaken => "to remove it, add --no-keep-time".into(),
         NextStep::AllowCopies => "to allow them, add --copies".into(),
+        NextStep::PublishNow => "to share it at once, use --now".into(),
+        NextStep::ChooseWhen => "add --later for the next batch, or --now".into(),
+        NextStep::WaitForKeeper => {
+            "wait until one is back; it needs `neblo keep`, this release of NEBLO, and the same times for batches".into()
+        }
         NextStep::ListKept => "`neblo keep` shows what is kept and refused".into(),
         NextStep::PublishChanged => "to share them as they are now: neblo publish --changed".into(),
         NextStep::ListPublications => "`neblo list` shows what it shares".into(),

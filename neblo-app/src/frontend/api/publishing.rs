@@ -105,6 +105,9 @@ pub(crate) struct PublishOptions {
     /// Let them again, after `no_copies`.
     #[serde(default)]
     pub(crate) copies: bool,
+    /// Whether a keeper holds it, and lists it with the next batch. Without it, as in the last version, or else not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) later: Option<bool>,
     /// Let only those find it who have the link.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) unlisted: bool,
@@ -126,6 +129,10 @@ pub(crate) struct PublishOptions {
 }
 
 impl PublishOptions {
+    pub(crate) fn is_later(&self) -> bool {
+        self.later == Some(true)
+    }
+
     /// Whether it asks for an unlisted publication. Programs for earlier releases do that with a tag.
     pub(crate) fn is_unlisted(&self) -> bool {
         self.unlisted || self.tags.iter().any(|(key, _)| key == UNLISTED_TAG.0)
@@ -248,6 +255,12 @@ pub(crate) struct ListedPublication {
     /// Says what the node has left out of this version, or why it publishes no new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) note: Option<String>,
+    /// Whether only keepers list it, each version with a batch.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) later: bool,
+    /// When this version appears, in seconds since 1970. Missing until a keeper holds it, and once it is listed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) appears_at: Option<u64>,
     /// Other computers that keep a checked copy. Missing if keepers must not hold one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) copies: Option<usize>,
@@ -308,6 +321,33 @@ pub struct UnpublishRequest {
     pub target: String,
 }
 
+/// [`UnpublishRequest`], with all options.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "UnpublishRequest"))]
+pub(crate) struct UnpublishOptions {
+    /// A `neblo:` link or a root.
+    pub(crate) target: String,
+    /// Whether it goes with the next batch, or at once. A publication for later needs this choice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) later: Option<bool>,
+}
+
+impl From<UnpublishRequest> for UnpublishOptions {
+    fn from(UnpublishRequest { target }: UnpublishRequest) -> Self {
+        Self { target, later: None }
+    }
+}
+
+/// The next batch of the circle.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Batch {
+    /// Its time, in seconds since 1970.
+    pub(crate) appears_at: u64,
+    /// The keepers that are online, and hold for it.
+    pub(crate) keepers: usize,
+}
+
 /// `neblo unpublish`: the answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -349,4 +389,6 @@ pub(crate) enum KeptCause {
     NotTold,
     /// Another node has published the same content, or this one before it lost its data directory.
     OtherPublisher,
+    /// It goes with the next batch.
+    NextBatch,
 }

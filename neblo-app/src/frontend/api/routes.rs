@@ -13,7 +13,7 @@ use super::{
     FolderListing, FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, KeptConnection,
     KnownFiles, LatestRequest, ListedCode, ListedPublication, ListedTransfer, ListedWish, NodeNeed, Paths, Peer,
     Preferences, PublishEvent, PublishOptions, RefuseRequest, SearchOptions, Transfer, TransferId, UnexposeRequest,
-    UnpublishRequest, chooser, page, requests,
+    UnpublishOptions, chooser, page, requests,
     responses::{Answer, ErrorResponse, Events, stream_events},
     viewing,
 };
@@ -72,6 +72,7 @@ routes! {
     post "/v1/publications/check" check_publications: "Looks at all published files now",
     post "/v1/publications/follow" choose_to_follow: "Chooses whether the node publishes each new version",
     post "/v1/unpublish" unpublish: "Ends a publication",
+    get "/v1/batch" batch: "Reports the next batch. A node that would ignore `later` refuses this route",
 
     get "/v1/keeper" keeper: "Reports what the node keeps for others",
     post "/v1/keeper" keep: "Makes the node a keeper, or deletes its copies",
@@ -233,9 +234,13 @@ async fn publish_bytes(
 
 async fn unpublish(
     State(service): State<Service>,
-    Json(request): Json<UnpublishRequest>,
+    Json(request): Json<UnpublishOptions>,
 ) -> Answer<super::UnpublishResult> {
     Ok(Json(service.publications.unpublish(request).await?))
+}
+
+async fn batch(State(service): State<Service>) -> Json<super::Batch> {
+    Json(service.report_batch().await)
 }
 
 async fn keeper(State(service): State<Service>) -> Answer<KeeperStatus> {

@@ -65,6 +65,9 @@ pub(crate) struct CommandStatus {
     /// The other people who lead or keep now.
     #[serde(default)]
     pub(crate) observers: Vec<Observer>,
+    /// The time of the next batch, in seconds since 1970. Missing unless the node has a publication for later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) next_batch: Option<u64>,
     /// The step of `next_step`, typed.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::hints::read_known_step")]
     pub(crate) next: Option<crate::problem::NextStep>,

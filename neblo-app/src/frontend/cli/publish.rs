@@ -1,6 +1,7 @@
 //! `neblo publish`.
 
 mod kept;
+mod later;
 mod traces;
 mod versions;
 
@@ -23,8 +24,8 @@ use super::{
 };
 use crate::{
     api::{
-        Client, FileId, KeeperStatus, Lines, ListedPublication, Publication, PublicationState, PublishEvent,
-        PublishOptions, cut_off, explain_partial_catalogue,
+        self, Client, CommandStatus, FileId, KeeperStatus, Lines, ListedPublication, Publication, PublicationState,
+        PublishEvent, PublishOptions, cut_off, explain_partial_catalogue,
     },
     codes::link::to_short,
     frontend::progress_bar::create_bar,
@@ -46,6 +47,7 @@ Examples:
   neblo publish photos/ --clean        without places and names of authors
   neblo publish letter.pdf --unlisted  only for those who get the link
   neblo publish film.mkv --wait-kept   until a keeper has a copy
+  neblo publish photos/ --later        with the next batch, via a keeper
   neblo publish --changed              share everything as it is now
   tar c notes | neblo publish - --name notes.tar
 
@@ -56,9 +58,9 @@ publish them too, add --secrets. To publish hidden files in folders, add
 It warns of places and names in photos, films and documents. With --follow,
 later files stay out if they tell a sort of thing that it has not warned of.
 
---unlisted, --clean, --keep-time, --no-dates and --no-copies hold for each later
-version of a path, until you add --listed, --no-clean, --no-keep-time, --dates
-or --copies, or unpublish it.")]
+--unlisted, --clean, --keep-time, --no-dates, --no-copies and --later hold for
+each new version of a path, until you add --listed, --no-clean, --no-keep-time,
+--dates, --copies or --now, or unpublish it.")]
 pub(super) struct Publish {
     /// Files and folders, or - for standard input
     #[arg(required_unless_present = "changed", value_name = "PATH")]
@@ -79,7 +81,7 @@ pub(super) struct Publish {
     #[arg(long, conflicts_with = "unlisted")]
     listed: bool,
     /// Share the new versions of everything that you share and that has changed
-    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "no_keep_time", "dates", "moved", "no_copies", "copies"])]
+    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "no_keep_time", "dates", "moved", "no_copies", "copies", "later", "now"])]
     changed: bool,
     /// Publish a copy without places, names, devices and dates of making; what cannot be cleaned is left out
     #[arg(long)]
@@ -105,6 +107,12 @@ pub(super) struct Publish {
     /// Let them again, after --no-copies
     #[arg(long, conflicts_with_all = ["no_copies", "unlisted"])]
     copies: bool,
+    /// Hand it to a keeper, which lists it with the next batch; that hides you among all who were online since the last
+    #[arg(long, conflicts_with_all = ["no_copies", "unlisted", "dates"])]
+    later: bool,
+    /// List it at once again, after --later
+    #[arg(long, conflicts_with = "later")]
+    now: bool,
     /// Return only when a keeper has a copy, so that you can close the computer
     #[arg(long, conflicts_with_all = ["no_copies", "unlisted"])]
     wait_kept: bool,
@@ -157,11 +165,18 @@ impl Publish {
             // A node from before keepers would not remember this choice.
             ask_for_option::<KeeperStatus>(&client, "/v1/keeper", "--no-copies").await?;
         }
+        if self.later {
+            // An older node would list it at once.
+            ask_for_option::<api::Batch>(&client, "/v1/batch", "--later").await?;
+        }
         let mut links = Vec::new();
         let published = match self.changed {
             true => self.publish_changed(env, &client, &mut links).await,
             false => self.publish_all(env, &client, &mut links).await,
         };
+        if !links.is_empty() && (self.later || has_any_for_later(&client).await) {
+            later::report_batch(env, &client, &links).await?;
+        }
         if self.wait_kept && !links.is_empty() {
             kept::wait_until_kept(env, &client, &links).await?;
         }
@@ -217,6 +232,7 @@ impl Publish {
     ) -> Result<String, Problem> {
         let Self { follow, hidden, secrets, allow_weak, clean, no_clean, no_dates, dates, listed, moved, .. } = *self;
         let Self { no_copies, copies, .. } = *self;
+        let later = (self.later || self.now).then_some(self.later);
         let (name, tags) = (self.name.clone(), self.tags.clone());
         let events = match open(path).await? {
             Source::InPlace(path, file) => {
@@ -237,6 +253,7 @@ impl Publish {
                     no_copies,
                     copies,
                     listed,
+                    later,
                     moved,
                     ..PublishOptions::default()
                 };
@@ -262,6 +279,7 @@ impl Publish {
                     secrets,
                     no_copies,
                     no_dates,
+                    later,
                     ..PublishOptions::default()
                 };
                 client.publish_input(&options, input).await?
@@ -292,6 +310,11 @@ async fn start(
     options.clean = options.clean || ask_about_traces(env, client, &options, warned).await?;
     let route = if options.clean || options.no_dates { "/v1/publish/discreetly" } else { "/v1/publish" };
     client.lines(route, &options).await
+}
+
+/// Returns whether an earlier choice may have sent a new version to a batch.
+async fn has_any_for_later(client: &Client) -> bool {
+    client.get::<CommandStatus>("/v1/status").await.is_ok_and(|status| status.next_batch.is_some())
 }
 
 /// Refuses an unlisted publication that the node would list, or that friends would ask leaders for.

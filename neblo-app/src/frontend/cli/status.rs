@@ -85,6 +85,7 @@ fn describe(status: &api::CommandStatus) -> String {
         text.push_str(&format!("\nprivacy     {privacy}"));
     }
     text.extend(status.observers.iter().map(describe_observer));
+    text.extend(status.next_batch.map(describe_batch));
     text.push_str(describe_trust(status));
     // While everything works, an open port is no task. `neblo invite` names it to those who need it.
     text.push_str(&format!("\n{}", describe_reachability(status, !status.ready)));
@@ -121,6 +122,11 @@ fn describe_privacy(status: &api::CommandStatus) -> Option<String> {
         Privacy::DrawnEarly => format!("{first_relay}; your node draws again when 6 are possible"),
         Privacy::FirstRelay => first_relay,
     })
+}
+
+fn describe_batch(next: u64) -> String {
+    let truth = "the keeper sees when you hand something over, and your first relay sees the upload";
+    format!("\nlater       the next batch appears on {}\n            {truth}", crate::units::describe_moment(next))
 }
 
 /// Says what the leader or the keepers learn.

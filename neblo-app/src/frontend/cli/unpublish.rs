@@ -13,7 +13,7 @@ use super::{
     input::{parse_target, read_input},
 };
 use crate::{
-    api::{KeptCause, ListedPublication, Publication, StillKept, UnpublishRequest, UnpublishResult, Unpublished},
+    api::{KeptCause, ListedPublication, Publication, StillKept, UnpublishOptions, UnpublishResult, Unpublished},
     codes::{
         connect::ConnectLink,
         follow::FollowLink,
@@ -37,6 +37,12 @@ pub(super) struct Unpublish {
     /// Path, name, link or root (64 hex digits) of a file or folder, or a port or link from `neblo expose`
     #[arg(required = true, value_name = "PATH|NAME|LINK")]
     targets: Vec<String>,
+    /// For what you published with --later: let it go with the next batch
+    #[arg(long)]
+    later: bool,
+    /// Let that go at once, although everybody sees who is online now
+    #[arg(long, conflicts_with = "later")]
+    now: bool,
 }
 
 impl Unpublish {
@@ -48,7 +54,7 @@ impl Unpublish {
         let mut batch = Batch::new(env.out, self.targets.len());
         let mut published = None;
         for text in &self.targets {
-            let withdrawn = withdraw(env, text, &mut published).await;
+            let withdrawn = withdraw(env, text, (self.later || self.now).then_some(self.later), &mut published).await;
             batch.record(text, withdrawn)?;
         }
         batch.finish("unpublished", "see the messages above")
@@ -57,7 +63,12 @@ impl Unpublish {
 
 /// Withdraws the file, folder or service that `text` names. `published` caches the node's list, which may have
 /// thousands of entries.
-async fn withdraw(env: &Env, text: &str, published: &mut Option<Vec<Publication>>) -> Result<(), Problem> {
+async fn withdraw(
+    env: &Env,
+    text: &str,
+    later: Option<bool>,
+    published: &mut Option<Vec<Publication>>,
+) -> Result<(), Problem> {
     let link = read_link(text);
     if link.is_ok() || ConnectLink::is_meant(text) {
         let link = link?;
@@ -96,7 +107,7 @@ async fn withdraw(env: &Env, text: &str, published: &mut Option<Vec<Publication>
     };
     let (mut unpublished, mut still_kept) = (Vec::new(), Vec::new());
     for target in targets {
-        let result: UnpublishResult = client.post("/v1/unpublish", &UnpublishRequest { target }).await?;
+        let result: UnpublishResult = client.post("/v1/unpublish", &UnpublishOptions { target, later }).await?;
         unpublished.extend(result.unpublished.unpublished);
         still_kept.extend(result.still_kept);
     }
@@ -114,6 +125,7 @@ async fn withdraw(env: &Env, text: &str, published: &mut Option<Vec<Publication>
 fn describe_kept(StillKept { name, last_day, cause }: &StillKept) -> String {
     let why = match cause {
         KeptCause::NotTold => "your node has reached nobody; leave it running, and it tells the keeper when it can",
+        KeptCause::NextBatch => "it goes with the next batch, and you may go offline",
         KeptCause::OtherPublisher => {
             "somebody else has shared it too, or you did before NEBLO was set up again; the keeper can end that with `neblo keep --refuse`"
         }

@@ -63,6 +63,9 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
                                  # to two hours, unless this is 0
   allow_weak = false             # share even while fewer than 4 computers are
                                  # here; the others can then tell what you do
+  batch_every = 259200           # seconds between the batches of --later, and
+  batch_offset = 14400           # their time of day in UTC; the whole circle
+                                 # needs the same
   [ipfs]
   meet = false                   # find friends through IPFS, if nobody can
                                  # open a port; its hosts see your IP address

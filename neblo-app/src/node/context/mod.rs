@@ -5,11 +5,13 @@
 //! | keeps its copy of all that is shared | `catalogue` |
 //! | finds versions in it | `versions` |
 //! | knows which keepers are here, and tells them what is taken back | `keepers`, `revocations`, `parting` |
+//! | knows when batches appear, and takes things back with them | `batches` |
 //! | knows the time, and the network's date | `clock` |
 //! | hides when its publications, downloads and ports return after it has joined | `comeback`, `session` |
 //! | asks whether a small circle may share | `small_circle` |
 //! | judges what leader and keepers can tell | `observers` |
 
+mod batches;
 mod catalogue;
 mod clock;
 pub(super) mod comeback;
@@ -30,7 +32,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::keepers::Keepers;
-use self::{catalogue::HomeCatalogue, comeback::Attendance, revocations::RevocationOffers};
+use self::{batches::BatchRevocations, catalogue::HomeCatalogue, comeback::Attendance, revocations::RevocationOffers};
 use super::{datadir::DataDir, failure, net::Net, trouble};
 use crate::{
     api,
@@ -54,6 +56,7 @@ pub(crate) struct Context {
     pub(super) keepers: watch::Sender<Keepers>,
     pub(super) attendance: watch::Sender<Attendance>,
     revocations: Mutex<RevocationOffers>,
+    batch_revocations: BatchRevocations,
     pub(super) stopping: CancellationToken,
 }
 
@@ -68,6 +71,7 @@ impl Context {
             keepers: watch::Sender::default(),
             attendance: watch::Sender::default(),
             revocations: Mutex::default(),
+            batch_revocations: BatchRevocations::default(),
             stopping: CancellationToken::new(),
             net,
             data,

@@ -5,11 +5,13 @@
 //! | finds its folder, and reads what that says | `attach` |
 //! | chooses another folder, and moves or deletes its copies | `place` |
 //! | checks the files of a copy, and finishes it | `check` |
+//! | lets them wait for a batch | `batches` |
 //! | opens them for a requester | `read` |
 //!
 //! All methods may block on the disk, and none uses the network or a clock. The caller runs one change at a time.
 
 mod attach;
+mod batches;
 mod check;
 mod place;
 mod read;

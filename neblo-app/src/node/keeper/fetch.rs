@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_behaviour::swarm::AnonymousStream;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -49,6 +50,8 @@ impl From<FetchError> for CopyError {
 pub(super) enum Task {
     /// Takes on the version of this row, and fetches it.
     Take(Box<LeasedRow>),
+    /// Takes on this copy unless the keeper has it, and fetches what it lacks.
+    Deposit(Box<KeptCopy>),
     /// Fetches what a copy lacks.
     Complete,
     Check,
@@ -64,15 +67,23 @@ struct CopyJob {
 }
 
 impl Keeper {
-    pub(super) async fn run_job(self, id: LeaseId, task: Task, cancel: CancellationToken) -> Result<(), CopyError> {
+    /// Does a task. A publisher that hands the copy over brings the `stream` for it.
+    pub(super) async fn run_job(
+        self,
+        id: LeaseId,
+        task: Task,
+        stream: Option<AnonymousStream>,
+        cancel: CancellationToken,
+    ) -> Result<(), CopyError> {
         let _working = self.shared.working.read().await;
         let folder = self.copies().attached().ok_or(CopyError::Unavailable)?;
         let options =
             FetchOptions { no_progress: GIVE_UP_AFTER, download: self.download.clone(), ..FetchOptions::default() };
-        let fetcher = Fetcher::new(CopySources::new(self.clone(), id), options);
+        let fetcher = Fetcher::new(CopySources::new(self.clone(), id, stream), options);
         // The padding hides the exact length from the publisher's relays.
         let fetcher = fetcher.with_padding(false).with_disk(self.node.disks.find(&folder.0));
         let job = CopyJob { files: folder.find(&id.key), keeper: self.clone(), id, folder, fetcher, cancel };
+        let _one_at_a_time = self.shared.key_locks.lock(job.files.path()).await;
         let is_check = matches!(task, Task::Check);
         let done = if is_check { job.check().await } else { job.complete(task).await };
         if !is_check {
@@ -118,10 +129,20 @@ impl CopyJob {
     }
 
     async fn complete(mut self, task: Task) -> Result<(), CopyError> {
-        if let Task::Take(row) = task {
-            let metadata = Metadata::decode(&row.hit.payload).map_err(|_| CopyError::Invalid)?;
-            let copy =
-                KeptCopy::new(metadata, Metadata::decode_since(&row.hit.payload), row.lease, self.keeper.node.now());
+        let new = match task {
+            Task::Take(row) => {
+                let metadata = Metadata::decode(&row.hit.payload).map_err(|_| CopyError::Invalid)?;
+                Some(KeptCopy::new(
+                    metadata,
+                    Metadata::decode_since(&row.hit.payload),
+                    row.lease,
+                    self.keeper.node.now(),
+                ))
+            }
+            Task::Deposit(copy) => Some(*copy).filter(|_| self.keeper.copies().find(self.id).is_none()),
+            Task::Complete | Task::Check => None,
+        };
+        if let Some(copy) = new {
             let beginning = self.fetch_beginning(&copy).await?;
             self.change(move |copies, _, today| copies.admit(copy, &beginning, today)).await?;
         }

@@ -68,6 +68,11 @@ impl Ledger {
         self.list_versions(key).filter(move |it| it.is_previews() == is_previews && it.standing != Standing::Removed)
     }
 
+    /// Lists the copies that wait for this batch, or for an earlier one.
+    pub(super) fn list_due(&self, batch: u64) -> impl Iterator<Item = &Arc<KeptCopy>> {
+        self.copies.values().filter(move |copy| copy.batch.is_some_and(|due| due <= batch))
+    }
+
     pub(super) fn count_used(&self) -> u64 {
         let copies = self.copies.values().filter(|it| it.standing != Standing::Removed).map(|it| it.space);
         copies.chain(self.strays.values().copied()).fold(0, u64::saturating_add)
@@ -93,7 +98,7 @@ impl Ledger {
         // Searches lead to the newest version of a folder, so that serves what it has already.
         let has_predecessor = || self.list_relatives(copy.id().key, false).any(|it| it.state != CopyState::Fetching);
         let is_new = copy.state == CopyState::Fetching && !(copy.is_folder() && has_predecessor());
-        if is_new || !self.is_live(copy, today) {
+        if is_new || copy.is_hidden || !self.is_live(copy, today) {
             return None;
         }
         let find_end_day = |lease: Lease| match copy.is_adopted {
@@ -149,8 +154,9 @@ impl Ledger {
     fn judge(&self, copy: &KeptCopy, leases: &Leases, today: u32) -> Standing {
         let relatives = || self.list_relatives(copy.id().key, copy.is_previews());
         // A publisher may share two versions side by side, and change the newer one.
-        let is_next =
-            |it: &KeptCopy| it.sequence > copy.sequence && read_standing(it, leases, today) == Standing::Current;
+        let is_next = |it: &KeptCopy| {
+            it.sequence > copy.sequence && !it.is_hidden && read_standing(it, leases, today) == Standing::Current
+        };
         let is_kept = |it: &KeptCopy| it.state == CopyState::Whole && it.check_round == self.check_round;
         let standing = read_standing(copy, leases, today);
         let is_over = match standing {
@@ -219,7 +225,7 @@ impl Ledger {
                 () if pinned == Some(id.key) => Rank::Pinned,
                 () if is_stalled || !copy.is_shared() => Rank::Spare(0),
                 () if is_fetching => Rank::Fetching,
-                () if copy.is_adopted => Rank::Pinned,
+                () if copy.is_adopted || copy.is_hidden && self.is_live(copy, today) => Rank::Pinned,
                 () if self.is_live(copy, today) => Rank::Served(copy.admitted),
                 () => Rank::Spare(self.find_end_day(copy, today)),
             };
@@ -270,6 +276,10 @@ impl Ledger {
             Some((room.has_spare(added), evicted))
         };
         let beside = plan(&predecessors, added);
+        if new.is_hidden {
+            // A row that went now would show everybody when it was handed over.
+            return beside.filter(|(is_spare, _)| *is_spare).map(|(_, evicted)| evicted);
+        }
         let may_replace = new.standing == Standing::Current
             && predecessors.iter().all(|it| it.standing == Standing::Changed && !it.is_adopted);
         // It pushes out its own predecessors sooner than another's copy that is served.

@@ -7,12 +7,14 @@
 //! | decides which it serves, takes and deletes | `ledger`, `duty`, `room` |
 //! | does that in its folder and its database | `copies` |
 //! | fetches them | `fetch`, `sources` |
+//! | takes those that publishers hand over for a batch | `deposits` |
 //! | announces and serves them | `rows`, `serve` |
 //!
 //! It knows nothing of its user's downloads and publications. So what it keeps says nothing about them.
 
 mod choices;
 mod copies;
+mod deposits;
 mod duty;
 mod fetch;
 mod ledger;
@@ -35,8 +37,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use self::{copies::Copies, rows::OfferedCopies};
-use super::{context::Context, run_blocking, served_streams::ServedStreams, uploads::Uploads};
+use self::{copies::Copies, deposits::Deposits, rows::OfferedCopies};
+use super::{context::Context, path_locks::PathLocks, run_blocking, served_streams::ServedStreams, uploads::Uploads};
 use crate::{
     api::KeeperTrouble,
     kept_files::KeptFolder,
@@ -71,6 +73,9 @@ struct Shared {
     changing: tokio::sync::Mutex<()>,
     /// Each job holds it for reading, so that no folder moves under it. Take it before `changing`.
     working: tokio::sync::RwLock<()>,
+    /// Lets one job at a time work on the versions of a publication, because they share their files.
+    key_locks: PathLocks,
+    deposits: Deposits,
     /// Starts the next round early.
     wake: Notify,
     /// Apart from those to the user's own publications. Otherwise, somebody could fill these and see which others refuse.
@@ -113,8 +118,9 @@ impl Keeper {
         let owner = Owner { network, peer, data_dir: data_dir.display().to_string() };
         let (store, leases) = (node.store().clone(), node.catalogue.leases.clone());
         let copies = Arc::new(run_blocking(move || Ok(Copies::open(store, data_dir, owner, leases)?)).await?);
-        let (state, changing, working, wake, served_streams) = Default::default();
-        let shared = Arc::new(Shared { identity, copies, state, changing, working, wake, served_streams });
+        let (state, changing, working, key_locks, deposits, wake, served_streams) = Default::default();
+        let shared =
+            Arc::new(Shared { identity, copies, state, changing, working, key_locks, deposits, wake, served_streams });
         Ok(Self { node, uploads, download, shared })
     }
 

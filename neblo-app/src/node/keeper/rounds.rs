@@ -10,6 +10,7 @@ use tokio_util::sync::DropGuard;
 use super::{
     Keeper, REVOCATIONS_ARRIVE_WITHIN,
     copies::{Copies, CopyError},
+    deposits::BatchRounds,
     fetch::Task,
     ledger::Ledger,
 };
@@ -68,6 +69,7 @@ struct Rounds {
     members: BTreeSet<Vec<u8>>,
     /// Since when other members are here.
     connected_at: Option<Instant>,
+    batches: BatchRounds,
 }
 
 impl Rounds {
@@ -100,7 +102,9 @@ impl Keeper {
                     let (keeper, cancel) = (self.clone(), self.state().jobs.child_token());
                     let (is_check, guard) = (matches!(task, Task::Check), Some(cancel.clone().drop_guard()));
                     free.insert(RunningJob { id, is_check, guard });
-                    jobs.spawn(futures::FutureExt::boxed(async move { (id, keeper.run_job(id, task, cancel).await) }));
+                    jobs.spawn(futures::FutureExt::boxed(
+                        async move { (id, keeper.run_job(id, task, None, cancel).await) },
+                    ));
                 }
             }
             tokio::select! {
@@ -143,6 +147,7 @@ impl Keeper {
             self.state().offered.clear();
         }
         let is_loaded = self.node.catalogue.state() != CatalogueState::Loading;
+        self.follow_batches(&mut rounds.batches).await?;
         if self.is_on() {
             if is_loaded {
                 self.note_members(rounds).await;
@@ -244,7 +249,7 @@ impl Keeper {
                 || rounds.failures.get(id).is_some_and(|it| it.error == CopyError::Unavailable) && !has_source();
             if ledger.is_check_due(copy, today) {
                 queue(&mut checks, (true, copy.space), *id);
-            } else if !copy.is_whole() && ledger.is_live(copy, today) && !is_in_vain() {
+            } else if !copy.is_whole() && !copy.is_hidden && ledger.is_live(copy, today) && !is_in_vain() {
                 queue(&mut work, (true, copy.space), *id);
             }
         }

@@ -95,7 +95,7 @@ impl OfferedCopies {
         self.copies.insert(copy.id(), OfferedCopy { offers, row, serves_from, ended, _guard });
     }
 
-    fn is_keepers_row(&self, id: PublicationId) -> bool {
+    pub(super) fn is_keepers_row(&self, id: PublicationId) -> bool {
         self.keeper.iter().map(|(offer, ..)| offer).chain(&self.earlier_keeper).any(|offer| offer.id() == id)
     }
 }

@@ -25,6 +25,10 @@ impl Keeper {
     /// Serves a stream to a copy. Returns any other stream.
     pub(in crate::node) fn accept(&self, stream: IncomingStream) -> Option<IncomingStream> {
         let now = self.node.clock().now();
+        if self.state().offered.is_keepers_row(stream.publication) {
+            self.shared.served_streams.spawn(stream, now, |stream, _| self.clone().take_deposit(stream));
+            return None;
+        }
         let Some((id, ended)) = self.state().offered.find(&stream.publication, now) else { return Some(stream) };
         let may_serve = Some(self.state()).is_some_and(|state| state.may_serve && !state.has_slept(self.node.clock()));
         let reader = self.copies().read(id, self.node.today()).filter(|_| may_serve);

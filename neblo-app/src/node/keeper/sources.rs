@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use neblo_behaviour::swarm::{AnonymousStream, Hit};
+use parking_lot::Mutex;
 use rand::seq::SliceRandom;
 
 use super::Keeper;
@@ -18,14 +19,16 @@ const MAX_TRIED: usize = 8;
 pub(super) struct CopySources {
     keeper: Keeper,
     id: LeaseId,
+    /// The stream of a publisher that hands the copy over. The lock only keeps a job `Sync`.
+    deposit: Mutex<Option<AnonymousStream>>,
     last: Option<[u8; 32]>,
     /// The keys of rows whose source has refused, or has sent wrong data.
     excluded: BTreeSet<[u8; 32]>,
 }
 
 impl CopySources {
-    pub(super) fn new(keeper: Keeper, id: LeaseId) -> Self {
-        Self { keeper, id, last: None, excluded: BTreeSet::new() }
+    pub(super) fn new(keeper: Keeper, id: LeaseId, deposit: Option<AnonymousStream>) -> Self {
+        Self { keeper, id, deposit: deposit.into(), last: None, excluded: BTreeSet::new() }
     }
 
     fn list_hits(&self) -> Vec<Hit> {
@@ -46,6 +49,9 @@ impl Sources for CopySources {
     type Stream = AnonymousStream;
 
     async fn open(&mut self) -> Result<AnonymousStream, NoMoreSources> {
+        if let Some(stream) = self.deposit.get_mut().take() {
+            return Ok(stream);
+        }
         let handle = self.keeper.node.handle().clone().without_anonymity();
         for hit in self.list_hits() {
             if let Ok((stream, _)) = handle.connect_early(&hit, true, FOR_A_COPY).await {

@@ -151,7 +151,7 @@ impl Publications {
         let (mut last_waits, mut last_failures) =
             (std::mem::take(&mut state.waits), std::mem::take(&mut state.failures));
         state.due.clear();
-        for (row, lessor) in lessors {
+        for (row, lessor) in lessors.into_iter().filter(|(_, lessor)| lessor.later.is_none()) {
             let is_held = self.offers.holds.contains(row);
             let (mut holders, mut listing) = (Vec::new(), Vec::new());
             for (holder, hit) in self.node.catalogue.leases.read().holders(lessor.id()) {
@@ -325,7 +325,8 @@ impl Publications {
         let holders =
             leases.holders(lessor.id()).filter(|(holder, _)| holder.is_whole).map(|(holder, _)| holder.keeper);
         let has_copy = |keeper: &PeerId| !lessor.is_revoked && *keeper != me && lessor.find_confirmed(keeper).is_some();
-        holders.filter(has_copy).collect::<BTreeSet<_>>().len()
+        let is_hidden = !lessor.is_revoked && self.find_pending_batch(lessor).is_some();
+        holders.filter(has_copy).collect::<BTreeSet<_>>().len().max(is_hidden.into())
     }
 }
 

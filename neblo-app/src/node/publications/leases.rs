@@ -11,7 +11,7 @@ use super::{
 use crate::{
     codes::link::Kind,
     content::Root,
-    metadata::revocation::to_prefix,
+    metadata::revocation::{RevocationRow, to_prefix},
     node::{context::comeback::Attendance, publications::Publications, run_blocking},
     store::{PublicationRow, StoreError},
 };
@@ -32,9 +32,21 @@ impl Publications {
     }
 
     fn revoke_versions(&self, lessor: &Lessor, versions: &[Predecessor], is_final: bool) {
-        let today = self.node.today();
+        let today = self.choose_signing_day(lessor);
         let sign = |it: &Predecessor| lessor.sign_revocation(it.serial, is_final || it.is_previews, today);
-        self.node.revoke(versions.iter().map(sign).collect(), self.has_copies(lessor));
+        self.send_revocations(lessor, versions.iter().map(sign).collect());
+    }
+
+    /// Returns the day on which a revocation is signed, as far as others may know.
+    fn choose_signing_day(&self, lessor: &Lessor) -> u32 {
+        if lessor.later.is_some() { self.node.find_window_day() } else { self.node.today() }
+    }
+
+    fn send_revocations(&self, lessor: &Lessor, rows: Vec<RevocationRow>) {
+        match lessor.later {
+            Some(later) => self.node.revoke_later(rows, later.allow_weak),
+            None => self.node.revoke(rows, self.has_copies(lessor)),
+        }
     }
 
     fn change_lessor(&self, row: PublicationRow, change: impl Fn(&mut Lessor)) {
@@ -53,7 +65,7 @@ impl Publications {
 
     /// Tells keepers that these versions have changed, and which of their files are withdrawn. Previews show those, so they end.
     fn withdraw_from(&self, lessor: &Lessor, versions: &[Predecessor], files: &BTreeSet<Root>) {
-        let (today, mut rows) = (self.node.today(), Vec::new());
+        let (today, mut rows) = (self.choose_signing_day(lessor), Vec::new());
         for version in versions {
             let (leases, id) = (self.node.catalogue.leases.read(), lessor.find_id(version.serial));
             let known = leases.find_changes(id);
@@ -67,7 +79,7 @@ impl Publications {
             }
         }
         if !rows.is_empty() {
-            self.node.revoke(rows, self.has_copies(lessor));
+            self.send_revocations(lessor, rows);
         }
     }
 
@@ -163,7 +175,9 @@ impl Publications {
         let publications = self.clone();
         let revoking = run_blocking(move || {
             // Also those of an earlier run, which may have reached nobody.
-            for (row, lessor) in Lessor::read_all(publications.node.store())? {
+            for (row, mut lessor) in Lessor::read_all(publications.node.store())? {
+                // No holder takes its posts any more.
+                lessor.later = None;
                 publications.revoke_versions(&lessor, &lessor.list_versions(), false);
                 publications.offers.handed_over.lock().remove(&row);
                 publications.change_lessor(row, |lessor| lessor.is_revoked = true);

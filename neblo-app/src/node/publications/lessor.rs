@@ -22,6 +22,14 @@ pub(super) struct Predecessor {
     pub(super) is_previews: bool,
 }
 
+/// Marks the lease of a publication for later. Its renewals and revocations wait for a batch too.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Later {
+    pub(super) allow_weak: bool,
+    /// When the keeper lists this version, in seconds since 1970. `None` until one has said so.
+    pub(super) batch: Option<u64>,
+}
+
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Lessor {
     secret: [u8; 32],
@@ -40,6 +48,8 @@ pub(super) struct Lessor {
     confirmed: BTreeMap<String, u32>,
     /// The time of the first such check, in seconds since 1970.
     pub(super) first_copy_at: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) later: Option<Later>,
 }
 
 impl std::fmt::Debug for Lessor {
@@ -63,6 +73,7 @@ impl Lessor {
             predecessors: Vec::new(),
             confirmed: BTreeMap::new(),
             first_copy_at: None,
+            later: earlier.and_then(|earlier| earlier.later).map(|later| Later { batch: None, ..later }),
         };
         lessor.renew(today);
         lessor
@@ -129,6 +140,14 @@ impl Lessor {
             Some(day) => self.confirmed.insert(keeper.to_base58(), day),
             None => self.confirmed.remove(&keeper.to_base58()),
         };
+    }
+
+    /// Records that a keeper has a whole copy under this lease, which it lists with this batch or has listed.
+    pub(super) fn confirm_deposit(&mut self, keeper: &PeerId, lease: &Lease, batch: Option<u64>) {
+        if lease.id == self.id() {
+            self.set_confirmed(keeper, Some(lease.last_day));
+            self.later = self.later.map(|later| Later { batch: batch.or(later.batch), ..later });
+        }
     }
 
     /// Returns the last day of the longest lease that a keeper with a checked copy has got.

@@ -72,8 +72,13 @@ impl Publications {
         let (previews, all): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|it| it.publication.metadata.find_previewed().is_some());
         let ask = self.node.read_keeper_answers();
-        let is_settled = |it: &Lessor| self.count_copies(it) > 0 || ask(it.id()) == Some(api::KeeperAnswer::Declined);
-        let is_kept = |it: &&Version| it.lessor.as_ref().is_none_or(is_settled);
+        let is_settled = |it: &Lessor| match it.later {
+            Some(_) => it.find_confirmed_day().is_some(),
+            None => self.count_copies(it) > 0 || ask(it.id()) == Some(api::KeeperAnswer::Declined),
+        };
+        let problems = self.offers.deposits.problems.lock().clone();
+        let is_kept =
+            |it: &&Version| it.lessor.as_ref().is_none_or(is_settled) || problems.contains_key(&it.publication.row);
         let mut settled: BTreeSet<_> =
             previews.iter().filter(is_kept).filter_map(|it| it.publication.metadata.find_previewed()).collect();
         settled.extend(self.offers.previews.failed.lock().iter());
@@ -95,7 +100,9 @@ impl Publications {
                 keeps_time: upkeep.keeps_time,
                 left_out: upkeep.refused,
                 original: original.map(|path| path.display().to_string()),
-                note: self.find_note(saved.row, upkeep.follow).or(upkeep.note),
+                note: problems.get(&saved.row).cloned().or(self.find_note(saved.row, upkeep.follow)).or(upkeep.note),
+                later: upkeep.is_later,
+                appears_at: lessor.as_ref().and_then(|lessor| self.find_pending_batch(lessor)),
                 kept_until: lessor
                     .as_ref()
                     .filter(|it| self.may_be_kept(it))

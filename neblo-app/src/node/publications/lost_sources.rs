@@ -52,6 +52,9 @@ impl Publications {
         if changed.state != PublicationState::SourceLost || !self.offers.announcements.list(row).is_empty() {
             return;
         }
+        if self.is_for_later(row).await {
+            return;
+        }
         // The saved key belongs to the publication itself, which returns if the user reverts the change.
         let Ok(rows) = self.offer(&Publication { secret_key: rand::random(), ..changed }, &[], None) else { return };
         let id = rows.offer.id();

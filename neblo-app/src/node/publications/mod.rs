@@ -8,6 +8,7 @@
 //! | withdraws rows that outlast their offers | `withdrawals` |
 //! | brings them back after it has joined | `returning` |
 //! | lets keepers hold copies, checks those, and leaves the serving to them | `lessor`, `visit`, `handover` |
+//! | hands them to a keeper for a batch, and never lists them itself | `deposits` |
 //! | takes them back, or single files of them | `unpublish`, `leases` |
 //! | publishes thumbnails of a folder's photos | `previews` |
 //! | checks their sources | `source_check`, `lost_sources`, `losses`, `moves` |
@@ -18,6 +19,7 @@
 mod albums;
 mod announcements;
 mod cleaned;
+mod deposits;
 mod describing;
 mod drafts;
 mod endings;

@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 
 use super::{
     announcements::Announcements,
+    deposits::Deposits,
     endings::Endings,
     lessor::Lessor,
     losses::RenamedFiles,
@@ -32,7 +33,7 @@ use crate::{
         run_blocking,
     },
     problem::{NextStep, NodeProblem},
-    store::{Publication, PublicationRow, PublicationState},
+    store::{Publication, PublicationRow, PublicationState, Store},
     tasks,
     transfer::Status,
 };
@@ -74,6 +75,7 @@ pub(super) struct Offers {
     pub(super) obstacles: Mutex<BTreeMap<PublicationRow, String>>,
     pub(super) endings: Endings,
     pub(super) previews: Previews,
+    pub(super) deposits: Deposits,
     /// Reasons why a source cannot be served, or not fully.
     source_problems: Mutex<BTreeMap<PublicationRow, String>>,
     /// Missing files that may come back with their drive, one for each lost publication.
@@ -210,7 +212,8 @@ impl Publications {
             }
             self.keep_checking().await;
         };
-        let keeping = async { tokio::join!(self.keep_handing_over(), self.revoke_when_removed()) };
+        let keeping =
+            async { tokio::join!(self.keep_handing_over(), self.keep_depositing(), self.revoke_when_removed()) };
         tokio::join!(checking, self.keep_returning(), self.keep_withdrawing(), keeping, self.keep_previews());
     }
 
@@ -431,6 +434,13 @@ impl Publications {
             return;
         }
         let (stored_key, stored_day) = (publication.secret_key, publication.expiry_day);
+        if self.is_for_later(row).await {
+            if returns {
+                let restore = move |store: &Store| store.set_announced(row, &stored_key, &stored_key, stored_day);
+                let _is_tried_again = self.node.store().run(restore).await;
+            }
+            return self.offers.deposits.wake.notify_one();
+        }
         if old {
             let (publications, expiring) = (self.clone(), publication.clone());
             let _saved = tasks::spawn_blocking(move || publications.save_withdrawal(&expiring)).await;

@@ -262,7 +262,7 @@ impl Publications {
             state: PublicationState::Published,
             allow_weak: *allow_weak,
         };
-        let upkeep = Upkeep { no_dates: true, declined: true, ..Upkeep::default() };
+        let upkeep = Upkeep { no_dates: true, declined: true, is_later: folder.upkeep.is_later, ..Upkeep::default() };
         let lessor = folder.lessor.as_ref().map(|lessor| Lessor::issue(Some(lessor), self.node.today()));
         let details =
             Details { upkeep: Some(upkeep.encode()), lease: lessor.as_ref().map(Lessor::encode), ..Details::default() };

@@ -19,14 +19,14 @@ use super::{
     scan::Scan,
     source::Source,
     upkeep::Upkeep,
-    versions::{Version, Versions},
+    versions::{Version, Versions, explain_published_openly, prepare_for_batch},
 };
 use crate::{
     api::{self, FileId, PublishEvent, PublishOptions},
     content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root},
     metadata::Metadata,
     node::{failure, mount::Place, publications::Publications, run_blocking},
-    problem::{Code, NodeProblem},
+    problem::{Code, NextStep, NodeProblem},
     store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
     thumbnails::is_photo,
     traces::{Refused, Sorts},
@@ -104,7 +104,8 @@ impl Publications {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
-        let options = PublishOptions { file: None, no_dates: options.no_dates || options.clean, ..options };
+        let mut options = PublishOptions { file: None, no_dates: options.no_dates || options.clean, ..options };
+        prepare_for_batch(&mut options)?;
         let name = options.name.clone().unwrap_or_else(|| UNNAMED.to_owned());
         let metadata = add_tags(Metadata::file(name, Root::default(), MAX_CONTENT_LEN), options.list_tags())?;
         self.prepare_to_publish(&options, &events).await?;
@@ -140,7 +141,7 @@ impl Publications {
         self.prepare_to_publish(&options, &events).await?;
         let publishing = self.contents.publishing.read().await;
         let (publications, sender) = (self.clone(), events.clone());
-        let PublishOptions { clean, keep_time, add, no_copies, no_dates, replace, allow_weak, .. } = options;
+        let PublishOptions { clean, keep_time, add, no_copies, no_dates, replace, allow_weak, later, .. } = options;
         let (last, keeps_time) = (earlier.iter().next_back().filter(|_| add).cloned(), keep_time == Some(true));
         let preparing = run_blocking(move || {
             let (copies, scan) = (&publications.contents.copies, |path: &Path| Scan::take(path, Extras::default()));
@@ -168,7 +169,7 @@ impl Publications {
         });
         let (path, notes, cleaned) = preparing.await?;
         warn(&events, notes).await;
-        let options = PublishOptions { no_copies, no_dates, replace, allow_weak, ..PublishOptions::default() };
+        let options = PublishOptions { no_copies, no_dates, replace, allow_weak, later, ..PublishOptions::default() };
         self.publish_source(Job { earlier, cleaned, ..Job::for_copy(path, options, metadata) }, events, publishing)
             .await
     }
@@ -180,6 +181,10 @@ impl Publications {
     ) -> Result<(), NodeProblem> {
         self.node.check_nodes("publish", options.allow_weak).await?;
         check_unlisted(&self.node, options).await?;
+        // A version that the node finds by itself waits for a keeper.
+        if options.is_later() && !options.is_automatic {
+            self.find_holding_keeper(None).await?;
+        }
         warn(events, self.node.check_anonymity().await?).await;
         Ok(())
     }
@@ -204,6 +209,7 @@ impl Publications {
         };
         self.forget_earlier(&version.publication).await;
         self.take_back(&earlier, &version, again, &events).await?;
+        self.offers.deposits.wake.notify_one();
         // Its choices may have changed.
         for version in earlier.iter().chain([&version]) {
             self.remove_previews(version.publication.metadata.root).await?;
@@ -261,8 +267,9 @@ impl Publications {
 
     /// Returns `None` if the node looked for a new version by itself, and the content is the same.
     async fn try_publish(&self, job: Job, events: &mpsc::Sender<PublishEvent>) -> Result<Option<Version>, NodeProblem> {
-        let (again, real_path) = (job.options.again, job.real_path.clone());
+        let (again, is_automatic, real_path) = (job.options.again, job.options.is_automatic, job.real_path.clone());
         let last = job.earlier.named(&job.metadata.name).next_back().cloned();
+        let has_versions = last.is_some();
         let highest = match last.as_ref().and_then(|last| last.upkeep.signer.as_ref()) {
             Some(signer) => self.node.find_highest_number(&signer.key()).await,
             None => 0,
@@ -275,15 +282,21 @@ impl Publications {
         let nobody_waits = || NodeProblem::new(Code::Interrupted, "nobody waits for the link any more");
         let cannot = |failure| self.node.find_cause("publish", failure::explain("publish", &failure));
         // Each early return drops the offer, which withdraws it.
-        let rows = self.offer(&version.publication, &source.entries, version.lessor.as_ref()).map_err(cannot)?;
-        if !rows.lists.is_empty() && rows.listed_files < source.entries.len() {
-            warn(events, [format!("searches find only the first {} files of this folder by name", rows.listed_files)])
+        let offer = || self.offer(&version.publication, &source.entries, version.lessor.as_ref());
+        let rows = (!version.upkeep.is_later).then(offer).transpose().map_err(cannot)?;
+        if let Some(rows) = &rows {
+            if !rows.lists.is_empty() && rows.listed_files < source.entries.len() {
+                warn(
+                    events,
+                    [format!("searches find only the first {} files of this folder by name", rows.listed_files)],
+                )
                 .await;
-        }
-        tokio::select! {
-            biased;
-            () = events.closed() => return Err(nobody_waits()),
-            held = rows.offer.wait_until_held(Duration::ZERO) => held.map_err(cannot)?,
+            }
+            tokio::select! {
+                biased;
+                () = events.closed() => return Err(nobody_waits()),
+                held = rows.offer.wait_until_held(Duration::ZERO) => held.map_err(cannot)?,
+            }
         }
         let mut details = Details {
             original: version.original.clone(),
@@ -315,12 +328,26 @@ impl Publications {
         });
         let (row, earlier) = saving.await?;
         version.publication.row = row;
-        let id = rows.offer.id();
-        self.offers.announcements.add(row, rows);
-        self.offers.announcements.withdraw_some(row, |other| *other != id);
+        if let Some(rows) = rows {
+            let id = rows.offer.id();
+            self.offers.announcements.add(row, rows);
+            self.offers.announcements.withdraw_some(row, |other| *other != id);
+        }
         self.offers.holds.release(row);
         self.offers.source_problems().remove(&row);
         self.offers.obstacles.lock().remove(&row);
+        if version.upkeep.is_later && !is_automatic {
+            let deposited = tokio::select! {
+                biased;
+                () = events.closed() => Err(nobody_waits()),
+                deposited = self.deposit(row) => deposited,
+            };
+            // A call that fails must not publish in silence later. What was there before goes on waiting for a keeper.
+            if deposited.is_err() && earlier.is_none() {
+                self.forget_for(row, version.lessor.as_ref().map(|lessor| lessor.key).filter(|_| has_versions)).await?;
+            }
+            deposited?;
+        }
         let (path, is_file) = (&version.publication.path, |path: &Path| !self.contents.copies.contains(path));
         if let Some(earlier) = earlier.filter(|it| it.path != *path && is_file(&it.path) && is_file(path)) {
             let (before, now) = (earlier.path.display(), path.display());
@@ -400,7 +427,9 @@ impl Publications {
         }
         upkeep.has_previews &= source.entries.iter().any(|file| is_photo(&file.name, file.fingerprint.len));
         upkeep.signer.iter_mut().for_each(|signer| signer.number = signer.number.max(highest));
-        upkeep.add_tags(&mut metadata, self.node.now())?;
+        self.check_same_content(&metadata.root, options)?;
+        upkeep
+            .add_tags(&mut metadata, if upkeep.is_later { self.node.find_window_start() } else { self.node.now() })?;
         let lessor = earlier.issue_lease(options, &metadata, self.node.today());
         let original = options.clean.then(|| path.clone());
         let place = Place::of_source(original.as_ref().unwrap_or(&read_from)).ok();
@@ -417,6 +446,22 @@ impl Publications {
             allow_weak: options.allow_weak,
         };
         Ok(Some(Prepared { version: Version { publication, upkeep, lessor, original, place }, source }))
+    }
+
+    /// Refuses to share one content both at once and for later, unless the user has chosen. The first would give the second away.
+    fn check_same_content(&self, root: &Root, options: &PublishOptions) -> Result<(), NodeProblem> {
+        let store = self.node.store();
+        for same in store.publications_of(root)? {
+            match (Upkeep::read(store, same.row).is_later, options.later) {
+                (false, Some(true)) => return Err(explain_published_openly()),
+                (true, None) => {
+                    let message = format!("you share the same content for later, as {}", same.metadata.name);
+                    return Err(NodeProblem::usage(message).next(NextStep::ChooseWhen));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// Returns the cleaned copy of an earlier version, or else a new one.

@@ -3,12 +3,12 @@
 use neblo_behaviour::protocol::interface::{Announcement, Failure};
 use neblo_behaviour::swarm::Offer;
 
-use super::lessor::Lessor;
+use super::{lessor::Lessor, upkeep::Upkeep};
 use crate::{
     codes::link::Kind,
     metadata::{Metadata, inside::FileList, unlisted::write_unlisted},
     node::publications::Publications,
-    store::{Entry, Publication, PublicationState},
+    store::{Entry, Publication, PublicationRow, PublicationState},
 };
 
 /// The rows of one publication. Dropping this withdraws them.
@@ -31,6 +31,9 @@ impl Publications {
         lessor: Option<&Lessor>,
     ) -> Result<OfferedRows, Failure> {
         let Publication { metadata, secret_key: secret, expiry_day, state, .. } = publication;
+        if lessor.is_some_and(|lessor| lessor.later.is_some()) {
+            return Err(Failure::Invalid("only keepers list a publication for later"));
+        }
         let handle = self.node.handle().clone().with_weak_anonymity(publication.allow_weak);
         let announce = |secret, payload| Announcement { secret, payload, expiry_day: *expiry_day };
         let since = u32::try_from(publication.created / 86_400).ok().filter(|day| *day > 0);
@@ -53,7 +56,12 @@ impl Publications {
         Ok(OfferedRows { offer, lists: lists.into_iter().map(offer_list).collect(), listed_files })
     }
 
-    /// Does the same for a saved publication.
+    /// Returns whether only keepers may list a publication. If the database does not answer, the node lists nothing.
+    pub(super) async fn is_for_later(&self, row: PublicationRow) -> bool {
+        self.node.store().run(move |store| Ok(Upkeep::read(store, row).is_later)).await.unwrap_or(true)
+    }
+
+    /// Does the same as [`offer`](Self::offer) for a saved publication.
     pub(super) async fn offer_saved(&self, publication: &Publication) -> Result<OfferedRows, Failure> {
         let row = publication.row;
         let files = match publication.metadata.kind {

@@ -61,7 +61,7 @@ impl Publications {
     }
 
     /// The content that a stream for this publication may ask for. Blocks on the disk.
-    fn catalogue(&self, row: PublicationRow) -> Result<Offered, NodeProblem> {
+    pub(super) fn catalogue(&self, row: PublicationRow) -> Result<Offered, NodeProblem> {
         let none = || NodeProblem::failed("it is not published any more");
         let ending = self.offers.endings.watch(row);
         let publication = self.node.store().publication(row)?.ok_or_else(none)?;
@@ -111,7 +111,7 @@ fn rebuild_manifest(root: &Root, entries: Vec<Entry>, folder: &Path, fetched: &F
 }
 
 /// The content of one publication.
-struct Offered {
+pub(super) struct Offered {
     publications: Publications,
     runtime: runtime::Handle,
     publication: Publication,

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use super::{lessor::Lessor, versions::explain_unpublished};
 use crate::{
-    api::{KeptCause, StillKept, UnpublishRequest, UnpublishResult, Unpublished},
+    api::{KeptCause, StillKept, UnpublishOptions, UnpublishResult, Unpublished},
     codes::link::Target,
     content::Root,
     metadata::{Metadata, lease::LeaseId},
     node::publications::Publications,
-    problem::NodeProblem,
+    problem::{NextStep, NodeProblem},
     store::{Publication, Store},
 };
 
 impl Publications {
     /// Unpublishes content under all names that match the target.
-    pub(crate) async fn unpublish(&self, request: UnpublishRequest) -> Result<UnpublishResult, NodeProblem> {
+    pub(crate) async fn unpublish(&self, request: UnpublishOptions) -> Result<UnpublishResult, NodeProblem> {
         let target = self.node.parse_target(&request.target)?;
         let root = *target.root();
         let read = move |store: &Store| {
@@ -26,6 +26,18 @@ impl Publications {
         let chosen = choose_matching(same, &target);
         if chosen.is_empty() {
             return Err(explain_unpublished());
+        }
+        let is_for_later = |(lessor, _): &(Option<Lessor>, _)| lessor.as_ref().is_some_and(|it| it.later.is_some());
+        match request.later {
+            None if chosen.iter().any(is_for_later) => {
+                let message = "it was published for later; if it goes at once, everybody sees who is online now";
+                return Err(NodeProblem::usage(message).next(NextStep::ChooseWhen));
+            }
+            Some(true) if !chosen.iter().all(is_for_later) => {
+                return Err(NodeProblem::usage("only what was published for later can go with a batch"));
+            }
+            Some(true) => return self.unpublish_later(chosen).await,
+            _ => self.end_waiting_for_batches(chosen.iter().map(|(_, it)| it.clone()).collect()).await?,
         }
         let unpublished = self.describe_publications(chosen.iter().map(|(_, it)| it.clone()).collect()).await;
         // The catalogue may lose the copies meanwhile.
@@ -42,6 +54,40 @@ impl Publications {
         let mut still_kept: Vec<_> = chosen.into_iter().zip(last_days).filter_map(describe_own).collect();
         still_kept.extend(self.find_other_copy(&root, &own));
         Ok(UnpublishResult { unpublished: Unpublished { unpublished }, still_kept })
+    }
+
+    /// Ends publications here at once, and at their keepers with the next batch.
+    async fn unpublish_later(
+        &self,
+        chosen: Vec<(Option<Lessor>, Publication)>,
+    ) -> Result<UnpublishResult, NodeProblem> {
+        let unpublished = self.describe_publications(chosen.iter().map(|(_, it)| it.clone()).collect()).await;
+        for (_, Publication { row, .. }) in &chosen {
+            self.forget(*row).await?;
+        }
+        let is_held = self.node.wait_until_revoked_later().await;
+        let batch_day = u32::try_from(self.node.find_next_batch() / 86_400).unwrap_or(u32::MAX);
+        let describe = |(lessor, publication): (Option<Lessor>, Publication)| {
+            let last_day = self.find_last_kept_day(&lessor?)?;
+            let (last_day, cause) =
+                if is_held { (batch_day, KeptCause::NextBatch) } else { (last_day, KeptCause::NotTold) };
+            Some(StillKept { name: publication.metadata.name, last_day, cause })
+        };
+        let still_kept = chosen.into_iter().filter_map(describe).collect();
+        Ok(UnpublishResult { unpublished: Unpublished { unpublished }, still_kept })
+    }
+
+    /// Lets the revocations of these publications and of their previews go out at once.
+    async fn end_waiting_for_batches(&self, mut all: Vec<Publication>) -> Result<(), NodeProblem> {
+        let previews: Vec<_> = all.iter().map(|it| self.contents.copies.locate_previews(&it.metadata.root)).collect();
+        let change = move |store: &Store| {
+            for path in previews {
+                all.extend(store.publications_at(&path)?);
+            }
+            all.retain(|it| Lessor::read(store, it.row).is_some_and(|lessor| lessor.later.is_some()));
+            all.iter().try_for_each(|it| Lessor::change(store, it.row, |lessor| lessor.later = None))
+        };
+        Ok(self.node.store().run(change).await?)
     }
 
     /// Returns the last day on which a keeper serves a publication unless it is renewed or revoked. `None` if none has a copy.

@@ -28,6 +28,8 @@ pub(super) struct Upkeep {
     pub(super) refused: Refused,
     /// Whether keepers must not hold a copy.
     pub(super) no_copies: bool,
+    /// Whether only keepers list it, with a batch. This node must never announce it.
+    pub(super) is_later: bool,
     /// Whether it is a listed folder that may have photos. Those of earlier releases get no previews, which would show who has upgraded.
     pub(super) has_previews: bool,
     pub(super) hidden: bool,

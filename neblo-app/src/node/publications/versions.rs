@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::{lessor::Lessor, offers::DRIVE_MISSING, upkeep::Upkeep};
+use super::{
+    lessor::{Later, Lessor},
+    offers::DRIVE_MISSING,
+    upkeep::Upkeep,
+};
 use crate::{
     api::PublishOptions,
     api::write_warning,
@@ -171,8 +175,16 @@ impl Versions {
                 options.no_copies = true;
                 kept.push(write_warning("without copies, as before", &NextStep::AllowCopies));
             }
+            if last.upkeep.is_later && options.later.is_none() {
+                options.later = Some(true);
+                kept.push(write_warning("for the next batch, as before", &NextStep::PublishNow));
+            }
         }
         options.no_dates |= options.clean;
+        if options.is_later() && self.iter().any(|it| !it.upkeep.is_later) {
+            return Err(explain_published_openly());
+        }
+        prepare_for_batch(options)?;
         let name = last.filter(|_| !options.again).map(Version::name);
         Ok(kept.into_iter().filter_map(|how| Some(format!("{} stays {how}", name?))).collect())
     }
@@ -204,6 +216,7 @@ impl Versions {
             keeps_time: false,
             refused: Refused::new(),
             no_copies: options.no_copies,
+            is_later: options.is_later(),
             has_previews: is_listed && metadata.kind == Kind::Collection,
             hidden: options.hidden,
             secrets: options.secrets,
@@ -220,7 +233,9 @@ impl Versions {
     pub(super) fn issue_lease(&self, options: &PublishOptions, metadata: &Metadata, today: u32) -> Option<Lessor> {
         let earlier = self.named(&metadata.name).rev().find_map(|it| it.lessor.as_ref());
         let is_allowed = !options.no_copies && !metadata.is_unlisted() && (!options.again || earlier.is_some());
-        is_allowed.then(|| Lessor::issue(earlier, today))
+        let mut lessor = is_allowed.then(|| Lessor::issue(earlier, today))?;
+        lessor.later = options.is_later().then_some(Later { allow_weak: options.allow_weak, batch: None });
+        Some(lessor)
     }
 
     /// Lists the versions that a new one replaces. Each comes with a warning if it has told more than the new one.
@@ -235,12 +250,33 @@ impl Versions {
             match (before.original.is_some(), now.original.is_some()) {
                 (false, true) => Some(warn("which was not cleaned")),
                 _ if has_name && now.is_unlisted() && !before.is_unlisted() => Some(warn("which was listed")),
-                (is_copy, _) => (has_name && (is_copy || again || now.upkeep.follow)).then_some(None),
+                (is_copy, _) => {
+                    (has_name && (is_copy || again || now.upkeep.follow || before.upkeep.is_later)).then_some(None)
+                }
             }
         };
         let others = self.iter().filter(|it| it.publication.row != now.publication.row);
         others.filter_map(|before| Some((before, judge(before)?))).collect()
     }
+}
+
+/// Refuses the choices that a publication for later cannot have, and hides its dates.
+pub(super) fn prepare_for_batch(options: &mut PublishOptions) -> Result<(), NodeProblem> {
+    let why = match () {
+        () if !options.is_later() => return Ok(()),
+        () if options.is_unlisted() || options.no_copies => "a keeper must hold and list it",
+        () if options.dates => "the dates of its files would tell when you handed it over",
+        () => {
+            options.no_dates = true;
+            return Ok(());
+        }
+    };
+    Err(NodeProblem::usage(format!("cannot publish it later: {why}")).next(NextStep::PublishNow))
+}
+
+pub(super) fn explain_published_openly() -> NodeProblem {
+    NodeProblem::usage("cannot publish it later: you share it already, and the others have seen who was online then")
+        .advise("stop sharing it first, and choose another name")
 }
 
 pub(super) fn explain_unpublished() -> NodeProblem {

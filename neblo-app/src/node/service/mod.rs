@@ -63,6 +63,7 @@ impl Service {
         let served_streams = Arc::<ServedStreams>::default();
         let uploads = Uploads::new(upload);
         node.load_revocations().await?;
+        node.load_batch_revocations().await;
         let service = Self {
             keeper: Keeper::open(node.clone(), uploads.clone(), download.clone()).await?,
             downloads: Downloads::new(node.clone(), contents.clone(), download.clone()),
@@ -82,6 +83,7 @@ impl Service {
             tasks::spawn(service.search.clone().keep_directory(index)).abort_handle(),
             tasks::spawn(node.clone().keep_watching_keepers()).abort_handle(),
             tasks::spawn(node.clone().keep_revoking()).abort_handle(),
+            tasks::spawn(node.clone().keep_revoking_later()).abort_handle(),
             tasks::spawn(node.clone().keep_parting()).abort_handle(),
             tasks::spawn(node.clone().keep_attendance()).abort_handle(),
             tasks::spawn(service.clone().keep_serving()).abort_handle(),

@@ -55,7 +55,7 @@ impl Service {
 
     /// Unpublishes content under all names that match the target.
     pub async fn unpublish(&self, request: UnpublishRequest) -> Result<Unpublished, Problem> {
-        Ok(self.publications.unpublish(request).await?.unpublished)
+        Ok(self.publications.unpublish(request.into()).await?.unpublished)
     }
 
     /// Lists the publications.

@@ -52,6 +52,7 @@ impl Service {
         let mut report = CommandStatus {
             privacy: None,
             observers: Vec::new(),
+            next_batch: self.publications.has_any_for_later().then(|| self.node.find_next_batch()),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             peer_id: net.peer_id().to_string(),
             listen_addrs: net.addresses().iter().map(ToString::to_string).collect(),
@@ -118,6 +119,11 @@ impl Service {
             relays.extend(ids.filter(|id| *id != first.id));
         }
         relays
+    }
+
+    /// Reports the next batch.
+    pub(crate) async fn report_batch(&self) -> api::Batch {
+        api::Batch { appears_at: self.node.find_next_batch(), keepers: self.node.list_holding_keepers().await.len() }
     }
 
     /// The node's paths and relayed traffic.

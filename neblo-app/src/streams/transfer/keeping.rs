@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
-use futures::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use neblo_behaviour::Clock;
+use serde::{Deserialize, Serialize};
 
 use super::{WireError, wire};
-use crate::metadata::lease::Lease;
+use crate::metadata::{MAX_ENCODED, lease::Lease};
 
 /// The early data of a keeper that fetches a copy. Other requesters come first. It is no valid CBOR.
 pub(crate) const FOR_A_COPY: &[u8] = b"\xffk";
 /// The early data of a publisher that brings a keeper its lease.
 pub(crate) const WITH_A_LEASE: &[u8] = b"\xffl";
+/// The early data of a publisher that hands a keeper something for a batch.
+pub(crate) const FOR_A_BATCH: &[u8] = b"\xffb";
 /// Time for a lease or its answer.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(10);
 
@@ -44,4 +47,71 @@ pub(crate) async fn receive_lease<S: AsyncRead + AsyncWrite + Unpin, F: Future<O
     let is_accepted = accept(read_in_time(stream, clock).await?).await;
     wire::write(stream, &is_accepted).await?;
     Ok(stream.flush().await?)
+}
+
+/// A keeper's answer to a row that a publisher hands over for a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum DepositAnswer {
+    /// A transfer follows, in which the keeper is the requester.
+    Send,
+    /// It has a whole copy under this lease. Unless that is listed, it appears at this time, in seconds since 1970.
+    Held {
+        batch: Option<u64>,
+    },
+    NoRoom,
+    Refused,
+}
+
+/// Sends a row with its lease to a keeper. The row's length comes first, because it may be longer than a message.
+pub(crate) async fn send_deposit<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    clock: &Clock,
+    row: &[u8],
+) -> Result<DepositAnswer, WireError> {
+    wire::write(stream, &row.len()).await?;
+    stream.write_all(row).await?;
+    stream.flush().await?;
+    read_in_time(stream, clock).await
+}
+
+/// Receives an untrusted row.
+pub(crate) async fn receive_deposit<S: AsyncRead + Unpin>(stream: &mut S, clock: &Clock) -> Result<Vec<u8>, WireError> {
+    let len: usize = read_in_time(stream, clock).await?;
+    if len > MAX_ENCODED {
+        return Err(WireError::Protocol("a row is longer than 8 KiB"));
+    }
+    let mut row = vec![0; len];
+    let read = clock.timeout(MESSAGE_WITHIN, stream.read_exact(&mut row)).await;
+    read.map_err(|_| std::io::Error::from(std::io::ErrorKind::TimedOut))??;
+    Ok(row)
+}
+
+pub(crate) async fn answer_deposit<S: AsyncWrite + Unpin>(
+    stream: &mut S,
+    answer: DepositAnswer,
+) -> Result<(), WireError> {
+    wire::write(stream, &answer).await?;
+    Ok(stream.flush().await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::{executor::block_on, io::Cursor};
+    use neblo_fuzz::{Run, fuzz_tests};
+
+    use super::*;
+
+    fn fuzz(run: Run) {
+        let (mut deposit, mut answer, clock) = (Cursor::new(Vec::new()), Vec::new(), Clock::system());
+        block_on(send_deposit(&mut deposit, &clock, b"a row")).unwrap_err();
+        block_on(answer_deposit(&mut answer, DepositAnswer::Held { batch: Some(7) })).unwrap();
+        run.fuzz("deposits", &[deposit.into_inner(), answer], |bytes| {
+            let row = block_on(receive_deposit(&mut &bytes[..], &clock));
+            assert!(row.iter().all(|row| bytes.len() > row.len()));
+            row.is_ok() || block_on(read_in_time::<_, DepositAnswer>(&mut &bytes[..], &clock)).is_ok()
+        });
+    }
+
+    fuzz_tests!(fuzz);
 }

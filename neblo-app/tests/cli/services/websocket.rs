@@ -9,7 +9,7 @@ use tungstenite::protocol::frame::coding::CloseCode;
 use tungstenite::{Error, Message};
 
 use super::{Connected, WITHIN};
-use crate::harness::{Net, bytes};
+use crate::harness::{Net, bytes, choose_timeout};
 
 /// Greets one client, and sends its messages back. Returns the port, and a thread that ends with the client's close frame.
 fn start_server() -> (String, JoinHandle<Option<CloseFrame>>) {
@@ -17,7 +17,7 @@ fn start_server() -> (String, JoinHandle<Option<CloseFrame>>) {
     let port = listener.local_addr().unwrap().port().to_string();
     let serving = std::thread::spawn(move || {
         let (stream, _) = listener.accept().unwrap();
-        stream.set_read_timeout(Some(WITHIN)).unwrap();
+        stream.set_read_timeout(Some(choose_timeout(WITHIN))).unwrap();
         let mut socket = tungstenite::accept(stream).unwrap();
         socket.send(Message::text("welcome")).unwrap();
         loop {
@@ -45,7 +45,7 @@ fn a_websocket_works_through_an_exposed_port() {
     let connected = Connected::start(&net.nodes[3], exposed["link"].as_str().unwrap());
 
     let stream = TcpStream::connect(&connected.at).unwrap();
-    stream.set_read_timeout(Some(WITHIN)).unwrap();
+    stream.set_read_timeout(Some(choose_timeout(WITHIN))).unwrap();
     let (mut socket, _) = tungstenite::client(format!("ws://{}/chat", connected.at), stream).unwrap();
     assert_eq!(socket.read().unwrap(), Message::text("welcome"));
     for message in [Message::text("hello"), Message::binary(bytes(4_000_000, 1))] {

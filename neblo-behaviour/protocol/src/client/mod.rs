@@ -73,7 +73,7 @@ impl AnonymitySet {
     pub const NON_CARRIERS: usize = 2;
 
     /// Returns whether a request may go now. Without a subgroup, it waits for one that is large enough.
-    fn check(self, allow_weak: bool) -> Result<bool, Failure> {
+    pub(crate) fn check(self, allow_weak: bool) -> Result<bool, Failure> {
         if self.known && self.members < Self::LEAST && !allow_weak {
             return Err(Failure::TooWeak { members: self.members });
         }

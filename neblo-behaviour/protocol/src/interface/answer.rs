@@ -88,6 +88,21 @@ pub enum Failure {
         "the member that serves it is also this node's first relay, and would learn who asks: try another, or allow weak anonymity"
     )]
     ServerIsFirstRelay,
+    /// Topics need a circle. In an open network, anybody could fill them.
+    #[error("topics need a circle, with the usual path policy")]
+    NoCircle,
+    /// The circle's leader takes no posts.
+    #[error("the circle's leader runs a release without topics: ask its user to upgrade")]
+    OldLeader,
+    /// No member that is here holds posts for this node's schedule of batches.
+    #[error("no member that is online holds posts for the next batch")]
+    NoHolder,
+    /// Today's posts, or those of the next batch, have used up their room.
+    #[error("there is no room for further posts: try again tomorrow, or after the next batch")]
+    NoRoom,
+    /// The leader or holder has another date, or expects another batch.
+    #[error("the member that takes the post has another time: check the clocks")]
+    ClocksDiffer,
 }
 
 /// Lets `?` pass a failure on in a function that returns `io::Result`.

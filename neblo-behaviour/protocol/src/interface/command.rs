@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, ShelfRow, Token};
+use super::{Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, ShelfRow, Token, TopicEntry};
 use crate::address::OverlayAddr;
 use crate::circle::{Closing, CodeKey, Removal};
 use crate::context::Contact;
@@ -220,4 +220,24 @@ pub enum Command<P> {
     AddClosing { token: Token, closing: Closing },
     /// Undo `AllowWeak` for all later commands. No answer follows.
     RefuseWeak,
+    /// Get and pass on the posts of this node's circle from now on (design D41). No answer follows.
+    StartTopics,
+    /// Do the same, and emit [`Event::SavePosts`](super::Event::SavePosts) for each change. No answer follows.
+    RestorePosts {
+        /// The content of all records of earlier runs.
+        saved: Vec<Vec<u8>>,
+    },
+    /// The application has handled all `SavePosts` up to this number. No answer follows.
+    PostsSaved { number: u64, is_saved: bool },
+    /// Set whether this node holds the posts of others for batches. It needs `RestorePosts` first. Ends with `Ok` or `Failed`.
+    HoldPosts { token: Token, on: bool },
+    /// Make one attempt to hand an entry over, on a path of its own. Ends with `Ok` or `Failed` within ten seconds.
+    SendPost {
+        token: Token,
+        entry: TopicEntry,
+        /// The time of the next batch, in seconds since 1970. Without it, the entry appears at once.
+        batch: Option<u64>,
+        /// Post even with fewer than four subgroup members (design D18).
+        allow_weak: bool,
+    },
 }

@@ -19,4 +19,6 @@ pub struct Details {
     pub leader_nodes: Vec<Vec<u8>>,
     /// Those that belong to the user of its first relay.
     pub first_relay_nodes: Vec<Vec<u8>>,
+    /// Those that hold posts for the batches of this node's schedule.
+    pub holders: Vec<Vec<u8>>,
 }

@@ -1,6 +1,6 @@
 //! Events for the application.
 
-use super::{CatalogueState, Lane, Passing, PublicationId, RangeWork, ShelfRow};
+use super::{CatalogueState, Lane, Passing, PostRecord, PublicationId, RangeWork, ShelfRow, TopicEntry};
 use crate::address::{AddrRange, OverlayAddr};
 use crate::context::Contact;
 
@@ -157,6 +157,18 @@ pub enum Event<P> {
     },
     /// The link for [`Command::AnnounceOpenly`](super::Command::AnnounceOpenly) has broken. The node sets up another one.
     OpenPathLost,
+    /// A post has appeared, or a withdrawal has taken the place of one.
+    PostAdded {
+        entry: TopicEntry,
+        /// Its place in the topic: about the milliseconds since 1970 at which it appeared. A member can forge it.
+        order: u64,
+    },
+    /// The posts of all days before this one are gone.
+    PostsExpired { oldest_day: u32 },
+    /// Write these records, and then do the deletions. Answer with [`Command::PostsSaved`](super::Command::PostsSaved).
+    SavePosts { number: u64, records: Vec<PostRecord> },
+    /// This holder has released the batch of this time, in seconds since 1970, with all earlier ones.
+    BatchReleased(u64),
 }
 
 /// A snapshot of a node for people and monitoring.

@@ -9,6 +9,7 @@ mod event;
 mod handlers;
 mod publication;
 mod stream;
+mod topics;
 
 pub use answer::{Answer, Failure};
 pub use catalogue::{CatalogueState, ShelfRow};
@@ -24,6 +25,8 @@ pub use publication::{Announcement, Hit, PublicationId, in_turn, key_query, publ
 pub(crate) use publication::{day_at, read_key_query};
 pub(crate) use stream::OWN_STREAMS;
 pub use stream::{Refusal, StreamHeader};
+pub(crate) use topics::Entry;
+pub use topics::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord, TopicEntry};
 
 former_names!(interface);
 

@@ -119,9 +119,7 @@ pub(super) trait Anonymity<P: Peer>: Sync {
             }
             Command::ConnectToServer { token, hit, allow_weak, server } => {
                 let set = node.prepare_anonymity_set(step);
-                // The user's standing consent covers a subgroup that is too small, and nothing else.
-                let is_too_small = set.known && node.paths.anonymity_set() < AnonymitySet::LEAST;
-                let is_trusted = allow_weak || node.allows_weak && is_too_small;
+                let is_trusted = allow_weak || node.is_small_and_trusted(set);
                 let server = Some(server).filter(|_| !is_trusted);
                 let connect = part!(
                     node,
@@ -133,8 +131,8 @@ pub(super) trait Anonymity<P: Peer>: Sync {
             Command::AnnounceOpenly { token, announcement } => node.announce_openly(step, token, announcement),
             Command::ConnectOpenly { token, hit } => node.connect_openly(step, token, &hit),
             Command::AvoidFirstRelays { peers } => {
-                part!(node, step, |ctx| node.paths.avoid_first_relays(ctx, peers));
-                node.refresh_soon(step);
+                node.avoided_by_application = peers;
+                node.avoid_first_relays(step);
             }
             Command::Cancel { token } => {
                 part!(node, step, over_paths | ctx | node.client.cancel(ctx, token));

@@ -98,6 +98,24 @@ impl<P: Peer> Node<P> {
             Command::RecordConnection { peer, is_direct } => {
                 part!(self, step, keyless | ctx | self.connectivity.on_connection(ctx, peer, is_direct));
             }
+            Command::StartTopics => _ = self.start_topics(step),
+            Command::RestorePosts { saved } => {
+                if self.start_topics(step).is_ok() {
+                    part!(self, step, |ctx| self.topics.attach_storage(ctx, &saved));
+                }
+            }
+            Command::PostsSaved { number, is_saved } => {
+                part!(self, step, |ctx| self.topics.on_saved(ctx, number, is_saved));
+            }
+            Command::HoldPosts { token, on } => {
+                let set =
+                    self.start_topics(step).and_then(|()| part!(self, step, |ctx| self.topics.set_holding(ctx, on)));
+                Self::answer(step, token, set.map_or_else(Answer::Failed, |()| Answer::Ok));
+            }
+            Command::SendPost { token, entry, batch, allow_weak } => {
+                let sent = self.send_post(step, token, (entry, batch), allow_weak);
+                Self::answer_failure(step, token, sent);
+            }
             #[allow(deprecated)]
             Command::Found { token, known } => self.create_ring(step, token, known),
         }

@@ -15,8 +15,7 @@ use crate::subgroup::SubgroupEvent;
 impl<P: Peer> Node<P> {
     /// Handles all events. Each may cause others.
     pub(super) fn pass_events(&mut self, step: &mut Step<'_, P>) {
-        while let Some(event) = self.queue.pop_front().or_else(|| self.paths.take_open_event().map(PartEvent::OpenPath))
-        {
+        while let Some(event) = self.take_event() {
             self.log(&event);
             match event {
                 PartEvent::Ring(event) => self.on_ring_event(step, event),
@@ -31,11 +30,18 @@ impl<P: Peer> Node<P> {
                 PartEvent::Line(event) => self.on_line_event(step, event),
                 PartEvent::Paper(event) => self.on_paper_event(step, event),
                 PartEvent::Connectivity(event) => self.on_connectivity_event(step, event),
+                PartEvent::Topics(event) => self.on_topic_event(step, event),
+                PartEvent::OneShot(event) => self.on_one_shot_event(step, event),
                 PartEvent::ToSelf(message) => {
                     self.mechanism.on_frame(self, step, self.me.peer, Frame::Path(message));
                 }
             }
         }
+    }
+
+    fn take_event(&mut self) -> Option<PartEvent<P>> {
+        let event = self.queue.pop_front().or_else(|| self.paths.take_open_event().map(PartEvent::OpenPath));
+        event.or_else(|| self.paths.take_one_shot_event().map(PartEvent::OneShot))
     }
 
     fn on_ring_event(&mut self, step: &mut Step<'_, P>, event: RingEvent<P>) {

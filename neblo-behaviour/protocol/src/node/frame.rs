@@ -19,6 +19,7 @@ use crate::paper::PaperMessage;
 use crate::path::PathMessage;
 use crate::ring::RingMessage;
 use crate::subgroup::SubgroupMessage;
+use crate::topics::TopicMessage;
 
 record! {
     /// The first frame on every lane.
@@ -75,6 +76,8 @@ choice! {
         8 => Connectivity(ConnectivityReport),
         /// Closed codes of a circle.
         9 => Closing(ClosingMessage),
+        /// Posts of a circle.
+        10 => Topics(TopicMessage),
     }
 }
 
@@ -82,6 +85,7 @@ impl PrivateFrame {
     pub(super) fn lane(&self) -> Lane {
         match self {
             Self::Connectivity(_) | Self::Closing(_) => Lane::Urgent,
+            Self::Topics(_) => Lane::App,
         }
     }
 }

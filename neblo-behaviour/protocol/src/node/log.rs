@@ -35,6 +35,8 @@ impl<P: Peer> Node<P> {
             PartEvent::Catalogue(_)
             | PartEvent::Connectivity(_)
             | PartEvent::OpenPath(_)
+            | PartEvent::OneShot(_)
+            | PartEvent::Topics(_)
             | PartEvent::Line(_)
             | PartEvent::Client(_)
             | PartEvent::Directory(_)

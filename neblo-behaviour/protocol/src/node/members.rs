@@ -53,6 +53,7 @@ impl<P: Peer> Node<P> {
         self.paths.set_people(self.subgroups.people());
         self.update_directory(step);
         self.update_catalogue(step);
+        self.update_topics(step);
         self.measure_line(step);
         self.update_connectivity(step);
         self.update_views(step, path_subgroup);

@@ -29,6 +29,7 @@
 //! | hides its user | `anonymity`; under the paper's policy, `paper` |
 //! | serves and fetches without hiding | `open` |
 //! | keeps the catalogue | `catalogue` |
+//! | spreads posts | `topics` |
 //! | measures its line | `line` |
 //! | learns which members it reaches directly | `connectivity` |
 //! | holds connections, and handles lost ones | `connections` |
@@ -57,6 +58,7 @@ mod ring_port;
 mod sink;
 mod status;
 mod subscription;
+mod topics;
 mod upkeep;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -83,6 +85,7 @@ use super::released::NumberedTimers;
 use super::ring::{Fingers, Ring};
 use super::seal::Keys;
 use super::subgroup::{SubgroupMessage, Subgroups};
+use super::topics::Topics;
 use crate::address::OverlayAddr;
 use admission::HeldFrames;
 use anonymity::{Anonymity, HardenedPaths};
@@ -230,6 +233,7 @@ pub struct Node<P: Peer> {
     catalogue: Catalogue<P>,
     line: Line<P>,
     connectivity: Connectivity<P>,
+    topics: Topics<P>,
     /// Replaces paths, directory and client under the paper's policy.
     paper: Paper<P>,
     /// Events of the parts that no other part has received yet.
@@ -250,6 +254,8 @@ pub struct Node<P: Peer> {
     guest_for_now: bool,
     /// Whether the application accepts weak anonymity for all its commands.
     allows_weak: bool,
+    /// Members that the application wants no first relay from.
+    avoided_by_application: Vec<P>,
     /// All members of this peer's subgroups, in order.
     fellow_members: Vec<P>,
     held_frames: HeldFrames<P>,
@@ -313,6 +319,7 @@ impl<P: Peer> Node<P> {
             catalogue: Catalogue::new(me, public),
             line: Line::new(config.resources.bandwidth.filter(|_| !config.path_policy.is_paper())),
             connectivity: Connectivity::default(),
+            topics: Topics::new(me, secret, config.batch_schedule),
             paper: paper::create_paper(config.path_policy, me),
             queue: VecDeque::new(),
             private_timers: NumberedTimers::default(),
@@ -326,6 +333,7 @@ impl<P: Peer> Node<P> {
 
             guest_for_now: false,
             allows_weak: false,
+            avoided_by_application: Vec::new(),
             fellow_members: Vec::new(),
             held_frames: HeldFrames::default(),
             leaders_changed_at: Time(0),
@@ -363,6 +371,7 @@ impl<P: Peer> Node<P> {
                 self.links.on_connected(step.now, peer);
                 self.on_reconnected(step, peer);
                 self.resume_catalogue(step, peer);
+                self.resume_topics(step, peer);
             }
             Input::Remote { peer, address } => {
                 self.paths.record_connection(&address);
@@ -378,11 +387,13 @@ impl<P: Peer> Node<P> {
             Input::Restarted(peer) => {
                 self.on_peer_gone(step, peer);
                 self.resume_catalogue(step, peer);
+                self.resume_topics(step, peer);
             }
             Input::ConnectionLost(peer) => {
                 part!(self, step, keyless | ctx | self.links.suspect(ctx, peer));
                 self.resend_requests(step, peer);
                 self.resume_catalogue(step, peer);
+                self.resume_topics(step, peer);
             }
             Input::Unreachable(peer) => self.on_unreachable(step, peer, DialFailure::Unreachable),
             Input::NoRoom(peer) => self.on_unreachable(step, peer, DialFailure::NoRoom),
@@ -437,6 +448,9 @@ impl<P: Peer> Node<P> {
             }
             AnyFrame::Private(PrivateFrame::Closing(message)) => {
                 part!(self, step, |ctx| self.subgroups.on_closing_message(ctx, from, message));
+            }
+            AnyFrame::Private(PrivateFrame::Topics(message)) => {
+                part!(self, step, |ctx| self.topics.on_message(ctx, from, message));
             }
         }
     }
@@ -515,6 +529,7 @@ impl<P: Peer> Node<P> {
             PrivateTimer::Connectivity(timer) => {
                 part!(self, step, keyless | ctx | self.connectivity.on_timer(ctx, timer))
             }
+            PrivateTimer::Topics(timer) => part!(self, step, |ctx| self.topics.on_timer(ctx, timer)),
             PrivateTimer::OpenClient(timer) => self.call_open_client(step, |client, ctx| client.on_timer(ctx, timer)),
         }
     }

@@ -15,10 +15,11 @@ use crate::line::{Line, LineEvent, LineTimer};
 use crate::link::{LinkEvent, LinkTimer, Links};
 use crate::messaging::{Messaging, MessagingEvent, MessagingTimer};
 use crate::paper::{Paper, PaperEvent, PaperTimer};
-use crate::path::{OpenPathEvent, PathEvent, PathMessage, PathTimer, Paths};
+use crate::path::{OneShotEvent, OpenPathEvent, PathEvent, PathMessage, PathTimer, Paths};
 use crate::released::NumberedTimers;
 use crate::ring::{Ring, RingEvent, RingTimer};
 use crate::subgroup::{SubgroupEvent, SubgroupMessage, SubgroupTimer, Subgroups};
+use crate::topics::{TopicEvent, TopicTimer, Topics};
 
 /// A timer of a node. It comes with [`Output::Arm`], and returns with [`Input::Expired`](super::Input::Expired). Callers need not know
 /// its content.
@@ -59,6 +60,7 @@ pub enum Timer<P> {
 pub(super) enum PrivateTimer<P> {
     Connectivity(ConnectivityTimer<P>),
     OpenClient(ClientTimer),
+    Topics(TopicTimer<P>),
 }
 
 /// An event of a part that `Node` has not handled yet.
@@ -75,6 +77,8 @@ pub(super) enum PartEvent<P> {
     Line(LineEvent),
     Paper(PaperEvent<P>),
     Connectivity(ConnectivityEvent),
+    Topics(TopicEvent<P>),
+    OneShot(OneShotEvent<P>),
     /// This node has sent itself a message, as the only relay of its own path or as the leader of its open one.
     ToSelf(PathMessage<P>),
 }
@@ -154,6 +158,7 @@ sinks! {
 sinks! {
     send_private(PrivateFrame), arm_private(PrivateTimer);
     Connectivity: Connectivity, PrivateFrame::Connectivity, JITTER_STEPS;
+    Topics: Topics, PrivateFrame::Topics, NO_JITTER;
 }
 
 /// The sink of the open client. Its timers must not wake the other client, or the leader could match their requests by time.

@@ -132,6 +132,7 @@ impl<P: Peer> Node<P> {
             own_nodes: encode(&self.paths.list_own_nodes()),
             leader_nodes: encode(&self.paths.list_leader_nodes()),
             first_relay_nodes: encode(&self.paths.list_first_relay_nodes()),
+            holders: encode(&self.topics.list_holders()),
         }
     }
 

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::forwarding::{open, seal};
+use super::forwarding::seal;
+use super::one_shot::OneShotEvent;
 use super::relay_table::{MAX_PER_PREVIOUS_HOP, PathKey};
 use super::{Down, Opened, PathCtx, PathEvent, PathMessage, Paths, Up, send_broken_to_owner};
+use crate::codec::from_bytes;
 use crate::context::{Contact, Peer, Time};
 use crate::hashing::{finish, hasher};
-use crate::leader_rpc::{Envelope, LeaderReply, LeaderRequest, PathEnd};
+use crate::leader_rpc::{Delivery, Envelope, LeaderReply, LeaderRequest, OneShotEnvelope, OneShotRequest, PathEnd};
 use crate::rate::{Limit, Rates};
-use crate::seal::Keys;
+use crate::seal::{Keys, open_bytes};
 use crate::seen::Seen;
 
 /// Most paths that may end at a leader.
@@ -27,6 +29,17 @@ const BAD_REQUESTS_PER_RELAY: Limit = Limit { per_second: 100, burst: 512 };
 const REQUESTS_SEEN_FOR: Duration = Duration::from_secs(3_600);
 /// Most requests that it remembers. Tuned by hand: 18 a second for an hour.
 const MAX_SEEN_REQUESTS: usize = 65_536;
+
+/// A request that the leader has opened.
+enum Request {
+    Usual(Box<Envelope>),
+    OneShot(Delivery),
+}
+
+fn decode_request(bytes: &[u8]) -> Option<Request> {
+    let one_shot = |OneShotEnvelope { request: OneShotRequest::Delivery(delivery) }| Request::OneShot(delivery);
+    from_bytes(bytes).map(Request::Usual).or_else(|_| from_bytes(bytes).map(one_shot)).ok()
+}
 
 pub(super) struct Ends<P> {
     ends: BTreeSet<PathEnd<P>>,
@@ -74,7 +87,7 @@ impl<P: Peer> Ends<P> {
         leader_secret: &[u8; 32],
         end: PathEnd<P>,
         sealed: &[u8],
-    ) -> Option<Envelope> {
+    ) -> Option<Request> {
         if !self.bad_requests_by_path.has_one(now, end) || !self.bad_requests_by_relay.has_one(now, end.last_relay) {
             return None;
         }
@@ -82,7 +95,7 @@ impl<P: Peer> Ends<P> {
         if self.seen_requests.contains(&request) {
             return None;
         }
-        let envelope = open(keys, leader_secret, sealed);
+        let envelope = open_bytes(keys, leader_secret, sealed).and_then(|bytes| decode_request(&bytes));
         if envelope.is_some() {
             self.seen_requests.insert(now, request);
         } else {
@@ -108,11 +121,17 @@ impl<P: Peer> Paths<P> {
 
     /// Handles a sealed request to this leader.
     pub(super) fn on_request(&mut self, ctx: &mut PathCtx<'_, P>, leader_secret: &[u8; 32], end: PathEnd<P>, up: &Up) {
-        if let Some(mut envelope) = self.ends.open_request(ctx.now, ctx.keys, leader_secret, end, &up.sealed) {
-            if let (LeaderRequest::Resolve(resolve), Some(ticket)) = (&mut envelope.request, up.ticket) {
-                resolve.ticket = ticket;
+        match self.ends.open_request(ctx.now, ctx.keys, leader_secret, end, &up.sealed) {
+            Some(Request::Usual(mut envelope)) => {
+                if let (LeaderRequest::Resolve(resolve), Some(ticket)) = (&mut envelope.request, up.ticket) {
+                    resolve.ticket = ticket;
+                }
+                ctx.out.emit(PathEvent::RequestArrived { end, envelope });
             }
-            ctx.out.emit(PathEvent::RequestArrived { end, envelope: Box::new(envelope) });
+            Some(Request::OneShot(delivery)) => {
+                self.one_shots.events.push_back(OneShotEvent::Arrived { end, delivery })
+            }
+            None => {}
         }
     }
 

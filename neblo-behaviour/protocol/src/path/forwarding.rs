@@ -11,11 +11,11 @@ use super::{
     Broken, Down, PathCtx, PathEvent, PathMessage, Paths, Sealed, Up, send_broken_to_leader, send_broken_to_owner,
 };
 use crate::address::OverlayAddr;
-use crate::codec::{Wire, from_bytes, to_bytes};
+use crate::codec::Wire;
 use crate::context::{Contact, Peer, Time};
 use crate::interface::Purpose;
-use crate::leader_rpc::{Envelope, LeaderReply, LeaderRequest, MAX_SEALED_PLAIN, PathEnd, SEALED_SIZES};
-use crate::seal::{Keys, SEAL_OVERHEAD};
+use crate::leader_rpc::{Envelope, LeaderReply, LeaderRequest, PathEnd, SEALED_SIZES};
+use crate::seal::{Keys, open_padded, seal_padded};
 
 impl<P: Peer> Paths<P> {
     pub(super) fn on_up(&mut self, ctx: &mut PathCtx<'_, P>, leader_secret: &[u8; 32], from: P, up: Up) {
@@ -40,7 +40,7 @@ impl<P: Peer> Paths<P> {
             return;
         }
         if let Some(own) = self.own.at_mut(from, down.id) {
-            let reply = open(ctx.keys, &own.secret, &down.sealed);
+            let reply = open_padded(ctx.keys, &own.secret, &down.sealed);
             if let Some(mut reply) = reply.filter(|reply| counts_on(own.role, reply)) {
                 own.record_answer();
                 if let (LeaderReply::Incoming(incoming), Some(ticket)) = (&mut reply, down.ticket) {
@@ -160,21 +160,5 @@ pub(super) fn seal<P: Peer, T: Wire>(
     to: &[u8; 32],
     value: &T,
 ) -> Option<Sealed> {
-    let bytes = to_bytes(value);
-    if bytes.len() > MAX_SEALED_PLAIN {
-        return None;
-    }
-    let fits = SEALED_SIZES.into_iter().find(|size| bytes.len() + 4 + SEAL_OVERHEAD <= *size)?;
-    let mut plain = u32::try_from(bytes.len()).ok()?.to_be_bytes().to_vec();
-    plain.extend(bytes);
-    plain.resize(fits - SEAL_OVERHEAD, 0);
-    Sealed::new(keys.seal(rng, to, &plain))
-}
-
-/// Opens a message with the secret of its key.
-pub(super) fn open<P: Peer, T: Wire>(keys: &dyn Keys<P>, secret: &[u8; 32], sealed: &[u8]) -> Option<T> {
-    let plain = keys.open(secret, sealed)?;
-    let (len, rest) = plain.split_first_chunk::<4>()?;
-    let len = usize::try_from(u32::from_be_bytes(*len)).ok()?;
-    from_bytes(rest.get(..len)?).ok()
+    seal_padded(keys, rng, to, value, &SEALED_SIZES)
 }

@@ -18,6 +18,7 @@
 //! | relays the paths of others | `relay`, `relay_table`, `repair`, `delayed_breaks` |
 //! | draws the next hop of a path | `next_hop` |
 //! | serves and fetches without hiding | `open` |
+//! | sends one request that nobody can link to another | `one_shot` |
 //! | receives requests as the leader | `ends` |
 //! | sends and forwards messages over paths | `forwarding` |
 //! | finds the next hop of a stream | `streams`, `tickets` |
@@ -34,6 +35,7 @@ mod forwarding;
 mod inspection;
 mod message;
 mod next_hop;
+mod one_shot;
 mod open;
 mod own_paths;
 mod pool;
@@ -61,6 +63,8 @@ pub(crate) use first_relays::Draw;
 pub use first_relays::FirstRelays;
 pub use inspection::{odds_of_exposure, odds_of_exposure_to};
 pub use message::*;
+pub(crate) use one_shot::OneShotEvent;
+use one_shot::OneShots;
 use open::OpenPath;
 pub(crate) use open::OpenPathEvent;
 use own_paths::{BrokenBy, OwnPaths, Role};
@@ -239,6 +243,7 @@ pub struct Paths<P> {
     /// Members that should not be its first relay, and since when.
     avoided: (Vec<P>, Time),
     open: OpenPath<P>,
+    one_shots: OneShots<P>,
 
     // Paths of others
     relay_table: RelayTable<P>,
@@ -299,6 +304,7 @@ impl<P: Peer> Paths<P> {
             first_relays: FirstRelays::default(),
             avoided: (Vec::new(), Time(0)),
             open: OpenPath::default(),
+            one_shots: OneShots::default(),
             backed_off: BackedOff::default(),
             streams: Streams::default(),
             delayed_breaks: DelayedBreaks::default(),
@@ -311,6 +317,7 @@ impl<P: Peer> Paths<P> {
     pub fn on_message(&mut self, ctx: &mut PathCtx<'_, P>, leader_secret: &[u8; 32], from: P, message: PathMessage<P>) {
         self.backed_off.remove(from);
         let Some(message) = self.on_open_path_message(ctx, from, message) else { return };
+        let Some(message) = self.one_shots.on_message(ctx, from, message) else { return };
         match message {
             PathMessage::Open(open) => self.on_open(ctx, from, &open),
             PathMessage::Opened(opened) => self.on_opened(ctx, from, opened.id),
@@ -356,6 +363,7 @@ impl<P: Peer> Paths<P> {
         self.delayed_breaks.remove_peer(peer);
         self.forget_ends_from(ctx, peer);
         self.open.on_peer_dead(peer);
+        self.one_shots.on_peer_dead(peer);
         self.first_relays.mark_dead(ctx.now, peer);
         self.own.take(|path| path.role != Role::InUse && path.goes_through(peer));
         self.streams.remove_peer(peer);
@@ -435,11 +443,14 @@ impl<P: Peer> Paths<P> {
     }
 
     /// Moves this peer's paths away from these members and their users' other nodes, if half of the people remain as first relays.
-    pub(crate) fn avoid_first_relays(&mut self, ctx: &mut PathCtx<'_, P>, peers: Vec<P>) {
-        if self.avoided.0 != peers {
+    /// Returns whether the list has changed.
+    pub(crate) fn avoid_first_relays(&mut self, ctx: &mut PathCtx<'_, P>, peers: Vec<P>) -> bool {
+        let has_changed = self.avoided.0 != peers;
+        if has_changed {
             self.avoided = (peers, ctx.now);
             self.check_own(ctx);
         }
+        has_changed
     }
 
     /// Returns whether this peer can dial a member, or be dialled by it.
@@ -458,7 +469,8 @@ impl<P: Peer> Paths<P> {
     pub fn neighbours(&self) -> impl Iterator<Item = (P, Option<&Contact<P>>, bool)> {
         let first_relays = self.own.iter().filter_map(|path| Some((path.first()?, !path.is_ready())));
         let delayed_breaks = self.delayed_breaks.neighbours().map(|next| (next, false));
-        let contacts = first_relays.chain(delayed_breaks);
+        let one_shots = self.one_shots.list_first_relays().map(|first| (first, true));
+        let contacts = first_relays.chain(delayed_breaks).chain(one_shots);
         let contacts = contacts.map(|(contact, is_in_setup)| (contact.peer, Some(contact), is_in_setup));
         let relayed = self.relay_table.entries().flat_map(|entry| {
             [(entry.previous, None, false), (entry.next.peer, Some(&entry.next), entry.is_in_setup())]

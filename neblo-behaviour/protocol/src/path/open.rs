@@ -12,12 +12,13 @@ use std::time::Duration;
 
 use derive_where::derive_where;
 
-use super::forwarding::{open, seal_request};
+use super::forwarding::seal_request;
 use super::streams::Ticket;
 use super::{Expecting, Open, PathCtx, PathMessage, Paths, View, send_broken_to_leader};
 use crate::address::OverlayAddr;
 use crate::context::{Contact, Peer, Time, draw};
 use crate::leader_rpc::{LeaderReply, LeaderRequest};
+use crate::seal::open_padded;
 
 /// Shortest time between two setups. The client asks for the path again with each request that it repeats.
 const SETUP_INTERVAL: Duration = Duration::from_secs(1);
@@ -153,7 +154,8 @@ impl<P: Peer> Paths<P> {
             PathMessage::Down(down) if down.id == link.id => {
                 link.unanswered = 0;
                 let secret = link.secret;
-                let reply = self.admit(ctx.now, from, &down.sealed).then(|| open(ctx.keys, &secret, &down.sealed));
+                let reply =
+                    self.admit(ctx.now, from, &down.sealed).then(|| open_padded(ctx.keys, &secret, &down.sealed));
                 self.open.events.extend(reply.flatten().map(|reply| OpenPathEvent::Reply(Box::new(reply))));
             }
             PathMessage::Broken(broken) if broken.id == link.id && !broken.up => self.open.drop_link(),

@@ -277,6 +277,27 @@ impl<P: Peer> Paths<P> {
         self.own.add(path);
     }
 
+    /// Picks the first relay of a new path. A second publishing path gets another one than all others.
+    pub(super) fn choose_first_relay(
+        &mut self,
+        ctx: &mut PathCtx<'_, P>,
+        view: &View<P>,
+        is_second: bool,
+    ) -> Option<Contact<P>> {
+        let candidates = Candidates::new(view, &self.backed_off, &self.people, self.reach).avoiding(&self.avoided.0);
+        let pool = self.find_first_pool(&candidates);
+        let candidates = candidates.within(&pool);
+        let order = self.first_relays.all();
+        let first = self.first_relays.choose(ctx.rng, ctx.now, candidates, is_second);
+        // With nobody between this peer and the leader, it relays for itself. Both know each other anyway (design D18).
+        let is_alone_with_leader = view.relays.is_empty() && view.leader.peer != self.me;
+        let first = first.or_else(|| is_alone_with_leader.then(|| Contact::bare(self.me)));
+        if self.first_relays.all() != order {
+            ctx.out.emit(PathEvent::FirstRelaysChanged);
+        }
+        first
+    }
+
     /// Starts path setup. Returns `None` without a subgroup.
     pub(super) fn set_up(
         &mut self,
@@ -286,17 +307,7 @@ impl<P: Peer> Paths<P> {
         failures: u32,
     ) -> Option<OwnPath<P>> {
         let view = self.own_view.clone()?;
-        let candidates = Candidates::new(&view, &self.backed_off, &self.people, self.reach).avoiding(&self.avoided.0);
-        let pool = self.find_first_pool(&candidates);
-        let candidates = candidates.within(&pool);
-        let order = self.first_relays.all();
-        let first = self.first_relays.choose(ctx.rng, ctx.now, candidates, purpose == Purpose::PublishingAgain);
-        // With nobody between this peer and the leader, it relays for itself. Both know each other anyway (design D18).
-        let is_alone_with_leader = view.relays.is_empty() && view.leader.peer != self.me;
-        let first = first.or_else(|| is_alone_with_leader.then(|| Contact::bare(self.me)));
-        if self.first_relays.all() != order {
-            ctx.out.emit(PathEvent::FirstRelaysChanged);
-        }
+        let first = self.choose_first_relay(ctx, &view, purpose == Purpose::PublishingAgain);
         let first_relay = first.as_ref().map(|first| first.peer);
         let first_hop = first.map(|first| self.choose_first_hop(ctx, &view, first));
         let (secret, public) = ctx.keys.generate(ctx.rng);

@@ -174,6 +174,10 @@ impl Behaviour {
                 return self.shared.catalogue.lock().change(subgroup, added, removed);
             }
             NodeEvent::CatalogueState(state) => return self.shared.catalogue.lock().set_state(state),
+            NodeEvent::PostAdded { entry, order } => return self.shared.posts.lock().add(entry, order),
+            NodeEvent::PostsExpired { oldest_day } => return self.shared.posts.lock().expire(oldest_day),
+            NodeEvent::BatchReleased(batch) => return self.shared.posts.lock().last_batch = Some(batch),
+            NodeEvent::SavePosts { number, records } => return self.shared.unsaved_posts.lock().add(number, records),
             NodeEvent::RelayRate(rate) => return self.shared.limiter.set_line_rate(rate),
             NodeEvent::Subscribed { address, range } => Event::Subscribed { address, range },
             NodeEvent::Isolated => Event::Isolated,

@@ -65,7 +65,7 @@ use super::shared::Shared;
 use super::stream::header::ANSWER_TIMEOUT;
 use super::tasks::Tasks;
 use crate::protocol::cost::{JoinCost, week_at};
-use crate::protocol::interface::{MAX_FRAME, Token};
+use crate::protocol::interface::{Command, MAX_FRAME, Token};
 use crate::protocol::node::{Hello, Input, Output};
 use crate::protocol::seal::Keys;
 use crate::protocol::{Config, Node};
@@ -206,6 +206,9 @@ impl Behaviour {
                 week_at(swarm.clock.unix_seconds()),
             );
         }
+        // Every member passes all posts on. So none shows that its program reads them.
+        let has_topics = config.has_topics();
+        shared.posts.lock().schedule = has_topics.then_some(config.batch_schedule);
         let node = Node::new(me, config, Box::new(keys), &mut rng);
         Self {
             me,
@@ -224,7 +227,7 @@ impl Behaviour {
             incoming,
             rng,
             node,
-            inputs: VecDeque::new(),
+            inputs: has_topics.then_some(Input::Command(Command::StartTopics)).into_iter().collect(),
             outputs: Vec::new(),
             events: VecDeque::new(),
             batches: Vec::new(),

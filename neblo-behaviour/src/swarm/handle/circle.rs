@@ -50,7 +50,7 @@ impl Handle {
     }
 }
 
-fn check_answer(answer: Answer) -> Result<(), Failure> {
+pub(super) fn check_answer(answer: Answer) -> Result<(), Failure> {
     match answer {
         Answer::Failed(failure) => Err(failure),
         _ => Ok(()),

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | joins and leaves a network | `membership`, `ready`, `known_peers` |
 //! | listens for connections, and dials | `connections` |
+//! | posts to a circle, and reads its posts | `topics` |
 //! | serves a name or link, and opens others | `service`, `service_link`, `open` |
 //! | finds a publisher that answers | `finder`, `race` |
 //! | sends messages, and answers them | `questions`, `messages`, `response`, `receivers`, `handlers` |
@@ -24,6 +25,8 @@ mod membership;
 mod ready;
 
 mod connections;
+
+mod topics;
 
 mod service;
 

@@ -8,6 +8,7 @@ mod seeds;
 mod slow_nodes;
 mod speed;
 mod time;
+mod topics;
 mod unsteady_links;
 
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use crate::{
     api::{
-        Client, CommandStatus, KeeperStatus, KeeperTrouble, KeptCause, ListedPublication, UnpublishRequest,
+        Client, CommandStatus, KeeperStatus, KeeperTrouble, KeptCause, ListedPublication, UnpublishOptions,
         UnpublishResult,
     },
     problem::{Code, Problem},
@@ -26,7 +26,7 @@ pub(super) async fn take_all_back(
     }
     let mut kept = Vec::new();
     for it in listed {
-        let request = UnpublishRequest { target: it.publication.link.clone() };
+        let request = UnpublishOptions { target: it.publication.link.clone(), later: it.later.then_some(false) };
         kept.extend(client.post::<UnpublishResult>("/v1/unpublish", &request).await?.still_kept);
     }
     let hint = match kept.iter().any(|it| it.cause == KeptCause::NotTold) {

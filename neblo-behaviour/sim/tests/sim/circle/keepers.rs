@@ -13,8 +13,8 @@ const PEOPLE: u32 = 12;
 /// These two never sleep.
 const KEEPER: u32 = 0;
 const SPY: u32 = 1;
-const STEP: Duration = Duration::from_secs(900);
-const STEPS_A_DAY: usize = 96;
+pub(super) const STEP: Duration = Duration::from_secs(900);
+pub(super) const STEPS_A_DAY: usize = 96;
 const DAYS: usize = 28;
 
 fn describe(name: &str) -> Announcement {
@@ -148,9 +148,9 @@ fn among_four_streams_reach_the_keeper_over_every_kind_of_path() {
 }
 
 /// Draws the steps in which a laptop is on: on 3 to 7 days a week, for 1 to 6 hours, mostly in the evening. These hours are assumed.
-fn draw_hours(rng: &mut ChaCha8Rng) -> BTreeSet<usize> {
+pub(super) fn draw_hours(rng: &mut ChaCha8Rng, days: usize) -> BTreeSet<usize> {
     let (often, mut on) = (rng.random_range(3.0 / 7.0..1.0), BTreeSet::new());
-    for day in 0..DAYS {
+    for day in 0..days {
         if rng.random_bool(often) {
             // The sum is close to a normal distribution with a deviation of two hours.
             let deviation: usize = (0..3).map(|_| rng.random_range(0..=16)).sum();
@@ -195,7 +195,7 @@ struct Month {
 fn run_month(seed: u64, has_keeper: bool) -> Month {
     const WATCHED: usize = 10;
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let hours: Vec<_> = (0..PEOPLE).map(|_| draw_hours(&mut rng)).collect();
+    let hours: Vec<_> = (0..PEOPLE).map(|_| draw_hours(&mut rng, DAYS)).collect();
     // Slow rounds change nothing here, and save most of the run's time.
     let config =
         Config::default().with_stabilise_every(Duration::from_secs(20)).with_probe_after(Duration::from_secs(60));

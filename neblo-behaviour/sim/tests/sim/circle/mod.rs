@@ -7,6 +7,7 @@ mod hours;
 mod keepers;
 mod roles;
 mod tickets;
+mod topics;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -26,6 +27,8 @@ struct Saved {
     memory: Vec<u8>,
     first_relays: Vec<(OverlayAddr, u32)>,
     known: Vec<u32>,
+    /// The payloads of all posts that it has seen.
+    posts: std::collections::BTreeSet<Vec<u8>>,
 }
 
 /// A simulated circle. Host 0 has founded it.
@@ -55,6 +58,10 @@ impl Friends {
                 Event::CircleMemory(memory) => disk.memory.clone_from(memory),
                 Event::FirstRelays(relays) => disk.first_relays.clone_from(relays),
                 Event::Known(contact) if !disk.known.contains(&contact.peer) => disk.known.push(contact.peer),
+                Event::PostAdded { entry, .. } => disk.posts.extend(entry.payload().map(<[u8]>::to_vec)),
+                Event::SavePosts { number, .. } => {
+                    return Some(vec![(Duration::ZERO, Command::PostsSaved { number: *number, is_saved: true })]);
+                }
                 _ => {}
             }
             None

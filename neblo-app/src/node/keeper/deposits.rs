@@ -1,0 +1,132 @@
+//! Takes the copies that publishers hand over for a batch, and lists them when that appears (design D41).
+//!
+//! Until then, nothing that members can see changes: such a copy has no row, and pushes out no copy that has one.
+
+use std::collections::BTreeMap;
+
+use futures::{FutureExt, StreamExt};
+use neblo_behaviour::swarm::{AnonymousStream, IncomingStream};
+use neblo_behaviour::topic::{Posts, TopicEvent};
+use tokio::sync::Semaphore;
+
+use super::{Keeper, copies::CopyError, fetch::Task};
+use crate::{
+    metadata::{
+        Metadata,
+        kept_copy::KeptCopy,
+        lease::{Lease, LeaseId},
+        revocation::RevocationRow,
+    },
+    problem::NodeProblem,
+    transfer::keeping::{DepositAnswer, FOR_A_BATCH, answer_deposit, receive_deposit},
+};
+
+/// Deposits that a keeper takes at once. It closes further streams, and their publishers try again.
+const MAX_DEPOSITS: usize = 4;
+/// Most refusals that wait for their publishers' next streams. One makes way for each further one.
+const MAX_REFUSALS: usize = 64;
+
+#[derive(Debug)]
+pub(super) struct Deposits {
+    permits: Semaphore,
+    /// A transfer has no room for an answer, so the publisher asks over its next stream.
+    refusals: parking_lot::Mutex<BTreeMap<LeaseId, DepositAnswer>>,
+}
+
+impl Default for Deposits {
+    fn default() -> Self {
+        Self { permits: Semaphore::new(MAX_DEPOSITS), refusals: Default::default() }
+    }
+}
+
+/// The part of a keeper's rounds that concerns batches.
+#[derive(Debug, Default)]
+pub(super) struct BatchRounds {
+    is_holding: bool,
+    revocations: Option<Posts>,
+}
+
+impl Keeper {
+    /// Handles a stream to the keeper's own row.
+    pub(super) async fn take_deposit(self, stream: IncomingStream) {
+        let Ok(_permit) = self.shared.deposits.permits.try_acquire() else { return stream.refuse().await };
+        let Ok((mut stream, early)) = stream.accept_early().await else { return };
+        let row = if early == FOR_A_BATCH { receive_deposit(&mut stream, self.node.clock()).await.ok() } else { None };
+        let Some(copy) = row.and_then(|row| self.read_deposit(&row)) else { return };
+        let answer = self.judge_deposit(copy.lease).await.unwrap_or(DepositAnswer::Refused);
+        if answer_deposit(&mut stream, answer).await.is_err() {
+            return;
+        }
+        match answer {
+            DepositAnswer::Send => self.fetch_deposit(copy, stream).await,
+            // Dropping the stream could cut the answer off. The publisher ends it.
+            _ => _ = receive_deposit(&mut stream, self.node.clock()).await,
+        }
+    }
+
+    /// Reads an untrusted row, and describes its hidden copy.
+    fn read_deposit(&self, row: &[u8]) -> Option<KeptCopy> {
+        let metadata = Metadata::decode(row).ok()?;
+        let lease = Lease::read(row, &metadata)?;
+        let (batch, admitted) = (Some(self.node.find_next_batch()), self.node.find_window_start());
+        Some(KeptCopy { batch, is_hidden: true, admitted, ..KeptCopy::new(metadata, None, lease, self.node.now()) })
+    }
+
+    async fn judge_deposit(&self, lease: Lease) -> Result<DepositAnswer, NodeProblem> {
+        let (id, today, batch) = (lease.id, self.node.today(), self.node.find_next_batch());
+        if let Some(refusal) = self.shared.deposits.refusals.lock().remove(&id) {
+            return Ok(refusal);
+        }
+        let is_revoked = self.node.catalogue.leases.read().find_revocation(id).is_some();
+        if is_revoked || !lease.is_current(today) || self.copies().attached().is_none() {
+            return Ok(DepositAnswer::Refused);
+        }
+        let copy = self.change(move |copies| copies.renew_later(lease, batch, today)).await?;
+        Ok(match copy {
+            Some(copy) if !copy.is_shared() => DepositAnswer::Refused,
+            Some(copy) if copy.is_whole() => DepositAnswer::Held { batch: copy.batch.filter(|_| copy.is_hidden) },
+            _ => DepositAnswer::Send,
+        })
+    }
+
+    async fn fetch_deposit(&self, copy: KeptCopy, stream: AnonymousStream) {
+        let (id, cancel) = (copy.id(), self.state().jobs.child_token());
+        let is_refused = self.copies().ledger().is_refused(id, &copy.root());
+        let fetched = match is_refused {
+            true => Err(CopyError::Invalid),
+            false => self.clone().run_job(id, Task::Deposit(Box::new(copy)), Some(stream), cancel).await,
+        };
+        let refusal = match fetched {
+            Ok(()) | Err(CopyError::Unavailable) => return,
+            Err(CopyError::NoRoom(_) | CopyError::DiskFull) => DepositAnswer::NoRoom,
+            Err(CopyError::Invalid | CopyError::Local(_)) => DepositAnswer::Refused,
+        };
+        let mut refusals = self.shared.deposits.refusals.lock();
+        if refusals.len() >= MAX_REFUSALS {
+            refusals.pop_first();
+        }
+        refusals.insert(id, refusal);
+    }
+
+    /// Holds posts while this node is a keeper. After a batch, it obeys the revocations in that, and then lists the copies.
+    pub(super) async fn follow_batches(&self, rounds: &mut BatchRounds) -> Result<(), NodeProblem> {
+        let is_on = self.is_on();
+        if std::mem::replace(&mut rounds.is_holding, is_on) != is_on {
+            let _has_no_circle = self.node.handle().hold_posts(is_on).await;
+            rounds.revocations = self.node.read_batch_revocations().filter(|_| is_on);
+        }
+        let (released, mut rows) = (self.node.find_released_batch(), Vec::new());
+        while let Some(Some(Some(event))) = rounds.revocations.as_mut().map(|posts| posts.next().now_or_never()) {
+            let TopicEvent::Posted(post) = event else { continue };
+            let row = RevocationRow::decode_unverified(post.payload());
+            rows.extend(row.and_then(|row| self.copies().find(row.id)).map(|_| post.payload().to_vec()));
+        }
+        if !rows.is_empty() {
+            self.node.restore_revocations(rows).await;
+        }
+        let is_due = |released: &u64| self.copies().ledger().list_due(*released).next().is_some();
+        let Some(released) = released.filter(is_due) else { return Ok(()) };
+        let next = self.node.find_next_batch();
+        self.change(move |copies| copies.release_batch(released, next)).await
+    }
+}

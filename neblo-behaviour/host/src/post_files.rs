@@ -1,0 +1,65 @@
+//! Saves the records of posts as files.
+
+use std::fs;
+use std::io::{self, ErrorKind, Write};
+use std::path::PathBuf;
+
+use neblo_behaviour::topic::{MAX_POST, PostRecord};
+
+use crate::Error;
+
+/// A longer file is no record.
+const MAX_RECORD: u64 = 2 * MAX_POST as u64;
+
+/// A folder with one file for each record of a post. A [`Storage`](crate::Storage) of your own can use it. Give each circle its own.
+#[derive(Clone, Debug)]
+pub struct PostFiles(PathBuf);
+
+impl PostFiles {
+    /// Uses this folder. The first post creates it.
+    pub fn new(path: impl Into<PathBuf>) -> Self {
+        Self(path.into())
+    }
+
+    /// Does the work of [`Storage::load_posts`](crate::Storage::load_posts). It skips files that it cannot read.
+    pub fn load(&self) -> Vec<Vec<u8>> {
+        let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        let is_record = |entry: &fs::DirEntry| {
+            // A crash may have left a temporary file.
+            !entry.file_name().to_string_lossy().starts_with('.')
+                && entry.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_RECORD)
+        };
+        entries.filter(is_record).filter_map(|entry| fs::read(entry.path()).ok()).collect()
+    }
+
+    /// Does the work of [`Storage::save_posts`](crate::Storage::save_posts).
+    ///
+    /// # Errors
+    ///
+    /// The folder cannot be written.
+    pub fn save(&self, records: &[PostRecord]) -> Result<(), Error> {
+        self.try_save(records).map_err(|error| Error::Storage(format!("cannot use {}: {error}", self.0.display())))
+    }
+
+    fn try_save(&self, records: &[PostRecord]) -> io::Result<()> {
+        fs::create_dir_all(&self.0)?;
+        for (record, bytes) in records.iter().filter_map(|record| Some((record, record.bytes.as_ref()?))) {
+            let mut file = tempfile::NamedTempFile::new_in(&self.0)?;
+            file.write_all(bytes)?;
+            if record.needs_sync {
+                file.as_file().sync_all()?;
+            }
+            file.persist(self.0.join(&record.name))?;
+        }
+        if records.iter().any(|record| record.needs_sync) {
+            let _is_windows = fs::File::open(&self.0).and_then(|folder| folder.sync_all());
+        }
+        for record in records.iter().filter(|record| record.bytes.is_none()) {
+            match fs::remove_file(self.0.join(&record.name)) {
+                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,111 @@
+//! Connects topics with the members of the circle, with one-shot paths, and with the application.
+
+use super::{Node, Step, part};
+use crate::client::AnonymitySet;
+use crate::context::Peer;
+use crate::interface::{Answer, Failure, Token, TopicEntry};
+use crate::path::OneShotEvent;
+use crate::topics::{Member, TopicEvent};
+
+impl<P: Peer> Node<P> {
+    /// Starts topics, if this node is in a circle.
+    pub(super) fn start_topics(&mut self, step: &mut Step<'_, P>) -> Result<(), Failure> {
+        if !self.config.has_topics() {
+            return Err(Failure::NoCircle);
+        }
+        if !self.topics.is_started() {
+            part!(self, step, |ctx| self.topics.start(ctx));
+            self.update_topics(step);
+        }
+        Ok(())
+    }
+
+    /// Tells topics who is here.
+    pub(super) fn update_topics(&mut self, step: &mut Step<'_, P>) {
+        if !self.topics.is_started() {
+            return;
+        }
+        let home = self.subgroups.home();
+        let leader = home.and_then(|home| home.leader()).map(|leader| leader.contact.peer);
+        let statements = home.iter().flat_map(|home| home.list.members.iter());
+        let statements = statements.filter(|it| it.contact.peer == self.me.peer || self.admits(it.contact.peer));
+        let members = statements.map(|it| Member { contact: it.contact.clone(), sealing: it.sealing }).collect();
+        let (leader, people) =
+            (leader.filter(|peer| *peer == self.me.peer || self.admits(*peer)), self.subgroups.people());
+        part!(self, step, |ctx| self.topics.set_members(ctx, leader, members, people));
+    }
+
+    pub(super) fn send_post(
+        &mut self,
+        step: &mut Step<'_, P>,
+        token: Token,
+        (entry, batch): (TopicEntry, Option<u64>),
+        allow_weak: bool,
+    ) -> Result<(), Failure> {
+        self.start_topics(step)?;
+        let set = self.anonymity_set();
+        if !set.check(allow_weak)? {
+            return Err(Failure::NoPath);
+        }
+        let trusts_holder = allow_weak || self.is_small_and_trusted(set);
+        part!(self, step, |ctx| self.topics.hand_over(ctx, token, entry.0, batch, trusts_holder))
+    }
+
+    /// Returns whether the subgroup is too small, and the user has agreed to that. This standing consent covers nothing else.
+    pub(super) fn is_small_and_trusted(&self, set: AnonymitySet) -> bool {
+        self.allows_weak && set.known && self.paths.anonymity_set() < AnonymitySet::LEAST
+    }
+
+    /// Takes no first relay from holders, nor from those whom the application has named.
+    pub(super) fn avoid_first_relays(&mut self, step: &mut Step<'_, P>) {
+        let mut peers = self.avoided_by_application.clone();
+        let holders = self.topics.list_holders().into_iter();
+        peers.extend(holders.filter(|peer| *peer != self.me.peer && !self.avoided_by_application.contains(peer)));
+        if part!(self, step, |ctx| self.paths.avoid_first_relays(ctx, peers)) {
+            self.refresh_soon(step);
+        }
+    }
+
+    pub(super) fn on_topic_event(&mut self, step: &mut Step<'_, P>, event: TopicEvent<P>) {
+        match event {
+            TopicEvent::SendOneShot { number, delivery, hidden_from } => {
+                let sent = part!(self, step, |ctx| self.paths.send_one_shot(ctx, number, delivery, hidden_from));
+                if let Err(failure) = sent {
+                    part!(self, step, |ctx| self.topics.end_attempt(ctx, number, Err(failure)));
+                }
+            }
+            TopicEvent::CloseOneShot(number) => {
+                part!(self, step, |ctx| self.paths.close_one_shot(ctx, number));
+                self.refresh_soon(step);
+            }
+            TopicEvent::AnswerOneShot { end, reply } => {
+                part!(self, step, |ctx| self.paths.answer_one_shot(ctx, end, reply));
+            }
+            TopicEvent::HoldersChanged => self.avoid_first_relays(step),
+            TopicEvent::Answer(token, result) => {
+                Self::answer(step, token, result.map_or_else(Answer::Failed, |()| Answer::Ok))
+            }
+            TopicEvent::Application(event) => Self::emit(step, event),
+        }
+    }
+
+    pub(super) fn on_one_shot_event(&mut self, step: &mut Step<'_, P>, event: OneShotEvent<P>) {
+        match event {
+            OneShotEvent::Ended { number, reply } => {
+                part!(self, step, |ctx| self.topics.end_attempt(ctx, number, reply.as_deref().ok_or(Failure::NoPath)));
+                self.refresh_soon(step);
+            }
+            OneShotEvent::Arrived { end, delivery } if self.topics.is_started() => {
+                part!(self, step, |ctx| self.topics.on_delivery(ctx, end, delivery));
+            }
+            OneShotEvent::Arrived { .. } => {}
+        }
+    }
+
+    /// Lets topics repeat what a peer may have missed.
+    pub(super) fn resume_topics(&mut self, step: &mut Step<'_, P>, peer: P) {
+        if self.topics.is_started() {
+            part!(self, step, |ctx| self.topics.on_reconnected(ctx, peer));
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Opens topics, and lets this node save and hold their posts.
+
+use std::io;
+use std::time::SystemTime;
+
+use futures::FutureExt;
+
+use super::circle::check_answer;
+use super::{Handle, Request};
+use crate::protocol::interface::{Command, Failure, MAX_TOPIC, PostRecord, TopicEntry};
+use crate::topic::{Topic, keep_saving, to_system_time};
+
+/// # Topics
+///
+/// A post reaches every member of a circle. The module [`topic`](crate::topic) has an example, and the limits.
+impl Handle {
+    /// Returns the topic with this name. It needs no setup, and the call sends nothing.
+    ///
+    /// # Errors
+    ///
+    /// - [`NoCircle`](Failure::NoCircle): the network is open.
+    /// - [`Invalid`](Failure::Invalid): the name has more than 64 bytes.
+    pub fn topic(&self, name: &str) -> Result<Topic, Failure> {
+        let schedule = self.shared.posts.lock().schedule.ok_or(Failure::NoCircle)?;
+        if name.len() > MAX_TOPIC {
+            return Err(Failure::Invalid("the name of a topic has at most 64 bytes"));
+        }
+        Ok(Topic::new(self.clone(), name.to_owned(), schedule))
+    }
+
+    /// Sets whether this node holds the posts of others [for their batch](Topic::post_later). Call it after each start.
+    ///
+    /// Let only a computer hold that is always on. It sees when each post is handed over, and all members see that it holds. After `false`,
+    /// it still releases the posts that it has.
+    ///
+    /// # Errors
+    ///
+    /// - [`NoCircle`](Failure::NoCircle): the network is open.
+    /// - [`Invalid`](Failure::Invalid): the node has no [storage](Self::attach_post_storage).
+    pub async fn hold_posts(&self, on: bool) -> Result<(), Failure> {
+        check_answer(self.run_briefly(|token| Command::HoldPosts { token, on }).await?)
+    }
+
+    /// Returns the time of the last batch that this holder has released, if it has done so in this run.
+    ///
+    /// A program that holds other things for batches lets them appear when this changes. The node has then checked its clock.
+    pub fn find_last_batch(&self) -> Option<SystemTime> {
+        self.shared.posts.lock().last_batch.map(to_system_time)
+    }
+
+    /// Keeps posts across restarts. Call it once, before the node joins. `neblo-host` does that for you.
+    ///
+    /// `saved` is the content of all records from earlier runs. `save` applies changes in their order, and stops at an error. The swarm's
+    /// task polls its future, so that must not block.
+    ///
+    /// # Errors
+    ///
+    /// - [`NoCircle`](Failure::NoCircle): the network is open.
+    /// - [`Invalid`](Failure::Invalid): the node has a storage already.
+    pub async fn attach_post_storage<F: Future<Output = io::Result<()>> + Send + 'static>(
+        &self,
+        saved: Vec<Vec<u8>>,
+        save: impl FnMut(Vec<PostRecord>) -> F + Send + 'static,
+    ) -> Result<(), Failure> {
+        self.shared.posts.lock().schedule.ok_or(Failure::NoCircle)?;
+        if std::mem::replace(&mut self.shared.unsaved_posts.lock().has_storage, true) {
+            return Err(Failure::Invalid("the node has a storage for posts already"));
+        }
+        self.shared.spawn(keep_saving(self.clone(), save).boxed());
+        self.submit(Request::Notify(Command::RestorePosts { saved })).await
+    }
+
+    pub(crate) async fn confirm_saved_posts(&self, number: u64, is_saved: bool) -> Result<(), Failure> {
+        self.submit(Request::Notify(Command::PostsSaved { number, is_saved })).await
+    }
+
+    /// Makes one attempt to hand an entry over.
+    pub(crate) async fn send_entry(&self, entry: TopicEntry, batch: Option<u64>) -> Result<(), Failure> {
+        let allow_weak = self.allow_weak;
+        check_answer(self.run(|token| Command::SendPost { token, entry, batch, allow_weak }).await?)
+    }
+
+    /// Returns the seconds since 1970, by the network's clock.
+    pub(crate) fn read_network_time(&self) -> u64 {
+        self.clock().unix_seconds().saturating_add_signed(self.clock_ahead())
+    }
+}

@@ -1,0 +1,70 @@
+//! A post, as its readers get it.
+
+use std::fmt;
+use std::time::SystemTime;
+
+use super::{POST_LIFETIME_DAYS, SECONDS_PER_DAY, to_system_time};
+use crate::protocol::interface::TopicEntry;
+
+/// Names a post. It is the same at all members, and says nothing about the author.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PostId(pub(super) [u8; 16]);
+
+impl PostId {
+    /// Returns its bytes, to save it.
+    pub fn to_bytes(self) -> [u8; 16] {
+        self.0
+    }
+}
+
+/// Writes 32 hex digits.
+impl fmt::Display for PostId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:032x}", u128::from_be_bytes(self.0))
+    }
+}
+
+impl fmt::Debug for PostId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PostId({self})")
+    }
+}
+
+/// A post. Clones share its payload.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Post {
+    pub(super) id: PostId,
+    pub(super) entry: TopicEntry,
+    pub(super) order: u64,
+}
+
+impl Post {
+    /// Returns its id.
+    pub fn id(&self) -> PostId {
+        self.id
+    }
+
+    /// Returns its bytes. Any member may have written them.
+    pub fn payload(&self) -> &[u8] {
+        self.entry.payload().unwrap_or_default()
+    }
+
+    /// Returns when it appeared. All posts of a batch have one time. A member can forge it within the post's lifetime.
+    pub fn appeared_at(&self) -> SystemTime {
+        to_system_time(self.order / 1_000).clamp(find_start(self.entry.day()), self.expires_at())
+    }
+
+    /// Returns when members delete it.
+    pub fn expires_at(&self) -> SystemTime {
+        find_expiry(self.entry.day())
+    }
+}
+
+fn find_start(day: u32) -> SystemTime {
+    to_system_time(u64::from(day) * SECONDS_PER_DAY)
+}
+
+/// Returns when the posts of a day are deleted.
+pub(super) fn find_expiry(day: u32) -> SystemTime {
+    find_start(day.saturating_add(POST_LIFETIME_DAYS + 1)).max(find_start(day))
+}

@@ -1,0 +1,260 @@
+//! Tests topics in a circle of hosts.
+
+use std::time::SystemTime;
+
+use futures::{StreamExt, stream};
+use neblo_behaviour::topic::{BatchSchedule, MAX_POST, Posts, Topic, TopicEvent, WithdrawalToken};
+use neblo_testing::Member;
+
+use super::*;
+
+const MINUTE: Duration = Duration::from_secs(60);
+const PERIOD: Duration = Duration::from_secs(300);
+const DAY: i64 = 86_400;
+
+fn open_board(member: &Member) -> Topic {
+    member.handle().topic("board").unwrap()
+}
+
+/// Takes the events that are there. A withdrawal is a hyphen.
+fn drain(posts: &mut Posts) -> Vec<String> {
+    let describe = |event| match event {
+        TopicEvent::Posted(post) => String::from_utf8_lossy(post.payload()).into_owned(),
+        _ => "-".to_owned(),
+    };
+    std::iter::from_fn(|| posts.next().now_or_never().flatten()).map(describe).collect()
+}
+
+fn list_notes(member: &Member) -> Vec<String> {
+    drain(&mut open_board(member).read())
+}
+
+/// Starts a circle of five with short batches. Its last member holds, and does not lead.
+async fn start_with_holder(net: &Testnet) -> Vec<Member> {
+    net.configure(|config| config.with_batch_schedule(BatchSchedule::new(PERIOD, Duration::ZERO)));
+    let members = net.start_circle(5).await;
+    assert_eq!(open_board(&members[1]).post_later("nobody holds").await.unwrap_err(), Failure::NoHolder);
+    assert!(!members[4].handle().status().await.unwrap().is_leader);
+    members[4].handle().hold_posts(true).await.unwrap();
+    members
+}
+
+async fn advance_to(net: &Testnet, time: SystemTime) {
+    net.advance(time.duration_since(net.clock().system_time()).unwrap()).await;
+}
+
+#[test]
+fn a_post_outlasts_its_author_a_restart_of_all_and_its_leader() {
+    run(async |net| {
+        let mut members = net.start_circle(6).await;
+        members[5].stop().await;
+        let mut live = open_board(&members[2]).read();
+        let token = open_board(&members[1]).post("first").await.unwrap().token().to_string();
+        open_board(&members[1]).post("second").await.unwrap();
+        members[1].handle().topic("other").unwrap().post("elsewhere").await.unwrap();
+        net.advance(SECOND).await;
+        assert_eq!(drain(&mut live), ["first", "second"]);
+
+        members.iter().for_each(Member::kill);
+        assert_eq!(live.next().await, None);
+        // The author and the leader stay away.
+        futures::future::join_all(members[2..].iter_mut().map(Member::restart)).await;
+        let mut late = open_board(&members[5]).read();
+        net.wait_until(async || list_notes(&members[5]).len() == 2).await;
+        assert_eq!(drain(&mut late), ["first", "second"]);
+
+        let token: WithdrawalToken = token.parse().unwrap();
+        let elsewhere = members[3].handle().topic("other").unwrap().withdraw(&token).await;
+        assert!(matches!(elsewhere, Err(Failure::Invalid(_))));
+        open_board(&members[3]).withdraw(&token).await.unwrap();
+        // The former leader still has the post, and does not bring it back.
+        members[0].restart().await;
+        net.wait_until(async || list_notes(&members[0]) == ["second", "-"]).await;
+        net.advance(MINUTE).await;
+        assert_eq!(drain(&mut late), ["-"]);
+    });
+}
+
+#[test]
+fn an_open_network_and_a_small_circle_refuse() {
+    run(async |net| {
+        assert_eq!(net.start_unjoined_node().await.handle().topic("board").unwrap_err(), Failure::NoCircle);
+        let members = net.start_circle(3).await;
+        assert!(matches!(members[0].handle().topic(&"x".repeat(65)), Err(Failure::Invalid(_))));
+        assert!(matches!(open_board(&members[1]).post([0; MAX_POST + 1]).await, Err(Failure::Invalid(_))));
+        assert_eq!(open_board(&members[1]).post("note").await.unwrap_err(), Failure::TooWeak { members: 3 });
+        for member in &members {
+            member.handle().clone().with_weak_anonymity(true).topic("board").unwrap().post("note").await.unwrap();
+        }
+        net.wait_until(async || list_notes(&members[2]).len() == 3).await;
+    });
+}
+
+#[test]
+fn posts_for_later_appear_together_and_in_an_order_that_tells_nothing() {
+    run(async |net| {
+        let mut members = start_with_holder(&net).await;
+        let mut receipts = Vec::new();
+        for number in 0..8 {
+            receipts.push(open_board(&members[number % 3]).post_later(number.to_string()).await.unwrap());
+        }
+        let batch = receipts[0].appears_at();
+        assert_eq!(open_board(&members[2]).withdraw_later(receipts.remove(7).token()).await, Ok(batch));
+        members[1].stop().await;
+        // It still releases what it has, without another call.
+        members[4].restart().await;
+
+        advance_to(&net, batch - SECOND).await;
+        assert!(members.iter().all(|member| list_notes(member).is_empty()));
+        net.advance(3 * SECOND).await;
+        let events: Vec<_> = open_board(&members[3]).read().take(8).collect().now_or_never().unwrap();
+        let posts = events.iter().filter_map(|it| if let TopicEvent::Posted(post) = it { Some(post) } else { None });
+        let mut expected: Vec<_> = receipts.iter().map(|it| (it.id(), batch, it.expires_at())).collect();
+        expected.sort();
+        assert_eq!(posts.map(|it| (it.id(), it.appeared_at(), it.expires_at())).collect::<Vec<_>>(), expected);
+        assert_eq!(members[4].handle().find_last_batch(), Some(batch));
+    });
+}
+
+#[test]
+fn a_holder_that_was_off_waits_for_the_next_batch() {
+    run(async |net| {
+        let mut members = start_with_holder(&net).await;
+        let batch = open_board(&members[1]).post_later("missed").await.unwrap().appears_at();
+        members[4].stop().await;
+        advance_to(&net, batch + MINUTE).await;
+        members[4].restart().await;
+        members[4].handle().hold_posts(true).await.unwrap();
+        open_board(&members[2]).post_later("next").await.unwrap();
+        advance_to(&net, batch + PERIOD - SECOND).await;
+        assert_eq!(list_notes(&members[3]).len(), 0);
+        net.advance(3 * SECOND).await;
+        assert_eq!(list_notes(&members[3]).len(), 2);
+    });
+}
+
+#[test]
+fn a_holder_with_a_wrong_clock_releases_nothing() {
+    run(async |net| {
+        net.configure(|config| config.with_batch_schedule(BatchSchedule::new(2 * HOUR, Duration::ZERO)));
+        let mut members = net.start_circle(4).await;
+        members[0].handle().hold_posts(true).await.unwrap();
+        let batch = open_board(&members[1]).post_later("note").await.unwrap().appears_at();
+        members.iter().for_each(Member::kill);
+
+        // By its clock, the time of the batch comes a minute after its start.
+        let ahead = batch.duration_since(net.clock().system_time()).unwrap() - MINUTE;
+        members[0].set_clock_offset(ahead.as_secs() as i64);
+        members[0].restart().await;
+        net.advance(2 * MINUTE).await;
+        for number in 1..4 {
+            members[number].restart().await;
+            net.advance(2 * MINUTE).await;
+            assert!(members.iter().all(|member| list_notes(member).is_empty()), "with {number} others");
+        }
+
+        // All clocks go on to just before the true time.
+        members.iter().for_each(Member::kill);
+        let ahead = batch.duration_since(net.clock().system_time()).unwrap() - 2 * MINUTE;
+        for member in &mut members {
+            member.set_clock_offset(ahead.as_secs() as i64);
+            member.restart().await;
+        }
+        assert_eq!(list_notes(&members[2]).len(), 0);
+        net.wait_until(async || list_notes(&members[2]) == ["note"]).await;
+        assert!(members[2].clock().system_time() >= batch);
+    });
+}
+
+#[test]
+fn posts_expire_only_if_another_member_has_that_date() {
+    run(async |net| {
+        let mut members = net.start_circle(4).await;
+        open_board(&members[1]).post("note").await.unwrap();
+        members.iter().for_each(Member::kill);
+        for (days, count, notes) in [(400, 1, 1), (30, 2, 1), (31, 2, 0)] {
+            for member in &mut members[..count] {
+                member.set_clock_offset(days * DAY);
+                member.restart().await;
+            }
+            net.advance(3 * MINUTE).await;
+            assert_eq!(list_notes(&members[0]).len(), notes, "after {days} days");
+            members.iter().for_each(Member::kill);
+        }
+        members[0].restart().await;
+        net.advance(SECOND).await;
+        assert_eq!(list_notes(&members[0]).len(), 0, "its storage has forgotten it too");
+    });
+}
+
+#[test]
+fn a_flood_gets_a_quick_refusal_and_pushes_nothing_out() {
+    run(async |net| {
+        let members = start_with_holder(&net).await;
+        open_board(&members[1]).post("early").await.unwrap();
+        let batch = open_board(&members[1]).post_later("held").await.unwrap().appears_at();
+        let (junk, mut refusals) = (members[2].handle().topic("junk").unwrap(), Vec::new());
+        while !refusals.contains(&Failure::NoRoom) {
+            let began = net.elapsed();
+            let sent = futures::future::join_all((0..50).map(|_| junk.post([7; MAX_POST]))).await;
+            refusals.extend(sent.into_iter().filter_map(Result::err));
+            assert!(net.elapsed() - began < SECOND);
+            net.advance(SECOND).await;
+        }
+        assert_eq!(refusals[0], Failure::Overloaded);
+        assert!(net.clock().system_time() < batch);
+        advance_to(&net, batch + 5 * SECOND).await;
+        assert!(members.iter().all(|member| list_notes(member) == ["early", "held"]));
+    });
+}
+
+fn read_resident_bytes() -> u64 {
+    let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
+    pages.split(' ').nth(1).unwrap().parse::<u64>().unwrap() * 4_096
+}
+
+async fn count_received(members: &[Member]) -> u64 {
+    let mut bytes = 0;
+    for member in members {
+        let counters = member.handle().status().await.unwrap().counters;
+        bytes += counters.iter().find(|(name, _)| *name == RECEIVED).unwrap_or_else(|| panic!("{counters:?}")).1;
+    }
+    bytes
+}
+
+const RECEIVED: &str = "swarm_frame_bytes_in";
+
+#[test]
+#[ignore = "a measurement for Linux, which takes a minute"]
+fn measure_memory_and_traffic() {
+    run(async |net| {
+        let mut members = net.start_circle(6).await;
+        members[5].stop().await;
+        let (board, resident, mut posted) = (open_board(&members[1]), read_resident_bytes(), 0);
+        let mut received = 0;
+        for count in [1_000, 10_000] {
+            let before = count_received(&members[..5]).await;
+            let post = async |_| {
+                board.post([7; 100]).await.unwrap();
+                net.advance(SECOND).await;
+            };
+            stream::iter(posted..count).for_each_concurrent(19, post).await;
+            net.wait_until(async || list_notes(&members[4]).len() == count).await;
+            (posted, received) = (count, received + count_received(&members[..5]).await - before);
+            let memory = read_resident_bytes().saturating_sub(resident) / 5;
+            println!(
+                "{count} posts of 100 bytes: {} kB for each member, {} kB on all links",
+                memory / 1_000,
+                received / 1_000
+            );
+
+            let newcomer = [net.add_member(&members[0]).await];
+            net.wait_until(async || list_notes(&newcomer[0]).len() == count).await;
+            println!("a newcomer loads {} kB", count_received(&newcomer).await / 1_000);
+            newcomer[0].stop().await;
+        }
+        members[4].restart().await;
+        net.advance(10 * SECOND).await;
+        println!("a member that has them all loads {} kB at its start", count_received(&members[4..5]).await / 1_000);
+    });
+}
