@@ -1,19 +1,20 @@
 //! An anonymous chat. All in a room read every line, and nobody learns who the others are. Start three nodes within a minute:
 //!
 //! ```text
-//! cargo run -p neblo-behaviour --example chat                   # this node offers the room
+//! cargo run -p neblo-behaviour --example chat                   # offers a room
 //! cargo run -p neblo-behaviour --example chat -- ADDRESS        # as another node printed it
+//! cargo run -p neblo-behaviour --example chat -- ADDRESS ROOM   # enters the room that another node printed
 //! ```
 
 use futures::StreamExt;
 use futures::io::{AllowStdIo, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy};
 use libp2p::{SwarmBuilder, noise, swarm::SwarmEvent, tcp, yamux};
-use neblo_behaviour::{AnonymousStream, Behaviour, Config};
+use neblo_behaviour::{Behaviour, Config, net::Stream};
+use tokio::sync::broadcast;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let known = std::env::args().nth(1).map(|address| address.parse()).transpose()?;
-    let has_room = known.is_none();
     let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
         .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)?
@@ -29,31 +30,30 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     });
     neblo.subscribe(known.into_iter().collect()).await?;
-    if !has_room {
-        let (read, mut write) = neblo.open("room").await?.split();
+    if let Some(room) = std::env::args().nth(2) {
+        let (read, mut write) = neblo.dial(&room.parse()?).await?.open_stream().await?.split();
         let mut typing = async move || {
-            for line in std::io::stdin().lines() {
-                write.write_all((line? + "\n").as_bytes()).await?;
-                write.flush().await?;
-            }
+            copy(AllowStdIo::new(std::io::stdin()), &mut write).await?;
             write.close().await
         };
         std::thread::spawn(move || futures::executor::block_on(typing()));
         return Ok(copy(read, &mut AllowStdIo::new(std::io::stdout())).await.map(drop)?);
     }
-    let said = tokio::sync::broadcast::channel::<String>(100).0;
-    let talk = async move |stream: AnonymousStream| {
-        let (read, mut write) = stream.split();
-        let (mut lines, mut others) = (BufReader::new(read).lines(), said.subscribe());
-        loop {
-            tokio::select! {
-                Some(line) = lines.next() => drop(said.send(line? + "\n")),
-                Ok(line) = others.recv() => write.write_all(line.as_bytes()).await?,
-                else => return write.close().await,
-            }
-            write.flush().await?;
+    let (mut listener, said) = (neblo.listen("room").await?, broadcast::channel(100).0);
+    println!("the room is {}", listener.address());
+    loop {
+        tokio::spawn(talk(listener.accept_stream().await?, said.clone()));
+    }
+}
+
+async fn talk(stream: Stream, said: broadcast::Sender<String>) -> std::io::Result<()> {
+    let (read, mut write) = stream.split();
+    let (mut lines, mut others) = (BufReader::new(read).lines(), said.subscribe());
+    loop {
+        tokio::select! {
+            Some(line) = lines.next() => drop(said.send(line? + "\n")),
+            Ok(line) = others.recv() => write.write_all(line.as_bytes()).await?,
+            else => return write.close().await,
         }
-    };
-    neblo.serve("room", talk).await?.await;
-    Ok(())
+    }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //! cargo run -p neblo-behaviour --example echo
 //! cargo run -p neblo-behaviour --example echo -- ADDRESS            # as another node printed it
-//! cargo run -p neblo-behaviour --example echo -- ADDRESS hello      # a node that asks
+//! cargo run -p neblo-behaviour --example echo -- ADDRESS SERVICE    # asks the service that another node printed
 //! ```
 
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
@@ -31,24 +31,23 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     });
     neblo.subscribe(known.into_iter().collect()).await?;
 
-    if let Some(text) = arguments.next() {
-        let mut stream = neblo.open("shout").await?;
-        stream.write_all(text.as_bytes()).await?;
+    if let Some(service) = arguments.next() {
+        let mut stream = neblo.dial(&service.parse()?).await?.open_stream().await?;
+        stream.write_all(b"hello").await?;
         stream.close().await?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await?;
         println!("{answer}");
         return Ok(neblo.leave().await?);
     }
-    let service = neblo
-        .serve("shout", async |mut stream| {
+    let mut listener = neblo.listen("shout").await?;
+    println!("serving {}", listener.address());
+    loop {
+        let mut stream = listener.accept_stream().await?;
+        tokio::spawn(async move {
             let mut text = String::new();
-            stream.read_to_string(&mut text).await?;
-            stream.write_all(text.to_uppercase().as_bytes()).await?;
-            stream.close().await
-        })
-        .await?;
-    println!("serving {}", service.link());
-    service.await;
-    Ok(())
+            (&mut stream).take(1024).read_to_string(&mut text).await?;
+            stream.write_all(text.to_uppercase().as_bytes()).await
+        });
+    }
 }

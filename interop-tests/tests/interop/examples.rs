@@ -18,3 +18,12 @@ fn each_example_is_one_short_file_without_helper_crates() {
     }
     assert!(count >= 5, "{count} examples");
 }
+
+/// rustdoc ignores these blocks, because only together they make a program.
+#[test]
+fn the_blocks_of_the_guide_are_the_example_shout() {
+    let blocks = include_str!("../../../docs/programming.md").split("```rust,ignore\n").skip(1);
+    let blocks: Vec<_> = blocks.map(|rest| rest.split_once("```").unwrap().0).collect();
+    let (_comment, code) = include_str!("../../../examples/shout/src/main.rs").split_once("\n\n").unwrap();
+    assert_eq!(blocks.join("\n"), code);
+}

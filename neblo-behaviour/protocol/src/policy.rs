@@ -27,14 +27,14 @@ pub struct PathPolicy {
     /// Longest path, under the paper's mechanism only. Default 10 (paths paper, figure 5).
     ///
     /// Requests contain the remaining count. It names the owner for certain in 37.6 % of observed paths at n = 100, c = 10
-    /// (docs/protocol-paper.md).
+    /// (examples/simulation/README.md).
     pub ttl: u8,
     /// Interval between pings to the neighbours of each table entry, under the paper's mechanism only. Default 300 s (paths paper
     /// §5).
     ///
     /// A broken path stays unnoticed for half of it on average, and each entry costs four messages an interval. The following
     /// figures are for 6,400 peers at 75, 300 and 1,200 s. Although the owner is online, 6, 21 and 69 of 7,750 requests an hour
-    /// fail. The pings and their answers take 1,144,000, 287,000 and 73,000 messages an hour (`docs/protocol-paper.md`).
+    /// fail. `examples/simulation/README.md` counts the pings.
     ///
     /// The hardened mechanism notices deaths through its links, however many paths use them.
     pub timer: Duration,

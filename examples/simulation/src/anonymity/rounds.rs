@@ -8,7 +8,7 @@ use crate::chart::{Line, chart};
 use crate::runs::{bar, parallel};
 
 const ROUNDS: u32 = 150;
-/// Values from docs/protocol-paper.md, with the TTL visible and hidden.
+/// Values from examples/simulation/README.md, with the TTL visible and hidden.
 const SOURCES: [(u32, [u32; 2]); 3] = [(5, [20, 72]), (10, [11, 33]), (20, [5, 13])];
 
 pub(super) fn make(plan: Plan<'_>) -> Result<()> {

@@ -1,4 +1,4 @@
-//! Checks the anonymity figures of docs/protocol-paper.md and docs/attacks.md. Colluders record the messages that production code
+//! Checks the anonymity figures of examples/simulation/README.md and docs/attacks.md. Colluders record the messages that production code
 //! sends them.
 //!
 //! `simulation -- anonymity` measures the same with more samples. Where the code misses a target, the test checks the figure that it does

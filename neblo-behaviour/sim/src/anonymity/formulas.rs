@@ -1,4 +1,4 @@
-//! Closed formulas for random paths (docs/protocol-paper.md).
+//! Closed formulas for random paths (examples/simulation/README.md).
 //!
 //! There are *n* members without the leader, and *c* of them collude. A path continues with probability *p* up to a TTL of *T*, if any.
 //!

@@ -1,4 +1,4 @@
-//! Measures how often the peer before the first colluder is the path's owner, and what a visible TTL adds (docs/protocol-paper.md).
+//! Measures how often the peer before the first colluder is the path's owner, and what a visible TTL adds (examples/simulation/README.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Simulates the predecessor attack (Wright et al.; docs/protocol-paper.md). A path is rebuilt many times, and the first colluder records
+//! Simulates the predecessor attack (Wright et al.; examples/simulation/README.md). A path is rebuilt many times, and the first colluder records
 //! the peer before it each time.
 //!
 //! In the paper's mechanism a shared identifier tells colluders which paths belong to one owner. In the hardened mechanism no message does.

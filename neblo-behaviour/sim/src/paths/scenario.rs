@@ -1,4 +1,4 @@
-//! Parameters of the simulation, including those that the paper leaves open (docs/protocol-paper.md).
+//! Parameters of the simulation, including those that the paper leaves open (examples/simulation/README.md).
 
 use std::time::Duration;
 
