@@ -16,7 +16,7 @@ use serde_json::json;
 
 use crate::{
     files,
-    memory::{Memory, Saved},
+    memory::{SessionFile, Saved},
     sessions::Sessions,
 };
 
@@ -44,12 +44,12 @@ pub(crate) struct Guard {
     sessions: Mutex<Sessions>,
     /// Another user of the computer whom the page lets in.
     guest: Mutex<Option<u32>>,
-    memory: Memory,
+    memory: SessionFile,
     content_policy: HeaderValue,
 }
 
 impl Guard {
-    pub(crate) fn new(address: SocketAddr, media: SocketAddr, memory: Memory) -> Self {
+    pub(crate) fn new(address: SocketAddr, media: SocketAddr, memory: SessionFile) -> Self {
         // The page runs only its own modules, talks only to its node, and cannot turn text into HTML.
         let check = files::hash_inline_script();
         let policy = format!(
@@ -92,7 +92,7 @@ impl Guard {
 
     /// Writes the page's address with a new token. Browsers send the part after `#` to no server.
     pub(crate) fn write_address(&self) -> String {
-        format!("http://{}/#token={}", self.address, self.sessions.lock().draw_token().reveal())
+        format!("http://{}/#token={}", self.address, self.sessions.lock().create_token().reveal())
     }
 
     /// Whether the request is for this page, and from no other one. A web site can point its own name to loopback, but its requests then

@@ -35,14 +35,14 @@ use axum::{
 use tokio::{net::TcpListener, sync::Mutex};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use self::{guard::Guard, media::MediaSite, memory::Memory, users::Connection};
+use self::{guard::Guard, media::MediaSite, memory::SessionFile, users::Connection};
 
 /// The page of one node. It listens from the first call of [`Page::open`] until it is dropped.
 #[derive(Debug)]
 pub struct Page {
     api: Router,
     media: Router,
-    memory: Memory,
+    memory: SessionFile,
     server: Mutex<Option<Server>>,
 }
 
@@ -55,7 +55,7 @@ struct Server {
 impl Page {
     /// Creates the page for a node with this API.
     pub fn new(api: Router) -> Self {
-        Self { api, media: Router::new(), memory: Memory::default(), server: Mutex::new(None) }
+        Self { api, media: Router::new(), memory: SessionFile::default(), server: Mutex::new(None) }
     }
 
     /// Adds the calls that send strangers' bytes. They get a second port, and so another origin than the page.
@@ -67,7 +67,7 @@ impl Page {
     /// Keeps the port and the sessions in a file, so that a bookmark outlasts a restart.
     #[must_use]
     pub fn with_memory(self, file: PathBuf) -> Self {
-        Self { memory: Memory::at(file), ..self }
+        Self { memory: SessionFile::at(file), ..self }
     }
 
     /// Listens at the port of the last run, if a browser has a session there.
@@ -122,10 +122,10 @@ impl Page {
 }
 
 /// Puts the guard around the API. The files hold no secret, so they need no session.
-fn build_router(api: Router, address: SocketAddr, media: Arc<MediaSite>, memory: Memory) -> (Router, Arc<Guard>) {
+fn build_router(api: Router, address: SocketAddr, media: Arc<MediaSite>, memory: SessionFile) -> (Router, Arc<Guard>) {
     let guard = Arc::new(Guard::new(address, media.address(), memory));
     let private = api
-        .route("/v1/qr", post(qr::draw))
+        .route("/v1/qr", post(qr::render))
         .route("/v1/media", get(async move || axum::Json(media.write_address())))
         .layer(from_fn_with_state(guard.clone(), guard::check_session));
     let router = files::build_router(&guard.run())

@@ -24,7 +24,7 @@ pub(crate) struct MediaSite {
 
 impl MediaSite {
     pub(crate) fn new(address: SocketAddr, page: SocketAddr) -> Self {
-        Self { address, page, key: Secret::draw() }
+        Self { address, page, key: Secret::random() }
     }
 
     pub(crate) fn address(&self) -> SocketAddr {

@@ -9,21 +9,21 @@ use serde::{Deserialize, Serialize};
 use crate::sessions::Secret;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Memory(Option<PathBuf>);
+pub(crate) struct SessionFile(Option<PathBuf>);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Saved {
     pub(crate) port: u16,
     pub(crate) secrets: Vec<Secret>,
     /// It lets an open tab go on after a restart.
-    #[serde(default = "Secret::draw")]
+    #[serde(default = "Secret::random")]
     pub(crate) pass: Secret,
     /// Another user of the computer whom the page lets in.
     #[serde(default)]
     pub(crate) guest: Option<u32>,
 }
 
-impl Memory {
+impl SessionFile {
     pub(crate) fn at(file: PathBuf) -> Self {
         Self(Some(file))
     }
@@ -38,7 +38,7 @@ impl Memory {
 
     /// A browser keeps a secret for one port, so those of another port are of no use.
     pub(crate) fn read_for(&self, port: u16) -> Saved {
-        let new = || Saved { port, secrets: Vec::new(), pass: Secret::draw(), guest: None };
+        let new = || Saved { port, secrets: Vec::new(), pass: Secret::random(), guest: None };
         self.read().filter(|saved| saved.port == port).unwrap_or_else(new)
     }
 

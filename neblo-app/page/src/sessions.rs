@@ -24,7 +24,7 @@ pub(crate) const MAX_KEPT: usize = 32;
 pub(crate) struct Secret(String);
 
 impl Secret {
-    pub(crate) fn draw() -> Self {
+    pub(crate) fn random() -> Self {
         Self(hex::encode(rand::random::<[u8; 16]>()))
     }
 
@@ -57,7 +57,7 @@ impl Sessions {
     /// Continues the sessions of earlier runs.
     pub(crate) fn new(secrets: Vec<Secret>, pass: Secret) -> Self {
         let (tokens, kept, keys) = Default::default();
-        let mut sessions = Self { run: Secret::draw(), pass, tokens, secrets: kept, keys };
+        let mut sessions = Self { run: Secret::random(), pass, tokens, secrets: kept, keys };
         secrets.into_iter().for_each(|secret| drop(sessions.add(secret)));
         sessions
     }
@@ -78,15 +78,15 @@ impl Sessions {
         self.secrets.iter().cloned().collect()
     }
 
-    pub(crate) fn draw_token(&mut self) -> Secret {
-        keep(&mut self.tokens, Secret::draw())
+    pub(crate) fn create_token(&mut self) -> Secret {
+        keep(&mut self.tokens, Secret::random())
     }
 
     /// Uses up a token, and returns the secret and the key of a new session. The token is worthless then, also in the browser's history.
     pub(crate) fn begin(&mut self, token: &str) -> Option<(Secret, Secret)> {
         let place = self.tokens.iter().position(|unused| unused.matches(token))?;
         self.tokens.remove(place);
-        self.add(Secret::draw())
+        self.add(Secret::random())
     }
 
     fn add(&mut self, secret: Secret) -> Option<(Secret, Secret)> {

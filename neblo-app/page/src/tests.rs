@@ -26,16 +26,16 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
-        Self::with_memory(Memory::default())
+        Self::with_memory(SessionFile::default())
     }
 
-    fn with_memory(memory: Memory) -> Self {
+    fn with_memory(memory: SessionFile) -> Self {
         let api = Router::new().route("/v1/status", get(async || "fine")).fallback(async || "another call");
         let (router, guard) = build_router(api, HOST.1.parse().unwrap(), create_media_site(), memory);
         Self { router, guard }
     }
 
-    fn draw_token(&self) -> String {
+    fn create_token(&self) -> String {
         self.guard.write_address().split_once("#token=").unwrap().1.to_owned()
     }
 
@@ -58,7 +58,7 @@ impl Site {
 #[tokio::test]
 async fn a_token_lets_one_browser_in() {
     let site = Site::new();
-    let token = site.draw_token();
+    let token = site.create_token();
     assert_eq!(site.enter("").await, None);
     assert_eq!(site.enter(&token[..31]).await, None);
     assert!(site.enter(&token).await.is_some());
@@ -68,7 +68,7 @@ async fn a_token_lets_one_browser_in() {
 #[tokio::test]
 async fn only_the_latest_tokens_are_kept() {
     let site = Site::new();
-    let tokens: Vec<_> = (0..=MAX_KEPT).map(|_| site.draw_token()).collect();
+    let tokens: Vec<_> = (0..=MAX_KEPT).map(|_| site.create_token()).collect();
     assert_eq!(site.enter(&tokens[0]).await, None);
     assert!(site.enter(&tokens[1]).await.is_some());
 }
@@ -76,7 +76,7 @@ async fn only_the_latest_tokens_are_kept() {
 #[tokio::test]
 async fn every_call_needs_the_key_of_a_session_and_no_cookie_matters() {
     let site = Site::new();
-    let (key, token) = (site.enter(&site.draw_token()).await.unwrap(), site.draw_token());
+    let (key, token) = (site.enter(&site.create_token()).await.unwrap(), site.create_token());
     let in_cookie = format!("neblo-4000={key}");
     for path in ["/v1/status", "/v1/qr", "/unknown"] {
         for headers in
@@ -96,7 +96,7 @@ async fn every_call_needs_the_key_of_a_session_and_no_cookie_matters() {
 #[tokio::test]
 async fn other_hosts_and_origins_are_refused_even_with_a_session() {
     let site = Site::new();
-    let key = site.enter(&site.draw_token()).await.unwrap();
+    let key = site.enter(&site.create_token()).await.unwrap();
     let foreign: [&[(&str, &str)]; 6] = [
         &[],
         &[("host", "example.org:4000")],
@@ -139,9 +139,9 @@ async fn the_page_keeps_its_port_on_loopback() {
 #[tokio::test]
 async fn a_secret_outlasts_a_restart_and_a_key_does_not() {
     let dir = tempfile::tempdir().unwrap();
-    let memory = Memory::at(dir.path().join("page"));
+    let memory = SessionFile::at(dir.path().join("page"));
     let first = Site::with_memory(memory.clone());
-    let old_key = first.enter(&first.draw_token()).await.unwrap();
+    let old_key = first.enter(&first.create_token()).await.unwrap();
     let (site, secret) = (Site::with_memory(memory.clone()), memory.read_for(4000).secrets.remove(0));
     let answer: Value =
         serde_json::from_slice(&to_bytes(site.get("/session", &[HOST]).await.into_body(), 1000).await.unwrap())
@@ -176,9 +176,9 @@ async fn media_need_their_key_and_their_host_and_come_in_a_sandbox() {
 #[tokio::test]
 async fn a_script_in_a_browser_gets_no_pass_and_no_key() {
     let dir = tempfile::tempdir().unwrap();
-    let memory = Memory::at(dir.path().join("page"));
+    let memory = SessionFile::at(dir.path().join("page"));
     let site = Site::with_memory(memory.clone());
-    site.enter(&site.draw_token()).await.unwrap();
+    site.enter(&site.create_token()).await.unwrap();
     let pass = memory.read_for(4000).pass;
     let [tab, script, frame] = ["document", "empty", "iframe"].map(|it| ("sec-fetch-dest", it));
     for (path, headers, has_pass) in [
@@ -195,7 +195,7 @@ async fn a_script_in_a_browser_gets_no_pass_and_no_key() {
     let request = Request::post("/session").header(HOST.0, HOST.1).header(script.0, script.1);
     let request = request
         .header("content-type", "application/json")
-        .body(Body::from(json!({ "token": site.draw_token() }).to_string()));
+        .body(Body::from(json!({ "token": site.create_token() }).to_string()));
     let body = to_bytes(site.router.clone().oneshot(request.unwrap()).await.unwrap().into_body(), 1000).await.unwrap();
     let answer: Value = serde_json::from_slice(&body).unwrap();
     assert!(answer["secret"].is_string() && answer["key"].is_null(), "{answer}");

@@ -2,7 +2,6 @@
 #![deny(missing_docs)]
 
 pub mod attributes;
-pub mod congestion;
 pub mod connections;
 pub mod descriptors;
 #[cfg(feature = "desktop")]

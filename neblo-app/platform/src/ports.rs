@@ -1,4 +1,4 @@
-//! TCP ports, and the errors of sockets.
+//! TCP ports, and the errors of sockets. Only programs of earlier releases use this: `neblo-host` has its own.
 
 use std::io;
 use std::net::SocketAddr;

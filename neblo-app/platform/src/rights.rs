@@ -1,4 +1,4 @@
-//! Who may read and write a file. On Windows, a new file has the rights that its folder passes on.
+//! The permissions of files. On Windows, a new file has the rights that its folder passes on.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;

@@ -46,7 +46,7 @@ pub(crate) struct Report {
     pub(crate) sorts: Sorts,
 }
 
-/// What cleaning would do to some files.
+/// The effect that cleaning would have on some files.
 #[derive(Debug, Default)]
 pub(crate) struct Rehearsal {
     /// The files that would lose the time taken.

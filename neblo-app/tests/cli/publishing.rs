@@ -106,7 +106,7 @@ fn one_content_has_two_names(net: &Net, publisher: &Node, friend: &Node) {
     publisher.run(&["unpublish", "summer.txt"]).expect(4);
 }
 
-/// The image has 64 MiB, of which 1 MiB is in use.
+/// The image has 64 MiB, but uses only 1 MiB.
 fn disk_images_stay_small(net: &Net, publisher: &Node, friend: &Node) {
     use std::os::unix::fs::MetadataExt;
     let (image, copy) = (net.path("disk.img"), net.path("friend's disk.img"));

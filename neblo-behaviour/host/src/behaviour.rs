@@ -32,7 +32,6 @@ use std::time::Duration;
 
 use libp2p::{
     PeerId, connection_limits,
-    core::upgrade::Version,
     identify,
     kad::{self, store::MemoryStore},
     mdns, ping, relay,
@@ -47,7 +46,6 @@ use self::public_only::PublicOnly;
 use self::relay_client::RelayClient;
 use self::relay_limits::relay_config;
 use self::relay_server::RelayServer;
-use crate::transport::{BoxedTransport, build_transport};
 use crate::{Builder, Error};
 
 pub(crate) use self::circuit_queue::CircuitQueue;
@@ -72,8 +70,6 @@ const WALK_WITHIN: Duration = Duration::from_secs(180);
 const WALK_PARALLELISM: NonZeroUsize = NonZeroUsize::new(10).unwrap();
 /// Most bytes of a reply in the DHT. kubo names 20 hosts with up to 8 KiB each, and the notes.
 const MAX_DHT_REPLY: usize = 256 * 1024;
-/// An idle connection closes after this time.
-const IDLE: Duration = Duration::from_secs(15);
 /// Connections to one peer. Both sides may dial at once, over TCP, over QUIC and through relays.
 const CONNECTIONS_PER_PEER: u32 = 8;
 
@@ -109,16 +105,8 @@ impl std::fmt::Debug for Behaviour {
     }
 }
 
-/// Everything that makes a swarm.
-pub(crate) struct Parts {
-    pub(crate) transport: BoxedTransport,
-    pub(crate) behaviour: Behaviour,
-    pub(crate) config: libp2p::swarm::Config,
-}
-
-pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
-    let own = builder.transport.take().map(parking_lot::Mutex::into_inner);
-    let (own_transport, own_config) = own.map(|own| (own.transport, own.config)).unzip();
+/// Returns the behaviours, and the transport of their circuits.
+pub(crate) fn build_behaviour(builder: &Builder) -> Result<(Behaviour, relay::client::Transport), Error> {
     let clock = &builder.clock;
     let failed = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
     let (key, connections, meets) = (&builder.identity, builder.max_connections, builder.ipfs.is_some());
@@ -163,14 +151,7 @@ pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
         identify: PublicOnly::new(identify::Behaviour::new(identify)),
         ping: ping::Behaviour::new(ping::Config::new().with_interval(ping_every)),
     };
-    let config = own_config.unwrap_or_else(|| {
-        libp2p::swarm::Config::with_tokio_executor()
-            .with_idle_connection_timeout(IDLE)
-            // Saves a round trip on each substream.
-            .with_substream_upgrade_protocol_override(Version::V1Lazy)
-    });
-    let transport = build_transport(builder, own_transport, circuits).map_err(|error| failed(&error))?;
-    Ok(Parts { transport, behaviour, config })
+    Ok((behaviour, circuits))
 }
 
 pub(crate) fn build_dht(peer: PeerId) -> Dht {

@@ -1,11 +1,10 @@
-//! The settings of a host, and its start.
+//! The settings of a host.
 
 use std::sync::Arc;
 
 use libp2p::core::{muxing::StreamMuxerBox, transport::Boxed};
 use libp2p::identity::Keypair;
-use libp2p::swarm::NetworkBehaviour;
-use libp2p::{Multiaddr, PeerId, Swarm};
+use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::swarm::address::is_loopback;
 use neblo_behaviour::{Clock, Config};
 use parking_lot::Mutex;
@@ -13,13 +12,12 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::address::default_listen;
-use crate::behaviour::{Parts, build_parts};
-use crate::circle::{Consent, Membership, Network, NetworkSecret, is_network_name, is_title};
-use crate::own_behaviour::{Both, OwnBehaviour};
+use crate::code::network::{Network, NetworkSecret, is_network_name, is_title};
+use crate::membership::{Consent, Membership};
 use crate::transport::OwnTransport;
-use crate::{AddressMessage, Error, Host, JoinCode, MemoryBudget, RecoveryText, SavedState, Storage};
+use crate::{AddressMessage, Error, JoinCode, MemoryBudget, RecoveryText, SavedState, Storage};
 
-/// Configures and starts a [`Host`].
+/// Configures and starts a [`Host`](crate::Host).
 #[derive(Debug)]
 #[must_use]
 pub struct Builder {
@@ -122,7 +120,7 @@ impl Builder {
         self.save_membership(accepted)
     }
 
-    /// Makes this node the founder of the circle in a [recovery text](Host::write_recovery_text), and saves that.
+    /// Makes this node the founder of the circle in a [recovery text](crate::Host::write_recovery_text), and saves that.
     ///
     /// The node keeps its own identity, so the old computer may come back. It looks for the circle at the addresses in the text. If
     /// nobody is there any more, it needs an [`AddressMessage`].
@@ -136,7 +134,7 @@ impl Builder {
         self.save_membership(recovered)
     }
 
-    /// Saves the addresses in a member's message, as [`Host::accept_addresses`] does for a running node.
+    /// Saves the addresses in a member's message, as [`Host::accept_addresses`](crate::Host::accept_addresses) does for a running node.
     ///
     /// # Errors
     ///
@@ -201,7 +199,7 @@ impl Builder {
 
     /// Meets friends through the DHT and the relays of IPFS, and enters it through these hosts. They see this node's IP address.
     ///
-    /// The network must have a secret, as each circle has. Otherwise, whoever guesses its name can list the members.
+    /// The network must have a secret, as each circle has. Otherwise, anybody who guesses its name can list the members.
     pub fn with_ipfs(mut self, bootstrap: impl IntoIterator<Item = Multiaddr>) -> Self {
         self.ipfs = Some(bootstrap.into_iter().collect());
         self
@@ -264,7 +262,7 @@ impl Builder {
     }
 
     /// Puts network and circle into the options of the protocol.
-    fn apply_membership(&mut self) -> Result<Membership, Error> {
+    pub(crate) fn apply_membership(&mut self) -> Result<Membership, Error> {
         let mut membership = self.membership.take().ok_or(Error::NoNetwork)?;
         if membership
             .circle
@@ -276,33 +274,5 @@ impl Builder {
         self.protocol = membership.network.apply_to(self.protocol.clone());
         self.protocol.circle = membership.circle.as_ref().map(|circle| circle.restore(&self.saved)).transpose()?;
         Ok(membership)
-    }
-
-    /// Starts the host. It listens, but has not [joined](Host::join) its network yet.
-    ///
-    /// # Errors
-    ///
-    /// The node is in no network, or the system refuses a transport or an address.
-    pub async fn start(mut self) -> Result<Host, Error> {
-        let membership = self.apply_membership()?;
-        let Parts { transport, behaviour, config } = build_parts(&mut self)?;
-        let swarm = Swarm::new(transport, behaviour, self.identity.public().to_peer_id(), config);
-        Host::start(self, membership, Box::new(swarm)).await
-    }
-
-    /// Starts the host with a behaviour of your own in its swarm. To add several, derive `NetworkBehaviour` for a struct of them.
-    ///
-    /// # Errors
-    ///
-    /// As for [`start`](Self::start).
-    pub async fn start_with<B: NetworkBehaviour + Send>(
-        mut self,
-        behaviour: B,
-    ) -> Result<(Host, OwnBehaviour<B>), Error> {
-        let membership = self.apply_membership()?;
-        let (handle, own) = OwnBehaviour::new(behaviour);
-        let Parts { transport, behaviour: host, config } = build_parts(&mut self)?;
-        let swarm = Swarm::new(transport, Both { host, own }, self.identity.public().to_peer_id(), config);
-        Ok((Host::start(self, membership, Box::new(swarm)).await?, handle))
     }
 }

@@ -13,7 +13,7 @@ use neblo_behaviour::OverlayAddr;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, SavedState, Storage, circle::Membership};
+use crate::{Error, SavedState, Storage, membership::Membership};
 
 const IDENTITY: &str = "identity";
 const MEMBERSHIP: &str = "membership.json";

@@ -11,6 +11,7 @@ mod circle_watch;
 mod events;
 mod join;
 mod listen;
+pub(crate) mod start;
 mod state;
 mod task;
 #[cfg(test)]
@@ -34,14 +35,14 @@ use self::state::{Shared, SwarmState};
 use self::task::{Request, run_swarm};
 use crate::address::find_dialable_peer;
 use crate::budget::PeerAccounts;
-use crate::circle::Membership;
+use crate::membership::Membership;
 use crate::reach::{AddressManager, Meeting};
 use crate::reachability::Reachability;
 use crate::router::Router;
 use crate::swarm::AnySwarm;
 use crate::{Builder, DialFailure, Error, MemoryBudget, SavedState, Storage};
 
-/// Time after the last report of a twin until the node counts as alone again. Peers report one again whenever they connect,
+/// Time after the last report of a duplicate peer id until the node counts as alone again. Peers report one again whenever they connect,
 /// and for two minutes after it has ended.
 const TWIN_LASTS: Duration = Duration::from_secs(180);
 /// Time limit for leaving the ring.
@@ -172,7 +173,7 @@ impl Host {
         &self.0.identity
     }
 
-    /// Returns the node's place in its network.
+    /// Returns the node's membership of its network.
     pub fn membership(&self) -> Membership {
         self.0.membership.lock().clone()
     }
@@ -221,7 +222,7 @@ impl Host {
 
     /// Returns this node's addresses at public relays, without its peer id.
     pub fn public_circuits(&self) -> Vec<Multiaddr> {
-        self.0.shared.lock().public_places.iter().map(|relay| relay.clone().with(Protocol::P2pCircuit)).collect()
+        self.0.shared.lock().public_relays.iter().map(|relay| relay.clone().with(Protocol::P2pCircuit)).collect()
     }
 
     /// Returns the dialable addresses of connected members that are circuit relays.
@@ -261,6 +262,7 @@ impl Host {
     }
 
     /// Returns whether another node runs with this identity.
+    #[doc(alias("duplicate peer id"))]
     pub fn has_twin(&self) -> bool {
         self.0.shared.lock().twin_reported.is_some_and(|reported| self.clock().elapsed(reported) < TWIN_LASTS)
     }

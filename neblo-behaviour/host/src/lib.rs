@@ -11,14 +11,17 @@ pub mod code;
 mod error;
 mod folder;
 mod host;
+mod membership;
 mod muxer;
 mod name_lookup;
 mod own_behaviour;
+mod ports;
 mod reach;
 pub mod reachability;
 mod router;
 mod storage;
 mod swarm;
+mod tcp_congestion;
 mod transport;
 
 pub use budget::{Account, Charge, MemoryBudget, MultiplexedStream, Multiplexer};

@@ -11,7 +11,7 @@ use libp2p::PeerId;
 pub struct Reachability {
     /// The best way in.
     pub state: Reached,
-    /// The circuit relays that keep a place for this node.
+    /// The circuit relays that keep a reservation for this node.
     pub relays: Vec<PeerId>,
     /// Whether the router uses a new port for each connection. Few peers can then punch a hole.
     pub changes_ports: bool,
@@ -21,13 +21,13 @@ pub struct Reachability {
     pub relayed: usize,
     /// Whether anybody from another network has reached this node directly since its start.
     pub is_tested: bool,
-    /// What its user can do to be reachable directly.
+    /// Advice on how to become reachable directly.
     pub advice: Option<Advice>,
     /// The router's answer for IPv4.
     pub router_v4: RouterAnswer,
     /// The router's answer for IPv6.
     pub router_v6: RouterAnswer,
-    /// A lack of places at circuit relays.
+    /// A lack of reservations at circuit relays.
     pub shortage: Option<Shortage>,
     /// The state of meeting through IPFS, if that is on.
     pub ipfs: Option<IpfsState>,
@@ -148,13 +148,14 @@ pub enum Refusal {
     Code(u16),
 }
 
-/// A lack of places at circuit relays.
+/// A lack of reservations at circuit relays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
+#[doc(alias("reservation"))]
 pub enum Shortage {
-    /// This node has so many places for others, and all are taken.
+    /// This node has so many reservations for others, and all are taken.
     OwnPlacesTaken(usize),
-    /// This node has no place, and so many relays are full.
+    /// This node has no reservation, and so many relays are full.
     RelaysFull(usize),
 }
 
@@ -168,7 +169,7 @@ pub enum IpfsState {
     Unanswered,
     /// This node needs a public relay, and has none yet.
     NoPlace,
-    /// So many public relays keep a place for this node.
+    /// So many public relays keep a reservation for this node.
     Relayed(usize),
     /// This node needs no public relay, but no search has found its note yet.
     Announcing,

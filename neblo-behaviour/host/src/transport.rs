@@ -10,13 +10,13 @@ use libp2p::core::transport::{Boxed, timeout::TransportTimeout};
 use libp2p::core::{Transport, muxing::StreamMuxerBox, upgrade::Version};
 use libp2p::{PeerId, noise, relay, tcp};
 use neblo_behaviour::swarm::QuicWindows;
-use neblo_platform::congestion;
 
 use self::quic::{QuicConfig, QuicTransport};
 use crate::Builder;
 use crate::behaviour::{CircuitQueue, HostNames, SharedPort};
 use crate::budget::QuicMuxer;
 use crate::muxer::MuxerConfig;
+use crate::tcp_congestion as congestion;
 
 /// Time limit for a dial or an incoming handshake, as in libp2p's builder.
 const CONNECTS_WITHIN: Duration = Duration::from_secs(10);

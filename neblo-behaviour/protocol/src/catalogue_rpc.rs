@@ -10,20 +10,21 @@ use crate::context::{Contact, Peer};
 use crate::interface::ShelfRow;
 use crate::seal::{Keys, signed};
 
-/// Most shelves in a catalogue.
+/// Most shards in a catalogue.
 pub const MAX_SHELVES: usize = 1_024;
-/// Most pages of a shelf. Their names fit a frame.
+/// Most pages of a shard. Their names fit a frame.
 pub const MAX_PAGES: usize = 4_096;
 /// Most rows on a page.
 pub const MAX_PAGE_ROWS: usize = 256;
 /// Most rows that a request for a page names as held.
 pub const MAX_HELD: usize = 2 * MAX_PAGE_ROWS;
 
-/// The hash of a row, a page or a shelf.
+/// The hash of a row, a page or a shard.
 pub type Digest = [u8; 16];
 
 record! {
-    /// A leader's signed statement about its shelf.
+    /// A leader's signed statement about its shard.
+    #[doc(alias("shard"))]
     pub struct ShelfHead<P> {
         1 => leader: Contact<P>,
         /// Its encoded public key.
@@ -72,7 +73,8 @@ record! {
 }
 
 record! {
-    /// The latest head of a shelf.
+    /// The latest head of a shard.
+    #[doc(alias("shard update"))]
     pub struct ShelfNews<P> {
         1 => head: ShelfHead<P>,
         /// The change since the head before, if it is small.
@@ -91,18 +93,18 @@ record! {
 }
 
 record! {
-    /// The shelves that a leader has for its members.
+    /// The shards that a leader has for its members.
     pub struct Overview {
         1 => subgroups: List<OverlayAddr, MAX_SHELVES>,
-        /// Whether it still loads the shelf of another leader.
+        /// Whether it still loads the shard of another leader.
         2 => is_loading: bool,
-        /// Whether it knows leaders whose shelves it cannot get.
+        /// Whether it knows leaders whose shards it cannot get.
         3 => is_partial: bool,
     }
 }
 
 record! {
-    /// Asks a leader for the head of a shelf, with the names of its pages.
+    /// Asks a leader for the head of a shard, with the names of its pages.
     pub struct AskPages { 1 => subgroup: OverlayAddr }
 }
 
@@ -141,7 +143,7 @@ choice! {
 }
 
 record! {
-    /// The rows of one shelf, on a disk.
+    /// The rows of one shard, on a disk.
     pub struct SavedShelf { 1 => subgroup: OverlayAddr, 2 => rows: List<ShelfRow, { MAX_PAGES * MAX_PAGE_ROWS }> }
 }
 

@@ -112,7 +112,7 @@ impl<P: Peer> Member<P> {
     }
 }
 
-/// What a node knows about its connections to fellow members.
+/// The state of a node's connections to fellow members.
 #[derive(Debug)]
 #[derive_where(Default)]
 pub(crate) struct Connectivity<P> {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use rand::Rng;
 
 use super::codec::{Blob, List, Reader, Wire, WireError, Writer, record};
+pub use super::peer::Peer;
 use super::prefix::is_circuit;
 
 /// A point in time, in microseconds since an arbitrary start. It never appears on the wire.
@@ -29,37 +30,6 @@ impl Add<Duration> for Time {
     type Output = Self;
     fn add(self, after: Duration) -> Self {
         Self(self.0.saturating_add(u64::try_from(after.as_micros()).unwrap_or(u64::MAX)))
-    }
-}
-
-/// The id of a peer: `PeerId` with libp2p, `u32` in the simulator.
-pub trait Peer: Copy + Ord + Hash + fmt::Debug + Send + Sync + 'static {
-    /// Encodes the peer for frames, in at most 64 bytes.
-    fn to_bytes(&self) -> Vec<u8>;
-    /// Decodes a peer. Returns `None` for malformed bytes.
-    fn from_bytes(bytes: &[u8]) -> Option<Self>;
-}
-
-impl Peer for libp2p_identity::PeerId {
-    fn to_bytes(&self) -> Vec<u8> {
-        (*self).to_bytes()
-    }
-    fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        Self::from_bytes(bytes).ok()
-    }
-}
-
-impl Peer for u32 {
-    fn to_bytes(&self) -> Vec<u8> {
-        // Use the length of an Ed25519 `PeerId`, so that the simulator's frames have real sizes.
-        let mut bytes = vec![0; 38];
-        if let Some(first) = bytes.first_chunk_mut() {
-            *first = self.to_le_bytes();
-        }
-        bytes
-    }
-    fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        bytes.first_chunk().map(|first| Self::from_le_bytes(*first))
     }
 }
 
@@ -254,8 +224,8 @@ pub fn chance(rng: &mut dyn Rng, p: f64) -> bool {
     ((rng.next_u64() >> 11) as f64) < p * (1u64 << 53) as f64
 }
 
-/// Draws `N` random bytes.
-pub(crate) fn draw<const N: usize>(rng: &mut dyn Rng) -> [u8; N] {
+/// Returns `N` random bytes.
+pub(crate) fn random_bytes<const N: usize>(rng: &mut dyn Rng) -> [u8; N] {
     let mut bytes = [0; N];
     rng.fill_bytes(&mut bytes);
     bytes

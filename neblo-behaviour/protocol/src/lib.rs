@@ -72,6 +72,7 @@ pub mod interface;
 #[doc(hidden)]
 pub mod leader_rpc;
 #[doc(hidden)]
+#[doc(alias("uplink", "bandwidth"))]
 pub mod line;
 #[doc(hidden)]
 pub mod line_rpc;
@@ -84,6 +85,7 @@ pub mod node;
 pub mod paper;
 #[doc(hidden)]
 pub mod path;
+mod peer;
 pub mod policy;
 #[doc(hidden)]
 pub mod prefix;

@@ -46,31 +46,6 @@ fn downgrade<P: Peer>(output: Output<P>) -> Option<Output<P>> {
     Some(Output::Send { to, lane, frame: Box::new(Frame::from_bytes(&frame).ok()?) })
 }
 
-/// Private timers that are running. The caller gets a number for each, in [`Timer::RetryInterval`].
-#[derive(Debug)]
-#[derive_where(Default)]
-pub(crate) struct NumberedTimers<T> {
-    running: BTreeMap<u64, T>,
-    count: u64,
-}
-
-impl<T> NumberedTimers<T> {
-    /// The numbers of real intervals count up from 1, and never get here.
-    const FIRST: u64 = 1 << 63;
-
-    pub(crate) fn insert<P>(&mut self, timer: T) -> Timer<P> {
-        self.count += 1;
-        self.running.insert(Self::FIRST + self.count, timer);
-        Timer::RetryInterval(Self::FIRST + self.count)
-    }
-
-    /// Returns the private timer that an expired one stands for, if any.
-    pub(crate) fn take<P>(&mut self, expired: Timer<P>) -> Option<T> {
-        let Timer::RetryInterval(number) = expired else { return None };
-        self.running.remove(&number)
-    }
-}
-
 /// Begins the subgroup of the entry that records a [`Draw`]. The last four bytes are free.
 const DRAW_MARK: u128 = u128::from_be_bytes(*b"first relay \0\0\0\0");
 /// Within these, this bit is `has_slow`, and the lower ones count the people.

@@ -36,6 +36,7 @@ impl<K: Ord + Copy> Shares<K> {
     }
 
     /// Returns the neighbour that gives up a place for `newcomer`. Returns `None` if nobody would still have as many.
+    #[doc(alias("eviction victim"))]
     pub fn gives_way(&self, newcomer: K) -> Option<K> {
         let (most, count) = self.places.iter().max_by_key(|(_, count)| **count)?;
         (*count > self.of(newcomer) + 1).then_some(*most)

@@ -275,7 +275,7 @@ mod tests {
     use super::*;
     use crate::{Clock, budget::MemoryBudget};
 
-    /// Connects two multiplexers, of which the second has this budget. Returns both ends of a stream.
+    /// Connects two multiplexers. The second has this budget. Returns both ends of a stream.
     async fn connect(budget: &MemoryBudget) -> [MultiplexedStream; 2] {
         let (here, there) = duplex(1_000);
         let mut client = Multiplexer::new(here.compat(), Config::default(), Mode::Client, Account::default());

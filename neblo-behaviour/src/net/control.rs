@@ -12,7 +12,7 @@ pub const MAX_STREAMS: usize = 256;
 /// Most streams that an end accepts. The other one opens fewer, but notices earlier that one has ended.
 pub(super) const MAX_ACCEPTED: usize = MAX_STREAMS + MAX_STREAMS / 2;
 
-/// What the users of a connection want from its driver.
+/// The requests of a connection's users to its driver.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Orders {
     pub(super) closes: bool,

@@ -23,6 +23,7 @@ pub struct ResumeToken(#[serde(with = "serde_bytes")] pub(super) [u8; 32]);
 
 impl ResumeToken {
     /// Returns a random token.
+    #[doc(alias("random"))]
     pub fn draw() -> Self {
         Self(rand::random())
     }

@@ -31,11 +31,11 @@ use crate::{AnonymousStream, Handle};
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
 /// With this many greetings at once, further ones get less time. Anybody can open streams and stay silent, and released relays carry 32.
 const MANY_GREETINGS: usize = 16;
-/// That shorter time. A greeting takes one round trip.
+/// Time limit for a greeting while so many wait. A greeting takes one round trip.
 const BUSY_GREETING_TIMEOUT: Duration = Duration::from_secs(4);
 /// Most greetings at once. Up to 32 more streams wait, and further ones are refused as full.
 const MAX_GREETINGS: usize = 128;
-/// Time for which a connection without a path keeps its place in a full listener. A caller that is still there returns sooner.
+/// Time for which a connection without a path keeps its slot in a full listener. A caller that is still there returns sooner.
 const RESUME_GRACE: Duration = Duration::from_secs(30);
 
 /// Serves one publication. It outlives its listener while it has connections, because those resume through it.
@@ -55,11 +55,11 @@ struct State {
     /// Leads to the listener. Its capacity is the limit on connections.
     backlog: Option<mpsc::Sender<Connection>>,
     offer: Option<Offer>,
-    places: BTreeMap<ResumeToken, Place>,
+    slots: BTreeMap<ResumeToken, Slot>,
 }
 
-/// The place of one connection.
-struct Place {
+/// The slot of one connection.
+struct Slot {
     opened: Instant,
     /// `None` until the connection runs.
     control: Option<Arc<Control>>,
@@ -68,15 +68,15 @@ struct Place {
 }
 
 impl State {
-    /// Frees the place of a connection that has long been without a path.
+    /// Frees the slot of a connection that has long been without a path.
     ///
     /// Nobody can tell callers apart. If one keeps opening connections and cutting them, it loses its own, and not those of others.
     fn evict(&mut self, now: Instant) {
-        let is_stale = |place: &Place| place.cut_since.is_some_and(|since| now.duration_since(since) >= RESUME_GRACE);
-        let is_idle = |place: &Place| place.control.as_ref().is_some_and(|control| control.count_streams() == 0);
-        let stale = self.places.iter().filter(|(_, place)| is_stale(place));
-        let victim = stale.max_by_key(|(_, place)| (is_idle(place), place.opened)).map(|(token, _)| token.clone());
-        if let Some(control) = victim.and_then(|token| self.places.remove(&token)?.control) {
+        let is_stale = |slot: &Slot| slot.cut_since.is_some_and(|since| now.duration_since(since) >= RESUME_GRACE);
+        let is_idle = |slot: &Slot| slot.control.as_ref().is_some_and(|control| control.count_streams() == 0);
+        let stale = self.slots.iter().filter(|(_, slot)| is_stale(slot));
+        let victim = stale.max_by_key(|(_, slot)| (is_idle(slot), slot.opened)).map(|(token, _)| token.clone());
+        if let Some(control) = victim.and_then(|token| self.slots.remove(&token)?.control) {
             control.close();
         }
     }
@@ -128,26 +128,26 @@ impl Port {
     }
 
     pub(super) fn count_connections(&self) -> usize {
-        self.state.lock().places.len()
+        self.state.lock().slots.len()
     }
 
-    /// Takes a place for a new connection, or returns the refusal.
+    /// Takes a slot for a new connection, or returns the refusal.
     fn reserve(self: &Arc<Self>) -> Result<(Reservation, mpsc::OwnedPermit<Connection>), Message> {
         let (state, now) = (&mut *self.state.lock(), self.handle.clock().now());
         let backlog = state.backlog.clone().filter(|backlog| !backlog.is_closed()).ok_or_else(Message::default)?;
-        if state.places.len() >= backlog.max_capacity() {
+        if state.slots.len() >= backlog.max_capacity() {
             state.evict(now);
         }
-        let has_room = state.places.len() < backlog.max_capacity();
+        let has_room = state.slots.len() < backlog.max_capacity();
         let permit =
             backlog.try_reserve_owned().ok().filter(|_| has_room).ok_or(Message { token: None, is_full: true })?;
         let token = ResumeToken(self.handle.shared.rng.lock().random());
-        state.places.insert(token.clone(), Place { opened: now, control: None, supply: None, cut_since: None });
+        state.slots.insert(token.clone(), Slot { opened: now, control: None, supply: None, cut_since: None });
         Ok((Reservation { port: self.clone(), token }, permit))
     }
 
-    fn change_place(&self, token: &ResumeToken, change: impl FnOnce(&mut Place)) {
-        self.state.lock().places.get_mut(token).map(change);
+    fn change_place(&self, token: &ResumeToken, change: impl FnOnce(&mut Slot)) {
+        self.state.lock().slots.get_mut(token).map(change);
     }
 
     /// Begins a connection, or refuses it.
@@ -165,41 +165,41 @@ impl Port {
         let connection = if can_resume {
             send_token(&mut stream, Some(&token)).await?;
             start_resumable(&self.handle, key, Mode::Server, stream, |supply| {
-                self.change_place(&token, |place| place.supply = Some(supply.clone()));
+                self.change_place(&token, |slot| slot.supply = Some(supply.clone()));
                 reservation.hold(supply).boxed()
             })
         } else {
             start_plain(&self.handle, key, Mode::Server, stream, reservation)
         };
-        self.change_place(&token, |place| place.control = Some(connection.control.clone()));
+        self.change_place(&token, |slot| slot.control = Some(connection.control.clone()));
         backlog.send(connection);
         Ok(())
     }
 }
 
-/// Holds a place until it is dropped.
+/// Holds a slot until it is dropped.
 struct Reservation {
     port: Arc<Port>,
     token: ResumeToken,
 }
 
 impl Reservation {
-    /// Holds the place until the connection has been without a stream for too long.
+    /// Holds the slot until the connection has been without a stream for too long.
     async fn hold(self, mut supply: StreamSupply<AnonymousStream>) {
         let clock = self.port.handle.clock();
         while supply.wait_for_cut().await {
-            self.port.change_place(&self.token, |place| place.cut_since = Some(clock.now()));
+            self.port.change_place(&self.token, |slot| slot.cut_since = Some(clock.now()));
             if clock.timeout(RESUME_TIMEOUT, supply.wait_until_open()).await.is_err() {
                 return;
             }
-            self.port.change_place(&self.token, |place| place.cut_since = None);
+            self.port.change_place(&self.token, |slot| slot.cut_since = None);
         }
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.port.state.lock().places.remove(&self.token);
+        self.port.state.lock().slots.remove(&self.token);
     }
 }
 
@@ -245,7 +245,7 @@ async fn greet(port: Weak<Port>, password: Password, stream: IncomingStream) -> 
     let token = if can_resume { read_token(&mut stream).await? } else { None };
     let Some(port) = port.upgrade().filter(|port| can_resume || port.accepts_plain) else { return Ok(()) };
     let Some(token) = token else { return port.admit(stream, can_resume).await };
-    let supply = port.state.lock().places.get(&token).and_then(|place| place.supply.clone());
+    let supply = port.state.lock().slots.get(&token).and_then(|slot| slot.supply.clone());
     drop(port);
     match supply {
         Some(supply) => supply.replace(stream).await,

@@ -26,13 +26,13 @@ pub enum CatalogueEvent {
 }
 
 /// Names a row by its subgroup and number.
-type Place = (OverlayAddr, u64);
+type RowId = (OverlayAddr, u64);
 
 /// One reader of changes.
 #[derive(Debug, Default)]
 struct Listener {
     /// Changed rows, each with whether the reader has an earlier version. So a slow reader holds at most one entry for each row.
-    changed: BTreeMap<Place, bool>,
+    changed: BTreeMap<RowId, bool>,
     state: CatalogueState,
     waker: Option<Waker>,
 }
@@ -42,7 +42,7 @@ struct Listener {
 pub(crate) struct CatalogueCopy {
     pub(crate) is_followed: bool,
     pub(crate) state: CatalogueState,
-    pub(crate) rows: BTreeMap<Place, ShelfRow>,
+    pub(crate) rows: BTreeMap<RowId, ShelfRow>,
     /// Counts changes of the rows.
     pub(crate) version: u64,
     listeners: BTreeMap<u64, Listener>,
@@ -54,14 +54,14 @@ impl CatalogueCopy {
         self.version += 1;
         let removed = removed.into_iter().map(|number| (number, None));
         for (number, row) in removed.chain(added.into_iter().map(|row| (row.number, Some(row)))) {
-            let (place, stays) = ((subgroup, number), row.is_some());
+            let (row_id, stays) = ((subgroup, number), row.is_some());
             let before = match row {
-                Some(row) => self.rows.insert(place, row),
-                None => self.rows.remove(&place),
+                Some(row) => self.rows.insert(row_id, row),
+                None => self.rows.remove(&row_id),
             };
             for listener in self.listeners.values_mut() {
-                if !*listener.changed.entry(place).or_insert(before.is_some()) && !stays {
-                    listener.changed.remove(&place);
+                if !*listener.changed.entry(row_id).or_insert(before.is_some()) && !stays {
+                    listener.changed.remove(&row_id);
                 }
             }
         }
@@ -85,7 +85,7 @@ impl CatalogueCopy {
 
     /// Adds a reader, to whom all rows are new.
     pub(crate) fn add_listener(&mut self, id: u64) {
-        let changed = self.rows.keys().map(|place| (*place, false)).collect();
+        let changed = self.rows.keys().map(|row_id| (*row_id, false)).collect();
         self.listeners.insert(id, Listener { changed, ..Listener::default() });
     }
 

@@ -52,6 +52,7 @@ pub fn accept(identity: &Keypair, invite: &Invite) -> Option<Chain> {
 }
 
 /// Returns the public key of an invitation. It lets nobody in, but is enough to take the invitation back.
+#[doc(alias("code_id"))]
 pub fn name_code(invite: &Invite) -> CodeKey {
     derive_code_keys(invite.seed).and_then(|keys| CodeKey::new(keys.identity())).unwrap_or_default()
 }

@@ -50,7 +50,7 @@ impl Anonymity {
 
 /// A publication that a program wants to be announced.
 #[derive(Debug)]
-pub(super) struct Wish {
+pub(super) struct WantedOffer {
     pub(super) state: OfferState,
     /// `None` once a leader has stored it.
     announcement: Option<Announcement>,
@@ -66,7 +66,7 @@ pub(super) struct Wish {
     wakers: Vec<Waker>,
 }
 
-impl Wish {
+impl WantedOffer {
     /// Whether no leader has stored it within this time.
     pub(super) fn is_late(&self, now: Instant, deadline: Duration) -> bool {
         self.state == OfferState::Announcing
@@ -95,7 +95,7 @@ impl Wish {
 #[derive(Debug, Default)]
 pub(super) struct Offers {
     clock: Clock,
-    wishes: HashMap<PublicationId, Wish>,
+    wanted_offers: HashMap<PublicationId, WantedOffer>,
     tokens: HashMap<Token, PublicationId>,
     retries: BTreeSet<(Instant, PublicationId)>,
     /// Runs until the first retry.
@@ -110,12 +110,12 @@ impl Offers {
         Self { clock, ..Self::default() }
     }
 
-    /// Adds an offer. Several offers of one publication share a wish. It accepts weak anonymity if one of them has. The first decides whether it hides at all.
+    /// Adds an offer. Several offers of one publication share one entry. It accepts weak anonymity if one of them has. The first decides whether it hides at all.
     pub(super) fn add(&mut self, id: PublicationId, announcement: Announcement, anonymity: Anonymity, token: Token) {
         if self.is_closed {
             return;
         }
-        let wish = self.wishes.entry(id).or_insert_with(|| Wish {
+        let wanted_offer = self.wanted_offers.entry(id).or_insert_with(|| WantedOffer {
             state: OfferState::Announcing,
             announcement: Some(announcement),
             anonymity,
@@ -126,40 +126,40 @@ impl Offers {
             retry_at: None,
             wakers: Vec::new(),
         });
-        self.tokens.insert(wish.token, id);
-        wish.offers += 1;
-        let has_paused = wish.retry_at.take().is_some_and(|at| self.retries.remove(&(at, id)));
-        let is_relaxed = (wish.anonymity, anonymity) == (Anonymity::Required, Anonymity::Weak);
+        self.tokens.insert(wanted_offer.token, id);
+        wanted_offer.offers += 1;
+        let has_paused = wanted_offer.retry_at.take().is_some_and(|at| self.retries.remove(&(at, id)));
+        let is_relaxed = (wanted_offer.anonymity, anonymity) == (Anonymity::Required, Anonymity::Weak);
         if is_relaxed {
-            wish.anonymity = anonymity;
+            wanted_offer.anonymity = anonymity;
         }
-        if wish.offers == 1 || has_paused || is_relaxed {
-            self.commands.extend(wish.to_command());
+        if wanted_offer.offers == 1 || has_paused || is_relaxed {
+            self.commands.extend(wanted_offer.to_command());
         }
-        if wish.announcement.is_some() {
+        if wanted_offer.announcement.is_some() {
             // The new offer waits for a try of its own.
-            wish.state = OfferState::Announcing;
+            wanted_offer.state = OfferState::Announcing;
         }
     }
 
     /// Removes an offer. After the last one, the node withdraws the publication.
     pub(super) fn remove(&mut self, id: PublicationId) {
-        let Some(wish) = self.wishes.get_mut(&id) else { return };
-        wish.offers -= 1;
-        if wish.offers == 0 {
-            self.tokens.remove(&wish.token);
-            if let Some(at) = wish.retry_at {
+        let Some(wanted_offer) = self.wanted_offers.get_mut(&id) else { return };
+        wanted_offer.offers -= 1;
+        if wanted_offer.offers == 0 {
+            self.tokens.remove(&wanted_offer.token);
+            if let Some(at) = wanted_offer.retry_at {
                 self.retries.remove(&(at, id));
             }
-            self.wishes.remove(&id);
+            self.wanted_offers.remove(&id);
             // Nobody waits for the answer.
             self.commands.push(Command::Withdraw { token: 0, publication: id });
         }
     }
 
     /// Returns `None` once the behaviour has ended.
-    pub(super) fn find(&mut self, id: PublicationId) -> Option<&mut Wish> {
-        self.wishes.get_mut(&id)
+    pub(super) fn find(&mut self, id: PublicationId) -> Option<&mut WantedOffer> {
+        self.wanted_offers.get_mut(&id)
     }
 
     /// Takes the commands for the node, also those of retries that are due.
@@ -174,9 +174,9 @@ impl Offers {
                 }
             }
             self.retries.pop_first();
-            if let Some(wish) = self.wishes.get_mut(&id) {
-                wish.retry_at = None;
-                self.commands.extend(wish.to_command());
+            if let Some(wanted_offer) = self.wanted_offers.get_mut(&id) {
+                wanted_offer.retry_at = None;
+                self.commands.extend(wanted_offer.to_command());
             }
         }
         std::mem::take(&mut self.commands)
@@ -184,23 +184,23 @@ impl Offers {
 
     /// Records the node's answer to a command. Returns whether a retry now waits for [`take_commands`](Self::take_commands).
     pub(super) fn on_answer(&mut self, token: Token, answer: Answer) -> bool {
-        let Some((id, wish)) = self.tokens.get(&token).and_then(|id| Some((*id, self.wishes.get_mut(id)?))) else {
+        let Some((id, wanted_offer)) = self.tokens.get(&token).and_then(|id| Some((*id, self.wanted_offers.get_mut(id)?))) else {
             return false;
         };
-        if let Some(at) = wish.retry_at.take() {
+        if let Some(at) = wanted_offer.retry_at.take() {
             self.retries.remove(&(at, id));
         }
         match answer {
-            Answer::Failed(failure) if wish.announcement.is_some() => {
+            Answer::Failed(failure) if wanted_offer.announcement.is_some() => {
                 let pause = if failure == Failure::Refused { PAUSE_IF_REFUSED } else { PAUSE };
-                let at = self.clock.now() + pause.after(wish.failures);
-                (wish.retry_at, wish.failures) = (Some(at), wish.failures.saturating_add(1));
-                wish.set_state(OfferState::Failed(failure));
+                let at = self.clock.now() + pause.after(wanted_offer.failures);
+                (wanted_offer.retry_at, wanted_offer.failures) = (Some(at), wanted_offer.failures.saturating_add(1));
+                wanted_offer.set_state(OfferState::Failed(failure));
                 return self.retries.insert((at, id));
             }
             Answer::Announced(_) => {
-                wish.announcement = None;
-                wish.set_state(OfferState::Held);
+                wanted_offer.announcement = None;
+                wanted_offer.set_state(OfferState::Held);
             }
             _ => {}
         }
@@ -210,21 +210,21 @@ impl Offers {
     /// Records that a leader has a publication again.
     pub(super) fn on_held(&mut self, id: PublicationId) {
         // Before the first answer, the event may be about an earlier offer that is being withdrawn.
-        if let Some(wish) = self.wishes.get_mut(&id).filter(|wish| wish.announcement.is_none()) {
-            wish.set_state(OfferState::Held);
+        if let Some(wanted_offer) = self.wanted_offers.get_mut(&id).filter(|wanted_offer| wanted_offer.announcement.is_none()) {
+            wanted_offer.set_state(OfferState::Held);
         }
     }
 
     /// Records the end of the publishing path, or of the open one. The leader drops all publications, and the node announces them over the next path.
     pub(super) fn on_path_lost(&mut self, is_open: bool) {
-        let on_path = self.wishes.values_mut().filter(|wish| (wish.anonymity == Anonymity::None) == is_open);
-        let held = on_path.filter(|wish| wish.state == OfferState::Held);
-        held.for_each(|wish| wish.state = OfferState::Announcing);
+        let on_path = self.wanted_offers.values_mut().filter(|wanted_offer| (wanted_offer.anonymity == Anonymity::None) == is_open);
+        let held = on_path.filter(|wanted_offer| wanted_offer.state == OfferState::Held);
+        held.for_each(|wanted_offer| wanted_offer.state = OfferState::Announcing);
     }
 
     /// Ends all offers, because the behaviour ends.
     pub(super) fn close(&mut self) {
         let open = std::mem::replace(self, Self { is_closed: true, ..Self::default() });
-        open.wishes.into_values().flat_map(|wish| wish.wakers).for_each(Waker::wake);
+        open.wanted_offers.into_values().flat_map(|wanted_offer| wanted_offer.wakers).for_each(Waker::wake);
     }
 }

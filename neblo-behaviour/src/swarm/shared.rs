@@ -46,7 +46,7 @@ pub(crate) struct Notes {
     pub(crate) unregistered: Vec<u64>,
     /// A new listener needs all rows of the directory.
     pub(crate) replay_rows: bool,
-    /// The program wants the catalogue, and has these shelves of an earlier run.
+    /// The program wants the catalogue, and has these shards of an earlier run.
     pub(crate) follow_catalogue: Option<Vec<(OverlayAddr, Vec<ShelfRow>)>>,
     /// New background tasks.
     pub(super) tasks: Vec<Task>,

@@ -17,7 +17,7 @@ impl fmt::Debug for Task {
     }
 }
 
-/// The running tasks. Whoever spawns them limits their number. The lock only keeps the behaviour `Sync`.
+/// The running tasks. The code that spawns them limits their number. The lock only keeps the behaviour `Sync`.
 #[derive(Default)]
 pub(super) struct Tasks(Mutex<FuturesUnordered<BoxFuture<'static, ()>>>);
 

@@ -35,7 +35,7 @@ impl Fetched {
         let (others, mut other_keys) = (list_other_nodes(&self.data_dir), BTreeSet::new());
         for dir in &others {
             match read_keys(dir) {
-                // That node belongs to another user.
+                // Another user owns that node.
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {}
                 read => other_keys.extend(read.map_err(|error| explain(&error))?),
             }

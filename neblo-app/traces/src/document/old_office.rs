@@ -46,7 +46,10 @@ pub(crate) fn blank_word(header: &[u8], table: &mut [u8], scan: &mut Scan) -> io
                     let Ok(text) = part.read_le(at, 2).and_then(|count| part.cut_mut(at + 2, 2 * count)) else { break };
                     at += 2 + text.len() + extra;
                     let text = blank_text(text, true);
-                    if !matches!((index, position % 2, position), (71, 1, _) | (32, _, 0..6 | 8..)) {
+                    // Table 71 lists a name and a path in turn. Among the properties, only two name authors.
+                    let is_path = index == 71 && position % 2 == 1;
+                    let is_other_property = index == 32 && !matches!(position, 6 | 7);
+                    if !is_path && !is_other_property {
                         scan.traces.add_author(&text);
                     }
                 }

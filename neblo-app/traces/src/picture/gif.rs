@@ -63,7 +63,7 @@ fn measure_palette(flags: usize) -> usize {
     if flags & 0x80 == 0 { 0 } else { 6 << (flags & 7) }
 }
 
-/// Returns the end of a chain of pieces, each of which begins with its length.
+/// Returns the end of a chain of sub-blocks. Each begins with its length.
 fn skip_data(bytes: &[u8], mut at: usize) -> usize {
     while let Some(&length @ 1..) = bytes.get(at) {
         at += 1 + usize::from(length);

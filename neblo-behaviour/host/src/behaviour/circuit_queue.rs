@@ -27,10 +27,10 @@ impl<T> CircuitQueue<T> {
         Self { inner, relays: HashMap::new() }
     }
 
-    /// Returns the places for dials through a relay.
-    fn find_places(&mut self, relay: PeerId) -> Arc<Semaphore> {
+    /// Returns the slots for dials through a relay.
+    fn find_slots(&mut self, relay: PeerId) -> Arc<Semaphore> {
         // Nobody waits at the others.
-        self.relays.retain(|_, places| Arc::strong_count(places) > 1);
+        self.relays.retain(|_, slots| Arc::strong_count(slots) > 1);
         self.relays.entry(relay).or_insert_with(|| Arc::new(Semaphore::new(AT_ONCE))).clone()
     }
 }
@@ -63,11 +63,11 @@ where
     fn dial(&mut self, address: Multiaddr, opts: DialOpts) -> Result<Self::Dial, TransportError<T::Error>> {
         let relay = find_relay(&address);
         let dial = self.inner.dial(address, opts)?;
-        let places = relay.map(|relay| self.find_places(relay));
+        let slots = relay.map(|relay| self.find_slots(relay));
         Ok(Box::pin(async move {
-            let _place = match &places {
+            let _slot = match &slots {
                 // This fails only if the semaphore is closed, which never happens.
-                Some(places) => places.acquire().await.ok(),
+                Some(slots) => slots.acquire().await.ok(),
                 None => None,
             };
             dial.await

@@ -16,7 +16,7 @@ pub(crate) fn write_bridge_address(bridge: PeerId) -> Multiaddr {
     [NO_HOST, Protocol::P2p(bridge), Protocol::P2pCircuit].into_iter().collect()
 }
 
-/// libp2p's client, but it advertises no place at a relay that nobody can dial.
+/// libp2p's client, but it advertises no reservation at a relay that nobody can dial.
 ///
 /// It also keeps this node running when a relay renews a reservation that the node has ended. libp2p's client panics then, and a relay
 /// can delay its answer on purpose.
@@ -37,7 +37,7 @@ impl NetworkBehaviour for RelayClient {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
         loop {
             match self.0.poll(cx) {
-                Poll::Ready(ToSwarm::ExternalAddrConfirmed(place)) if place.iter().next() == Some(NO_HOST) => {}
+                Poll::Ready(ToSwarm::ExternalAddrConfirmed(address)) if address.iter().next() == Some(NO_HOST) => {}
                 polled => return polled,
             }
         }

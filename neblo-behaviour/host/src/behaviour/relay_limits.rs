@@ -1,6 +1,6 @@
 //! Limits on the traffic that this node relays for others. Circuits carry frames, and streams only if no direct connection opens.
 //!
-//! A circuit carries any number of bytes, as the streams do that a member relays. So a place is only for members (`guests`).
+//! A circuit carries any number of bytes, as the streams do that a member relays. So a reservation is only for members (`relay_clients`).
 
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};

@@ -16,9 +16,9 @@ type Inner = relay::Behaviour;
 /// libp2p's relay tells every connection when it is switched on or off, and relayed connections panic at that.
 pub(crate) struct RelayServer {
     relay: Inner,
-    /// Number of places.
-    pub(crate) places: usize,
-    /// Peers that get no place, although some are free.
+    /// Number of reservations.
+    pub(crate) max_reservations: usize,
+    /// Peers that get no reservation, although some are free.
     refused: Arc<Mutex<BTreeSet<PeerId>>>,
 }
 
@@ -29,7 +29,7 @@ impl RelayServer {
         let shared = refused.clone();
         let admits = move |peer: PeerId, _: &Multiaddr, _: Instant| !shared.lock().contains(&peer);
         config.reservation_rate_limiters.push(Box::new(admits));
-        let mut server = Self { places: config.max_reservations, relay: Inner::new(me, config), refused };
+        let mut server = Self { max_reservations: config.max_reservations, relay: Inner::new(me, config), refused };
         server.turn(false);
         server
     }

@@ -1,69 +1,16 @@
-//! Notices that friends know only an old address of this node, and passes the new one on.
+//! Passes this node's new address on to its friends.
 //!
 //! Nobody can dial friends behind routers. So if the one reachable node moves, only its user can tell them.
 
-use libp2p::{Multiaddr, identity::Keypair, multiaddr::Protocol};
+use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::swarm::circle;
-use serde::{Deserialize, Serialize};
 
 use super::Membership;
 use super::peers::{choose_invited_peers, list_own_addresses};
-use crate::address::{Reach, find_peer, is_named};
+use crate::address::{Reach, find_peer};
 use crate::code::AddressMessage;
+use crate::membership::own_addresses::{Company, OwnAddresses, find_reach};
 use crate::{Error, Host, JoinCode, SavedState};
-
-/// This node's addresses, as its friends know them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct OwnAddresses {
-    /// The node had these when friends were last here.
-    known: Vec<Multiaddr>,
-    /// It had these when it last wrote a message.
-    sent: Vec<Multiaddr>,
-    pub(super) has_moved: bool,
-}
-
-/// Those who have found this node at its present addresses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Company {
-    Nobody,
-    /// Some friends, such as a laptop in the same home.
-    Some,
-    /// All friends, or one through whom the others find the circle.
-    Enough,
-}
-
-impl OwnAddresses {
-    /// Records the addresses in a new code. Its friend may come and go before the next review.
-    pub(super) fn record_told(&mut self, now: Vec<Multiaddr>) {
-        if !now.is_empty() && !is_elsewhere(&self.known, &now) {
-            self.known = now;
-        }
-    }
-
-    fn review(&self, now: Vec<Multiaddr>, company: Company) -> Self {
-        let has_moved = is_elsewhere(&self.known, &now);
-        let has_sent = !self.sent.is_empty() && !is_elsewhere(&self.sent, &now);
-        let is_known = company == Company::Enough || company == Company::Some && (has_sent || !has_moved);
-        match (is_known || self.known.is_empty()) && !now.is_empty() {
-            true => Self { known: now, ..Self::default() },
-            false => Self { has_moved, ..self.clone() },
-        }
-    }
-}
-
-/// Returns whether friends who know the addresses `before` cannot reach a node that has those of `now`.
-fn is_elsewhere(before: &[Multiaddr], now: &[Multiaddr]) -> bool {
-    let is_v4 = |address: &Multiaddr| matches!(address.iter().next(), Some(Protocol::Ip4(_)));
-    // Many friends have no IPv6. And IPv6 addresses change daily, while the IPv4 address stays.
-    let needs_v4 = before.iter().any(is_v4) && now.iter().any(is_v4);
-    let still_works = |address: &Multiaddr| now.contains(address) && (!needs_v4 || is_v4(address) || is_named(address));
-    !now.is_empty() && find_reach(before) == find_reach(now) && !before.iter().any(still_works)
-}
-
-fn find_reach<'a>(addresses: impl IntoIterator<Item = &'a Multiaddr>) -> Option<Reach> {
-    addresses.into_iter().filter_map(Reach::of).max()
-}
 
 impl Membership {
     /// Returns the addresses in a message, if a member of this circle has signed it.
@@ -206,45 +153,3 @@ impl Host {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const OLD: &str = "/ip4/203.0.113.7/tcp/1";
-    const NEW: &str = "/ip4/198.51.100.7/tcp/1";
-
-    fn parse(all: &[&str]) -> Vec<Multiaddr> {
-        all.iter().map(|address| address.parse().unwrap()).collect()
-    }
-
-    #[test]
-    fn a_node_has_moved_if_friends_cannot_use_its_old_addresses() {
-        let (name, v6, other_v6) = ("/dns4/example.org/tcp/1", "/ip6/2001:db8::7/tcp/1", "/ip6/2001:db8::8/tcp/1");
-        for (before, now, has_moved) in [
-            (&[OLD][..], &[NEW][..], true),
-            (&[OLD], &["/ip4/203.0.113.7/tcp/2"], true),
-            (&[OLD, v6], &[NEW, v6], true),
-            (&[v6], &[other_v6], true),
-            (&[OLD], &[NEW, name], true),
-            (&[OLD, v6], &[OLD, other_v6], false),
-            (&[OLD, name], &[NEW, name], false),
-            (&["/ip4/192.168.1.7/tcp/1"], &[NEW], false),
-            (&[OLD], &[], false),
-            (&[], &[NEW], false),
-        ] {
-            assert_eq!(is_elsewhere(&parse(before), &parse(now)), has_moved, "{before:?} to {now:?}");
-        }
-    }
-
-    #[test]
-    fn the_notice_stays_until_the_message_has_worked_or_nobody_needs_it() {
-        let moved =
-            OwnAddresses::default().review(parse(&[OLD]), Company::Nobody).review(parse(&[NEW]), Company::Nobody);
-        let stays = |own: &OwnAddresses, now, company| own.review(parse(&[now]), company).has_moved;
-        assert!(moved.has_moved && stays(&moved, NEW, Company::Some));
-        assert!(!stays(&moved, NEW, Company::Enough) && !stays(&moved, OLD, Company::Nobody));
-        let sent = OwnAddresses { sent: parse(&[NEW]), ..moved };
-        assert!(stays(&sent, NEW, Company::Nobody) && !stays(&sent, NEW, Company::Some));
-        assert!(stays(&sent, "/ip4/198.51.100.8/tcp/1", Company::Some));
-    }
-}

@@ -7,9 +7,10 @@ use libp2p::PeerId;
 use libp2p::identity::{Keypair, PublicKey};
 use neblo_behaviour::swarm::circle::{self, Chain, CodeKey};
 
-use super::{Circle, is_title, membership::SavedCode, peers::choose_invited_peers};
+use super::{Circle, is_title, peers::choose_invited_peers};
 use crate::address::Reach;
 use crate::code::Pass;
+use crate::membership::SavedCode;
 use crate::{Error, Host, JoinCode};
 
 /// Most codes of one node. It must remember each one, or it could not take it back.

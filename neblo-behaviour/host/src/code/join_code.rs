@@ -16,7 +16,7 @@ use super::{
     envelope::{self, Fields, push_count, push_field, push_long_field},
 };
 use crate::address::find_dialable_peer;
-use crate::circle::{Network, NetworkSecret, USUAL_SUBGROUP_SIZE, is_network_name, is_title};
+use super::network::{Network, NetworkSecret, USUAL_SUBGROUP_SIZE, is_network_name, is_title};
 
 /// Most peers in a code.
 pub const MAX_PEERS: usize = 3;

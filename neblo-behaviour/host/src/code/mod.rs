@@ -3,7 +3,9 @@
 mod address_message;
 #[doc(hidden)]
 pub mod envelope;
+mod founder_key;
 mod join_code;
+pub(crate) mod network;
 mod paper;
 #[doc(hidden)]
 pub mod pasted;
@@ -11,6 +13,7 @@ mod recovery_text;
 mod scheme;
 
 pub use address_message::AddressMessage;
+pub(crate) use founder_key::FounderKey;
 pub(crate) use join_code::Pass;
 pub use join_code::{InvitedPeer, JoinCode, MAX_ADDRESSES, MAX_PEERS};
 pub use recovery_text::RecoveryText;

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use libp2p::{Multiaddr, core::transport::ListenerId, multiaddr::Protocol, swarm::SwarmEvent};
 use neblo_behaviour::swarm::address::{ip, is_v6};
-use neblo_platform::ports::{self, find_error_kind};
 
 use super::{events::record_event, state::Shared};
 use crate::error::{Error, find_cause};
+use crate::ports::{self, find_error_kind};
 use crate::{reach::AddressManager, swarm::AnySwarm};
 
 /// Time for a listener to report its address.

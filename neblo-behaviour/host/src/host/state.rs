@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
 use crate::reachability::Reachability;
-use crate::{DialFailure, Error, SavedState, Storage, circle::Membership};
+use crate::{DialFailure, Error, SavedState, Storage, membership::Membership};
 
 /// Most addresses from the user: those of two messages. The oldest make way.
 const MAX_INTRODUCED: usize = 12;
@@ -54,8 +54,8 @@ pub(super) struct SwarmState {
     pub(super) reachability: Reachability,
     /// Whether this node meets its friends through IPFS.
     pub(super) meets: bool,
-    /// Addresses of the public relays that keep a place for this node.
-    pub(super) public_places: Vec<Multiaddr>,
+    /// Addresses of the public relays that keep a reservation for this node.
+    pub(super) public_relays: Vec<Multiaddr>,
     /// Friends that the DHT has led to.
     pub(super) found: Vec<Multiaddr>,
     /// Nodes found on the home network.

@@ -112,11 +112,11 @@ fn record_reach(shared: &Shared, reach: &mut AddressManager) {
         shared.save(|saved| saved.public_addresses.clone_from(&public));
     }
     (state.public_addresses, state.relays, state.home) = (public, reach.list_relays(), reach.report.home);
-    let (places, answered) = (reach.list_public_places(), reach.take_ipfs_hosts());
-    if state.public_places != places || !answered.is_empty() {
-        shared.save(|saved| [&answered, &places].into_iter().for_each(|hosts| saved.add_ipfs_hosts(hosts)));
+    let (relays, answered) = (reach.list_public_relay_addresses(), reach.take_ipfs_hosts());
+    if state.public_relays != relays || !answered.is_empty() {
+        shared.save(|saved| [&answered, &relays].into_iter().for_each(|hosts| saved.add_ipfs_hosts(hosts)));
     }
-    (state.public_places, state.found) = (places, reach.list_found());
+    (state.public_relays, state.found) = (relays, reach.list_found());
 }
 
 fn dial_each(swarm: &mut dyn AnySwarm, addresses: Vec<Multiaddr>) {

@@ -1,7 +1,7 @@
 //! Connects two friends through a third one, if their routers let no hole through and nobody is dialable.
 //!
-//! A public relay carries no files. But a friend at home may have direct connections to both, and is then a *bridge*. Both reserve places
-//! at their direct friends, and dial each other through those. They advertise none of these places, because nobody can dial a bridge.
+//! A public relay carries no files. But a friend at home may have direct connections to both, and is then a *bridge*. Both reserve slots
+//! at their direct friends, and dial each other through those. They advertise none of these reservations, because nobody can dial a bridge.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -15,13 +15,13 @@ use rand::seq::IteratorRandom;
 use crate::behaviour::write_bridge_address;
 use crate::swarm::AnySwarm;
 
-/// Most places at bridges, and most bridges in one dial. libp2p dials eight addresses at once.
+/// Most reservations at bridges, and most bridges in one dial. libp2p dials eight addresses at once.
 const MAX_BRIDGES: usize = 8;
 /// Pauses before dials through bridges. The first one leaves time for punching a hole. Streams wait for 10 s.
 const DIAL: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(60) };
 /// The peer with the higher id waits so much longer, so that one circuit is enough.
 const SECOND_WAITS: Duration = Duration::from_secs(1);
-/// Pause before the node asks a bridge again that has refused or ended a place.
+/// Pause before the node asks a bridge again that has refused or ended a reservation.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(10);
 
 /// A friend that this node reaches only through a public relay.
@@ -32,12 +32,12 @@ struct Stuck {
     dials: u32,
 }
 
-/// This node's places at bridges, and the friends for which it needs one.
+/// This node's reservations at bridges, and the friends for which it needs one.
 #[derive(Debug, Default)]
 pub(super) struct Bridges {
     /// Peers that relay, but that nobody can dial.
     pub(super) offers: BTreeSet<PeerId>,
-    places: BTreeMap<PeerId, ListenerId>,
+    reservations: BTreeMap<PeerId, ListenerId>,
     /// Bridges that this node leaves alone until then.
     pauses: BTreeMap<PeerId, Instant>,
     stuck: BTreeMap<PeerId, Stuck>,
@@ -45,8 +45,8 @@ pub(super) struct Bridges {
 
 impl Bridges {
     pub(super) fn on_closed(&mut self, listener: ListenerId, now: Instant) {
-        let Some(bridge) = self.places.iter().find(|(_, own)| **own == listener).map(|(peer, _)| *peer) else { return };
-        self.places.remove(&bridge);
+        let Some(bridge) = self.reservations.iter().find(|(_, own)| **own == listener).map(|(peer, _)| *peer) else { return };
+        self.reservations.remove(&bridge);
         self.pauses.insert(bridge, now + ASK_AGAIN_AFTER);
     }
 
@@ -66,10 +66,10 @@ impl Bridges {
         let node = swarm.behaviour().neblo.node();
         let bridges: Vec<_> = self.offers.iter().copied().filter(|bridge| node.admits(*bridge)).collect();
         let new =
-            bridges.iter().filter(|bridge| !self.places.contains_key(bridge) && !self.pauses.contains_key(bridge));
-        for bridge in new.sample(&mut rand::rng(), MAX_BRIDGES.saturating_sub(self.places.len())) {
+            bridges.iter().filter(|bridge| !self.reservations.contains_key(bridge) && !self.pauses.contains_key(bridge));
+        for bridge in new.sample(&mut rand::rng(), MAX_BRIDGES.saturating_sub(self.reservations.len())) {
             if let Ok(listener) = swarm.listen_on(write_bridge_address(*bridge)) {
-                self.places.insert(*bridge, listener);
+                self.reservations.insert(*bridge, listener);
             }
         }
         for peer in due {

@@ -13,7 +13,7 @@ impl AddressManager {
     /// Whether nothing here waits for a time. That is so only for a node that needs neither router nor relay.
     pub(crate) fn is_idle(&self) -> bool {
         let is_near = |connection: &super::Connection| !connection.is_circuit && connection.network.is_none();
-        let has_relays = !self.reservations.is_empty() || !self.list_relays().is_empty() || self.guests.count() > 0;
+        let has_relays = !self.reservations.is_empty() || !self.list_relays().is_empty() || self.relay_clients.count() > 0;
         let is_local = self.router.is_none() && self.meeting.is_none() && self.connections.values().all(is_near);
         is_local && !has_relays && self.callers.is_empty()
     }
@@ -27,7 +27,7 @@ impl AddressManager {
         let direct = peers(false);
         let far = self.connections.values().any(|connection| connection.network.is_some());
         let on_host = self.public_addresses.iter().any(|own| self.is_on_host(own));
-        let asks_relay = !self.reservations.is_empty() || self.meeting.as_ref().is_some_and(|it| !it.places.is_empty());
+        let asks_relay = !self.reservations.is_empty() || self.meeting.as_ref().is_some_and(|it| !it.reservations.is_empty());
         let state = match (self.is_public(), relays.len()) {
             (true, _) if on_host => Reached::Public,
             (true, _) => Reached::Forwarded,
@@ -42,7 +42,7 @@ impl AddressManager {
         let over_udp = observed.filter(|address| !is_v6(address) && !is_tcp(address));
         let ports: BTreeSet<_> = over_udp.filter_map(port).map(|port| port.to_string()).collect();
         let (ipfs, cut_off) = (self.describe_meeting(), self.bridges.count_cut_off(self.clock.now()));
-        let awaits_place =
+        let awaits_reservation =
             self.needs_public_relays() && matches!(ipfs, Some(IpfsState::Searching | IpfsState::NoPlace));
         Reachability {
             state,
@@ -63,17 +63,17 @@ impl AddressManager {
             shortage: self.find_shortage(!relays.is_empty()),
             ipfs,
             cut_off,
-            awaits_address: self.report.v4 == RouterAnswer::Awaited || awaits_place,
+            awaits_address: self.report.v4 == RouterAnswer::Awaited || awaits_reservation,
             relays,
         }
     }
 
-    fn find_shortage(&self, has_place: bool) -> Option<Shortage> {
-        if self.places > 0 && self.guests.count() >= self.places {
-            return Some(Shortage::OwnPlacesTaken(self.places));
+    fn find_shortage(&self, has_reservation: bool) -> Option<Shortage> {
+        if self.max_reservations > 0 && self.relay_clients.count() >= self.max_reservations {
+            return Some(Shortage::OwnPlacesTaken(self.max_reservations));
         }
         let full = self.reservations.count_full();
-        (full > 0 && !has_place && !self.is_public_over_v4()).then_some(Shortage::RelaysFull(full))
+        (full > 0 && !has_reservation && !self.is_public_over_v4()).then_some(Shortage::RelaysFull(full))
     }
 
     fn describe_meeting(&self) -> Option<IpfsState> {

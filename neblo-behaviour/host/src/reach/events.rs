@@ -75,9 +75,9 @@ impl AddressManager {
                 connection_id,
             })) => {
                 let is_member = swarm.behaviour().neblo.is_spoken_by(&info.protocols);
-                self.guests.record_protocols(*peer_id, is_member);
+                self.relay_clients.record_protocols(*peer_id, is_member);
                 let is_elsewhere = |stated| !is_circuit(stated) || find_relay(stated) != Some(*swarm.local_peer_id());
-                self.guests.record_served(*peer_id, info.listen_addrs.iter().any(is_elsewhere));
+                self.relay_clients.record_served(*peer_id, info.listen_addrs.iter().any(is_elsewhere));
                 if let Some(meeting) = self.meeting.as_mut().filter(|_| is_member) {
                     meeting.record_member(*peer_id, &info.listen_addrs);
                 }
@@ -85,7 +85,7 @@ impl AddressManager {
             }
             SwarmEvent::Behaviour(BehaviourEvent::Relay(relay::Event::ReservationReqAccepted {
                 src_peer_id, ..
-            })) => self.guests.add(*src_peer_id, now),
+            })) => self.relay_clients.add(*src_peer_id, now),
             SwarmEvent::Behaviour(BehaviourEvent::Ping(ping::Event {
                 connection,
                 result: Err(ping::Failure::Timeout),
@@ -136,24 +136,24 @@ impl AddressManager {
         if is_outbound && network.is_some() {
             self.on_internet_reached(swarm);
         }
-        let (is_narrow, since) = (self.is_narrow(endpoint), self.clock.now());
-        if is_narrow {
+        let (is_limited_relay, since) = (self.is_limited_relay(endpoint), self.clock.now());
+        if is_limited_relay {
             swarm.behaviour_mut().neblo.spare_circuit(&peer, connection);
         }
-        let connected = Connection { peer, is_circuit, is_narrow, is_outbound, network, observed: None, since };
+        let connected = Connection { peer, is_circuit, is_limited_relay, is_outbound, network, observed: None, since };
         self.connections.insert(connection, connected);
     }
 
     fn on_disconnected(&mut self, peer: &PeerId, connection: &ConnectionId) {
         self.connections.remove(connection);
         if !self.has_direct(peer) {
-            self.guests.end_place(peer);
+            self.relay_clients.end_reservation(peer);
             self.bridges.offers.remove(peer);
             self.list_reservations().for_each(|all| all.on_disconnected(peer));
             self.callers.stop_waiting_for(peer);
         }
         if self.connections.values().all(|other| other.peer != *peer) {
-            self.guests.remove(peer);
+            self.relay_clients.remove(peer);
             self.meeting.iter_mut().for_each(|meeting| meeting.on_disconnected(peer));
         }
     }
@@ -199,7 +199,7 @@ impl AddressManager {
             self.bridges.offers.remove(&peer);
         }
         let reservations = match &mut self.meeting {
-            Some(meeting) if is_ipfs_host => &mut meeting.places,
+            Some(meeting) if is_ipfs_host => &mut meeting.reservations,
             _ => &mut self.reservations,
         };
         if relays && !addresses.is_empty() {

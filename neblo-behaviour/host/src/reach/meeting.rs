@@ -1,6 +1,6 @@
 //! Finds friends through the DHT of IPFS, if the user asks for that.
 //!
-//! Each member leaves a note under a key that only members can derive. The note holds its addresses, mostly places at public relays. The
+//! Each member leaves a note under a key that only members can derive. The note holds its addresses, mostly reservations at public relays. The
 //! key changes each day, so the hosts that keep the notes cannot follow a circle by its key.
 
 mod note;
@@ -44,8 +44,8 @@ pub(crate) struct Meeting {
     secret: [u8; 32],
     /// Hosts through which this node enters the DHT.
     entries: Vec<Multiaddr>,
-    /// Places at public relays.
-    pub(super) places: Reservations,
+    /// Reservations at public relays.
+    pub(super) reservations: Reservations,
     note: Note,
     /// When a search checks that the note has arrived.
     check_due: Option<Instant>,
@@ -72,7 +72,7 @@ impl Meeting {
         Self {
             secret: blake3::derive_key("neblo 1 meeting", full_network.as_bytes()),
             entries,
-            places: Reservations::among_strangers(),
+            reservations: Reservations::among_strangers(),
             note: Note::new(clock.now()),
             clock,
             check_due: None,
@@ -242,8 +242,8 @@ mod tests {
     async fn a_writer_is_dialled_once_a_host_names_its_addresses() {
         let (builder, _dir) = crate::host::tests::open_builder();
         let mut builder = builder.with_ipfs([]);
-        let crate::behaviour::Parts { transport, behaviour, config } =
-            crate::behaviour::build_parts(&mut builder).unwrap();
+        let crate::host::start::Parts { transport, behaviour, config } =
+            crate::host::start::build_parts(&mut builder).unwrap();
         let mut swarm = libp2p::Swarm::new(transport, behaviour, builder.identity.public().to_peer_id(), config);
         let (mut meeting, writer) = (Meeting::new("a/secret", Vec::new(), Clock::system()), PeerId::random());
         meeting.dial(&mut swarm, writer);

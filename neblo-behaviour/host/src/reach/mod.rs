@@ -9,8 +9,8 @@
 //! |---|---|
 //! | records what its swarm reports | `events` |
 //! | finds the addresses at which others dial it | `external`, `firewall` |
-//! | reserves places at relays if nobody can dial it | `reservations` |
-//! | relays only for members, and fairly | `guests` |
+//! | reserves slots at relays if nobody can dial it | `reservations` |
+//! | relays only for members, and fairly | `relay_clients` |
 //! | meets its friends through IPFS if nobody can be dialled | `meeting`, `public_relays`, `bridges` |
 //! | learns where others see it, to punch holes | `observed` |
 //! | delays joining until others can reach it | `waiting` |
@@ -23,7 +23,7 @@ mod describe;
 mod events;
 mod external;
 mod firewall;
-mod guests;
+mod relay_clients;
 mod meeting;
 mod observed;
 mod public_relays;
@@ -46,7 +46,7 @@ use tokio::sync::oneshot;
 use self::bridges::Bridges;
 use self::external::ExternalAddresses;
 use self::firewall::Firewall;
-use self::guests::Guests;
+use self::relay_clients::RelayClients;
 use self::reservations::{Need, Over, Reservations};
 use self::waiting::Callers;
 use crate::address::can_listen;
@@ -62,7 +62,7 @@ const MAX_V6: usize = 2;
 /// Time for both sides to move their frames from a circuit to a new direct connection.
 const CIRCUIT_KEPT: Duration = Duration::from_secs(15);
 /// The same at a public relay, which allows a node only 16 circuits. Frames move within 5 s.
-const NARROW_KEPT: Duration = Duration::from_secs(6);
+const LIMITED_KEPT: Duration = Duration::from_secs(6);
 /// Time for which a crowded node keeps a peer's second connection. The peer needs it only to learn where others see it.
 const SECOND_KEPT: Duration = Duration::from_secs(3);
 
@@ -71,7 +71,7 @@ struct Connection {
     peer: PeerId,
     is_circuit: bool,
     /// Whether it is a circuit through a public relay.
-    is_narrow: bool,
+    is_limited_relay: bool,
     /// Whether this node dialled the peer.
     is_outbound: bool,
     /// The peer's network, if it is on the internet, outside this machine and home network.
@@ -89,9 +89,9 @@ pub(crate) struct AddressManager {
     reservations: Reservations,
     meeting: Option<Meeting>,
     bridges: Bridges,
-    /// Number of places at this node's relay.
-    places: usize,
-    guests: Guests,
+    /// Number of reservations at this node's relay.
+    max_reservations: usize,
+    relay_clients: RelayClients,
     /// Addresses of this host, the latest last.
     listening: Vec<Multiaddr>,
     external: ExternalAddresses,
@@ -134,9 +134,9 @@ impl AddressManager {
         }
     }
 
-    /// Returns the places at members, and those at public relays.
+    /// Returns the reservations at members, and those at public relays.
     fn list_reservations(&mut self) -> impl Iterator<Item = &mut Reservations> {
-        [&mut self.reservations].into_iter().chain(self.meeting.as_mut().map(|meeting| &mut meeting.places))
+        [&mut self.reservations].into_iter().chain(self.meeting.as_mut().map(|meeting| &mut meeting.reservations))
     }
 
     /// Advertises an address at which others reach this node, as configured by its user.
@@ -187,7 +187,7 @@ impl AddressManager {
         self.connections.values().any(|connection| connection.peer == *peer && !connection.is_circuit)
     }
 
-    /// Turns this node's relay on or off, reserves places at others, closes unused circuits, and answers callers.
+    /// Turns this node's relay on or off, reserves slots at others, closes unused circuits, and answers callers.
     pub(crate) fn maintain(&mut self, swarm: &mut dyn AnySwarm) {
         let now = self.clock.now();
         self.read_router();
@@ -200,15 +200,15 @@ impl AddressManager {
         self.leave_dead_relays(swarm);
         self.reservations.maintain(swarm, need, now);
         self.meet(swarm, need.over, now);
-        for stranger in self.guests.take_strangers(now, |peer| swarm.behaviour().neblo.node().admits(peer)) {
+        for stranger in self.relay_clients.take_strangers(now, |peer| swarm.behaviour().neblo.node().admits(peer)) {
             swarm.disconnect(stranger);
         }
         self.punch_holes(swarm, now);
         self.close_circuits(swarm, now);
         self.make_room(swarm, now);
-        let has_place = !self.reservations.list_relays().is_empty() || !self.list_public_relays().is_empty();
+        let has_reservation = !self.reservations.list_relays().is_empty() || !self.list_public_relays().is_empty();
         let awaits_relay = !self.reservations.is_empty() || self.needs_public_relays();
-        self.callers.answer(need.relays == 0 || has_place, awaits_relay, now);
+        self.callers.answer(need.relays == 0 || has_reservation, awaits_relay, now);
     }
 
     /// Tells the router's task where this node listens, and takes its latest answers.
@@ -278,7 +278,7 @@ impl AddressManager {
         let stated = swarm.external_addresses().cloned().collect();
         if self.stated_addresses != stated {
             self.stated_addresses = stated;
-            // Home nodes must learn quickly where to reach a relay, and relays who has a place. By itself, identify repeats that rarely.
+            // Home nodes must learn quickly where to reach a relay, and relays who has a reservation. By itself, identify repeats that rarely.
             let peers = swarm.list_connected();
             swarm.behaviour_mut().identify.inner.push(peers);
         }
@@ -304,9 +304,9 @@ impl AddressManager {
         let behaviour = swarm.behaviour_mut();
         behaviour.dial_back.serves = self.is_public();
         behaviour.relay.turn(self.relays_for_others());
-        self.places = behaviour.relay.places;
+        self.max_reservations = behaviour.relay.max_reservations;
         let connected = self.connections.values().filter(|it| !it.is_circuit).map(|it| (it.peer, it.network));
-        behaviour.relay.refuse(self.guests.list_refused(self.places, connected));
+        behaviour.relay.refuse(self.relay_clients.list_refused(self.max_reservations, connected));
     }
 
     /// Where friends meet through IPFS, any node may be a bridge.
@@ -343,9 +343,9 @@ impl AddressManager {
             self.connections.values().filter(|it| is_better(it) && now > it.since + kept).map(|it| it.peer).collect()
         };
         let direct = list_settled(|it| !it.is_circuit, CIRCUIT_KEPT);
-        let wide = list_settled(|it| !it.is_narrow, NARROW_KEPT);
+        let wide = list_settled(|it| !it.is_limited_relay, LIMITED_KEPT);
         let is_replaced =
-            |it: &Connection| it.is_circuit && if it.is_narrow { &wide } else { &direct }.contains(&it.peer);
+            |it: &Connection| it.is_circuit && if it.is_limited_relay { &wide } else { &direct }.contains(&it.peer);
         let circuits = self.connections.iter().filter(|(_, it)| is_replaced(it));
         let neblo = &swarm.behaviour().neblo;
         let unused: Vec<_> = circuits.filter(|(id, it)| !neblo.uses(&it.peer, **id)).map(|(id, _)| *id).collect();
@@ -356,11 +356,11 @@ impl AddressManager {
 
     /// Closes unused second connections of peers if incoming ones become scarce. They would keep other homes out for minutes.
     fn make_room(&self, swarm: &mut dyn AnySwarm, now: Instant) {
-        if self.connections.values().filter(|it| !it.is_outbound).count() < self.places {
+        if self.connections.values().filter(|it| !it.is_outbound).count() < self.max_reservations {
             return;
         }
         let mut direct: Vec<_> = self.connections.iter().filter(|(_, it)| !it.is_circuit).collect();
-        // A peer's place belongs to its oldest connection.
+        // A peer's reservation belongs to its oldest connection.
         direct.sort_by_key(|(_, it)| it.since);
         let mut seen = BTreeSet::new();
         for (id, it) in direct {
@@ -374,7 +374,7 @@ impl AddressManager {
     /// Lists the connected peers that speak NEBLO, each with its network on the internet if it has one.
     pub(crate) fn list_members(&self) -> BTreeMap<PeerId, Option<Prefix>> {
         let mut members = BTreeMap::new();
-        for connection in self.connections.values().filter(|it| self.guests.is_member(&it.peer)) {
+        for connection in self.connections.values().filter(|it| self.relay_clients.is_member(&it.peer)) {
             let network: &mut Option<_> = members.entry(connection.peer).or_default();
             *network = network.or(connection.network);
         }
@@ -388,7 +388,7 @@ impl AddressManager {
 
     /// The same with public relays. All of them tell this node where they see it.
     fn list_dialable(&self) -> Vec<Multiaddr> {
-        let public = self.meeting.iter().flat_map(|meeting| meeting.places.list_offers());
+        let public = self.meeting.iter().flat_map(|meeting| meeting.reservations.list_offers());
         self.list_relays().into_iter().chain(public).collect()
     }
 

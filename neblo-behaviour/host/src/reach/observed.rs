@@ -30,7 +30,7 @@ impl AddressManager {
             self.learns_since = None;
             return;
         }
-        let unknown: Vec<_> = [true, false].into_iter().filter(|over_tcp| !self.knows_place(*over_tcp)).collect();
+        let unknown: Vec<_> = [true, false].into_iter().filter(|over_tcp| !self.knows_observed_address(*over_tcp)).collect();
         let is_first = self.learns_since.is_none();
         let since = *self.learns_since.get_or_insert(now);
         if is_first {
@@ -42,12 +42,12 @@ impl AddressManager {
             return;
         }
         self.learns_since = None;
-        let places = self.list_places();
-        swarm.behaviour_mut().dcutr.inner.punch(&places, now);
+        let candidates = self.list_candidates();
+        swarm.behaviour_mut().dcutr.inner.punch(&candidates, now);
     }
 
     /// Whether this node knows where others see it over TCP, or over QUIC. True if it does not use that.
-    fn knows_place(&self, over_tcp: bool) -> bool {
+    fn knows_observed_address(&self, over_tcp: bool) -> bool {
         let is_used = |own: &Multiaddr| is_tcp(own) == over_tcp && !is_v6(own) && !is_loopback(own);
         let observed = self.connections.values().filter_map(Connection::observed_outside);
         self.is_public_over_v4() || !self.listening.iter().any(is_used) || observed.into_iter().any(is_used)
@@ -63,25 +63,25 @@ impl AddressManager {
         swarm.dial(dial.build()).is_ok()
     }
 
-    /// Lists the places where others may see this node, the most likely ones first.
-    fn list_places(&self) -> Vec<Multiaddr> {
-        let mut places: Vec<_> = self.public_addresses.iter().cloned().collect();
+    /// Lists the addresses at which others may see this node, the most likely ones first.
+    fn list_candidates(&self) -> Vec<Multiaddr> {
+        let mut candidates: Vec<_> = self.public_addresses.iter().cloned().collect();
         let observed = self.connections.values().rev().filter_map(Connection::observed_outside);
         let (tcp, quic): (Vec<_>, Vec<_>) = observed.filter(|seen| !is_v6(seen)).cloned().partition(is_tcp);
-        places.extend(quic.first().into_iter().chain(tcp.first()).cloned());
+        candidates.extend(quic.first().into_iter().chain(tcp.first()).cloned());
         // No router changes IPv6 addresses. Its firewall may need the hole all the same.
         let v6 = self.listening.iter().filter(|own| is_v6(own) && is_public(own)).cloned().collect();
-        places.extend(self.leave_out_old_v6(v6));
+        candidates.extend(self.leave_out_old_v6(v6));
         // The connection may have used a port of its own. Most routers keep the ports of the nodes behind them.
         for seen in quic.first().into_iter().chain(tcp.first()) {
             let own = self.listening.iter().find(|own| is_tcp(own) == is_tcp(seen) && !is_v6(own) && !is_loopback(own));
-            places.extend(own.and_then(|own| own.replace(0, |_| ip(seen).map(Protocol::from))));
+            candidates.extend(own.and_then(|own| own.replace(0, |_| ip(seen).map(Protocol::from))));
         }
-        places.extend(quic.into_iter().skip(1).chain(tcp.into_iter().skip(1)));
+        candidates.extend(quic.into_iter().skip(1).chain(tcp.into_iter().skip(1)));
         let mut named = Vec::new();
-        for place in places {
-            if named.len() < MAX_NAMED && !named.contains(&place) {
-                named.push(place);
+        for candidate in candidates {
+            if named.len() < MAX_NAMED && !named.contains(&candidate) {
+                named.push(candidate);
             }
         }
         named
@@ -102,7 +102,7 @@ pub(super) mod tests {
         let connection = Connection {
             peer: PeerId::random(),
             is_circuit: false,
-            is_narrow: false,
+            is_limited_relay: false,
             is_outbound: true,
             network: prefix(&"/ip4/198.51.100.7/tcp/1".parse().unwrap()),
             observed: Some(observed.parse().unwrap()),
@@ -112,20 +112,20 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_node_names_its_places_over_both_transports() {
+    fn a_node_names_its_addresses_over_both_transports() {
         let listening = ["/ip4/127.0.0.1/tcp/1", "/ip4/192.168.1.7/tcp/1", "/ip4/192.168.1.7/udp/2/quic-v1"];
         let listening = listening.iter().map(|address| address.parse().unwrap()).collect();
         let mut reach = AddressManager { listening, ..AddressManager::default() };
-        assert!(!reach.knows_place(true) && !reach.knows_place(false));
+        assert!(!reach.knows_observed_address(true) && !reach.knows_observed_address(false));
         connect(&mut reach, 1, "/ip4/203.0.113.7/tcp/1");
-        assert!(reach.knows_place(true) && !reach.knows_place(false));
+        assert!(reach.knows_observed_address(true) && !reach.knows_observed_address(false));
         connect(&mut reach, 2, "/ip4/203.0.113.7/udp/777/quic-v1");
-        assert!(reach.knows_place(false));
-        let places: Vec<_> = reach.list_places().iter().map(ToString::to_string).collect();
+        assert!(reach.knows_observed_address(false));
+        let candidates: Vec<_> = reach.list_candidates().iter().map(ToString::to_string).collect();
         let udp = ["/ip4/203.0.113.7/udp/777/quic-v1", "/ip4/203.0.113.7/udp/2/quic-v1"];
-        assert_eq!(places, [udp[0], "/ip4/203.0.113.7/tcp/1", udp[1]]);
+        assert_eq!(candidates, [udp[0], "/ip4/203.0.113.7/tcp/1", udp[1]]);
         // A router that changes ports shows each relay another one.
         (3..99).for_each(|port| connect(&mut reach, port, &format!("/ip4/203.0.113.7/udp/{port}/quic-v1")));
-        assert_eq!(reach.list_places().len(), MAX_NAMED);
+        assert_eq!(reach.list_candidates().len(), MAX_NAMED);
     }
 }

@@ -15,11 +15,11 @@ use crate::swarm::AnySwarm;
 impl AddressManager {
     /// Whether a peer is a host of IPFS, as far as this node knows.
     pub(super) fn is_ipfs_host(&self, peer: &PeerId) -> bool {
-        self.meeting.is_some() && !self.guests.is_member(peer)
+        self.meeting.is_some() && !self.relay_clients.is_member(peer)
     }
 
     /// Whether a connection leads through a public relay.
-    pub(super) fn is_narrow(&self, endpoint: &ConnectedPoint) -> bool {
+    pub(super) fn is_limited_relay(&self, endpoint: &ConnectedPoint) -> bool {
         let (ConnectedPoint::Dialer { address, .. } | ConnectedPoint::Listener { local_addr: address, .. }) = endpoint;
         // A member that is slow to say what it is must not lose its streams.
         let has_spoken = |relay| self.connections.values().any(|it| it.peer == relay && it.observed.is_some());
@@ -31,14 +31,14 @@ impl AddressManager {
         self.meeting.is_some() && !self.is_public_over_v4() && self.reservations.list_relays().is_empty()
     }
 
-    /// Lists the public relays that keep a place for this node.
+    /// Lists the public relays that keep a reservation for this node.
     pub(super) fn list_public_relays(&self) -> Vec<PeerId> {
-        self.meeting.iter().flat_map(|meeting| meeting.places.list_relays()).collect()
+        self.meeting.iter().flat_map(|meeting| meeting.reservations.list_relays()).collect()
     }
 
     /// Lists the same with their addresses.
-    pub(crate) fn list_public_places(&self) -> Vec<Multiaddr> {
-        self.meeting.iter().flat_map(|meeting| meeting.places.list_places()).collect()
+    pub(crate) fn list_public_relay_addresses(&self) -> Vec<Multiaddr> {
+        self.meeting.iter().flat_map(|meeting| meeting.reservations.list_addresses()).collect()
     }
 
     /// Returns hosts of IPFS that have answered since the last call.
@@ -61,13 +61,13 @@ impl AddressManager {
         }
     }
 
-    /// Keeps places at public relays, a note in the DHT, and bridges to the friends that need one.
+    /// Keeps reservations at public relays, a note in the DHT, and bridges to the friends that need one.
     pub(super) fn meet(&mut self, swarm: &mut dyn AnySwarm, over: Over, now: Instant) {
         let relays = if self.needs_public_relays() { RELAYS } else { 0 };
         let Some(meeting) = &mut self.meeting else { return };
-        meeting.places.maintain(swarm, Need { relays, over }, now);
-        let needs_relay = relays > 0 && meeting.places.is_empty();
-        let has_company = self.connections.values().any(|it| self.guests.is_member(&it.peer));
+        meeting.reservations.maintain(swarm, Need { relays, over }, now);
+        let needs_relay = relays > 0 && meeting.reservations.is_empty();
+        let has_company = self.connections.values().any(|it| self.relay_clients.is_member(&it.peer));
         meeting.maintain(swarm, needs_relay, has_company, now);
         let stuck = self.list_stuck(swarm);
         self.bridges.maintain(swarm, &stuck, now);
@@ -76,10 +76,10 @@ impl AddressManager {
     /// Lists the friends that this node talks to, but only through public relays.
     fn list_stuck(&self, swarm: &dyn AnySwarm) -> BTreeSet<PeerId> {
         let neblo = &swarm.behaviour().neblo;
-        let narrow = self.connections.iter().filter(|(id, it)| it.is_narrow && neblo.uses(&it.peer, **id));
-        let mut stuck: BTreeSet<_> = narrow.map(|(_, it)| it.peer).filter(|peer| neblo.node().admits(*peer)).collect();
+        let limited = self.connections.iter().filter(|(id, it)| it.is_limited_relay && neblo.uses(&it.peer, **id));
+        let mut stuck: BTreeSet<_> = limited.map(|(_, it)| it.peer).filter(|peer| neblo.node().admits(*peer)).collect();
         for (id, connection) in &self.connections {
-            if !connection.is_narrow && !neblo.is_closing(*id) {
+            if !connection.is_limited_relay && !neblo.is_closing(*id) {
                 stuck.remove(&connection.peer);
             }
         }

@@ -1,4 +1,4 @@
-//! Reserves places at relays, for a node that others cannot dial.
+//! Reserves slots at relays, for a node that others cannot dial.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use crate::swarm::AnySwarm;
 
 /// Time for a relay to grant a reservation.
 const RESERVED_WITHIN: Duration = Duration::from_secs(5);
-/// Pause before the node asks for a further place. By then, a crowded relay has heard of the first one, and can keep its own for others.
+/// Pause before the node asks for a further reservation. By then, a crowded relay has heard of the first one, and can keep its own for others.
 const NEXT_AFTER: Duration = Duration::from_secs(1);
 /// First backoff for a relay that refused or disconnected. It doubles each time.
 const FIRST_BACKOFF: Duration = Duration::from_secs(10);
@@ -25,7 +25,7 @@ const LONGEST: usize = 21;
 /// Relays to remember after their connections have closed.
 const MAX_FORMER: usize = 16;
 
-/// Time after which a public relay counts as steady. A busy one closes the connections of its guests within minutes.
+/// Time after which a public relay counts as steady. A busy one closes the connections of its clients within minutes.
 const STEADY_AFTER: Duration = Duration::from_secs(1_800);
 
 /// The relays that a node needs.
@@ -84,7 +84,7 @@ pub(super) struct Reservations {
     offers: BTreeMap<PeerId, Vec<Multiaddr>>,
     /// Peers that relayed and are no longer connected, the latest last.
     former: VecDeque<(PeerId, Vec<Multiaddr>)>,
-    /// Public relays whose last place has lasted for long. `None` among members, where all relays are alike in that.
+    /// Public relays whose last reservation has lasted for long. `None` among members, where all relays are alike in that.
     steady: Option<BTreeMap<PeerId, Vec<Multiaddr>>>,
     backoffs: BTreeMap<PeerId, Backoff>,
     /// Relays whose last answer was that they are full.
@@ -114,7 +114,7 @@ impl Reservations {
         self.former.retain(|(former, _)| former != peer);
     }
 
-    /// Records that the connection to a peer has closed. If no connected peer has a place, this node may ask the peer again.
+    /// Records that the connection to a peer has closed. If no connected peer has a reservation, this node may ask the peer again.
     pub(super) fn on_disconnected(&mut self, peer: &PeerId) {
         let Some(addresses) = self.offers.remove(peer) else { return };
         self.former.push_back((*peer, addresses));
@@ -137,12 +137,12 @@ impl Reservations {
     }
 
     /// Returns the same with the addresses at which others dial them.
-    pub(super) fn list_places(&self) -> Vec<Multiaddr> {
+    pub(super) fn list_addresses(&self) -> Vec<Multiaddr> {
         let granted = self.all.iter().filter(|reservation| reservation.granted);
         granted.map(|reservation| reservation.address.clone().with(Protocol::P2p(reservation.relay))).collect()
     }
 
-    /// Counts the relays that have no place left for this node.
+    /// Counts the relays that have no reservation left for this node.
     pub(super) fn count_full(&self) -> usize {
         self.full.len()
     }
@@ -433,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn a_public_relay_that_has_kept_a_place_for_long_is_asked_first() {
+    fn a_public_relay_that_has_kept_a_reservation_for_long_is_asked_first() {
         let (mut reservations, start) = (Reservations::among_strangers(), Clock::system().now());
         let other = add_offer(&mut reservations, &[V4]);
         let choose = |reservations: &Reservations, at| reservations.choose(Over::Any, at).map(|(relay, _)| relay);

@@ -2,7 +2,8 @@ use libp2p::core::{ConnectedPoint, Endpoint, transport::PortUse};
 use libp2p::{identify, identity::Keypair, relay, swarm::SwarmEvent};
 
 use super::*;
-use crate::behaviour::{BehaviourEvent, Parts, build_parts};
+use crate::behaviour::BehaviourEvent;
+use crate::host::start::{Parts, build_parts};
 
 #[tokio::test]
 async fn a_relay_is_known_by_its_own_information_and_not_by_ours() {

@@ -49,7 +49,7 @@ impl Callers {
     }
 
     /// Answers callers if others can reach this node, or if they have waited long enough. `awaits_relay` tells whether this node has asked
-    /// a relay for a place.
+    /// a relay for a reservation.
     pub(super) fn answer(&mut self, is_reachable: bool, awaits_relay: bool, now: Instant) {
         let is_done = |caller: &mut Caller| {
             let has_all_answers = caller.peers.is_empty() || now >= caller.peers_deadline;

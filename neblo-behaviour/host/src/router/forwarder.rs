@@ -12,7 +12,7 @@ use neblo_behaviour::swarm::address::{ip, is_link_local, is_public, is_public_ip
 use route_manager::RouteManager;
 use tokio::sync::watch;
 
-use super::{Failure, Lease, PATIENT_TRIES, Port, Refusal, Report, RouterAnswer, TRIES, Wish, nat_pmp, pcp, upnp};
+use super::{Failure, Lease, PATIENT_TRIES, Port, Refusal, Report, RouterAnswer, TRIES, MappingRequest, nat_pmp, pcp, upnp};
 use crate::name_lookup::find_source;
 
 /// The address at which UPnP clients search for routers.
@@ -87,14 +87,14 @@ impl Forwarder {
         Self { is_v6, secret, clock, held: Vec::new() }
     }
 
-    /// Asks for the ports whenever that is due. Returns when nobody wishes for any.
-    pub(super) async fn keep_forwarded(&mut self, mut wishes: watch::Receiver<Wish>, report: &watch::Sender<Report>) {
-        if wishes.wait_for(|wish| !wish.listening.is_empty()).await.is_err() {
+    /// Asks for the ports whenever that is due. Returns when nobody wants any.
+    pub(super) async fn keep_forwarded(&mut self, mut mapping_requests: watch::Receiver<MappingRequest>, report: &watch::Sender<Report>) {
+        if mapping_requests.wait_for(|wanted| !wanted.listening.is_empty()).await.is_err() {
             return;
         }
         let (mut asked, mut asked_round, mut due, mut failures) = (None, 0, self.clock.now(), 0);
         loop {
-            let Wish { listening, round } = wishes.borrow_and_update().clone();
+            let MappingRequest { listening, round } = mapping_requests.borrow_and_update().clone();
             let host = self.find_host(&listening);
             let ports = list_ports(&listening, host);
             let has_moved = asked.as_ref() != Some(&ports);
@@ -114,7 +114,7 @@ impl Forwarder {
                 self.tell(report, Some(host), answer);
                 self.clock.sleep(SHORTEST_PAUSE).await;
             }
-            if let Ok(Err(_closed)) = self.clock.timeout(CHECK_EVERY, wishes.changed()).await {
+            if let Ok(Err(_closed)) = self.clock.timeout(CHECK_EVERY, mapping_requests.changed()).await {
                 return;
             }
         }

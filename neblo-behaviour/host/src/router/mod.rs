@@ -42,9 +42,9 @@ enum Failure {
     Refused(Refusal),
 }
 
-/// The node's wishes.
+/// The port mappings that the node wants.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Wish {
+struct MappingRequest {
     listening: Vec<Multiaddr>,
     /// Grows when the router may have forgotten the ports.
     round: u64,
@@ -62,7 +62,7 @@ pub(crate) struct Report {
 /// The task that talks to the router. It ends with this value.
 #[derive(Debug)]
 pub(crate) struct Router {
-    wish: watch::Sender<Wish>,
+    wanted: watch::Sender<MappingRequest>,
     report: watch::Receiver<Report>,
     closing: Option<oneshot::Sender<oneshot::Sender<()>>>,
     task: AbortHandle,
@@ -73,7 +73,7 @@ impl Router {
     pub(crate) fn start(identity: &Keypair, clock: Clock) -> Self {
         // After a crash, the node must ask for the same ports in the same name.
         let secret = blake3::derive_key("neblo 1 router", &identity.to_protobuf_encoding().unwrap_or_default());
-        let (wish, wished) = watch::channel(Wish::default());
+        let (wanted, wished) = watch::channel(MappingRequest::default());
         let (reports, mut report) = watch::channel(Report { v4: RouterAnswer::Awaited, ..Report::default() });
         report.mark_changed();
         let (closing, closed) = oneshot::channel();
@@ -88,19 +88,19 @@ impl Router {
             };
             tokio::join!(v4.close(), v6.close());
         });
-        Self { wish, report, closing: Some(closing), task: task.abort_handle() }
+        Self { wanted, report, closing: Some(closing), task: task.abort_handle() }
     }
 
     /// Names the addresses on which this node listens.
     pub(crate) fn set_listening(&self, listening: &[Multiaddr]) {
-        if self.wish.borrow().listening != listening {
-            self.wish.send_modify(|wish| wish.listening = listening.to_vec());
+        if self.wanted.borrow().listening != listening {
+            self.wanted.send_modify(|wanted| wanted.listening = listening.to_vec());
         }
     }
 
     /// Asks for all ports again. The router may have restarted, or be another one with the same address.
     pub(crate) fn ask_again(&self) {
-        self.wish.send_modify(|wish| wish.round = wish.round.wrapping_add(1));
+        self.wanted.send_modify(|wanted| wanted.round = wanted.round.wrapping_add(1));
     }
 
     /// Returns the report if it is new.

@@ -1,4 +1,4 @@
-//! A member gets the heads of all shelves from its leader.
+//! A member gets the heads of all shards from its leader.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub(super) struct Following<P> {
 }
 
 impl<P> Following<P> {
-    /// Returns whether the leader has no catalogue. A leader that falls silent later is dead, and its shelves stay good.
+    /// Returns whether the leader has no catalogue. A leader that falls silent later is dead, and its shards stay good.
     pub(super) fn has_old_leader(&self, now: Time) -> bool {
         !self.has_answered && now.since(self.since) >= ANSWERS_WITHIN
     }
@@ -74,20 +74,20 @@ impl<P: Peer> Catalogue<P> {
 
     pub(super) fn ask_for_heads(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
         let Some(following) = &mut self.following else { return };
-        let heads = hash_heads(self.shelves.values().filter_map(|shelf| shelf.head.as_ref()));
+        let heads = hash_heads(self.shards.values().filter_map(|shard| shard.head.as_ref()));
         ctx.out.send(&following.leader, CatalogueMessage::Follow(Follow { heads }));
         self.timers.set(ctx, ASK_AGAIN.after(following.unanswered), CatalogueTimer::Follow);
         following.unanswered += 1;
         if following.has_old_leader(ctx.now) {
             // Nobody would correct these rows.
             self.overview = None;
-            self.retain_shelves(ctx, |_, _| false);
+            self.retain_shards(ctx, |_, _| false);
         }
     }
 
     pub(super) fn on_overview(&mut self, ctx: &mut CatalogueCtx<'_, P>, from: P, overview: Overview) {
         let Some(following) = self.following.as_mut().filter(|following| following.leader.peer == from) else { return };
-        let has_head = |subgroup| self.shelves.get(subgroup).is_some_and(|shelf| shelf.head.is_some());
+        let has_head = |subgroup| self.shards.get(subgroup).is_some_and(|shard| shard.head.is_some());
         following.has_answered = true;
         if overview.subgroups.iter().all(has_head) {
             following.unanswered = 0;
@@ -95,9 +95,9 @@ impl<P: Peer> Catalogue<P> {
         } else {
             self.timers.set(ctx, ASK_AGAIN.after(following.unanswered), CatalogueTimer::Follow);
         }
-        // A new leader may still load shelves that this member has already.
+        // A new leader may still load shards that this member has already.
         if !overview.is_loading {
-            self.retain_shelves(ctx, |subgroup, _| overview.subgroups.contains(&subgroup));
+            self.retain_shards(ctx, |subgroup, _| overview.subgroups.contains(&subgroup));
         }
         self.overview = Some(overview);
     }

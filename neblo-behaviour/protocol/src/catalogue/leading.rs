@@ -1,11 +1,11 @@
-//! A leader signs its own shelf, collects those of the other leaders, and passes all of them to its members.
+//! A leader signs its own shard, collects those of the other leaders, and passes all of them to its members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::following::hash_heads;
 use super::rows::hash_pages;
-use super::shelves::Shelf;
+use super::shards::Shard;
 use super::{Catalogue, CatalogueCtx, CatalogueEvent, CatalogueTimer, Home};
 use crate::address::OverlayAddr;
 use crate::catalogue_rpc::{AskPages, CatalogueMessage, Difference, Follow, Overview, ShelfHead, ShelfNews};
@@ -16,7 +16,7 @@ use crate::rate::{Bucket, Limit, Rates};
 
 /// Time for which a leader collects changes before it signs a head. The news then reach members before the publisher has its answer.
 const COLLECT_FOR: Duration = Duration::from_millis(1);
-/// Work of signing heads. Each head costs one token, and one more for every [`BYTES_PER_TOKEN`] of the shelf, which all members hash
+/// Work of signing heads. Each head costs one token, and one more for every [`BYTES_PER_TOKEN`] of the shard, which all members hash
 /// again.
 const SIGNING: Limit = Limit { per_second: 3, burst: 30 };
 const BYTES_PER_TOKEN: u64 = 4_000_000;
@@ -30,9 +30,9 @@ const FOLLOWS_PER_MEMBER: Limit = Limit { per_second: 1, burst: 8 };
 const REPEAT_AFTER: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(900)];
 /// Time for which a new leader lists its predecessor's rows. Their publishers announce them again within it.
 const INHERITS_FOR: Duration = Duration::from_secs(10);
-/// Time that another leader has to hand over its shelf. Then it counts as one of an earlier release.
-const SHELF_COMES_WITHIN: Duration = Duration::from_secs(5);
-/// Intervals of comparing the shelves with the known leaders: after a change, while a shelf is due, and otherwise.
+/// Time that another leader has to hand over its shard. Then it counts as one of an earlier release.
+const SHARD_COMES_WITHIN: Duration = Duration::from_secs(5);
+/// Intervals of comparing the shards with the known leaders: after a change, while a shard is due, and otherwise.
 const REVIEW_SOON: Duration = Duration::from_millis(20);
 const REVIEW_WHILE_DUE: Duration = Duration::from_secs(1);
 const REVIEW_EVERY: Duration = Duration::from_secs(30);
@@ -43,7 +43,7 @@ const ASK_SILENT_EVERY: Duration = Duration::from_secs(300);
 #[derive(Debug)]
 struct OtherLeader<P> {
     contact: Contact<P>,
-    /// When this leader has learned of it, or got a page of its first shelf.
+    /// When this leader has learned of it, or got a page of its first shard.
     since: Time,
     /// When this leader has last asked for its head.
     asked: Option<Time>,
@@ -51,7 +51,7 @@ struct OtherLeader<P> {
 
 impl<P> OtherLeader<P> {
     fn is_due(&self, now: Time) -> bool {
-        now.since(self.since) < SHELF_COMES_WITHIN
+        now.since(self.since) < SHARD_COMES_WITHIN
     }
 }
 
@@ -102,22 +102,22 @@ fn create_news<P>(head: ShelfHead<P>, difference: Option<Difference>) -> Catalog
     CatalogueMessage::News(Box::new(ShelfNews { head, difference, pages: List::default() }))
 }
 
-/// The leader's own shelf.
+/// The leader's own shard.
 impl<P: Peer> Catalogue<P> {
     /// Starts or stops leading a subgroup, or updates its members.
     pub(super) fn lead(&mut self, ctx: &mut CatalogueCtx<'_, P>, home: Option<Home<'_, P>>) {
         if self.leading.take_if(|leading| home.as_ref().is_none_or(|home| home.subgroup != leading.subgroup)).is_some()
         {
-            self.shelves.values_mut().for_each(|shelf| shelf.told = None);
+            self.shards.values_mut().for_each(|shard| shard.told = None);
             let is_followed = self.is_followed;
-            self.retain_shelves(ctx, |_, _| is_followed);
+            self.retain_shards(ctx, |_, _| is_followed);
         }
         let Some(Home { subgroup, members, .. }) = home else { return };
         if self.leading.is_some() {
             return self.set_members(ctx, members);
         }
         let inherited =
-            self.shelves.get(&subgroup).into_iter().flat_map(|shelf| shelf.rows.iter()).map(|row| row.number);
+            self.shards.get(&subgroup).into_iter().flat_map(|shard| shard.rows.iter()).map(|row| row.number);
         let inherited: BTreeSet<_> = inherited.collect();
         if !inherited.is_empty() {
             self.timers.set(ctx, INHERITS_FOR, CatalogueTimer::DropInherited);
@@ -146,16 +146,16 @@ impl<P: Peer> Catalogue<P> {
         self.timers.set(ctx, wait.max(COLLECT_FOR), CatalogueTimer::Sign);
     }
 
-    /// Puts rows on this leader's shelf, or removes them, and tells everybody.
+    /// Puts rows on this leader's shard, or removes them, and tells everybody.
     pub fn sign(&mut self, ctx: &mut CatalogueCtx<'_, P>, rows: Vec<(u64, Option<ShelfRow>)>) {
         let Some(leading) = &mut self.leading else { return };
-        let Some(shelf) = self.shelves.get_mut(&leading.subgroup) else { return };
+        let Some(shard) = self.shards.get_mut(&leading.subgroup) else { return };
         rows.iter().for_each(|(number, _)| _ = leading.inherited.remove(number));
-        let (subgroup, change) = (leading.subgroup, shelf.rows.set(rows));
+        let (subgroup, change) = (leading.subgroup, shard.rows.set(rows));
         if change.is_empty() {
             return;
         }
-        leading.signing.borrow(ctx.now, SIGNING, 1 + shelf.rows.size() / BYTES_PER_TOKEN);
+        leading.signing.borrow(ctx.now, SIGNING, 1 + shard.rows.size() / BYTES_PER_TOKEN);
         let difference = change.to_difference(MAX_DIFFERENCE);
         self.report_change(ctx, subgroup, change);
         self.sign_head(ctx, difference);
@@ -170,20 +170,20 @@ impl<P: Peer> Catalogue<P> {
     /// Signs the present rows, and sends the head to leaders and members.
     fn sign_head(&mut self, ctx: &mut CatalogueCtx<'_, P>, difference: Option<Difference>) {
         let Some(subgroup) = self.leading.as_ref().map(|leading| leading.subgroup) else { return };
-        let shelf = self.shelves.entry(subgroup).or_insert_with(|| Shelf::new(ctx.now));
-        (shelf.pages, shelf.missing) = (shelf.rows.name_pages(), Vec::new());
+        let shard = self.shards.entry(subgroup).or_insert_with(|| Shard::new(ctx.now));
+        (shard.pages, shard.missing) = (shard.rows.name_pages(), Vec::new());
         let head = ShelfHead {
             leader: Contact::bare(self.me),
             identity: Blob::new(ctx.keys.identity()).unwrap_or_default(),
             subgroup,
             version: 0,
             sealing: self.sealing,
-            root: hash_pages(&shelf.pages),
-            size: shelf.rows.size(),
+            root: hash_pages(&shard.pages),
+            size: shard.rows.size(),
             signature: Blob::default(),
         };
         self.send_head(ctx, head, difference.clone(), REPEAT_AFTER[0]);
-        self.on_shelf_changed(ctx, subgroup, difference);
+        self.on_shard_changed(ctx, subgroup, difference);
     }
 
     pub(super) fn repeat_head(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
@@ -193,7 +193,7 @@ impl<P: Peer> Catalogue<P> {
     }
 
     fn find_own_head(&self) -> Option<&ShelfHead<P>> {
-        self.shelves.get(&self.leading.as_ref()?.subgroup)?.head.as_ref()
+        self.shards.get(&self.leading.as_ref()?.subgroup)?.head.as_ref()
     }
 
     /// Gives a head the next version, and sends it to all leaders. It does so again after the time `again`.
@@ -207,8 +207,8 @@ impl<P: Peer> Catalogue<P> {
         // The clock keeps versions growing over a restart.
         let last = self.find_own_head().filter(|last| last.leader.peer == self.me).map_or(0, |last| last.version);
         let head = ShelfHead { version: last.saturating_add(1).max(ctx.unix << 16), ..head }.sign(ctx.keys);
-        if let Some(shelf) = self.shelves.get_mut(&head.subgroup) {
-            shelf.head_of_pages = Some(head.clone());
+        if let Some(shard) = self.shards.get_mut(&head.subgroup) {
+            shard.head_of_pages = Some(head.clone());
         }
         self.set_head(ctx, head.clone());
         if self.leading.as_ref().and_then(|leading| leading.others.as_ref()).is_some_and(|others| !others.is_empty()) {
@@ -218,13 +218,13 @@ impl<P: Peer> Catalogue<P> {
     }
 }
 
-/// The shelves of other leaders.
+/// The shards of other leaders.
 impl<P: Peer> Catalogue<P> {
     /// Checks news from the multicast before they are forwarded.
     pub fn on_multicast(&mut self, ctx: &mut CatalogueCtx<'_, P>, bytes: &[u8]) -> Verdict {
         let Ok(CatalogueMessage::News(news)) = CatalogueMessage::<P>::from_bytes(bytes) else { return Verdict::Reject };
         let head = &news.head;
-        let latest = self.shelves.get(&head.subgroup).and_then(|shelf| shelf.head.as_ref());
+        let latest = self.shards.get(&head.subgroup).and_then(|shard| shard.head.as_ref());
         let is_outdated = latest.is_some_and(|latest| latest.leader == head.leader && latest.version >= head.version);
         let Some(leading) = self.leading.as_mut().filter(|_| !is_outdated) else { return Verdict::Ignore };
         if !head.is_valid(ctx.keys) {
@@ -241,14 +241,14 @@ impl<P: Peer> Catalogue<P> {
         Verdict::Accept
     }
 
-    /// Compares the shelves with the known leaders soon, because one of them has come, gone or changed.
+    /// Compares the shards with the known leaders soon, because one of them has come, gone or changed.
     pub fn on_leaders_changed(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
         if self.timers.get(CatalogueTimer::Review).is_none_or(|at| at > ctx.now + REVIEW_SOON) {
             self.timers.set(ctx, REVIEW_SOON, CatalogueTimer::Review);
         }
     }
 
-    /// Gives the other leaders time to answer, if nobody has wanted their shelves so far.
+    /// Gives the other leaders time to answer, if nobody has wanted their shards so far.
     pub(super) fn prepare_to_load(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
         let is_wanted = self.is_wanted();
         let Some(leading) = self.leading.as_mut().filter(|_| !is_wanted) else { return };
@@ -256,7 +256,7 @@ impl<P: Peer> Catalogue<P> {
         self.on_leaders_changed(ctx);
     }
 
-    /// Asks new leaders for their shelves, and removes those of former ones.
+    /// Asks new leaders for their shards, and removes those of former ones.
     pub fn review(&mut self, ctx: &mut CatalogueCtx<'_, P>, leaders: Vec<(OverlayAddr, Contact<P>)>) {
         let (now, is_wanted) = (ctx.now, self.is_wanted());
         let Some(mut leading) = self.leading.take() else { return };
@@ -265,8 +265,8 @@ impl<P: Peer> Catalogue<P> {
         for (subgroup, contact) in leaders.into_iter().filter(|(subgroup, _)| *subgroup != leading.subgroup) {
             let known = before.remove(&subgroup).filter(|known| known.contact == contact);
             let (since, mut asked) = known.map_or((now, None), |known| (known.since, known.asked));
-            let pause = if now.since(since) < SHELF_COMES_WITHIN { REVIEW_WHILE_DUE } else { ASK_SILENT_EVERY };
-            let has_head = self.shelves.get(&subgroup).and_then(Shelf::leader) == Some(contact.peer);
+            let pause = if now.since(since) < SHARD_COMES_WITHIN { REVIEW_WHILE_DUE } else { ASK_SILENT_EVERY };
+            let has_head = self.shards.get(&subgroup).and_then(Shard::leader) == Some(contact.peer);
             if is_wanted && !has_head && asked.is_none_or(|asked| now.since(asked) >= pause) {
                 asked = Some(now);
                 ctx.out.send(&contact, CatalogueMessage::AskPages(AskPages { subgroup }));
@@ -274,13 +274,13 @@ impl<P: Peer> Catalogue<P> {
             others.insert(subgroup, OtherLeader { contact, since, asked });
         }
         // A new leader needs a moment to find the others.
-        let (own, is_new) = (leading.subgroup, now.since(leading.since) < SHELF_COMES_WITHIN);
-        self.retain_shelves(ctx, |subgroup, shelf| match others.get(&subgroup) {
-            Some(other) => other.is_due(now) || shelf.leader() == Some(other.contact.peer),
-            None => subgroup == own || is_new && shelf.leader().is_some(),
+        let (own, is_new) = (leading.subgroup, now.since(leading.since) < SHARD_COMES_WITHIN);
+        self.retain_shards(ctx, |subgroup, shard| match others.get(&subgroup) {
+            Some(other) => other.is_due(now) || shard.leader() == Some(other.contact.peer),
+            None => subgroup == own || is_new && shard.leader().is_some(),
         });
         let is_due = is_new || others.values().any(|other| other.is_due(now));
-        if !others.is_empty() || self.shelves.len() > 1 {
+        if !others.is_empty() || self.shards.len() > 1 {
             let after = if is_due && is_wanted { REVIEW_WHILE_DUE } else { REVIEW_EVERY };
             self.timers.set(ctx, after, CatalogueTimer::Review);
         }
@@ -289,7 +289,7 @@ impl<P: Peer> Catalogue<P> {
         self.settle(ctx);
     }
 
-    /// Gives a leader more time whose first shelf is arriving.
+    /// Gives a leader more time whose first shard is arriving.
     pub(super) fn record_progress(&mut self, now: Time, subgroup: OverlayAddr) {
         let other = self.leading.as_mut().and_then(|leading| leading.others.as_mut()?.get_mut(&subgroup));
         if let Some(other) = other.filter(|other| other.is_due(now)) {
@@ -319,49 +319,49 @@ impl<P: Peer> Catalogue<P> {
         self.prepare_to_load(ctx);
         self.update_overview(ctx);
         self.leading.iter_mut().for_each(|leading| _ = leading.followers.insert(from));
-        let told = hash_heads(self.shelves.values().filter_map(|shelf| shelf.told.as_ref()));
+        let told = hash_heads(self.shards.values().filter_map(|shard| shard.told.as_ref()));
         self.send_heads(ctx, from, told != follow.heads);
     }
 
     /// Sends the overview to a member. With `differs`, all heads come first.
     fn send_heads(&self, ctx: &mut CatalogueCtx<'_, P>, to: P, differs: bool) {
-        let heads = self.shelves.values().filter(|_| differs).filter_map(|shelf| shelf.told.clone());
+        let heads = self.shards.values().filter(|_| differs).filter_map(|shard| shard.told.clone());
         let overview = self.overview.clone().map(CatalogueMessage::Overview);
         for message in heads.map(|head| create_news(head, None)).chain(overview) {
             ctx.out.send(&Contact::bare(to), message);
         }
     }
 
-    /// Passes on the head of a shelf that this leader has loaded, unless only its version is new.
+    /// Passes on the head of a shard that this leader has loaded, unless only its version is new.
     pub(super) fn tell_members(
         &mut self,
         ctx: &mut CatalogueCtx<'_, P>,
         subgroup: OverlayAddr,
         difference: Option<Difference>,
     ) {
-        let Some((leading, shelf)) = self.leading.as_ref().zip(self.shelves.get_mut(&subgroup)) else { return };
-        let Some(head) = &shelf.head else { return };
-        // Members need not hear how a shelf changes for which they have no room.
+        let Some((leading, shard)) = self.leading.as_ref().zip(self.shards.get_mut(&subgroup)) else { return };
+        let Some(head) = &shard.head else { return };
+        // Members need not hear how a shard changes for which they have no room.
         let is_same = |told: &ShelfHead<P>| {
-            told.sealing == head.sealing && (told.root == head.root || !shelf.fits && !shelf.told_fits)
+            told.sealing == head.sealing && (told.root == head.root || !shard.fits && !shard.told_fits)
         };
-        if !shelf.told.as_ref().is_some_and(is_same) {
+        if !shard.told.as_ref().is_some_and(is_same) {
             leading.send_to_followers(ctx, &create_news(head.clone(), difference));
-            (shelf.told, shelf.told_fits) = (Some(head.clone()), shelf.fits);
+            (shard.told, shard.told_fits) = (Some(head.clone()), shard.fits);
         }
     }
 
-    /// Tells the members when shelves come, go or stay away.
+    /// Tells the members when shards come, go or stay away.
     pub(super) fn update_overview(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
         let Some(leading) = &self.leading else { return };
-        // A new leader has its shelves from its time as a member.
-        for shelf in self.shelves.values_mut().filter(|shelf| shelf.told.is_none() && shelf.is_settled()) {
-            (shelf.told, shelf.told_fits) = (shelf.head.clone(), shelf.fits);
+        // A new leader has its shards from its time as a member.
+        for shard in self.shards.values_mut().filter(|shard| shard.told.is_none() && shard.is_settled()) {
+            (shard.told, shard.told_fits) = (shard.head.clone(), shard.fits);
         }
-        let is_told = |subgroup: &OverlayAddr| self.shelves.get(subgroup).is_some_and(|shelf| shelf.told.is_some());
+        let is_told = |subgroup: &OverlayAddr| self.shards.get(subgroup).is_some_and(|shard| shard.told.is_some());
         let absent = || leading.others.iter().flatten().filter(|(subgroup, _)| !is_told(subgroup));
         let overview = Overview {
-            subgroups: List::chop(self.shelves.keys().copied().filter(is_told).collect()),
+            subgroups: List::chop(self.shards.keys().copied().filter(is_told).collect()),
             is_loading: absent().any(|(_, other)| other.is_due(ctx.now)),
             is_partial: absent().any(|(_, other)| !other.is_due(ctx.now)),
         };

@@ -13,14 +13,14 @@ use crate::rate::{Limit, Rates};
 
 /// Most open requests. Pages of about 10 KB then fill a line of 10 Mbit/s up to a round trip of 0.25 s.
 const MAX_OPEN: usize = 32;
-/// Most open requests for one shelf if there are others, so that a silent leader cannot hold them up.
-const MAX_OPEN_PER_SHELF: usize = 8;
-/// A member that lacks more pages of a shelf asks a neighbour first. Fewer are new, and only the leader has them yet.
+/// Most open requests for one shard if there are others, so that a silent leader cannot hold them up.
+const MAX_OPEN_PER_SHARD: usize = 8;
+/// A member that lacks more pages of a shard asks a neighbour first. Fewer are new, and only the leader has them yet.
 const FEW_PAGES: usize = 4;
 /// Time for the answer of a neighbour, which may run an earlier release, and for that of a leader.
 const NEIGHBOUR_ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 const LEADER_ANSWERS_WITHIN: Duration = Duration::from_secs(5);
-/// Pause after a leader had no answer. Its shelf has probably changed, and the next head is on its way.
+/// Pause after a leader had no answer. Its shard has probably changed, and the next head is on its way.
 pub(super) const PAUSE: Duration = Duration::from_millis(500);
 /// Bytes of answers to one peer, and to all together. Beyond that, a node answers without rows.
 const SERVED_PER_PEER: Limit = Limit { per_second: 2 << 20, burst: 4 << 20 };
@@ -76,7 +76,7 @@ impl<P: Peer> Requests<P> {
         self.open.clear();
     }
 
-    /// Ends the request for the names of a shelf's pages. Returns false if there is none.
+    /// Ends the request for the names of a shard's pages. Returns false if there is none.
     pub(super) fn take_for_pages(&mut self, subgroup: OverlayAddr) -> bool {
         self.open.extract_if(.., |open| open.subgroup == subgroup && open.page.is_none()).count() > 0
     }
@@ -110,33 +110,33 @@ impl<P: Peer> Requests<P> {
 impl<P: Peer> Catalogue<P> {
     /// Sends requests for all that is missing, as far as there is room.
     pub(super) fn ask_for_missing(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
-        let Self { shelves, requests, following, leading, timers, me, .. } = self;
+        let Self { shards, requests, following, leading, timers, me, .. } = self;
         let unsettled =
-            || shelves.iter().filter(|(_, shelf)| !shelf.is_settled() && shelf.leader().is_some_and(|it| it != *me));
-        let most = if unsettled().nth(1).is_some() { MAX_OPEN_PER_SHELF } else { MAX_OPEN };
+            || shards.iter().filter(|(_, shard)| !shard.is_settled() && shard.leader().is_some_and(|it| it != *me));
+        let most = if unsettled().nth(1).is_some() { MAX_OPEN_PER_SHARD } else { MAX_OPEN };
         let mut waits = false;
-        for (subgroup, shelf) in unsettled() {
+        for (subgroup, shard) in unsettled() {
             let subgroup = *subgroup;
-            let of_shelf = leading.as_ref().and_then(|leading| leading.find_leader(subgroup));
-            let Some(leader) = of_shelf.or(following.as_ref().map(|following| &following.leader)) else { continue };
+            let of_shard = leading.as_ref().and_then(|leading| leading.find_leader(subgroup));
+            let Some(leader) = of_shard.or(following.as_ref().map(|following| &following.leader)) else { continue };
             waits = true;
-            if ctx.now < shelf.pauses_until {
+            if ctx.now < shard.pauses_until {
                 continue;
             }
             let until = ctx.now + LEADER_ANSWERS_WITHIN;
-            if !shelf.has_pages() && !requests.is_open(subgroup, None) && requests.open.len() < MAX_OPEN {
+            if !shard.has_pages() && !requests.is_open(subgroup, None) && requests.open.len() < MAX_OPEN {
                 requests.open.push(OpenRequest { subgroup, page: None, neighbour: None, until });
                 ctx.out.send(leader, CatalogueMessage::AskPages(AskPages { subgroup }));
             }
             let open = requests.open.iter().filter(|open| open.subgroup == subgroup).count();
             let room = most.saturating_sub(open).min(MAX_OPEN.saturating_sub(requests.open.len()));
-            let unasked = shelf.missing.iter().filter(|(_, name)| !requests.is_open(subgroup, Some(name)));
+            let unasked = shard.missing.iter().filter(|(_, name)| !requests.is_open(subgroup, Some(name)));
             for (first, name) in unasked.take(room).cloned().collect::<Vec<_>>() {
-                let has_many = following.is_some() && shelf.missing.len() > FEW_PAGES;
+                let has_many = following.is_some() && shard.missing.len() > FEW_PAGES;
                 let neighbour = has_many.then(|| requests.choose_neighbour(ctx, &name)).flatten();
                 let until = neighbour.map_or(until, |_| ctx.now + NEIGHBOUR_ANSWERS_WITHIN);
                 requests.open.push(OpenRequest { subgroup, page: Some(name.clone()), neighbour, until });
-                let ask = AskPage { subgroup, first, held: shelf.rows.list_held(first..=name.last), name };
+                let ask = AskPage { subgroup, first, held: shard.rows.list_held(first..=name.last), name };
                 ctx.out.send(&neighbour.map_or_else(|| leader.clone(), Contact::bare), CatalogueMessage::AskPage(ask));
             }
         }
@@ -157,39 +157,39 @@ impl<P: Peer> Catalogue<P> {
     /// Takes a page from anybody, if its hash is right.
     pub(super) fn on_page(&mut self, ctx: &mut CatalogueCtx<'_, P>, from: P, page: Page) {
         let Page { subgroup, name, difference } = page;
-        let of_shelf = self.leading.as_ref().and_then(|leading| leading.find_leader(subgroup));
-        let leader = of_shelf.or(self.following.as_ref().map(|following| &following.leader)).map(|leader| leader.peer);
+        let of_shard = self.leading.as_ref().and_then(|leading| leading.find_leader(subgroup));
+        let leader = of_shard.or(self.following.as_ref().map(|following| &following.leader)).map(|leader| leader.peer);
         let is_asked = |open: &mut OpenRequest<P>| {
             open.subgroup == subgroup && open.page.as_ref() == Some(&name) && open.neighbour.or(leader) == Some(from)
         };
         let was_asked = self.requests.open.extract_if(.., is_asked).count() > 0;
-        let Some(shelf) = self.shelves.get_mut(&subgroup).filter(|_| was_asked || leader == Some(from)) else { return };
-        let Some(at) = shelf.missing.iter().position(|(_, missing)| *missing == name) else { return };
-        let first = shelf.missing.get(at).map_or(0, |(first, _)| *first);
+        let Some(shard) = self.shards.get_mut(&subgroup).filter(|_| was_asked || leader == Some(from)) else { return };
+        let Some(at) = shard.missing.iter().position(|(_, missing)| *missing == name) else { return };
+        let first = shard.missing.get(at).map_or(0, |(first, _)| *first);
         if leader == Some(from) {
-            shelf.count_loaded(ctx.now, difference.as_ref(), 0);
+            shard.count_loaded(ctx.now, difference.as_ref(), 0);
         }
-        let Some(change) = difference.and_then(|difference| shelf.rows.apply_page(first, &name, difference)) else {
+        let Some(change) = difference.and_then(|difference| shard.rows.apply_page(first, &name, difference)) else {
             if leader == Some(from) {
-                shelf.pauses_until = shelf.pauses_until.max(ctx.now + PAUSE);
+                shard.pauses_until = shard.pauses_until.max(ctx.now + PAUSE);
                 return;
             }
             return self.requests.record_refusal(name);
         };
-        shelf.missing.remove(at);
+        shard.missing.remove(at);
         self.report_change(ctx, subgroup, change);
         self.record_progress(ctx.now, subgroup);
-        self.on_shelf_changed(ctx, subgroup, None);
+        self.on_shard_changed(ctx, subgroup, None);
     }
 
-    /// Answers with the names of a shelf's pages.
+    /// Answers with the names of a shard's pages.
     pub(super) fn on_ask_pages(&mut self, ctx: &mut CatalogueCtx<'_, P>, from: P, subgroup: OverlayAddr) {
-        let Some(shelf) = self.shelves.get(&subgroup).filter(|_| self.requests.asked.take(ctx.now, from, 1)) else {
+        let Some(shard) = self.shards.get(&subgroup).filter(|_| self.requests.asked.take(ctx.now, from, 1)) else {
             return;
         };
-        let Some(head) = shelf.head_of_pages.clone() else { return };
-        if self.requests.may_serve(ctx.now, from, 32 * shelf.pages.len()) {
-            let news = ShelfNews { head, difference: None, pages: List::chop(shelf.pages.clone()) };
+        let Some(head) = shard.head_of_pages.clone() else { return };
+        if self.requests.may_serve(ctx.now, from, 32 * shard.pages.len()) {
+            let news = ShelfNews { head, difference: None, pages: List::chop(shard.pages.clone()) };
             ctx.out.send(&Contact::bare(from), CatalogueMessage::News(Box::new(news)));
         }
     }
@@ -200,7 +200,7 @@ impl<P: Peer> Catalogue<P> {
             return;
         }
         let AskPage { subgroup, first, name, held } = ask;
-        let difference = self.shelves.get(&subgroup).and_then(|shelf| shelf.rows.compare_page(first, &name, &held));
+        let difference = self.shards.get(&subgroup).and_then(|shard| shard.rows.compare_page(first, &name, &held));
         let difference = difference.filter(|it| self.requests.may_serve(ctx.now, from, encoded_len(it)));
         ctx.out.send(&Contact::bare(from), CatalogueMessage::Page(Page { subgroup, name, difference }));
     }

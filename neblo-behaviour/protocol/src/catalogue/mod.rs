@@ -1,6 +1,6 @@
 //! The catalogue: a copy of all leaders' rows at each member, so that nobody has to ask what there is (design D32).
 //!
-//! The rows of one leader are its *shelf*. The leader splits the shelf into *pages*, and signs a *head* with the hash of all pages.
+//! The rows of one leader are its *shard*. The leader splits the shard into *pages*, and signs a *head* with the hash of all pages.
 //!
 //! ```text
 //! a leader ──News──▶ all other leaders ──News──▶ their members ──AskPage──▶ a neighbour, or else the leader
@@ -10,17 +10,17 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | keeps and hashes the rows of a shelf | `rows` |
-//! | accepts heads, and shares its room among the shelves | `shelves` |
+//! | keeps and hashes the rows of a shard | `rows` |
+//! | accepts heads, and shares its room among the shards | `shards` |
 //! | asks for pages, and answers such requests | `loading` |
 //! | follows its leader | `following` |
-//! | as a leader: signs its own shelf, and passes all shelves to its members | `leading` |
+//! | as a leader: signs its own shard, and passes all shards to its members | `leading` |
 
 mod following;
 mod leading;
 mod loading;
 mod rows;
-mod shelves;
+mod shards;
 #[cfg(test)]
 mod tests;
 
@@ -31,7 +31,7 @@ use leading::Leading;
 use loading::Requests;
 pub use rows::CATALOGUE_ROOM;
 use rows::Change;
-use shelves::Shelf;
+use shards::Shard;
 
 use crate::address::OverlayAddr;
 use crate::catalogue_rpc::{CatalogueMessage, MAX_SHELVES, Overview};
@@ -53,7 +53,7 @@ pub enum CatalogueTimer {
     Repeat,
     /// Remove the former leader's rows that this one does not have.
     DropInherited,
-    /// Compare the shelves with the known leaders.
+    /// Compare the shards with the known leaders.
     Review,
 }
 
@@ -67,7 +67,7 @@ pub enum CatalogueEvent<P> {
     AskRows,
     /// Pass the other leaders to [`Catalogue::review`].
     AskLeaders,
-    /// A shelf has another leader, who opens sealed requests with this key. `None` if the shelf is gone.
+    /// A shard has another leader, who opens sealed requests with this key. `None` if the shard is gone.
     Sealing { subgroup: OverlayAddr, leader: Option<(P, [u8; 32])> },
     /// Emit this event for the application.
     Application(Event<P>),
@@ -94,7 +94,7 @@ pub struct Catalogue<P> {
     is_followed: bool,
     /// The state that the application has heard last.
     state: CatalogueState,
-    shelves: BTreeMap<OverlayAddr, Shelf<P>>,
+    shards: BTreeMap<OverlayAddr, Shard<P>>,
     /// The last overview: from the leader, or this leader's own.
     overview: Option<Overview>,
     following: Option<Following<P>>,
@@ -119,7 +119,7 @@ impl<P: Peer> Catalogue<P> {
             sealing,
             is_followed: false,
             state: CatalogueState::Loading,
-            shelves: BTreeMap::new(),
+            shards: BTreeMap::new(),
             overview: None,
             following: None,
             leading: None,
@@ -145,15 +145,15 @@ impl<P: Peer> Catalogue<P> {
 
     /// Returns all rows with their subgroups.
     pub fn rows(&self) -> impl Iterator<Item = (OverlayAddr, &ShelfRow)> {
-        self.shelves.iter().flat_map(|(subgroup, shelf)| shelf.rows.iter().map(|row| (*subgroup, row)))
+        self.shards.iter().flat_map(|(subgroup, shard)| shard.rows.iter().map(|row| (*subgroup, row)))
     }
 
     /// Returns the number of rows.
     pub fn count_rows(&self) -> usize {
-        self.shelves.values().map(|shelf| shelf.rows.len()).sum()
+        self.shards.values().map(|shard| shard.rows.len()).sum()
     }
 
-    /// Keeps the catalogue for the application from now on. `saved` are shelves of an earlier run: the node loads only what differs.
+    /// Keeps the catalogue for the application from now on. `saved` are shards of an earlier run: the node loads only what differs.
     pub fn follow(&mut self, ctx: &mut CatalogueCtx<'_, P>, saved: Vec<(OverlayAddr, Vec<ShelfRow>)>) {
         if self.is_followed {
             return;
@@ -163,15 +163,15 @@ impl<P: Peer> Catalogue<P> {
         let mut room = CATALOGUE_ROOM;
         for (subgroup, rows) in saved.into_iter().take(MAX_SHELVES) {
             room = room.saturating_sub(rows.iter().map(rows::measure).sum());
-            if room > 0 && self.shelves.get(&subgroup).is_none_or(|shelf| shelf.pages.is_empty()) {
-                let shelf = self.shelves.entry(subgroup).or_insert_with(|| Shelf::new(ctx.now));
-                shelf.rows.set(rows.into_iter().map(|row| (row.number, Some(row))));
-                shelf.size_before_load = shelf.rows.size();
+            if room > 0 && self.shards.get(&subgroup).is_none_or(|shard| shard.pages.is_empty()) {
+                let shard = self.shards.entry(subgroup).or_insert_with(|| Shard::new(ctx.now));
+                shard.rows.set(rows.into_iter().map(|row| (row.number, Some(row))));
+                shard.size_before_load = shard.rows.size();
             }
         }
-        for (subgroup, shelf) in &self.shelves {
+        for (subgroup, shard) in &self.shards {
             let mut all = Change::default();
-            all.added.extend(shelf.rows.iter().cloned());
+            all.added.extend(shard.rows.iter().cloned());
             self.report_change(ctx, *subgroup, all);
         }
         self.settle(ctx);
@@ -218,7 +218,7 @@ impl<P: Peer> Catalogue<P> {
         self.settle(ctx);
     }
 
-    /// Returns whether this node loads the shelves of other leaders: for its application, or for its members.
+    /// Returns whether this node loads the shards of other leaders: for its application, or for its members.
     fn is_wanted(&self) -> bool {
         self.is_followed || self.leading.as_ref().is_some_and(Leading::has_followers)
     }

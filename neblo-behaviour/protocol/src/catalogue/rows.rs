@@ -1,4 +1,4 @@
-//! The rows of a shelf, their pages and their hashes.
+//! The rows of a shard, their pages and their hashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -8,12 +8,12 @@ use crate::codec::List;
 use crate::hashing::{finish, hasher};
 use crate::interface::ShelfRow;
 
-/// Space for all shelves of a catalogue, in bytes. It holds 125,000 rows with short payloads.
+/// Space for all shards of a catalogue, in bytes. It holds 125,000 rows with short payloads.
 pub const CATALOGUE_ROOM: u64 = 40_000_000;
 /// Space of a row without its payload, and the least space of any row.
 const ROW_BYTES: u64 = 160;
 const LEAST_ROW_BYTES: u64 = 320;
-/// Fewest rows on a page, unless they are long. With them, a full catalogue has fewer pages than a shelf may have.
+/// Fewest rows on a page, unless they are long. With them, a full catalogue has fewer pages than a shard may have.
 const LEAST_PAGE_ROWS: usize = 32;
 /// After those, a page ends with a row whose number is a multiple of this. So a new row rarely moves the ends of other pages.
 const PAGE_ENDS_AT: u64 = 32;
@@ -70,7 +70,7 @@ impl Change {
     }
 }
 
-/// The rows of a shelf, by number.
+/// The rows of a shard, by number.
 #[derive(Debug, Default)]
 pub(super) struct Rows {
     entries: BTreeMap<u64, Entry>,
@@ -215,7 +215,7 @@ fn hash_page(page: &[&Entry]) -> Digest {
     finish(hasher!("neblo 1 shelf page").update(digests.as_flattened()))
 }
 
-/// Computes the root of a shelf.
+/// Computes the root of a shard.
 pub(super) fn hash_pages(pages: &[PageName]) -> Digest {
     let mut hasher = hasher!("neblo 1 shelf root");
     for page in pages {

@@ -1,4 +1,4 @@
-//! Tests of pages and differences. The simulator tests how shelves spread.
+//! Tests of pages and differences. The simulator tests how shards spread.
 
 use super::rows::{Rows, hash_pages};
 use crate::catalogue_rpc::{MAX_PAGES, PageName};
@@ -36,7 +36,7 @@ fn only_the_rows_that_differ_travel() {
 }
 
 #[test]
-fn a_small_shelf_replaces_a_large_one() {
+fn a_small_shard_replaces_a_large_one() {
     let (source, mut copy) = (fill((0..3).map(create_row)), fill((0..5_000).map(create_row)));
     let [(first, name)] = &list_pages(&source)[..] else { panic!("more than one page") };
     let difference = source.compare_page(*first, name, &copy.list_held(*first..=name.last)).unwrap();

@@ -115,7 +115,7 @@ impl ClosingRecord {
         [b"neblo 1 closing".as_slice(), &to_bytes(&Self { signature: Blob::default(), ..self.clone() })].concat()
     }
 
-    fn name_code(&self) -> CodeId {
+    fn code_id(&self) -> CodeId {
         (self.inviter.clone(), self.code.clone())
     }
 
@@ -230,13 +230,13 @@ impl Closings {
         let mut closed = BTreeMap::new();
         for record in self.records().filter(|record| record.is_by_inviter()) {
             let empty = || ClosedCode { at: record.closed, named: BTreeSet::new(), vouched: BTreeSet::new() };
-            let code = closed.entry(record.name_code()).or_insert_with(empty);
+            let code = closed.entry(record.code_id()).or_insert_with(empty);
             code.at = code.at.min(record.closed);
             code.named.extend(record.members.iter().cloned());
         }
         for record in self.records().filter(|record| !record.is_by_inviter()) {
             if may_vouch(&closed, &record.by)
-                && let Some(code) = closed.get_mut(&record.name_code())
+                && let Some(code) = closed.get_mut(&record.code_id())
             {
                 code.vouched.extend(record.members.iter().cloned());
             }
@@ -272,7 +272,7 @@ impl Closings {
 
     /// Lists the records about a code.
     pub(super) fn list_about(&self, code: &CodeId) -> Vec<ClosingRecord> {
-        self.records().filter(|record| record.name_code() == *code).cloned().collect()
+        self.records().filter(|record| record.code_id() == *code).cloned().collect()
     }
 }
 

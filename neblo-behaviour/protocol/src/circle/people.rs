@@ -31,7 +31,7 @@ impl Lineage {
     }
 
     /// Names the founder's code through which the node came, or the founder.
-    pub(super) fn name_code(&self) -> BranchId {
+    pub(super) fn code_id(&self) -> BranchId {
         self.branches.first().copied().unwrap_or_default()
     }
 
@@ -87,8 +87,8 @@ impl<P: Peer> People<P> {
     }
 
     /// Names the founder's code through which a peer came. Unlike people, only the founder can add such codes.
-    pub(crate) fn name_code(&self, peer: P) -> Option<u128> {
-        self.find(peer).map(Lineage::name_code)
+    pub(crate) fn code_id(&self, peer: P) -> Option<u128> {
+        self.find(peer).map(Lineage::code_id)
     }
 
     fn find(&self, peer: P) -> Option<&Lineage> {

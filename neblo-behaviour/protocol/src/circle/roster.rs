@@ -26,7 +26,7 @@ const MAX_REMOVALS: usize = MAX_REMOVALS_BY_FOUNDER + MAX_FRIENDS * MAX_REMOVALS
 
 record! {
     /// The part of a roster that a node keeps over restarts.
-    struct Memory<P> {
+    struct SavedRoster<P> {
         1 => removals: List<Removal, MAX_REMOVALS>,
         2 => friends: List<Pass<P>, MAX_FRIENDS>,
         3 => closings: List<ClosingRecord, MAX_CLOSINGS>,
@@ -71,7 +71,7 @@ impl<P: Peer> Roster<P> {
         let (passes, removals, closings) = (BTreeMap::new(), BTreeMap::new(), Closings::default());
         let mut roster =
             Self { me, chain: circle.chain.clone(), passes, people, removals, closings, is_latecomer: false };
-        if let Ok(Memory { removals, friends, closings, arrivals }) = from_bytes::<Memory<P>>(&circle.memory) {
+        if let Ok(SavedRoster { removals, friends, closings, arrivals }) = from_bytes::<SavedRoster<P>>(&circle.memory) {
             removals.iter().for_each(|removal| _ = roster.add_removal(keys, removal));
             arrivals.into_inner().into_iter().for_each(|arrival| roster.closings.add_arrival(arrival));
             closings.iter().for_each(|record| _ = roster.add_closing(keys, record));
@@ -90,7 +90,7 @@ impl<P: Peer> Roster<P> {
     pub(crate) fn write_memory(&self) -> Vec<u8> {
         let mut friends: Vec<_> = self.list_friends(|_| false).into_iter().cloned().collect();
         friends.sort_by_key(|pass| pass.contact.peer);
-        to_bytes(&Memory {
+        to_bytes(&SavedRoster {
             removals: List::chop(self.removals().cloned().collect()),
             friends: List::chop(friends),
             closings: List::chop(self.closings().cloned().collect()),
@@ -218,7 +218,7 @@ impl<P: Peer> Roster<P> {
         }
         // The codes of removed members are gone with them. This frees the room that they have taken.
         self.removals.retain(|_, (_, other)| !removal.removes(&other.by));
-        let branch = (!removal.by.steps.is_empty()).then(|| Lineage::of(&removal.by).name_code());
+        let branch = (!removal.by.steps.is_empty()).then(|| Lineage::of(&removal.by).code_id());
         let most = if branch.is_some() { MAX_REMOVALS_PER_CODE } else { MAX_REMOVALS_BY_FOUNDER };
         let of_branch = self.removals.values().filter(|(other, _)| *other == branch).count();
         if of_branch >= most || branch.is_some() && self.removals.len() >= MAX_REMOVALS - MAX_REMOVALS_BY_FOUNDER {

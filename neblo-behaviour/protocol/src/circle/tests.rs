@@ -26,7 +26,7 @@ fn sign_pass(peer: u32, chain: Chain) -> Pass<u32> {
     create_roster(peer, chain).sign_pass(&StandInKeys::new(peer), &Contact::bare(peer), 1)
 }
 
-fn name_code(code: u32) -> CodeKey {
+fn code_id(code: u32) -> CodeKey {
     CodeKey::new(StandInKeys::new(code).identity()).unwrap()
 }
 
@@ -91,10 +91,10 @@ fn a_pass_needs_all_its_signatures() {
 fn a_member_cannot_crowd_out_the_removals_of_others() {
     let (keys, mut roster) = (StandInKeys::new(0), create_roster(0, found()));
     let [flooder, friend] = [1, 2].map(|peer| create_roster(peer, invite(&found(), 1_000 + peer, 1, peer).unwrap()));
-    let flood = (0..100).map(|code| flooder.sign_removal(&StandInKeys::new(1), name_code(code)));
+    let flood = (0..100).map(|code| flooder.sign_removal(&StandInKeys::new(1), code_id(code)));
     assert_eq!(flood.filter(|removal| roster.add_removal(&keys, removal).is_some()).count(), 32);
-    assert!(roster.add_removal(&keys, &friend.sign_removal(&StandInKeys::new(2), name_code(7))).is_some());
-    assert!(roster.add_removal(&keys, &roster.sign_removal(&keys, name_code(1_001))).is_some());
+    assert!(roster.add_removal(&keys, &friend.sign_removal(&StandInKeys::new(2), code_id(7))).is_some());
+    assert!(roster.add_removal(&keys, &roster.sign_removal(&keys, code_id(1_001))).is_some());
     assert_eq!(roster.removals().count(), 2);
 }
 
@@ -116,7 +116,7 @@ fn false_nodes_push_no_friend_out_of_the_roster_or_its_memory() {
 fn close(by: &Chain, code: u32, members: &[u32]) -> Vec<ClosingRecord> {
     let keys = StandInKeys::new(u32::from_le_bytes(*by.member().first_chunk().unwrap()));
     let members: Vec<_> = members.iter().map(|member| StandInKeys::new(*member).identity()).collect();
-    Closing::sign(&keys, by, name_code(code), &members, 100).0
+    Closing::sign(&keys, by, code_id(code), &members, 100).0
 }
 
 /// Gives records to the roster of `me`. Returns those by which it vouches, and the peers that it expels.
@@ -153,7 +153,7 @@ fn a_member_vouches_only_for_those_whom_it_saw_before_the_closing() {
     assert!(!admits(&mut founder, 6, &invite(&late, 1_003, 0, 6).unwrap(), 200));
 
     let keys = StandInKeys::new(0);
-    founder.add_removal(&keys, &founder.sign_removal(&keys, name_code(1_001))).unwrap();
+    founder.add_removal(&keys, &founder.sign_removal(&keys, code_id(1_001))).unwrap();
     assert_eq!(founder.apply_closings(&keys).1, [2]);
 }
 

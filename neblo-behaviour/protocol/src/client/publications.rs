@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{ClientCtx, ClientEvent, Visibility};
-use crate::context::{Peer, Time, draw};
+use crate::context::{Peer, Time, random_bytes};
 use crate::interface::{Announcement, Answer, PublicationId, Purpose, Token};
 
 /// Wait before repeating an unanswered announcement or renewal.
@@ -171,7 +171,7 @@ impl Publication {
         let is_old = self.exposed_since.is_some_and(|since| ctx.now.since(since) >= HITS_LAST);
         if is_old && self.path_mut(Purpose::Publishing).is_some_and(|path| path.stored) {
             self.exposed_since = None;
-            self.stage = Stage::Replacing { former: std::mem::replace(&mut self.registration, draw(ctx.rng)) };
+            self.stage = Stage::Replacing { former: std::mem::replace(&mut self.registration, random_bytes(ctx.rng)) };
             // The leader knows no path of the new registration, so announce it over both.
             self.paths.iter_mut().for_each(|path| path.due = ctx.now);
         }

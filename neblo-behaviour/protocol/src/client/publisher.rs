@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::publications::{PATHS, PathState, Publication, REPEAT_AFTER, Stage};
 use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer};
 use crate::codec::{Blob, List};
-use crate::context::{Peer, Time, draw};
+use crate::context::{Peer, Time, random_bytes};
 use crate::hashing::{finish, hasher};
 use crate::interface::{Announcement, Answer, Failure, PublicationId, Purpose, Token, day_at, publication_id};
 use crate::leader_rpc::{Announce, LeaderRequest, MAX_RENEWED, Renew, prove_ownership};
@@ -112,7 +112,7 @@ impl<P: Peer> Client<P> {
             true => finish(
                 hasher!("neblo 1 registration").update(&announcement.secret).update(&id.0).update(&ctx.keys.identity()),
             ),
-            false => draw(ctx.rng),
+            false => random_bytes(ctx.rng),
         };
         self.withdrawn.retain(|(withdrawn, _)| *withdrawn != registration);
         let publication = Publication {

@@ -16,7 +16,7 @@ use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer};
 use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
 use crate::codec::Blob;
-use crate::context::{Peer, Time, draw};
+use crate::context::{Peer, Time, random_bytes};
 use crate::interface::{Answer, Failure, Hit, MAX_PUBLICATION, Purpose, Refusal, Search, Token, day_at};
 use crate::leader_rpc::{Hits, LONGEST_WINDOW, LeaderRequest, Lookup, Resolve, Resolved, SealedResolve};
 
@@ -284,7 +284,7 @@ impl<P: Peer> Client<P> {
             return Err(Failure::Overloaded);
         }
         let request = ctx.rng.next_u64();
-        let (ticket, nonce) = (draw(ctx.rng), Some(draw(ctx.rng)));
+        let (ticket, nonce) = (random_bytes(ctx.rng), Some(random_bytes(ctx.rng)));
         let resolve = Resolve { request, subgroup: hit.subgroup, row: hit.registration, ticket, nonce };
         let until = ctx.now + CONNECT_WITHIN;
         let stream = PendingStream {
@@ -433,8 +433,8 @@ impl<P: Peer> Client<P> {
             return ctx.emit(ClientEvent::Answer(stream.token, Answer::Failed(failure)));
         }
         let request = ctx.rng.next_u64();
-        (stream.resolve.request, stream.resolve.ticket) = (request, draw(ctx.rng));
-        stream.resolve.nonce = Some(draw(ctx.rng));
+        (stream.resolve.request, stream.resolve.ticket) = (request, random_bytes(ctx.rng));
+        stream.resolve.nonce = Some(random_bytes(ctx.rng));
         (stream.stage, stream.early) = (Stage::Resting, false);
         ctx.arm(wait, ClientTimer::RetryStream(request));
         ctx.arm(stream.until.since(ctx.now), ClientTimer::EndRequest(request));
@@ -469,7 +469,7 @@ impl<P: Peer> Client<P> {
     }
 }
 
-/// Hides a row in another subgroup from this peer's own leader. Both leaders must have a shelf: those of earlier releases have none,
+/// Hides a row in another subgroup from this peer's own leader. Both leaders must have a shard: those of earlier releases have none,
 /// and know no sealed requests.
 fn hide_row<P: Peer>(
     ctx: &mut ClientCtx<'_, P>,
@@ -477,8 +477,8 @@ fn hide_row<P: Peer>(
     sealing: &BTreeMap<OverlayAddr, (P, [u8; 32])>,
     resolve: &Resolve,
 ) -> LeaderRequest {
-    let has_shelf = |subgroup, leader| sealing.get(&subgroup).is_some_and(|(signer, _)| *signer == leader);
-    let may_seal = own.is_some_and(|(subgroup, leader)| subgroup != resolve.subgroup && has_shelf(subgroup, leader));
+    let has_shard = |subgroup, leader| sealing.get(&subgroup).is_some_and(|(signer, _)| *signer == leader);
+    let may_seal = own.is_some_and(|(subgroup, leader)| subgroup != resolve.subgroup && has_shard(subgroup, leader));
     let key = sealing.get(&resolve.subgroup).filter(|_| may_seal);
     let sealed = key.and_then(|(_, key)| SealedResolve::new(ctx.keys, ctx.rng, key, resolve));
     sealed.map_or_else(|| LeaderRequest::Resolve(resolve.clone()), LeaderRequest::SealedResolve)

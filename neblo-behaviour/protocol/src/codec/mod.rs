@@ -237,7 +237,7 @@ macro_rules! record {
             $($(#[$fmeta])* #[doc = concat!("\n\nKey ", stringify!($key), ".")] pub $field: $ty),*
         }
 
-        impl $(<$p: $crate::context::Peer>)? $crate::codec::Wire for $name $(<$p>)? {
+        impl $(<$p: $crate::peer::Peer>)? $crate::codec::Wire for $name $(<$p>)? {
             #[allow(unused_mut, unused_variables)]
             fn put(&self, writer: &mut $crate::codec::Writer) {
                 let mut len = 0usize;
@@ -285,7 +285,7 @@ macro_rules! choice {
             $($(#[$vmeta])* #[doc = concat!("\n\nKind ", stringify!($key), ".")] $variant($ty)),*
         }
 
-        impl $(<$p: $crate::context::Peer>)? $crate::codec::Wire for $name $(<$p>)? {
+        impl $(<$p: $crate::peer::Peer>)? $crate::codec::Wire for $name $(<$p>)? {
             fn put(&self, writer: &mut $crate::codec::Writer) {
                 $crate::codec::put_array(writer, 2);
                 match self { $( Self::$variant(value) => {
@@ -312,7 +312,7 @@ pub(crate) use choice;
 /// Adds encoding to types that travel outside frames: in the multicast, in a payload, or sealed.
 macro_rules! standalone {
     ($($name:ident $(<$p:ident>)?),* $(,)?) => { $(
-        impl $(<$p: $crate::context::Peer>)? $name $(<$p>)? {
+        impl $(<$p: $crate::peer::Peer>)? $name $(<$p>)? {
             /// Encodes the value.
             pub fn to_bytes(&self) -> Vec<u8> {
                 $crate::codec::to_bytes(self)

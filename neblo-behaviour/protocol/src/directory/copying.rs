@@ -141,7 +141,7 @@ impl<P: Peer> Directory<P> {
     /// Marks a row or path as changed.
     pub(super) fn mark_changed(&mut self, ctx: &mut DirectoryCtx<'_, P>, key: TablePart<P>) {
         if let TablePart::Row(number) = key {
-            self.mark_for_shelf(ctx, number);
+            self.mark_for_shard(ctx, number);
         }
         if self.copies.followers.is_empty() {
             return;
@@ -280,7 +280,7 @@ mod tests {
         directory.copies.label_key = [1; 32];
         let [end, other] = [70, 71].map(|id| PathEnd { last_relay: 7, id });
         let label = directory.label(end);
-        directory.table_key = OwnTableKey::draw(&mut StdRng::seed_from_u64(1));
+        directory.table_key = OwnTableKey::random(&mut StdRng::seed_from_u64(1));
         assert_eq!(directory.label(end), label);
         assert_ne!(directory.label(other), label);
         directory.copies.label_key = [2; 32];

@@ -13,7 +13,7 @@ use super::{
 use crate::address::OverlayAddr;
 use crate::circle::Party;
 use crate::codec::{Blob, List, to_bytes};
-use crate::context::{Contact, Peer, Time, draw};
+use crate::context::{Contact, Peer, Time, random_bytes};
 use crate::interface::Hit;
 use crate::leader_rpc::{Declined, Hits, LONGEST_WINDOW, LeaderReply, Lookup, MAX_SEALED_PLAIN, PathEnd};
 use crate::rate::{Bucket, Limit, Rates};
@@ -275,7 +275,7 @@ impl<P: Peer> Directory<P> {
 
     /// Sends a lookup to all leaders, and searches this leader's index.
     fn ask_all_leaders(&mut self, ctx: &mut DirectoryCtx<'_, P>, others: OtherLeaders<P>, mut lookup: MemberLookup<P>) {
-        let nonce = draw(ctx.rng);
+        let nonce = random_bytes(ctx.rng);
         *lookup.leader_lookup = LeaderLookup { nonce, sent: ctx.unix, ..*lookup.leader_lookup }.sign(ctx.keys);
         let this_leader = SubgroupLeader { subgroup: lookup.leader_lookup.subgroup, contact: ctx.me.clone() };
         lookup.leaders = others.leaders.into_iter().chain([this_leader]).collect();

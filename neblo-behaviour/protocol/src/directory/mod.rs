@@ -12,9 +12,9 @@
 //!
 //! | a leader | in |
 //! |---|---|
-//! | keeps what its members publish, as rows | `rows`, `room` |
+//! | keeps what its members publish, as rows | `rows`, `quota` |
 //! | sends its members' lookups to all leaders | `lookups` |
-//! | tells the catalogue which rows have changed | `shelf` |
+//! | tells the catalogue which rows have changed | `shard` |
 //! | answers lookups from its index | `searches` |
 //! | joins the paths of requester and publisher | `resolve` |
 //! | lets relays repair a path | `repairable` |
@@ -26,10 +26,10 @@ mod message;
 mod repairable;
 mod replica;
 mod resolve;
-mod room;
+mod quota;
 mod rows;
 mod searches;
-mod shelf;
+mod shard;
 mod table_key;
 #[cfg(test)]
 mod testing;
@@ -77,7 +77,7 @@ pub enum DirectoryTimer {
     ResendPieces,
     /// Ask the members for the key of the copy again.
     AskForTableKey(u64),
-    /// Take rows off the shelf whose paths nobody has repaired.
+    /// Take rows off the shard whose paths nobody has repaired.
     HideUnreachable,
 }
 

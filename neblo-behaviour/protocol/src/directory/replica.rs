@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::copying::TablePart;
 use super::repairable::{MAX_PATHS, RepairablePath, RepairablePaths};
-use super::room::{MAX_ROWS, MAX_TABLE_BYTES};
+use super::quota::{MAX_ROWS, MAX_TABLE_BYTES};
 use super::rows::{Row, SealedRow, row_number};
 use super::{
     CopiedRow, Directory, DirectoryCtx, DirectoryEvent, DirectoryMessage, SubgroupLeader, TableCopied, TableCopy,

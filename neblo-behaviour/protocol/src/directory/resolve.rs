@@ -13,7 +13,7 @@ use super::{
 };
 use crate::address::OverlayAddr;
 use crate::circle::Party;
-use crate::context::{Contact, Peer, Time, draw};
+use crate::context::{Contact, Peer, Time, random_bytes};
 use crate::leader_rpc::{
     Incoming, LeaderReply, PathEnd, Resolve, Resolved, SealedResolve, SealedTarget, open_target, publisher_ticket,
 };
@@ -184,7 +184,7 @@ impl<P: Peer> Directory<P> {
             return send_resolved(ctx, *requester, *request, None);
         }
         let nonce = nonce.filter(|nonce| self.streams.may_use(nonce, (*request, *ticket)));
-        let nonce = nonce.unwrap_or_else(|| draw(ctx.rng));
+        let nonce = nonce.unwrap_or_else(|| random_bytes(ctx.rng));
         ctx.arm(PREPARED_WITHIN, DirectoryTimer::AbandonStream(nonce));
         if is_own {
             *leader = Some(self.me);
@@ -297,7 +297,7 @@ impl<P: Peer> Directory<P> {
         let first_attempt = self.leads.filter(|_| attempts == 0);
         let expected_ticket =
             first_attempt.map(|leads| publisher_ticket(&asker.requester_nonce, leads.subgroup, number));
-        let ticket = expected_ticket.filter(|it| !self.streams.open.contains_key(it)).unwrap_or_else(|| draw(ctx.rng));
+        let ticket = expected_ticket.filter(|it| !self.streams.open.contains_key(it)).unwrap_or_else(|| random_bytes(ctx.rng));
         let end = path.map(|(publisher, _)| publisher.end);
         let stream = StreamRequest::Publisher { asker, row: number, end, attempts: attempts + 1 };
         self.streams.open.insert(ticket, stream);

@@ -7,7 +7,7 @@ use derive_where::derive_where;
 
 use super::copying::TablePart;
 use super::repairable::BROKEN_FOR;
-use super::room::Room;
+use super::quota::Quota;
 use super::{CopiedRow, Directory, DirectoryCtx, DirectoryEvent, ReturnPath, send_reply};
 use crate::address::OverlayAddr;
 use crate::circle::Party;
@@ -72,7 +72,7 @@ impl<P> PublisherPath<P> {
 #[derive(Clone, Debug)]
 pub(super) struct Row<P> {
     pub(super) registration: [u8; 16],
-    /// The last relay whose share of space it uses ([`Room`]).
+    /// The last relay whose share of space it uses ([`Quota`]).
     charged_relay: Party<P>,
     /// The publisher's path, and its second path if it has one. At least one is set.
     paths: [Option<PublisherPath<P>>; 2],
@@ -238,7 +238,7 @@ pub(super) struct Rows<P> {
     rows: BTreeMap<u64, Row<P>>,
     /// Keys that their publishers own, each with the number of its row.
     owned: BTreeSet<([u8; 32], u64)>,
-    room: Room<Party<P>>,
+    quota: Quota<Party<P>>,
 }
 
 impl<P: Peer> Rows<P> {
@@ -273,14 +273,14 @@ impl<P: Peer> Rows<P> {
         if row.is_owned {
             self.owned.insert((row.key, number));
         }
-        self.room.take(row.charged_relay, row.payload.len());
+        self.quota.take(row.charged_relay, row.payload.len());
         self.rows.insert(number, row);
     }
 
     fn remove(&mut self, number: u64) {
         if let Some(row) = self.rows.remove(&number) {
             self.owned.remove(&(row.key, number));
-            self.room.give_back(row.charged_relay, row.payload.len());
+            self.quota.give_back(row.charged_relay, row.payload.len());
         }
     }
 
@@ -297,10 +297,10 @@ impl<P: Peer> Rows<P> {
         let row = self.rows.get_mut(&row_number(registration)).filter(|row| row.registration == *registration)?;
         row.until = draw_end(ctx, lasts);
         let (last, len) = (ctx.paths.people().party(return_path.end.last_relay), row.payload.len());
-        if row.charged_relay != last && self.room.has(last, len) {
+        if row.charged_relay != last && self.quota.has(last, len) {
             // After a takeover, it still counts for the former leader.
-            self.room.give_back(row.charged_relay, len);
-            self.room.take(last, len);
+            self.quota.give_back(row.charged_relay, len);
+            self.quota.take(last, len);
             row.charged_relay = last;
         }
         Some(row.record_request(ctx.now, return_path, renew.request, renew.second))
@@ -336,7 +336,7 @@ impl<P: Peer> Directory<P> {
         let earlier = self.rows.get(number);
         let is_taken = earlier.is_some_and(|earlier| earlier.registration != announce.registration);
         let last_relay = ctx.paths.people().party(from.end.last_relay);
-        let has_room = self.rows.room.has(last_relay, announce.payload.len())
+        let has_room = self.rows.quota.has(last_relay, announce.payload.len())
             || earlier.is_some_and(|earlier| earlier.payload.len() >= announce.payload.len());
         if announce.expiry_day < day_at(ctx.unix) || !has_room || is_taken {
             return send_reply(ctx, from, LeaderReply::Declined(Declined { request: announce.request }));
@@ -397,7 +397,7 @@ impl<P: Peer> Directory<P> {
             self.remove_row(ctx, number);
         }
         if self.sealed.remove(&number).is_some() {
-            self.mark_for_shelf(ctx, number);
+            self.mark_for_shard(ctx, number);
         }
     }
 
@@ -410,7 +410,7 @@ impl<P: Peer> Directory<P> {
     pub(super) fn remove_stale_rows(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
         let (now, today) = (ctx.now, day_at(ctx.unix));
         // Rows of publishers that are here need the space more.
-        let is_scarce = self.rows.room.is_scarce();
+        let is_scarce = self.rows.quota.is_scarce();
         let is_gone = |row: &Row<P>| row.is_orphaned(now) && (!row.lingers || is_scarce);
         let is_stale = |row: &Row<P>| row.until <= now || row.expiry_day < today || is_gone(row);
         let stale: Vec<_> = self.rows.rows.iter().filter(|(_, row)| is_stale(row)).map(|(number, _)| *number).collect();

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::replica::EarlyMessage;
 use super::{AskTableKey, Directory, DirectoryCtx, DirectoryMessage, DirectoryTimer, Leadership, TableKey};
-use crate::context::{Contact, Peer, Time, draw};
+use crate::context::{Contact, Peer, Time, random_bytes};
 use crate::hashing::{finish, hasher};
 use derive_where::derive_where;
 use rand::Rng;
@@ -45,13 +45,13 @@ pub(super) struct OwnTableKey<P> {
 }
 
 impl<P: Peer> OwnTableKey<P> {
-    pub(super) fn draw(rng: &mut dyn Rng) -> Self {
-        Self { key: draw(rng), ..Self::default() }
+    pub(super) fn random(rng: &mut dyn Rng) -> Self {
+        Self { key: random_bytes(rng), ..Self::default() }
     }
 
     /// Draws the first key of a leader, and its secret for the labels of paths. Keepers of the key learn nothing of the secret.
     pub(super) fn draw_first(rng: &mut dyn Rng) -> (Self, [u8; 32]) {
-        let drawn: [u8; 32] = draw(rng);
+        let drawn: [u8; 32] = random_bytes(rng);
         let key = finish(hasher!("neblo 1 first table key").update(&drawn));
         let labels = finish(hasher!("neblo 1 path labels").update(&drawn));
         (Self { key, ..Self::default() }, labels)
@@ -65,7 +65,7 @@ impl<P: Peer> Directory<P> {
         let own = &self.table_key;
         let has_holder = followers.iter().any(|follower| own.key_holders.contains(&follower.peer));
         if has_holder || own.copied.len().max(own.key_holders.len()) > MAX_MEMBERS_PER_KEY {
-            self.table_key = OwnTableKey::draw(ctx.rng);
+            self.table_key = OwnTableKey::random(ctx.rng);
             self.restart_copies(ctx);
         }
         self.table_key.copied.extend(followers.iter().map(|follower| follower.peer));

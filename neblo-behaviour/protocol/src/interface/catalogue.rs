@@ -5,7 +5,8 @@ use crate::address::OverlayAddr;
 use crate::codec::{Blob, record};
 
 record! {
-    /// A publication on a leader's shelf.
+    /// A publication on a leader's shard.
+    #[doc(alias("record", "index entry", "shard"))]
     pub struct ShelfRow {
         /// The number of its row at that leader.
         1 => number: u64,
@@ -21,7 +22,7 @@ record! {
 }
 
 impl ShelfRow {
-    /// Returns the hit that leads to this row on a subgroup's shelf.
+    /// Returns the hit that leads to this row on a subgroup's shard.
     pub fn to_hit(&self, subgroup: OverlayAddr) -> Hit {
         let Self { number, key, expiry_day, payload, .. } = self.clone();
         Hit { key, expiry_day, payload, subgroup, registration: number, reference: None }

@@ -57,6 +57,7 @@ pub enum HandlerKind {
 
 /// A forwarder's decision.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[doc(alias("forwarding decision"))]
 pub enum Passage {
     /// Forward the message with this payload.
     Forward(Vec<u8>),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::calendar::Calendar;
+use super::timer_wheel::TimerWheel;
 use super::return_path::ReturnPath;
 use super::{
     Message, Messaging, MessagingCtx, MessagingEvent, MessagingTimer, Payload, Request, Router, Subject, wait_of,
@@ -59,7 +59,7 @@ struct Paused<P> {
 pub(super) struct Forwarders<P> {
     active: BTreeSet<(u16, Passing)>,
     paused: BTreeMap<u64, Paused<P>>,
-    calendar: Calendar,
+    timer_wheel: TimerWheel,
     shares: Shares<P>,
     bytes: usize,
     /// The shares and the number of messages at each port.
@@ -71,7 +71,7 @@ impl<P: Peer> Default for Forwarders<P> {
         Self {
             active: BTreeSet::new(),
             paused: BTreeMap::new(),
-            calendar: Calendar::new(BUCKET_LENGTH),
+            timer_wheel: TimerWheel::new(BUCKET_LENGTH),
             shares: Shares::default(),
             bytes: 0,
             ports: BTreeMap::new(),
@@ -80,7 +80,7 @@ impl<P: Peer> Default for Forwarders<P> {
 }
 
 /// Whether there is room for another message.
-enum Room<P> {
+enum Capacity<P> {
     Free,
     /// This neighbour must lose its newest message first. With a port, only messages there count.
     TakeFrom {
@@ -99,15 +99,15 @@ impl<P: Peer> Forwarders<P> {
         self.paused.len()
     }
 
-    fn room(&self, from: P, port: u16, bytes: usize) -> Room<P> {
+    fn room(&self, from: P, port: u16, bytes: usize) -> Capacity<P> {
         let (loser, port) = match self.ports.get(&port) {
             Some((shares, count)) if *count >= MAX_PER_PORT => (shares.gives_way(from), Some(port)),
             _ if self.paused.len() >= MAX_PASSING || self.bytes + bytes > MAX_BYTES => {
                 (self.shares.gives_way(from), None)
             }
-            _ => return Room::Free,
+            _ => return Capacity::Free,
         };
-        loser.map_or(Room::None, |loser| Room::TakeFrom { loser, port })
+        loser.map_or(Capacity::None, |loser| Capacity::TakeFrom { loser, port })
     }
 
     /// Removes a neighbour's newest message, or its newest one at this port.
@@ -123,7 +123,7 @@ impl<P: Peer> Forwarders<P> {
         let (shares, count) = self.ports.entry(paused.port).or_default();
         shares.add(paused.from);
         *count += 1;
-        if let Some((after, bucket)) = self.calendar.add(ctx.now, paused.until, pass) {
+        if let Some((after, bucket)) = self.timer_wheel.add(ctx.now, paused.until, pass) {
             ctx.out.arm(after, MessagingTimer::StopPaused(bucket));
         }
         self.paused.insert(pass, paused);
@@ -131,7 +131,7 @@ impl<P: Peer> Forwarders<P> {
 
     fn take(&mut self, pass: u64) -> Option<Paused<P>> {
         let paused = self.paused.remove(&pass)?;
-        self.calendar.remove(paused.until, pass);
+        self.timer_wheel.remove(paused.until, pass);
         self.shares.remove(paused.from);
         self.bytes = self.bytes.saturating_sub(paused.bytes);
         if let Some((shares, count)) = self.ports.get_mut(&paused.port) {
@@ -209,9 +209,9 @@ impl<P: Peer> Messaging<P> {
         let (kind, bytes) = (message.passing(), payload.len());
         loop {
             let replaced = match self.forwarders.room(from, port, bytes) {
-                Room::Free => break,
-                Room::None => None,
-                Room::TakeFrom { loser, port } => self.forwarders.take_newest(loser, port),
+                Capacity::Free => break,
+                Capacity::None => None,
+                Capacity::TakeFrom { loser, port } => self.forwarders.take_newest(loser, port),
             };
             let Some(replaced) = replaced else { return self.stop(ctx, message, Failure::Overloaded) };
             self.stop(ctx, replaced.message, Failure::Overloaded);
@@ -271,7 +271,7 @@ impl<P: Peer> Messaging<P> {
 
     /// Stops messages whose forwarder has not decided in time.
     pub(super) fn stop_paused(&mut self, ctx: &mut MessagingCtx<'_, P>, bucket: u64) {
-        for pass in self.forwarders.calendar.expire(bucket) {
+        for pass in self.forwarders.timer_wheel.expire(bucket) {
             if let Some(paused) = self.forwarders.take(pass) {
                 self.stop(ctx, paused.message, Failure::Overloaded);
             }

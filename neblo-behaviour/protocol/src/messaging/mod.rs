@@ -25,7 +25,7 @@
 //! Nobody can tell a neighbour's own messages from those that it forwards. This hides the requester. But a flood from farther away
 //! also slows down other messages through the same neighbour.
 
-mod calendar;
+mod timer_wheel;
 mod forwarders;
 mod message;
 mod onion;

@@ -24,7 +24,7 @@ use derive_where::derive_where;
 
 use super::{LONGEST_WAIT, MessagingCtx, Subject};
 use crate::address::OverlayAddr;
-use crate::context::{Peer, Time, below, draw};
+use crate::context::{Peer, Time, below, random_bytes};
 use crate::seal::{Keys, LAYER, LAYER_PLAIN};
 
 /// Number of layers. Tuned by hand: 22 hops, a peer that answers in the owner's place, and the requester. A ring of a million peers
@@ -116,7 +116,7 @@ impl<P> std::fmt::Debug for Onions<P> {
 impl<P: Peer> Onions<P> {
     /// Creates a stack without layers.
     pub(super) fn empty(ctx: &mut MessagingCtx<'_, P>) -> Onion {
-        Box::new(draw(ctx.rng))
+        Box::new(random_bytes(ctx.rng))
     }
 
     /// Draws the most hops for a request. The number is random, so that nobody can tell the distance to the requester.
@@ -128,7 +128,7 @@ impl<P: Peer> Onions<P> {
         match self.key {
             Some((key, since)) if ctx.now.since(since) < LONGEST_WAIT => key,
             old => {
-                let key = draw(ctx.rng);
+                let key = random_bytes(ctx.rng);
                 self.previous = old.map(|(key, _)| key);
                 self.key = Some((key, ctx.now));
                 key
@@ -166,7 +166,7 @@ impl<P: Peer> Onions<P> {
             let mut rest = sealed.to_vec();
             let Some(plain) = keys.open_layer(&key, head, &mut rest) else { continue };
             let layer = Layer::from_bytes(&plain)?;
-            rest.extend(draw::<LAYER>(ctx.rng));
+            rest.extend(random_bytes::<LAYER>(ctx.rng));
             return (layer.until >= ctx.now).then_some((layer, rest.into_boxed_slice().try_into().ok()?));
         }
         None

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::calendar::Calendar;
+use super::timer_wheel::TimerWheel;
 use super::onion::Onions;
 use super::return_path::{ReturnPath, Sent};
 use super::{
@@ -64,12 +64,12 @@ pub struct OutgoingRequest<P> {
 #[derive(Clone, Debug)]
 pub(super) struct OwnRequests<P> {
     rows: BTreeMap<u64, OwnRequest<P>>,
-    calendar: Calendar,
+    timer_wheel: TimerWheel,
 }
 
 impl<P> Default for OwnRequests<P> {
     fn default() -> Self {
-        Self { rows: BTreeMap::new(), calendar: Calendar::early(BUCKET_LENGTH) }
+        Self { rows: BTreeMap::new(), timer_wheel: TimerWheel::early(BUCKET_LENGTH) }
     }
 }
 
@@ -110,7 +110,7 @@ impl<P: Peer> Messaging<P> {
                 last_failure: Failure::TimedOut,
             };
             self.own_requests.rows.insert(id, open);
-            if let Some((after, bucket)) = self.own_requests.calendar.add(ctx.now, deadline, id) {
+            if let Some((after, bucket)) = self.own_requests.timer_wheel.add(ctx.now, deadline, id) {
                 ctx.out.arm(after, MessagingTimer::EndRequests(bucket));
             }
             ids.push(id);
@@ -133,7 +133,7 @@ impl<P: Peer> Messaging<P> {
 
     fn close(&mut self, id: u64) -> Option<OwnRequest<P>> {
         let open = self.own_requests.rows.remove(&id)?;
-        self.own_requests.calendar.remove(open.deadline, id);
+        self.own_requests.timer_wheel.remove(open.deadline, id);
         if let Sent::Track(track) = open.sent {
             self.tracks.remove(track);
         }
@@ -242,7 +242,7 @@ impl<P: Peer> Messaging<P> {
 
     /// Ends requests whose time is up, with the result of their last attempt.
     pub(super) fn end_requests(&mut self, ctx: &mut MessagingCtx<'_, P>, bucket: u64) {
-        for id in self.own_requests.calendar.expire(bucket) {
+        for id in self.own_requests.timer_wheel.expire(bucket) {
             let Some(failure) = self.own_requests.rows.get(&id).map(|open| open.last_failure.clone()) else { continue };
             self.finish(ctx, id, Err(failure));
         }

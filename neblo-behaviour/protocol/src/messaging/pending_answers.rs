@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::calendar::Calendar;
+use super::timer_wheel::TimerWheel;
 use super::{MessagingCtx, MessagingTimer, ReturnPath};
 use crate::context::{Peer, Time};
 use crate::shares::Shares;
@@ -19,13 +19,13 @@ const BUCKET_LENGTH: Duration = Duration::from_millis(250);
 #[derive(Clone, Debug)]
 pub(super) struct PendingAnswers<P> {
     rows: BTreeMap<u64, (ReturnPath<P>, Time)>,
-    calendar: Calendar,
+    timer_wheel: TimerWheel,
     shares: Shares<Option<P>>,
 }
 
 impl<P: Peer> Default for PendingAnswers<P> {
     fn default() -> Self {
-        Self { rows: BTreeMap::new(), calendar: Calendar::new(BUCKET_LENGTH), shares: Shares::default() }
+        Self { rows: BTreeMap::new(), timer_wheel: TimerWheel::new(BUCKET_LENGTH), shares: Shares::default() }
     }
 }
 
@@ -53,7 +53,7 @@ impl<P: Peer> PendingAnswers<P> {
             gone = newest.and_then(|newest| self.take(newest));
         }
         self.shares.add(return_path.peer());
-        if let Some((after, bucket)) = self.calendar.add(ctx.now, until, ask) {
+        if let Some((after, bucket)) = self.timer_wheel.add(ctx.now, until, ask) {
             ctx.out.arm(after, MessagingTimer::ExpireAnswers(bucket));
         }
         self.rows.insert(ask, (return_path, until));
@@ -63,14 +63,14 @@ impl<P: Peer> PendingAnswers<P> {
     /// Removes a request and returns the return path of its answer.
     pub(super) fn take(&mut self, ask: u64) -> Option<ReturnPath<P>> {
         let (return_path, until) = self.rows.remove(&ask)?;
-        self.calendar.remove(until, ask);
+        self.timer_wheel.remove(until, ask);
         self.shares.remove(return_path.peer());
         Some(return_path)
     }
 
     /// Removes requests whose requesters wait no longer.
     pub(super) fn expire(&mut self, bucket: u64) {
-        for ask in self.calendar.expire(bucket) {
+        for ask in self.timer_wheel.expire(bucket) {
             self.take(ask);
         }
     }

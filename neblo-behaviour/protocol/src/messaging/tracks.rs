@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::calendar::Calendar;
+use super::timer_wheel::TimerWheel;
 use super::{MessagingCtx, MessagingTimer, ReturnKey, ReturnPath, Subject};
 use crate::context::{Peer, Time};
 use crate::shares::Shares;
@@ -50,13 +50,13 @@ impl<P: Copy> Track<P> {
 pub(super) struct Tracks<P> {
     /// Tracks by their id at the next hop.
     tracks: BTreeMap<u64, Track<P>>,
-    calendar: Calendar,
+    timer_wheel: TimerWheel,
     shares: Shares<P>,
 }
 
 impl<P: Peer> Default for Tracks<P> {
     fn default() -> Self {
-        Self { tracks: BTreeMap::new(), calendar: Calendar::new(BUCKET_LENGTH), shares: Shares::default() }
+        Self { tracks: BTreeMap::new(), timer_wheel: TimerWheel::new(BUCKET_LENGTH), shares: Shares::default() }
     }
 }
 
@@ -92,7 +92,7 @@ impl<P: Peer> Tracks<P> {
         }
         let id = ctx.rng.next_u64();
         self.remove(id);
-        if let Some((after, bucket)) = self.calendar.add(ctx.now, track.until, id) {
+        if let Some((after, bucket)) = self.timer_wheel.add(ctx.now, track.until, id) {
             ctx.out.arm(after, MessagingTimer::ExpireTracks(bucket));
         }
         self.tracks.insert(id, track);
@@ -115,7 +115,7 @@ impl<P: Peer> Tracks<P> {
 
     /// Removes expired tracks. Nobody needs an answer, because the requester has a time-out of its own.
     pub(super) fn expire(&mut self, bucket: u64) {
-        for id in self.calendar.expire(bucket) {
+        for id in self.timer_wheel.expire(bucket) {
             self.remove(id);
         }
     }
@@ -123,7 +123,7 @@ impl<P: Peer> Tracks<P> {
     /// Removes a track.
     pub(super) fn remove(&mut self, id: u64) -> Option<Track<P>> {
         let track = self.tracks.remove(&id)?;
-        self.calendar.remove(track.until, id);
+        self.timer_wheel.remove(track.until, id);
         if let Some(from) = track.from {
             self.shares.remove(from);
         }

@@ -51,6 +51,7 @@ mod open;
 mod other_rings;
 mod output;
 mod paper;
+mod numbered_timers;
 mod ports;
 mod ranges;
 mod ring_port;
@@ -79,7 +80,6 @@ use super::paper::Paper;
 use super::path::{PathConfig, Paths};
 use super::policy::PathPolicy;
 use super::rate::{Limit, Rates};
-use super::released::NumberedTimers;
 use super::ring::{Fingers, Ring};
 use super::seal::Keys;
 use super::subgroup::{SubgroupMessage, Subgroups};
@@ -97,6 +97,7 @@ pub use output::Output;
 use paper::PaperPaths;
 #[doc(hidden)]
 pub use ports::check_port;
+use numbered_timers::NumberedTimers;
 use ports::{Handlers, ReplyTo};
 use ranges::Ranges;
 #[doc(hidden)]

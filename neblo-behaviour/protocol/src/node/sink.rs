@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::numbered_timers::NumberedTimers;
 use super::{Frame, Output, PrivateFrame};
 use crate::catalogue::{Catalogue, CatalogueEvent, CatalogueTimer};
 use crate::client::{Client, ClientEvent, ClientTimer};
@@ -16,7 +17,6 @@ use crate::link::{LinkEvent, LinkTimer, Links};
 use crate::messaging::{Messaging, MessagingEvent, MessagingTimer};
 use crate::paper::{Paper, PaperEvent, PaperTimer};
 use crate::path::{OpenPathEvent, PathEvent, PathMessage, PathTimer, Paths};
-use crate::released::NumberedTimers;
 use crate::ring::{Ring, RingEvent, RingTimer};
 use crate::subgroup::{SubgroupEvent, SubgroupMessage, SubgroupTimer, Subgroups};
 

@@ -9,7 +9,7 @@ use super::other_rings::OtherRings;
 use super::ring_port::{LOCATE_WITHIN, Locate, RingRequest};
 use super::{Node, ReplyTo, Step, Timer, arm, part};
 use crate::address::OverlayAddr;
-use crate::context::{Contact, Peer, Time, draw};
+use crate::context::{Contact, Peer, Time, random_bytes};
 use crate::interface::{Answer, Event, Failure, Token};
 use crate::ring::Principal;
 
@@ -143,8 +143,8 @@ impl<P: Peer> Node<P> {
 
     /// Draws a new address and incarnation (design D1).
     fn draw_place(&mut self, step: &mut Step<'_, P>) -> Principal<P> {
-        let address = OverlayAddr::from_bytes(draw(step.rng));
-        let incarnation = u64::from_be_bytes(draw(step.rng));
+        let address = OverlayAddr::from_bytes(random_bytes(step.rng));
+        let incarnation = u64::from_be_bytes(random_bytes(step.rng));
         self.subscription.failed_attempts.for_address = 0;
         self.subscription.drawn_at = step.now;
         self.fingers.clear();

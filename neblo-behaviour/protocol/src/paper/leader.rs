@@ -13,7 +13,7 @@ use super::{
     PathFailed, Publish, Table, TableRow, TotalPing,
 };
 use crate::codec::{Blob, from_bytes, to_bytes};
-use crate::context::{Contact, Peer, draw};
+use crate::context::{Contact, Peer, random_bytes};
 use crate::interface::{Event, PublicationId, Verdict, day_at};
 
 /// Most rows, paths and searches kept.
@@ -116,7 +116,7 @@ impl<P: Peer> Paper<P> {
         self.leader.ends.insert(connection, last);
         let table_row = TableRow { connection, last: self.contact(ctx, last), content: Some(content.clone()) };
         if let Entry::Vacant(entry) = self.leader.by_content.entry((connection, content.id())) {
-            let row = u64::from_be_bytes(draw(ctx.rng));
+            let row = u64::from_be_bytes(random_bytes(ctx.rng));
             entry.insert(row);
             let payload = content.payload.clone().into_inner();
             ctx.out.emit(PaperEvent::Application(Event::RowAdded { row, payload }));
@@ -172,7 +172,7 @@ impl<P: Peer> Paper<P> {
             asker: ctx.me.clone(),
             identity: Blob::new(ctx.keys.identity()).unwrap_or_default(),
             lookup: lookup.clone(),
-            nonce: draw(ctx.rng),
+            nonce: random_bytes(ctx.rng),
             sent: ctx.unix,
             signature: Blob::default(),
         };

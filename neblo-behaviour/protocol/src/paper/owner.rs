@@ -10,7 +10,7 @@ use super::{
 };
 use crate::address::OverlayAddr;
 use crate::codec::Blob;
-use crate::context::{Peer, draw};
+use crate::context::{Peer, random_bytes};
 use crate::interface::{
     Announcement, Answer, Failure, Hit, MAX_PUBLICATION, PublicationId, Search, Token, day_at, publication_id,
 };
@@ -106,7 +106,7 @@ pub(super) struct OpenDownload {
 
 impl<P: Peer> Paper<P> {
     fn own_connection(&mut self, ctx: &mut PaperCtx<'_, P>) -> Connection {
-        *self.own.connection.get_or_insert_with(|| draw(ctx.rng))
+        *self.own.connection.get_or_insert_with(|| random_bytes(ctx.rng))
     }
 
     /// Returns the number of publications, and of those that a leader holds.

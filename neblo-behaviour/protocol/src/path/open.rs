@@ -16,7 +16,7 @@ use super::forwarding::{open, seal_request};
 use super::streams::Ticket;
 use super::{Expecting, Open, PathCtx, PathMessage, Paths, View, send_broken_to_leader};
 use crate::address::OverlayAddr;
-use crate::context::{Contact, Peer, Time, draw};
+use crate::context::{Contact, Peer, Time, random_bytes};
 use crate::leader_rpc::{LeaderReply, LeaderRequest};
 
 /// Shortest time between two setups. The client asks for the path again with each request that it repeats.
@@ -112,7 +112,7 @@ impl<P: Peer> Paths<P> {
         self.open.close(ctx);
         let ((secret, public), id) = (ctx.keys.generate(ctx.rng), ctx.rng.next_u64());
         let View { subgroup, ref leader, leader_key, .. } = *view;
-        ctx.out.send(leader, PathMessage::Open(Open { id, subgroup, resume: draw(ctx.rng), left: None }));
+        ctx.out.send(leader, PathMessage::Open(Open { id, subgroup, resume: random_bytes(ctx.rng), left: None }));
         let leader = leader.clone();
         self.open.link =
             Some(LeaderLink { subgroup, leader, leader_key, id, secret, public, is_ready: false, unanswered: 0 });

@@ -22,7 +22,7 @@ use super::relay_table::LinkEnd;
 use super::{Open, PathCtx, PathEvent, PathMessage, PathTimer, Paths, View, send_broken_to_leader};
 use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
-use crate::context::{Contact, Peer, Time, draw};
+use crate::context::{Contact, Peer, Time, random_bytes};
 use crate::interface::Purpose;
 use crate::timers::TimerTable;
 
@@ -301,7 +301,7 @@ impl<P: Peer> Paths<P> {
         let first_hop = first.map(|first| self.choose_first_hop(ctx, &view, first));
         let (secret, public) = ctx.keys.generate(ctx.rng);
         let id = ctx.rng.next_u64();
-        let repair_secret = draw(ctx.rng);
+        let repair_secret = random_bytes(ctx.rng);
         let state = match first_hop {
             Some((contact, left)) => {
                 let open = Open { id, subgroup: view.subgroup, resume: repair_secret, left: Some(left) };

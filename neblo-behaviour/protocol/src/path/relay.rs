@@ -15,7 +15,7 @@ use super::repair::next_secret;
 use super::{
     Open, Opened, PathCtx, PathEvent, PathMessage, Paths, RELAYS, View, send_broken_to_leader, send_broken_to_owner,
 };
-use crate::context::{Contact, Peer, draw};
+use crate::context::{Contact, Peer, random_bytes};
 
 /// Most paths to remember after their previous hop seemed dead. The oldest goes first, because such a peer returns within seconds.
 const MAX_ORPHANED: usize = 256;
@@ -81,7 +81,7 @@ impl<P: Peer> Paths<P> {
         let (next, resume, left) = match hop {
             NextHop::Relay { contact, left } => (contact, next_secret(&entry.repair_secret), left),
             // The leader could count the relays with a secret from the chain.
-            NextHop::Leader => (view.leader.clone(), draw(ctx.rng), None),
+            NextHop::Leader => (view.leader.clone(), random_bytes(ctx.rng), None),
         };
         entry.next = next;
         ctx.out

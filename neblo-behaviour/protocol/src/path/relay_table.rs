@@ -196,13 +196,13 @@ impl<P: Peer> RelayTable<P> {
     ///
     /// It drops one from the previous hop with the most paths. If the newcomer would have as many, only a path that has been idle for
     /// long makes room.
-    pub(super) fn room(&self, now: Time, previous: P, most: usize) -> Option<Room<P>> {
+    pub(super) fn room(&self, now: Time, previous: P, most: usize) -> Option<Capacity<P>> {
         let count = self.count(previous);
         if count >= MAX_PER_PREVIOUS_HOP {
             return None;
         }
         if self.entries.len() < most {
-            return Some(Room { instead_of: None });
+            return Some(Capacity { instead_of: None });
         }
         let (heaviest, load) = self.counts.iter().max_by_key(|(_, count)| **count)?;
         let dropped = if *load > count + 1 {
@@ -211,7 +211,7 @@ impl<P: Peer> RelayTable<P> {
             let idlest = self.entries.values().min_by_key(|entry| entry.last_message);
             idlest.filter(|entry| now.since(entry.last_message) >= IDLE_AFTER)
         };
-        dropped.map(|entry| Room { instead_of: Some(entry.key()) })
+        dropped.map(|entry| Capacity { instead_of: Some(entry.key()) })
     }
 
     /// Returns an incomplete path from this previous hop, or else the one that has been idle for longest.
@@ -223,7 +223,7 @@ impl<P: Peer> RelayTable<P> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Room<P> {
+pub(super) struct Capacity<P> {
     /// The path to drop for it.
     pub(super) instead_of: Option<PathKey<P>>,
 }
@@ -255,12 +255,12 @@ mod tests {
     #[test]
     fn a_full_table_drops_a_path_of_the_heaviest_neighbour() {
         let mut table = RelayTable::default();
-        let drops = |previous, id| Some(Room { instead_of: Some(PathKey { previous, id }) });
+        let drops = |previous, id| Some(Capacity { instead_of: Some(PathKey { previous, id }) });
         for (previous, paths) in [(1, 5), (2, 3), (3, 1)] {
             let state = |id: u64| if id == 2 { RelayState::Opening } else { RelayState::Open };
             (0..paths).for_each(|id| table.insert(entry(previous, id, state(id))));
         }
-        assert_eq!(table.room(NOW, 4, 10), Some(Room { instead_of: None }));
+        assert_eq!(table.room(NOW, 4, 10), Some(Capacity { instead_of: None }));
         // Among the heaviest peer's paths, the incomplete one goes.
         assert_eq!(table.room(NOW, 4, 9), drops(1, 2));
         assert_eq!(table.room(NOW, 2, 9), drops(1, 2));

@@ -196,7 +196,7 @@ impl<P: Peer> Fingers<P> {
     /// Draws a target for level i, uniformly from [2^i, 2^i (1 + delta)) after `me`, minus the slack.
     pub fn target(&self, me: OverlayAddr, level: u8, rng: &mut dyn Rng) -> OverlayAddr {
         let width = (2f64.powi(i32::from(level)) * (self.delta - self.slack_part())) as u128;
-        me.offset((1u128 << level.min(127)).wrapping_add(draw_u128(rng) % width.max(1)))
+        me.offset((1u128 << level.min(127)).wrapping_add(random_u128(rng) % width.max(1)))
     }
 
     /// Adds a finger. In a full level, it replaces the least used one. Returns whether the finger is new.
@@ -270,7 +270,7 @@ impl<P: Peer> Ring<P> {
             }
         }
         let all: u128 = candidates.iter().map(|(share, _)| share).sum();
-        let mut draw = draw_u128(rng) % all.max(1);
+        let mut draw = random_u128(rng) % all.max(1);
         for (share, contact) in candidates {
             match draw.checked_sub(share) {
                 Some(left) => draw = left,
@@ -281,7 +281,7 @@ impl<P: Peer> Ring<P> {
     }
 }
 
-fn draw_u128(rng: &mut dyn Rng) -> u128 {
+fn random_u128(rng: &mut dyn Rng) -> u128 {
     (u128::from(rng.next_u64()) << 64) | u128::from(rng.next_u64())
 }
 

@@ -7,7 +7,7 @@ use super::membership::{CREATE_SUBGROUP_AFTER, Membership, MembershipState, Stag
 use super::message::{AskSubgroup, JoinSubgroup, LeaveSubgroup, Redirect, Statement, SubgroupInfo, SubgroupMessage};
 use super::{Place, SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
 use crate::address::OverlayAddr;
-use crate::context::{Contact, Peer, draw};
+use crate::context::{Contact, Peer, random_bytes};
 use crate::cost::{STATEMENT_LASTS, week_at};
 
 /// Wait before retrying a step of joining.
@@ -202,7 +202,7 @@ impl<P: Peer> Subgroups<P> {
     }
 
     pub(super) fn random_subgroup(&self, ctx: &mut SubgroupCtx<'_, P>) -> OverlayAddr {
-        OverlayAddr::from_bytes(draw(ctx.rng))
+        OverlayAddr::from_bytes(random_bytes(ctx.rng))
     }
 
     /// Starts a stage of joining: sends its requests and sets its time-out.

@@ -15,6 +15,7 @@ pub(super) const CREATE_SUBGROUP_AFTER: Duration = Duration::from_secs(24);
 
 /// A peer has a place in its home subgroup, and may have another as a guest elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[doc(alias("membership"))]
 pub enum Place {
     /// In the home subgroup.
     Home,

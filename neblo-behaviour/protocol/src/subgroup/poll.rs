@@ -48,7 +48,7 @@ impl<P: Peer> Subgroups<P> {
     /// Returns whether the nodes behind this peer's code may cause another effort now.
     fn take_turn(&mut self, now: Time, peer: P, effort: Effort) -> bool {
         let Some(circle) = &mut self.circle else { return false };
-        let Some(code) = circle.roster.people().name_code(peer) else { return false };
+        let Some(code) = circle.roster.people().code_id(peer) else { return false };
         let before = match circle.polls.efforts.get(&(code, effort)) {
             Some((last, before)) if now.since(*last) < PAUSES.after(*before) => return false,
             // The pauses grow only while the cause goes on.

@@ -86,7 +86,7 @@ impl Setting {
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Mix {
-    /// What holds for all members.
+    /// The setting of all members.
     pub setting: Setting,
     /// Members that do not know the relay count; hardened mechanism only. On links to and from them, chance decides whether a path
     /// continues.

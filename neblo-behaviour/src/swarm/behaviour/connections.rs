@@ -140,7 +140,7 @@ impl Behaviour {
             // The old process sent this Hello before it ended.
             return self.abandon_connections(peer, [connection]);
         }
-        self.twins.record(self.timers.now(), peer, incarnation);
+        self.duplicate_ids.record(self.timers.now(), peer, incarnation);
         self.unsteady.record_hello(self.timers.now(), peer, incarnation);
         if let Some(link) = state.links.get_mut(&connection) {
             link.incarnation = Some(incarnation);
@@ -272,7 +272,7 @@ impl Behaviour {
         }
         if state.kind == PeerKind::Neblo {
             // A relayed connection also ends with its relay or at the relay's limit, so the peer may be alive. So may one that has
-            // given up on this node during its stall.
+            // declared this node dead during its stall.
             let may_be_alive = circuit || self.held.contains(&peer) && self.timers.has_stalled();
             self.inputs.push_back(if may_be_alive { Input::ConnectionLost(peer) } else { Input::Disconnected(peer) });
         } else if state.is_requested && state.kind == PeerKind::Unknown {

@@ -8,7 +8,7 @@
 //! | dials peers, and picks a connection for frames and one for streams | `dialling`, `connections`, `peer`, `addresses` |
 //! | opens, accepts and refuses streams | `streams` |
 //! | waits for peers whose link has stalled before | `unsteady_links` |
-//! | finds nodes with the same identity | `twins` |
+//! | finds nodes with the same identity | `duplicate_ids` |
 //! | runs timers, and estimates the network's time | `timers`, `network_time` |
 //! | notices that it is slow itself, or has slept | `local_health`, `sleep_detector` |
 //!
@@ -27,7 +27,7 @@ mod peer;
 mod sleep_detector;
 mod streams;
 mod timers;
-mod twins;
+mod duplicate_ids;
 mod unsteady_links;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
@@ -52,7 +52,7 @@ use self::peer::PeerState;
 use self::sleep_detector::SleepDetector;
 use self::streams::Streams;
 use self::timers::Timers;
-use self::twins::Twins;
+use self::duplicate_ids::DuplicateIds;
 use self::unsteady_links::UnsteadyLinks;
 use super::callbacks::Callbacks;
 use super::connection::upgrade::{ProtocolNames, SubstreamKind};
@@ -142,7 +142,7 @@ pub struct Behaviour {
     held: BTreeSet<PeerId>,
     /// The incarnation of each held peer when its last connection closed.
     last_incarnations: BTreeMap<PeerId, u64>,
-    twins: Twins,
+    duplicate_ids: DuplicateIds,
     unsteady: UnsteadyLinks,
     /// Peers whose last connection was relayed, and that got no direct one in time.
     indirect: BTreeSet<PeerId>,
@@ -233,7 +233,7 @@ impl Behaviour {
             closing: BTreeMap::new(),
             held: BTreeSet::new(),
             last_incarnations: BTreeMap::new(),
-            twins: Twins::default(),
+            duplicate_ids: DuplicateIds::default(),
             unsteady: UnsteadyLinks::default(),
             indirect: BTreeSet::new(),
             with_deadlines: BTreeSet::new(),

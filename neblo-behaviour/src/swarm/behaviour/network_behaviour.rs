@@ -215,7 +215,7 @@ impl Behaviour {
     /// Creates the handler of a connection. Over a relay, its Hello also says where the peer may dial us directly.
     fn create_handler(&self, peer: PeerId, relayed: bool) -> ConnectionHandlerSelect<Handler, Gate> {
         let addresses = relayed.then(|| Contact::new(self.me, self.addresses.direct()).addresses).flatten();
-        let features = if self.twins.has_twin(self.timers.now(), &peer) { Hello::TWIN } else { 0 };
+        let features = if self.duplicate_ids.has_twin(self.timers.now(), &peer) { Hello::TWIN } else { 0 };
         let hello =
             Hello { features, addresses, clock: Some(self.shared.clock.unix_seconds()), ..self.greeting.clone() };
         let hello: Bytes = Frame::<PeerId>::Hello(hello).to_bytes().into();
@@ -234,7 +234,7 @@ impl Behaviour {
             ToBehaviour::Hello(hello) => {
                 self.record_clock(peer, connection, &hello);
                 if hello.features & Hello::TWIN != 0 {
-                    self.on_twin_reported(peer);
+                    self.on_duplicate_reported(peer);
                 }
                 self.on_hello(peer, connection, hello.incarnation);
                 self.dial_back(peer, connection, &hello);
@@ -266,9 +266,9 @@ impl Behaviour {
     }
 
     /// Handles a peer's report that another node runs with our identity.
-    fn on_twin_reported(&mut self, from: PeerId) {
+    fn on_duplicate_reported(&mut self, from: PeerId) {
         let connected = self.peers.values().filter(|state| state.is_connected()).count();
-        if self.twins.record_report(self.timers.now(), from, connected) {
+        if self.duplicate_ids.record_report(self.timers.now(), from, connected) {
             tracing::debug!("another node runs with this identity");
             self.events.push_back(ToSwarm::GenerateEvent(Event::Twin));
         }

@@ -9,7 +9,7 @@ use crate::swarm::callbacks::{
     Forwarder, Job, MessageReceiver, MigrationHandler, Reader, RegenerationHandler, RequestReceiver, Slot,
 };
 
-/// # Handlers
+/// # Advanced: handlers
 ///
 /// **All members must run your program,** because any of them may own an address. In a circle that also has `neblo` programs, use
 /// [connections](crate::net).

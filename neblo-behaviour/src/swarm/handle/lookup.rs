@@ -28,6 +28,9 @@ pub(super) struct HomeSearch {
     pub(super) is_enough: bool,
 }
 
+/// # Advanced: asking the leaders
+///
+/// Leaders read these queries. The [`catalogue`](Self::catalogue) keeps them at home.
 impl Handle {
     /// Sends a query to all leaders, anonymously. Returns a stream of their hits, which ends after `window`.
     ///

@@ -33,6 +33,7 @@ impl Handle {
     /// - [`Left`](Failure::Left): the program called [`leave`](Self::leave) meanwhile.
     /// - [`Invalid`](Failure::Invalid): an address names no peer.
     /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
+    #[doc(alias("join", "bootstrap"))]
     pub async fn subscribe(&self, known_peers: Vec<Multiaddr>) -> Result<OverlayAddr, Failure> {
         self.join(known_peers, |token, peers| Command::Subscribe { token, known: peers }).await
     }

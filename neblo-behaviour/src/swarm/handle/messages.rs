@@ -10,7 +10,7 @@ use crate::address::OverlayAddr;
 use crate::protocol::interface::{Command, Failure, HandlerKind, Recipients};
 use crate::swarm::callbacks::{JobQueue, Reader, Slot};
 
-/// # Messages to overlay addresses
+/// # Advanced: messages to overlay addresses
 ///
 /// **All members must run your program,** because any of them may own an address. In a circle that also has `neblo` programs, use
 /// [connections](crate::net).

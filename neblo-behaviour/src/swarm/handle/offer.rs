@@ -46,10 +46,10 @@ impl Offer {
     /// [`NoPath`](Failure::NoPath).
     pub fn state(&self) -> OfferState {
         match self.handle.shared.offers.lock().find(self.id) {
-            Some(wish) if wish.is_late(self.handle.clock().now(), self.handle.deadline) => {
+            Some(wanted_offer) if wanted_offer.is_late(self.handle.clock().now(), self.handle.deadline) => {
                 OfferState::Failed(Failure::NoPath)
             }
-            Some(wish) => wish.state.clone(),
+            Some(wanted_offer) => wanted_offer.state.clone(),
             None => OfferState::Failed(Failure::Closed),
         }
     }
@@ -62,18 +62,19 @@ impl Offer {
     /// # Errors
     ///
     /// The same as for [`Handle::announce`].
+    #[doc(alias("indexed"))]
     pub async fn wait_until_held(&self, patience: Duration) -> Result<(), Failure> {
         let began = self.handle.clock().now();
         let held = poll_fn(|cx| {
             let mut offers = self.handle.shared.offers.lock();
-            let Some(wish) = offers.find(self.id) else { return Poll::Ready(Err(Failure::Closed)) };
-            match &wish.state {
+            let Some(wanted_offer) = offers.find(self.id) else { return Poll::Ready(Err(Failure::Closed)) };
+            match &wanted_offer.state {
                 OfferState::Held => return Poll::Ready(Ok(())),
                 OfferState::Failed(Failure::TooWeak { .. }) if self.handle.clock().elapsed(began) < patience => {}
                 OfferState::Failed(failure) => return Poll::Ready(Err(failure.clone())),
                 OfferState::Announcing => {}
             }
-            wish.register(cx.waker());
+            wanted_offer.register(cx.waker());
             Poll::Pending
         });
         match self.handle.clock().timeout(self.handle.deadline, held).await {

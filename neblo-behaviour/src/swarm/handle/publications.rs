@@ -15,7 +15,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// # Your own search
 ///
-/// [`serve`](Self::serve) and [`open`](Self::open) find services by their exact names. A program with another kind of search uses the
+/// [`dial`](Self::dial) finds a listener by its address. A program with another kind of search uses the
 /// methods below. A publisher offers a payload, and accepts streams:
 ///
 /// ```no_run

@@ -20,9 +20,9 @@ const MAX_REFUSALS: usize = 32;
 /// A service has no last day. It ends when the program drops it.
 pub(super) const NO_EXPIRY: u32 = u32::MAX;
 
-/// # Services
+/// # Advanced: single streams
 ///
-/// One program offers a service under a name:
+/// These streams end when a relay leaves, so prefer [`listen`](Self::listen) and [`dial`](Self::dial). One program offers a service under a name:
 ///
 /// ```no_run
 /// # use futures::{AsyncReadExt, AsyncWriteExt};

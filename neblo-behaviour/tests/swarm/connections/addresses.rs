@@ -1,4 +1,4 @@
-//! Who can reach a listener, and under which address.
+//! The addresses of listeners, and the callers that can reach them.
 
 use super::*;
 

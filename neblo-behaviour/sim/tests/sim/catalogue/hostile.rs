@@ -1,4 +1,4 @@
-//! Leaders and members that lie about shelves.
+//! Leaders and members that lie about shards.
 
 use neblo_protocol::catalogue::CATALOGUE_ROOM;
 use neblo_protocol::catalogue_rpc::{Difference, ShelfHead, ShelfNews};
@@ -29,7 +29,7 @@ fn create_frame(head: ShelfHead<u32>, difference: Option<Difference>) -> Frame<u
 }
 
 #[test]
-fn a_leader_that_claims_all_the_room_hides_no_other_shelf() {
+fn a_leader_that_claims_all_the_room_hides_no_other_shard() {
     let (mut sim, members) = start_filled(seeds(5_100..5_101).start, 36, 12, 60);
     let (liar, others) = leaders(&sim).split_first().map(|(liar, others)| (*liar, others.to_vec())).unwrap();
     let head = catch_head(&mut sim, liar, &members);
@@ -44,12 +44,12 @@ fn a_leader_that_claims_all_the_room_hides_no_other_shelf() {
     for peer in members {
         let catalogue = sim.node(peer).catalogue();
         assert_eq!((catalogue.state(), catalogue.count_rows()), (CatalogueState::Partial, honest));
-        assert!(catalogue.rows().all(|(shelf, _)| shelf != subgroup));
+        assert!(catalogue.rows().all(|(shard, _)| shard != subgroup));
     }
 }
 
 #[test]
-fn nobody_but_its_leader_changes_a_shelf() {
+fn nobody_but_its_leader_changes_a_shard() {
     let (mut sim, members) = start_filled(seeds(5_105..5_106).start, 36, 12, 20);
     let all_leaders = leaders(&sim);
     let head = catch_head(&mut sim, all_leaders[0], &members);

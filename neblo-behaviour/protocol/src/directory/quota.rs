@@ -22,12 +22,12 @@ fn size(payload: usize) -> usize {
 /// Space used by rows, for each last relay.
 #[derive(Clone, Debug)]
 #[derive_where(Default)]
-pub(super) struct Room<P> {
+pub(super) struct Quota<P> {
     taken: BTreeMap<P, usize>,
     all: usize,
 }
 
-impl<P: Copy + Ord> Room<P> {
+impl<P: Copy + Ord> Quota<P> {
     /// Returns whether there is space for another row through `last`.
     pub(super) fn has(&self, last: P, payload: usize) -> bool {
         let taken = self.taken.get(&last).copied().unwrap_or(0);
@@ -64,30 +64,30 @@ mod tests {
 
     #[test]
     fn a_relay_uses_at_most_half_of_the_free_space() {
-        let mut room = Room::default();
-        let fill = |room: &mut Room<u32>, last: u32| {
+        let mut quota = Quota::default();
+        let fill = |quota: &mut Quota<u32>, last: u32| {
             let mut rows = 0usize;
-            while room.has(last, 8_192) {
-                room.take(last, 8_192);
+            while quota.has(last, 8_192) {
+                quota.take(last, 8_192);
                 rows += 1;
             }
             rows
         };
-        let rows = [1, 2, 3].map(|last| fill(&mut room, last));
+        let rows = [1, 2, 3].map(|last| fill(&mut quota, last));
         let all = MAX_TABLE_BYTES / (8_192 + ROW_BYTES);
         assert!(rows.iter().zip([2, 4, 8]).all(|(rows, part)| rows.abs_diff(all / part) <= 1), "{rows:?} of {all}");
-        (0..rows[0]).for_each(|_| room.give_back(1, 8_192));
-        assert_eq!(room.taken.len(), 2);
-        assert!(room.has(4, 8_192));
+        (0..rows[0]).for_each(|_| quota.give_back(1, 8_192));
+        assert_eq!(quota.taken.len(), 2);
+        assert!(quota.has(4, 8_192));
     }
 
     #[test]
     fn a_relay_with_small_rows_uses_at_most_half_of_them() {
-        let (mut room, mut rows) = (Room::<u32>::default(), 0);
-        while room.has(1, 0) {
-            room.take(1, 0);
+        let (mut quota, mut rows) = (Quota::<u32>::default(), 0);
+        while quota.has(1, 0) {
+            quota.take(1, 0);
             rows += 1;
         }
-        assert!(rows <= MAX_ROWS / 2 && room.has(2, 0), "{rows}");
+        assert!(rows <= MAX_ROWS / 2 && quota.has(2, 0), "{rows}");
     }
 }

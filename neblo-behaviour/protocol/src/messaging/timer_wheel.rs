@@ -7,7 +7,7 @@ use crate::context::Time;
 
 /// Deadlines in buckets. Each bucket has one timer. Removed entries leave nothing behind, so memory does not grow over time.
 #[derive(Clone, Debug)]
-pub(super) struct Calendar {
+pub(super) struct TimerWheel {
     /// Length of a bucket in microseconds.
     bucket: u64,
     /// Whether entries expire early rather than late.
@@ -16,14 +16,14 @@ pub(super) struct Calendar {
     armed: BTreeSet<u64>,
 }
 
-impl Calendar {
-    /// Creates a calendar whose entries expire up to `bucket` late.
+impl TimerWheel {
+    /// Creates a timer wheel whose entries expire up to `bucket` late.
     pub(super) fn new(bucket: Duration) -> Self {
         let bucket = u64::try_from(bucket.as_micros()).unwrap_or(u64::MAX).max(1);
         Self { bucket, early: false, due: BTreeSet::new(), armed: BTreeSet::new() }
     }
 
-    /// Creates a calendar whose entries expire up to `bucket` early.
+    /// Creates a timer wheel whose entries expire up to `bucket` early.
     pub(super) fn early(bucket: Duration) -> Self {
         Self { early: true, ..Self::new(bucket) }
     }
@@ -59,15 +59,15 @@ mod tests {
 
     #[test]
     fn a_bucket_has_one_timer_and_keeps_no_removed_entries() {
-        let mut calendar = Calendar::new(Duration::from_millis(10));
+        let mut timer_wheel = TimerWheel::new(Duration::from_millis(10));
         let now = Time(1_000);
-        assert_eq!(calendar.add(now, Time(15_000), 1), Some((Duration::from_micros(19_000), 2)));
-        assert_eq!(calendar.add(now, Time(20_000), 2), None);
-        assert_eq!(calendar.add(now, Time(20_001), 3), Some((Duration::from_micros(29_000), 3)));
-        calendar.remove(Time(15_000), 1);
-        assert_eq!(calendar.add(now, Time(16_000), 4), None);
-        assert_eq!(calendar.expire(2), [2, 4]);
-        assert_eq!(calendar.expire(3), [3]);
-        assert!(calendar.due.is_empty() && calendar.armed.is_empty());
+        assert_eq!(timer_wheel.add(now, Time(15_000), 1), Some((Duration::from_micros(19_000), 2)));
+        assert_eq!(timer_wheel.add(now, Time(20_000), 2), None);
+        assert_eq!(timer_wheel.add(now, Time(20_001), 3), Some((Duration::from_micros(29_000), 3)));
+        timer_wheel.remove(Time(15_000), 1);
+        assert_eq!(timer_wheel.add(now, Time(16_000), 4), None);
+        assert_eq!(timer_wheel.expire(2), [2, 4]);
+        assert_eq!(timer_wheel.expire(3), [3]);
+        assert!(timer_wheel.due.is_empty() && timer_wheel.armed.is_empty());
     }
 }

@@ -1,4 +1,6 @@
-//! A node's place in a network. It comes from founding one, or from a code.
+//! A node's membership of a network. It comes from founding one, or from a code.
+
+pub(crate) mod own_addresses;
 
 use std::collections::BTreeSet;
 
@@ -7,11 +9,12 @@ use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::swarm::circle::{self, Chain, CodeKey};
 use serde::{Deserialize, Serialize};
 
-use super::{FounderKey, Network, addresses::OwnAddresses};
+use self::own_addresses::OwnAddresses;
+use crate::code::{FounderKey, network::Network};
 use crate::address::find_dialable_peer;
 use crate::{Error, JoinCode, SavedState};
 
-/// A node's place in a network. It has the network's secret, so keep it private.
+/// A node's membership of a network. It has the network's secret, so keep it private.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Membership {
@@ -29,54 +32,54 @@ pub struct Membership {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Circle {
     /// The circle's name, as its founder typed it.
-    pub(super) title: String,
+    pub(crate) title: String,
     /// The invitations from the founder to this node, in hex digits.
     chain: String,
     /// The first one comes first.
-    pub(super) codes: Vec<SavedCode>,
+    pub(crate) codes: Vec<SavedCode>,
     /// The founder's key, if a recovery text has brought it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) founder_key: Option<FounderKey>,
+    pub(crate) founder_key: Option<FounderKey>,
     /// Whether this node has written or read a recovery text.
     #[serde(default)]
-    pub(super) has_recovery_text: bool,
+    pub(crate) has_recovery_text: bool,
     /// The addresses in that text, until this node has found the circle again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) addresses_to_try: Option<Vec<Multiaddr>>,
     #[serde(default)]
-    pub(super) addresses: OwnAddresses,
+    pub(crate) addresses: OwnAddresses,
 }
 
 /// A code that this node has made. Its secret is not kept.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct SavedCode {
+pub(crate) struct SavedCode {
     /// Its public key, in hex digits.
     key: String,
-    pub(super) name: Option<String>,
-    pub(super) people: u8,
+    pub(crate) name: Option<String>,
+    pub(crate) people: u8,
     /// Seconds since 1970.
-    pub(super) made: u64,
-    pub(super) is_removed: bool,
+    pub(crate) made: u64,
+    pub(crate) is_removed: bool,
     #[serde(default)]
-    pub(super) is_recovered: bool,
+    pub(crate) is_recovered: bool,
     /// Whether the founder's key has signed it, although this node is not at the start of its chain.
     #[serde(default)]
-    pub(super) is_founders: bool,
+    pub(crate) is_founders: bool,
 }
 
 impl SavedCode {
-    pub(super) fn new(key: &CodeKey, made: u64) -> Self {
+    pub(crate) fn new(key: &CodeKey, made: u64) -> Self {
         let key = HEXLOWER.encode(key);
         Self { key, name: None, people: 1, made, is_removed: false, is_recovered: false, is_founders: false }
     }
 
-    pub(super) fn read_key(&self) -> CodeKey {
+    pub(crate) fn read_key(&self) -> CodeKey {
         HEXLOWER.decode(self.key.as_bytes()).ok().and_then(CodeKey::new).unwrap_or_default()
     }
 }
 
 impl Circle {
-    pub(super) fn new(chain: &Chain, title: &str) -> Self {
+    pub(crate) fn new(chain: &Chain, title: &str) -> Self {
         Self {
             title: title.to_owned(),
             chain: HEXLOWER.encode(&chain.to_bytes()),
@@ -89,7 +92,7 @@ impl Circle {
     }
 
     /// Gives this node another place in the same circle. Of its codes, only those of the founder's key stay valid for it.
-    pub(super) fn set_chain(&mut self, chain: &Chain) -> Result<(), Error> {
+    pub(crate) fn set_chain(&mut self, chain: &Chain) -> Result<(), Error> {
         let was_first = self.read_chain()?.steps.is_empty();
         self.codes.iter_mut().for_each(|code| code.is_founders |= was_first);
         self.codes.retain(|code| code.is_founders);
@@ -98,16 +101,16 @@ impl Circle {
     }
 
     /// Returns whether the chain ends at this identity. It does not if the storage has lost the first one.
-    pub(super) fn is_for(&self, identity: &Keypair) -> bool {
+    pub(crate) fn is_for(&self, identity: &Keypair) -> bool {
         self.read_chain().is_ok_and(|chain| chain.member() == identity.public().encode_protobuf())
     }
 
-    pub(super) fn read_own_chain(&self, identity: &Keypair) -> Result<Chain, Error> {
+    pub(crate) fn read_own_chain(&self, identity: &Keypair) -> Result<Chain, Error> {
         let chain = self.read_chain()?;
         if self.is_for(identity) { Ok(chain) } else { Err(Error::NewIdentity) }
     }
 
-    pub(super) fn read_chain(&self) -> Result<Chain, Error> {
+    pub(crate) fn read_chain(&self) -> Result<Chain, Error> {
         let bytes = HEXLOWER.decode(self.chain.as_bytes()).ok();
         bytes.and_then(|bytes| Chain::from_bytes(&bytes).ok()).ok_or(Error::DamagedPass)
     }
@@ -118,7 +121,7 @@ impl Circle {
     }
 
     /// Returns whether this node has heard that one of its codes was taken back, or closed before it came. It checks all remembered signatures.
-    pub(super) fn is_removed(&self, identity: &Keypair, saved: &SavedState) -> bool {
+    pub(crate) fn is_removed(&self, identity: &Keypair, saved: &SavedState) -> bool {
         self.restore(saved).is_ok_and(|circle| circle::is_removed(identity, &circle))
     }
 }

@@ -7,7 +7,7 @@ use neblo_behaviour::Config;
 use neblo_behaviour::protocol::{cost::USUAL_JOIN_COST, policy::Mechanism};
 use serde::{Deserialize, Serialize};
 
-use crate::code::pasted::is_deceptive;
+use super::pasted::is_deceptive;
 
 /// Default number of members at which a subgroup is full.
 pub const USUAL_SUBGROUP_SIZE: usize = 75;
@@ -45,7 +45,8 @@ impl Network {
         Self { secret: secret.to_owned().try_into().ok(), ..Self::new(name) }
     }
 
-    /// Writes the name as nodes use it among themselves. Strangers cannot guess one with a secret.
+    /// Formats the name as nodes use it among themselves. Strangers cannot guess one with a secret.
+    #[doc(alias("format_full_name"))]
     pub fn write_full_name(&self) -> String {
         // No open network has a slash in its name.
         self.secret.map_or_else(|| self.name.clone(), |secret| format!("{}/{secret}", self.name))
@@ -76,6 +77,7 @@ pub struct NetworkSecret(pub(crate) [u8; SECRET_LEN]);
 
 impl NetworkSecret {
     /// Draws the secret of a new network.
+    #[doc(alias("random"))]
     pub fn draw() -> Self {
         Self(rand::random())
     }

@@ -6,12 +6,12 @@ use super::{Directory, DirectoryCtx, DirectoryEvent, DirectoryTimer};
 use crate::context::{Peer, Time};
 use crate::interface::ShelfRow;
 
-/// Interval of checks while any row has a broken path. A row leaves the shelf at most this much later than it leaves the hits.
+/// Interval of checks while any row has a broken path. A row leaves the shard at most this much later than it leaves the hits.
 const CHECK_BROKEN_EVERY: Duration = Duration::from_secs(5);
 
 impl<P: Peer> Directory<P> {
     /// Records that a row may look different to members now.
-    pub(super) fn mark_for_shelf(&mut self, ctx: &mut DirectoryCtx<'_, P>, number: u64) {
+    pub(super) fn mark_for_shard(&mut self, ctx: &mut DirectoryCtx<'_, P>, number: u64) {
         if self.changed_rows.is_empty() {
             ctx.emit(DirectoryEvent::RowsChanged);
         }
@@ -31,11 +31,11 @@ impl<P: Peer> Directory<P> {
         }
     }
 
-    /// Takes rows off the shelf whose publishers are out of reach.
+    /// Takes rows off the shard whose publishers are out of reach.
     pub(super) fn hide_unreachable(&mut self, ctx: &mut DirectoryCtx<'_, P>) {
         let is_broken = |number: &u64| self.rows.get(*number).is_some_and(|row| !row.has_working_path());
         for number in self.rows.numbers().filter(is_broken).collect::<Vec<_>>() {
-            self.mark_for_shelf(ctx, number);
+            self.mark_for_shard(ctx, number);
             self.check_broken_later(ctx);
         }
     }

@@ -12,9 +12,9 @@ use crate::protocol::context::Time;
 
 /// Most peers whose incarnations are kept. Tuned by hand: they take 100 KiB, and no network of friends has more.
 const MAX_PEERS: usize = 1_024;
-/// How long a peer hears of its twin, and how long such a report counts. Tuned by hand: twins meet at a neighbour within seconds.
+/// How long a peer hears of its duplicate, and how long such a report counts. Tuned by hand: duplicates meet at a neighbour within seconds.
 const LASTS: Duration = Duration::from_secs(120);
-/// Peers that must report a twin, so that no single peer can invent one.
+/// Peers that must report a duplicate, so that no single peer can invent one.
 const REPORTS: usize = 2;
 
 /// The incarnations of a peer.
@@ -28,13 +28,13 @@ struct Incarnations {
 
 /// Peers with the same identity.
 #[derive(Debug, Default)]
-pub(super) struct Twins {
+pub(super) struct DuplicateIds {
     incarnations: BTreeMap<PeerId, Incarnations>,
-    /// Peers that have reported a twin of this node.
+    /// Peers that have reported a duplicate of this node.
     reports: BTreeMap<PeerId, Time>,
 }
 
-impl Twins {
+impl DuplicateIds {
     /// Records the incarnation that a peer has named.
     pub(super) fn record(&mut self, now: Time, peer: PeerId, incarnation: u64) {
         let Some(known) = self.incarnations.get_mut(&peer) else {
@@ -59,7 +59,7 @@ impl Twins {
         returned.is_some_and(|returned| now.since(returned) < LASTS)
     }
 
-    /// Records a peer's report that this node has a twin. Returns whether enough peers say so. `connected` is their number.
+    /// Records a peer's report that this node has a duplicate. Returns whether enough peers say so. `connected` is their number.
     pub(super) fn record_report(&mut self, now: Time, from: PeerId, connected: usize) -> bool {
         self.reports.retain(|_, reported| now.since(*reported) < LASTS);
         if self.reports.len() < REPORTS || self.reports.contains_key(&from) {
@@ -75,23 +75,23 @@ mod tests {
 
     #[test]
     fn only_an_incarnation_that_returns_shows_a_twin() {
-        let (mut twins, peer, now) = (Twins::default(), PeerId::random(), Time(0));
+        let (mut duplicate_ids, peer, now) = (DuplicateIds::default(), PeerId::random(), Time(0));
         for restarted in [1, 2, 2, 3] {
-            twins.record(now, peer, restarted);
-            assert!(!twins.has_twin(now, &peer));
+            duplicate_ids.record(now, peer, restarted);
+            assert!(!duplicate_ids.has_twin(now, &peer));
         }
-        twins.record(now, peer, 2);
-        assert!(twins.has_twin(now, &peer) && !twins.has_twin(now, &PeerId::random()));
-        assert!(!twins.has_twin(now + LASTS, &peer));
+        duplicate_ids.record(now, peer, 2);
+        assert!(duplicate_ids.has_twin(now, &peer) && !duplicate_ids.has_twin(now, &PeerId::random()));
+        assert!(!duplicate_ids.has_twin(now + LASTS, &peer));
     }
 
     #[test]
     fn a_single_peer_cannot_invent_a_twin() {
-        let (mut twins, liar, now) = (Twins::default(), PeerId::random(), Time(0));
-        assert!(!twins.record_report(now, liar, 5) && !twins.record_report(now, liar, 5));
-        assert!(!twins.record_report(now + LASTS, PeerId::random(), 5));
-        assert!(twins.record_report(now + LASTS, PeerId::random(), 5));
+        let (mut duplicate_ids, liar, now) = (DuplicateIds::default(), PeerId::random(), Time(0));
+        assert!(!duplicate_ids.record_report(now, liar, 5) && !duplicate_ids.record_report(now, liar, 5));
+        assert!(!duplicate_ids.record_report(now + LASTS, PeerId::random(), 5));
+        assert!(duplicate_ids.record_report(now + LASTS, PeerId::random(), 5));
         // This node knows nobody else.
-        assert!(Twins::default().record_report(now, liar, 1));
+        assert!(DuplicateIds::default().record_report(now, liar, 1));
     }
 }

@@ -1,6 +1,6 @@
-//! Lets only nodes of this network keep a place at this relay, and shares the places fairly.
+//! Lets only nodes of this network keep a reservation at this relay, and shares the reservations fairly.
 //!
-//! A circuit ends at a peer with a place. So strangers cannot send bytes to each other through this node.
+//! A circuit ends at a peer with a reservation. So strangers cannot send bytes to each other through this node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -10,13 +10,13 @@ use neblo_behaviour::protocol::prefix::Prefix;
 
 /// Time for a peer to say which protocols it speaks. It takes two round trips.
 const SAYS_WITHIN: Duration = Duration::from_secs(10);
-/// Places for one network on the internet while they are scarce. The computers of a household.
+/// Reservations for one network on the internet while they are scarce. The computers of a household.
 const MAX_PER_NETWORK: usize = 4;
 
-/// The peers with a place at this relay.
+/// The peers with a reservation at this relay.
 #[derive(Debug, Default)]
-pub(super) struct Guests {
-    /// Since when each has a place.
+pub(super) struct RelayClients {
+    /// Since when each has a reservation.
     since: BTreeMap<PeerId, Instant>,
     /// Peers that speak NEBLO on this network.
     members: BTreeSet<PeerId>,
@@ -24,7 +24,7 @@ pub(super) struct Guests {
     served: BTreeSet<PeerId>,
 }
 
-impl Guests {
+impl RelayClients {
     pub(super) fn add(&mut self, peer: PeerId, now: Instant) {
         self.since.entry(peer).or_insert(now);
     }
@@ -42,7 +42,7 @@ impl Guests {
         self.members.contains(peer)
     }
 
-    /// Records whether a connected peer has a place elsewhere, or a public address.
+    /// Records whether a connected peer has a reservation elsewhere, or a public address.
     pub(super) fn record_served(&mut self, peer: PeerId, is_served: bool) {
         if is_served {
             self.served.insert(peer);
@@ -51,14 +51,14 @@ impl Guests {
         }
     }
 
-    /// Takes back the place of a peer. Its direct connections have closed.
-    pub(super) fn end_place(&mut self, peer: &PeerId) {
+    /// Takes back the reservation of a peer. Its direct connections have closed.
+    pub(super) fn end_reservation(&mut self, peer: &PeerId) {
         self.since.remove(peer);
     }
 
     /// Forgets a peer. All its connections have closed.
     pub(super) fn remove(&mut self, peer: &PeerId) {
-        self.end_place(peer);
+        self.end_reservation(peer);
         self.members.remove(peer);
         self.served.remove(peer);
     }
@@ -67,21 +67,21 @@ impl Guests {
         self.since.len()
     }
 
-    /// Returns the peers that get none of this relay's `places`. `connected` are all peers, with their networks.
+    /// Returns the peers that get none of this relay's `max_reservations`. `connected` are all peers, with their networks.
     ///
-    /// The second half of the places is kept for peers that have no other, and no single network gets many of those.
+    /// The second half of the reservations is kept for peers that have no other, and no single network gets many of those.
     pub(super) fn list_refused(
         &self,
-        places: usize,
+        max_reservations: usize,
         connected: impl Iterator<Item = (PeerId, Option<Prefix>)>,
     ) -> BTreeSet<PeerId> {
-        if self.count() < places / 2 {
+        if self.count() < max_reservations / 2 {
             return BTreeSet::new();
         }
-        let (guests, others): (BTreeSet<_>, BTreeSet<_>) =
+        let (relay_clients, others): (BTreeSet<_>, BTreeSet<_>) =
             connected.partition(|(peer, _)| self.since.contains_key(peer));
         let mut taken = BTreeMap::<_, usize>::new();
-        guests.iter().filter_map(|(_, network)| *network).for_each(|network| *taken.entry(network).or_default() += 1);
+        relay_clients.iter().filter_map(|(_, network)| *network).for_each(|network| *taken.entry(network).or_default() += 1);
         let is_crowded = |network: Option<Prefix>| network.and_then(|it| taken.get(&it)) >= Some(&MAX_PER_NETWORK);
         let refused = others.into_iter().filter(|(peer, network)| self.served.contains(peer) || is_crowded(*network));
         refused.map(|(peer, _)| peer).collect()
@@ -104,32 +104,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stranger_loses_its_place() {
-        let (mut guests, start) = (Guests::default(), Clock::system().now());
+    fn a_stranger_loses_its_reservation() {
+        let (mut relay_clients, start) = (RelayClients::default(), Clock::system().now());
         let [member, stranger, gone] = [0; 3].map(|_| PeerId::random());
-        [member, stranger, gone].iter().for_each(|peer| guests.add(*peer, start));
-        guests.record_protocols(member, true);
-        guests.record_protocols(stranger, false);
-        guests.remove(&gone);
-        assert!(guests.take_strangers(start, |_| true).is_empty());
-        assert_eq!(guests.take_strangers(start + SAYS_WITHIN, |_| true), [stranger]);
-        assert!(guests.take_strangers(start + SAYS_WITHIN, |_| true).is_empty());
-        assert_eq!(guests.take_strangers(start + SAYS_WITHIN, |_| false), [member], "it has no pass");
+        [member, stranger, gone].iter().for_each(|peer| relay_clients.add(*peer, start));
+        relay_clients.record_protocols(member, true);
+        relay_clients.record_protocols(stranger, false);
+        relay_clients.remove(&gone);
+        assert!(relay_clients.take_strangers(start, |_| true).is_empty());
+        assert_eq!(relay_clients.take_strangers(start + SAYS_WITHIN, |_| true), [stranger]);
+        assert!(relay_clients.take_strangers(start + SAYS_WITHIN, |_| true).is_empty());
+        assert_eq!(relay_clients.take_strangers(start + SAYS_WITHIN, |_| false), [member], "it has no pass");
     }
 
     #[test]
-    fn scarce_places_go_to_those_without_one() {
-        let mut guests = Guests::default();
+    fn scarce_reservations_go_to_those_without_one() {
+        let mut relay_clients = RelayClients::default();
         let [house, elsewhere] = [1, 2].map(|number| Some(Prefix::V4([203, 0, number])));
         let mut connected: Vec<_> = (0..MAX_PER_NETWORK).map(|_| (PeerId::random(), house)).collect();
         for (peer, _) in &connected {
-            guests.add(*peer, Clock::system().now());
-            guests.record_served(*peer, true);
+            relay_clients.add(*peer, Clock::system().now());
+            relay_clients.record_served(*peer, true);
         }
         let [fifth, served, needy] = [0; 3].map(|_| PeerId::random());
         connected.extend([(fifth, house), (served, elsewhere), (needy, elsewhere)]);
-        guests.record_served(served, true);
-        assert!(guests.list_refused(10, connected.iter().copied()).is_empty());
-        assert_eq!(guests.list_refused(8, connected.iter().copied()), [fifth, served].into());
+        relay_clients.record_served(served, true);
+        assert!(relay_clients.list_refused(10, connected.iter().copied()).is_empty());
+        assert_eq!(relay_clients.list_refused(8, connected.iter().copied()), [fifth, served].into());
     }
 }

@@ -5,7 +5,7 @@ use tokio::net::TcpStream;
 /// Asks for BBR, which does not take each lost packet for a full queue.
 ///
 /// Only Linux lets a program choose, and only among those in `net.ipv4.tcp_allowed_congestion_control`. Otherwise, the default stays.
-pub fn prefer_bbr(stream: &TcpStream) {
+pub(crate) fn prefer_bbr(stream: &TcpStream) {
     #[cfg(target_os = "linux")]
     let _keeps_the_default = socket2::SockRef::from(stream).set_tcp_congestion(b"bbr");
     #[cfg(not(target_os = "linux"))]

@@ -1,4 +1,4 @@
-//! Accepts the heads of shelves, and shares the catalogue's room among them.
+//! Accepts the heads of shards, and shares the catalogue's room among them.
 
 use super::rows::{CATALOGUE_ROOM, Rows, hash_pages, measure};
 use super::{Catalogue, CatalogueCtx, CatalogueEvent};
@@ -8,15 +8,15 @@ use crate::context::{Peer, Time, shuffle};
 use crate::interface::CatalogueState;
 use crate::rate::{Bucket, Limit};
 
-/// Bytes that a node loads for one shelf. It may load a full catalogue twice at once. After that, a leader that keeps changing its
+/// Bytes that a node loads for one shard. It may load a full catalogue twice at once. After that, a leader that keeps changing its
 /// rows costs 170 MB a day at most.
-const LOADED_PER_SHELF: Limit = Limit { per_second: 2_000, burst: 2 * CATALOGUE_ROOM };
+const LOADED_PER_SHARD: Limit = Limit { per_second: 2_000, burst: 2 * CATALOGUE_ROOM };
 /// Bytes that a head counts as.
 const HEAD_BYTES: u64 = 300;
 
 /// The rows of one leader.
 #[derive(Debug)]
-pub(super) struct Shelf<P> {
+pub(super) struct Shard<P> {
     /// The latest head. `None` while the rows are those of an earlier run.
     pub(super) head: Option<ShelfHead<P>>,
     pub(super) rows: Rows,
@@ -33,14 +33,14 @@ pub(super) struct Shelf<P> {
     pub(super) size_before_load: u64,
     /// As a leader: the head that the members have.
     pub(super) told: Option<ShelfHead<P>>,
-    /// Whether there was room for the shelf with that head.
+    /// Whether there was room for the shard with that head.
     pub(super) told_fits: bool,
     /// This node asks for nothing before this time.
     pub(super) pauses_until: Time,
     loaded: Bucket,
 }
 
-impl<P: Peer> Shelf<P> {
+impl<P: Peer> Shard<P> {
     pub(super) fn new(now: Time) -> Self {
         Self {
             head: None,
@@ -54,7 +54,7 @@ impl<P: Peer> Shelf<P> {
             told: None,
             told_fits: true,
             pauses_until: Time(0),
-            loaded: Bucket::new(LOADED_PER_SHELF, now),
+            loaded: Bucket::new(LOADED_PER_SHARD, now),
         }
     }
 
@@ -75,7 +75,7 @@ impl<P: Peer> Shelf<P> {
     /// Counts bytes that this node has loaded, and pauses if they are too many.
     pub(super) fn count_loaded(&mut self, now: Time, difference: Option<&Difference>, other_bytes: u64) {
         let rows: u64 = difference.iter().flat_map(|difference| difference.added.iter()).map(measure).sum();
-        self.pauses_until = self.pauses_until.max(now + self.loaded.borrow(now, LOADED_PER_SHELF, rows + other_bytes));
+        self.pauses_until = self.pauses_until.max(now + self.loaded.borrow(now, LOADED_PER_SHARD, rows + other_bytes));
     }
 
     /// Takes the names of all pages, and finds those that differ from the rows here.
@@ -112,40 +112,40 @@ impl<P: Peer> Catalogue<P> {
     pub(super) fn accept_news(&mut self, ctx: &mut CatalogueCtx<'_, P>, news: ShelfNews<P>) {
         let ShelfNews { head, difference, pages } = news;
         let (subgroup, is_wanted) = (head.subgroup, self.is_wanted());
-        if self.shelves.len() >= MAX_SHELVES && !self.shelves.contains_key(&subgroup) {
+        if self.shards.len() >= MAX_SHELVES && !self.shards.contains_key(&subgroup) {
             return;
         }
-        let latest = self.shelves.get(&subgroup).and_then(|shelf| shelf.head.as_ref());
+        let latest = self.shards.get(&subgroup).and_then(|shard| shard.head.as_ref());
         if latest.is_none_or(|latest| latest.leader != head.leader || latest.version < head.version) {
             self.set_head(ctx, head.clone());
         }
         let is_answer = !pages.is_empty() && self.requests.take_for_pages(subgroup);
-        let Some(shelf) = self.shelves.get_mut(&subgroup).filter(|shelf| shelf.fits && is_wanted) else { return };
-        let is_paused = ctx.now < shelf.pauses_until;
+        let Some(shard) = self.shards.get_mut(&subgroup).filter(|shard| shard.fits && is_wanted) else { return };
+        let is_paused = ctx.now < shard.pauses_until;
         let (mut change, mut applied) = (None, None);
         if is_answer && are_pages_of(&head, &pages) {
-            shelf.count_loaded(ctx.now, None, HEAD_BYTES + 32 * pages.len() as u64);
-            shelf.set_pages(ctx, head, pages.into_inner());
+            shard.count_loaded(ctx.now, None, HEAD_BYTES + 32 * pages.len() as u64);
+            shard.set_pages(ctx, head, pages.into_inner());
         } else if is_answer {
-            shelf.pauses_until = ctx.now + super::loading::PAUSE;
-        } else if let Some(difference) = difference.filter(|_| !is_paused && shelf.head.as_ref() == Some(&head)) {
-            shelf.count_loaded(ctx.now, Some(&difference), HEAD_BYTES);
-            if let Some((changed, pages)) = shelf.rows.apply_news(head.root, difference.clone()) {
-                (shelf.pages, shelf.head_of_pages, shelf.missing) = (pages, Some(head), Vec::new());
+            shard.pauses_until = ctx.now + super::loading::PAUSE;
+        } else if let Some(difference) = difference.filter(|_| !is_paused && shard.head.as_ref() == Some(&head)) {
+            shard.count_loaded(ctx.now, Some(&difference), HEAD_BYTES);
+            if let Some((changed, pages)) = shard.rows.apply_news(head.root, difference.clone()) {
+                (shard.pages, shard.head_of_pages, shard.missing) = (pages, Some(head), Vec::new());
                 (change, applied) = (Some(changed), Some(difference));
             }
         }
         self.report_change(ctx, subgroup, change.unwrap_or_default());
-        self.on_shelf_changed(ctx, subgroup, applied);
+        self.on_shard_changed(ctx, subgroup, applied);
     }
 
-    /// Makes a head the latest one of its shelf.
+    /// Makes a head the latest one of its shard.
     pub(super) fn set_head(&mut self, ctx: &mut CatalogueCtx<'_, P>, head: ShelfHead<P>) {
         let (subgroup, leader) = (head.subgroup, Some((head.leader.peer, head.sealing)));
-        let shelf = self.shelves.entry(subgroup).or_insert_with(|| Shelf::new(ctx.now));
-        let (size, before) = (head.size, shelf.head.replace(head));
-        if shelf.has_pages() {
-            shelf.head_of_pages.clone_from(&shelf.head);
+        let shard = self.shards.entry(subgroup).or_insert_with(|| Shard::new(ctx.now));
+        let (size, before) = (head.size, shard.head.replace(head));
+        if shard.has_pages() {
+            shard.head_of_pages.clone_from(&shard.head);
         }
         if before.as_ref().map(|before| (before.leader.peer, before.sealing)) != leader {
             ctx.out.emit(CatalogueEvent::Sealing { subgroup, leader });
@@ -155,42 +155,42 @@ impl<P: Peer> Catalogue<P> {
         }
     }
 
-    /// Checks a shelf whose rows or head have changed, and passes it on once it is complete.
-    pub(super) fn on_shelf_changed(
+    /// Checks a shard whose rows or head have changed, and passes it on once it is complete.
+    pub(super) fn on_shard_changed(
         &mut self,
         ctx: &mut CatalogueCtx<'_, P>,
         subgroup: OverlayAddr,
         difference: Option<Difference>,
     ) {
-        let Some(shelf) = self.shelves.get_mut(&subgroup) else { return };
-        let stated = shelf.head.as_ref().map_or(0, |head| head.size);
+        let Some(shard) = self.shards.get_mut(&subgroup) else { return };
+        let stated = shard.head.as_ref().map_or(0, |head| head.size);
         // While it loads, old and new rows lie side by side. A leader may also state less than it sends.
-        let most = if shelf.is_settled() { stated } else { stated.saturating_add(shelf.size_before_load) };
-        if shelf.rows.size() > most {
-            shelf.pauses_until = ctx.now + super::loading::PAUSE;
-            return self.empty_shelf(ctx, subgroup);
+        let most = if shard.is_settled() { stated } else { stated.saturating_add(shard.size_before_load) };
+        if shard.rows.size() > most {
+            shard.pauses_until = ctx.now + super::loading::PAUSE;
+            return self.empty_shard(ctx, subgroup);
         }
-        if shelf.is_settled() {
-            (shelf.was_loaded, shelf.size_before_load) = (true, shelf.rows.size());
+        if shard.is_settled() {
+            (shard.was_loaded, shard.size_before_load) = (true, shard.rows.size());
             self.tell_members(ctx, subgroup, difference);
         }
     }
 
-    /// Gives room to the smallest shelves first, so that a large one cannot push out others. None gets more than half, unless it is
+    /// Gives room to the smallest shards first, so that a large one cannot push out others. None gets more than half, unless it is
     /// the only one.
     fn share_room(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
-        let sizes = self.shelves.iter().filter_map(|(subgroup, shelf)| Some((shelf.head.as_ref()?.size, *subgroup)));
+        let sizes = self.shards.iter().filter_map(|(subgroup, shard)| Some((shard.head.as_ref()?.size, *subgroup)));
         let mut sizes: Vec<_> = sizes.collect();
         sizes.sort_unstable();
         let (mut room, most) = (CATALOGUE_ROOM, if sizes.len() > 1 { CATALOGUE_ROOM / 2 } else { CATALOGUE_ROOM });
         for (size, subgroup) in sizes {
             let fits = size <= room.min(most);
             room -= if fits { size } else { 0 };
-            let Some(shelf) = self.shelves.get_mut(&subgroup) else { continue };
+            let Some(shard) = self.shards.get_mut(&subgroup) else { continue };
             // A leader keeps its own rows in any case.
-            let is_own = shelf.leader() == Some(self.me);
-            if std::mem::replace(&mut shelf.fits, fits) && !fits && !is_own {
-                self.empty_shelf(ctx, subgroup);
+            let is_own = shard.leader() == Some(self.me);
+            if std::mem::replace(&mut shard.fits, fits) && !fits && !is_own {
+                self.empty_shard(ctx, subgroup);
             }
             if !fits && !is_own {
                 self.tell_members(ctx, subgroup, None);
@@ -198,27 +198,27 @@ impl<P: Peer> Catalogue<P> {
         }
     }
 
-    /// Removes all rows of a shelf, and keeps its head.
-    fn empty_shelf(&mut self, ctx: &mut CatalogueCtx<'_, P>, subgroup: OverlayAddr) {
-        let Some(shelf) = self.shelves.get_mut(&subgroup) else { return };
-        let all: Vec<_> = shelf.rows.iter().map(|row| (row.number, None)).collect();
-        let change = shelf.rows.set(all);
-        (shelf.pages, shelf.head_of_pages, shelf.missing) = (Vec::new(), None, Vec::new());
-        (shelf.was_loaded, shelf.size_before_load) = (false, 0);
+    /// Removes all rows of a shard, and keeps its head.
+    fn empty_shard(&mut self, ctx: &mut CatalogueCtx<'_, P>, subgroup: OverlayAddr) {
+        let Some(shard) = self.shards.get_mut(&subgroup) else { return };
+        let all: Vec<_> = shard.rows.iter().map(|row| (row.number, None)).collect();
+        let change = shard.rows.set(all);
+        (shard.pages, shard.head_of_pages, shard.missing) = (Vec::new(), None, Vec::new());
+        (shard.was_loaded, shard.size_before_load) = (false, 0);
         self.report_change(ctx, subgroup, change);
     }
 
-    /// Removes the shelves that `stays` does not select.
-    pub(super) fn retain_shelves(
+    /// Removes the shards that `stays` does not select.
+    pub(super) fn retain_shards(
         &mut self,
         ctx: &mut CatalogueCtx<'_, P>,
-        stays: impl Fn(OverlayAddr, &Shelf<P>) -> bool,
+        stays: impl Fn(OverlayAddr, &Shard<P>) -> bool,
     ) {
-        let gone = self.shelves.iter().filter(|(subgroup, shelf)| !stays(**subgroup, shelf));
+        let gone = self.shards.iter().filter(|(subgroup, shard)| !stays(**subgroup, shard));
         let gone: Vec<_> = gone.map(|(subgroup, _)| *subgroup).collect();
         for subgroup in gone.iter().copied() {
-            self.empty_shelf(ctx, subgroup);
-            self.shelves.remove(&subgroup);
+            self.empty_shard(ctx, subgroup);
+            self.shards.remove(&subgroup);
             ctx.out.emit(CatalogueEvent::Sealing { subgroup, leader: None });
         }
         if !gone.is_empty() {
@@ -226,16 +226,16 @@ impl<P: Peer> Catalogue<P> {
         }
     }
 
-    /// Returns how much of the network the shelves cover.
+    /// Returns how much of the network the shards cover.
     pub(super) fn find_state(&self, now: Time) -> CatalogueState {
         if self.following.as_ref().is_some_and(|following| following.has_old_leader(now)) {
             return CatalogueState::Partial;
         }
         let Some(overview) = &self.overview else { return CatalogueState::Loading };
-        let shelves = || overview.subgroups.iter().map(|subgroup| self.shelves.get(subgroup));
-        if overview.is_partial || shelves().flatten().any(|shelf| !shelf.fits) {
+        let shards = || overview.subgroups.iter().map(|subgroup| self.shards.get(subgroup));
+        if overview.is_partial || shards().flatten().any(|shard| !shard.fits) {
             CatalogueState::Partial
-        } else if overview.is_loading || !shelves().all(|shelf| shelf.is_some_and(|shelf| shelf.was_loaded)) {
+        } else if overview.is_loading || !shards().all(|shard| shard.is_some_and(|shard| shard.was_loaded)) {
             CatalogueState::Loading
         } else {
             CatalogueState::Whole

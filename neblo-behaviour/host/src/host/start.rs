@@ -1,0 +1,68 @@
+//! Builds the swarm of a host, and starts it.
+
+use std::time::Duration;
+
+use libp2p::Swarm;
+use libp2p::core::upgrade::Version;
+use libp2p::swarm::NetworkBehaviour;
+
+use super::Host;
+use crate::behaviour::{Behaviour, build_behaviour};
+use crate::own_behaviour::{Both, OwnBehaviour};
+use crate::transport::{BoxedTransport, build_transport};
+use crate::{Builder, Error};
+
+/// An idle connection closes after this time.
+const IDLE: Duration = Duration::from_secs(15);
+
+impl Builder {
+    /// Starts the host. It listens, but has not [joined](Host::join) its network yet.
+    ///
+    /// # Errors
+    ///
+    /// The node is in no network, or the system refuses a transport or an address.
+    pub async fn start(mut self) -> Result<Host, Error> {
+        let membership = self.apply_membership()?;
+        let Parts { transport, behaviour, config } = build_parts(&mut self)?;
+        let swarm = Swarm::new(transport, behaviour, self.identity.public().to_peer_id(), config);
+        Host::start(self, membership, Box::new(swarm)).await
+    }
+
+    /// Starts the host with a behaviour of your own in its swarm. To add several, derive `NetworkBehaviour` for a struct of them.
+    ///
+    /// # Errors
+    ///
+    /// As for [`start`](Self::start).
+    pub async fn start_with<B: NetworkBehaviour + Send>(
+        mut self,
+        behaviour: B,
+    ) -> Result<(Host, OwnBehaviour<B>), Error> {
+        let membership = self.apply_membership()?;
+        let (handle, own) = OwnBehaviour::new(behaviour);
+        let Parts { transport, behaviour: host, config } = build_parts(&mut self)?;
+        let swarm = Swarm::new(transport, Both { host, own }, self.identity.public().to_peer_id(), config);
+        Ok((Host::start(self, membership, Box::new(swarm)).await?, handle))
+    }
+}
+
+/// Everything that makes a swarm.
+pub(crate) struct Parts {
+    pub(crate) transport: BoxedTransport,
+    pub(crate) behaviour: Behaviour,
+    pub(crate) config: libp2p::swarm::Config,
+}
+
+pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
+    let own = builder.transport.take().map(parking_lot::Mutex::into_inner);
+    let (own_transport, own_config) = own.map(|own| (own.transport, own.config)).unzip();
+    let (behaviour, circuits) = build_behaviour(builder)?;
+    let config = own_config.unwrap_or_else(|| {
+        libp2p::swarm::Config::with_tokio_executor()
+            .with_idle_connection_timeout(IDLE)
+            // Saves a round trip on each substream.
+            .with_substream_upgrade_protocol_override(Version::V1Lazy)
+    });
+    let transport =
+        build_transport(builder, own_transport, circuits).map_err(|error| Error::Transport(error.to_string()))?;
+    Ok(Parts { transport, behaviour, config })
+}
