@@ -10,7 +10,7 @@ use crate::{OverlayAddr, swarm::keys::SwarmKeys};
 impl UnwindSafe for SwarmKeys {}
 impl RefUnwindSafe for SwarmKeys {}
 
-impl crate::Handle {
+impl crate::swarm::Handle {
     /// The former name of [`create_ring`](Self::create_ring).
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use serde_json::json;
 
 use crate::{
     files,
-    memory::{SessionFile, Saved},
+    memory::{Saved, SessionFile},
     sessions::Sessions,
 };
 

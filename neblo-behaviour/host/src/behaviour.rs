@@ -31,8 +31,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use libp2p::{
-    PeerId, connection_limits,
-    identify,
+    PeerId, connection_limits, identify,
     kad::{self, store::MemoryStore},
     mdns, ping, relay,
     swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
@@ -46,7 +45,7 @@ use self::public_only::PublicOnly;
 use self::relay_client::RelayClient;
 use self::relay_limits::relay_config;
 use self::relay_server::RelayServer;
-use crate::{Builder, Error};
+use crate::{builder::Builder, error::Error};
 
 pub(crate) use self::circuit_queue::CircuitQueue;
 pub(crate) use self::circuit_queue::find_relay;

@@ -15,7 +15,12 @@ use crate::address::default_listen;
 use crate::code::network::{Network, NetworkSecret, is_network_name, is_title};
 use crate::membership::{Consent, Membership};
 use crate::transport::OwnTransport;
-use crate::{AddressMessage, Error, JoinCode, MemoryBudget, RecoveryText, SavedState, Storage};
+use crate::{
+    budget::MemoryBudget,
+    code::{AddressMessage, JoinCode, RecoveryText},
+    error::Error,
+    storage::{SavedState, Storage},
+};
 
 /// Configures and starts a [`Host`](crate::Host).
 #[derive(Debug)]

@@ -13,7 +13,11 @@ use neblo_behaviour::OverlayAddr;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, SavedState, Storage, membership::Membership};
+use crate::{
+    error::Error,
+    membership::Membership,
+    storage::{SavedState, Storage},
+};
 
 const IDENTITY: &str = "identity";
 const MEMBERSHIP: &str = "membership.json";

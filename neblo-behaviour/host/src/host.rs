@@ -40,7 +40,12 @@ use crate::reach::{AddressManager, Meeting};
 use crate::reachability::Reachability;
 use crate::router::Router;
 use crate::swarm::AnySwarm;
-use crate::{Builder, DialFailure, Error, MemoryBudget, SavedState, Storage};
+use crate::{
+    budget::MemoryBudget,
+    builder::Builder,
+    error::{DialFailure, Error},
+    storage::{SavedState, Storage},
+};
 
 /// Time after the last report of a duplicate peer id until the node counts as alone again. Peers report one again whenever they connect,
 /// and for two minutes after it has ended.

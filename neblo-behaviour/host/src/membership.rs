@@ -10,9 +10,9 @@ use neblo_behaviour::swarm::circle::{self, Chain, CodeKey};
 use serde::{Deserialize, Serialize};
 
 use self::own_addresses::OwnAddresses;
-use crate::code::{FounderKey, network::Network};
 use crate::address::find_dialable_peer;
-use crate::{Error, JoinCode, SavedState};
+use crate::code::{FounderKey, network::Network};
+use crate::{code::JoinCode, error::Error, storage::SavedState};
 
 /// A node's membership of a network. It has the network's secret, so keep it private.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

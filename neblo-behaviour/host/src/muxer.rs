@@ -21,7 +21,7 @@ use yamux::{ConnectionError, Mode};
 
 use self::pings::FewPings;
 use self::writing::WatchedWrites;
-use crate::{Account, MultiplexedStream, Multiplexer};
+use crate::budget::{Account, MultiplexedStream, Multiplexer};
 
 /// Time for a connection to close. The system still sends what it has taken by then.
 const CLOSES_WITHIN: Duration = Duration::from_secs(3);

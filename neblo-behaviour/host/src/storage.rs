@@ -7,7 +7,7 @@ use neblo_behaviour::OverlayAddr;
 use neblo_behaviour::swarm::address::is_circuit;
 
 use crate::address::{find_peer, is_named};
-use crate::{Error, membership::Membership};
+use crate::{error::Error, membership::Membership};
 
 /// Most remembered peers, and addresses of each.
 const MAX_KNOWN: usize = 32;

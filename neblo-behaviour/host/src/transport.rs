@@ -12,9 +12,9 @@ use libp2p::{PeerId, noise, relay, tcp};
 use neblo_behaviour::swarm::QuicWindows;
 
 use self::quic::{QuicConfig, QuicTransport};
-use crate::Builder;
 use crate::behaviour::{CircuitQueue, HostNames, SharedPort};
 use crate::budget::QuicMuxer;
+use crate::builder::Builder;
 use crate::muxer::MuxerConfig;
 use crate::tcp_congestion as congestion;
 

@@ -8,7 +8,7 @@ use libp2p_identity::PeerId;
 use rand::Rng;
 
 use crate::node::{Frame, Input, Node, Output};
-use crate::{Config, context::Time, seal::Keys};
+use crate::{config::Config, context::Time, seal::Keys};
 
 /// Nobody calls these functions. The attribute keeps them, with all code that they reach.
 #[used]

@@ -8,9 +8,6 @@
 //!
 //! The rest are former names and methods. Nothing else uses them.
 
-use std::collections::BTreeMap;
-
-use derive_where::derive_where;
 use rand::Rng;
 
 use crate::address::{AddrRange, OverlayAddr};
@@ -495,14 +492,6 @@ mod tests {
         assert_eq!(from_bytes(&frame.to_bytes()), Ok(LaterFrame::Link(LongerProbe { more: None, ..longer.clone() })));
         assert_eq!(Frame::<u32>::read_private(&frame.to_bytes()), Err(WireError::UnknownKind));
         assert!(send(LaterFrame::Unheard(longer)).is_none());
-    }
-
-    #[test]
-    fn a_private_timer_expires_once() {
-        let mut timers = NumberedTimers::default();
-        let [one, other]: [Timer<u32>; 2] = ["one", "other"].map(|name| timers.insert(name));
-        let expired = [other, Timer::RetryInterval(1), one, one].map(|timer| timers.take(timer));
-        assert_eq!(expired, [Some("other"), None, Some("one"), None]);
     }
 
     #[test]

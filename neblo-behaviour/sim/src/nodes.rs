@@ -27,7 +27,7 @@ use queries::{Query, Waits};
 pub use scenario::Scenario;
 
 use crate::world::Beginning;
-use crate::{BEGINS, Conditions, Simulation, contact};
+use crate::{BEGINS, Simulation, contact, network::Conditions};
 
 /// The day on which contents expire.
 const EXPIRY_DAY: u32 = (BEGINS / 86_400) as u32 + 36_500;

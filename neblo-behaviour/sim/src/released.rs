@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::IdealRing;
 use crate::anonymity::Subgroup;
+use crate::ideal_ring::IdealRing;
 
 impl Subgroup {
     /// The former name of [`rebuild_path`](Self::rebuild_path).

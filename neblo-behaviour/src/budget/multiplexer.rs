@@ -273,7 +273,7 @@ mod tests {
     use tokio_util::compat::TokioAsyncReadCompatExt;
 
     use super::*;
-    use crate::{Clock, budget::MemoryBudget};
+    use crate::{budget::MemoryBudget, swarm::Clock};
 
     /// Connects two multiplexers. The second has this budget. Returns both ends of a stream.
     async fn connect(budget: &MemoryBudget) -> [MultiplexedStream; 2] {

@@ -14,7 +14,7 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 
 use super::{Address, Connection, Stream};
-use crate::{Failure, Handle};
+use crate::{Failure, swarm::Handle};
 
 /// Most listeners that one connector is connected to. A request to a further one fails.
 const MAX_CONNECTIONS: usize = 256;

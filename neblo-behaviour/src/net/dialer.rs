@@ -17,7 +17,7 @@ use super::registry::{start_plain, start_resumable};
 use super::resumable::{RESUME_TIMEOUT, StreamSupply};
 use crate::protocol::backoff::Backoff;
 use crate::protocol::interface::{Failure, Hit, Refusal};
-use crate::{AnonymousStream, Handle};
+use crate::swarm::{AnonymousStream, Handle};
 
 /// Time limit for the listener's answer, and for one attempt to resume. It is that of opening a stream.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);

@@ -15,8 +15,8 @@ use super::address::Address;
 use super::connection::Connection;
 use super::port::Port;
 use super::stream::Stream;
-use crate::Handle;
 use crate::protocol::interface::{Announcement, Failure};
+use crate::swarm::Handle;
 use crate::swarm::Offer;
 
 /// The default limit on connections. A relay carries twice as many with one neighbour, because it may be on the callers' paths too.

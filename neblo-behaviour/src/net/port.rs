@@ -24,8 +24,8 @@ use super::greeting::{Message, Password, ResumeToken, check_password, read_token
 use super::registry::{start_plain, start_resumable};
 use super::resumable::{RESUME_TIMEOUT, StreamSupply};
 use crate::protocol::interface::{Announcement, Failure};
+use crate::swarm::{AnonymousStream, Handle};
 use crate::swarm::{Incoming, IncomingStream, Offer};
-use crate::{AnonymousStream, Handle};
 
 /// Time limit for a greeting.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);

@@ -17,7 +17,7 @@ use super::port::Port;
 use super::resumable::{ResumableStream, StreamSupply};
 use crate::budget::Account;
 use crate::protocol::interface::PublicationId;
-use crate::{AnonymousStream, Clock, Handle};
+use crate::swarm::{AnonymousStream, Clock, Handle};
 
 /// Memory of an anonymous stream: its buffers for ciphertext and for one record, in both directions.
 const STREAM_MEMORY: usize = 2 * (128 + 16) * 1024;

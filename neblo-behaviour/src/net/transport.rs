@@ -23,7 +23,7 @@ use libp2p_identity::{Keypair, PeerId};
 use self::muxer::Muxer;
 use super::address::SUFFIX;
 use super::{Address, Connection, ListenOptions, Listener};
-use crate::Handle;
+use crate::swarm::Handle;
 
 /// Time limit for proving the keys of both swarms. That takes a round trip and a half.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);

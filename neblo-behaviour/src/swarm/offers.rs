@@ -184,7 +184,9 @@ impl Offers {
 
     /// Records the node's answer to a command. Returns whether a retry now waits for [`take_commands`](Self::take_commands).
     pub(super) fn on_answer(&mut self, token: Token, answer: Answer) -> bool {
-        let Some((id, wanted_offer)) = self.tokens.get(&token).and_then(|id| Some((*id, self.wanted_offers.get_mut(id)?))) else {
+        let Some((id, wanted_offer)) =
+            self.tokens.get(&token).and_then(|id| Some((*id, self.wanted_offers.get_mut(id)?)))
+        else {
             return false;
         };
         if let Some(at) = wanted_offer.retry_at.take() {
@@ -210,14 +212,19 @@ impl Offers {
     /// Records that a leader has a publication again.
     pub(super) fn on_held(&mut self, id: PublicationId) {
         // Before the first answer, the event may be about an earlier offer that is being withdrawn.
-        if let Some(wanted_offer) = self.wanted_offers.get_mut(&id).filter(|wanted_offer| wanted_offer.announcement.is_none()) {
+        if let Some(wanted_offer) =
+            self.wanted_offers.get_mut(&id).filter(|wanted_offer| wanted_offer.announcement.is_none())
+        {
             wanted_offer.set_state(OfferState::Held);
         }
     }
 
     /// Records the end of the publishing path, or of the open one. The leader drops all publications, and the node announces them over the next path.
     pub(super) fn on_path_lost(&mut self, is_open: bool) {
-        let on_path = self.wanted_offers.values_mut().filter(|wanted_offer| (wanted_offer.anonymity == Anonymity::None) == is_open);
+        let on_path = self
+            .wanted_offers
+            .values_mut()
+            .filter(|wanted_offer| (wanted_offer.anonymity == Anonymity::None) == is_open);
         let held = on_path.filter(|wanted_offer| wanted_offer.state == OfferState::Held);
         held.for_each(|wanted_offer| wanted_offer.state = OfferState::Announcing);
     }

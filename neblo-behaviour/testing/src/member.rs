@@ -10,7 +10,7 @@ use neblo_behaviour::Handle;
 use neblo_host::circle::{InviteOptions, Network};
 use neblo_host::{Builder, Error, Host};
 
-use crate::{Machine, Testnet};
+use crate::{machine::Machine, testnet::Testnet};
 
 /// The name and title of each circle.
 const NAME: &str = "testnet";

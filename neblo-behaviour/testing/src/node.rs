@@ -16,7 +16,7 @@ use libp2p::{Multiaddr, Swarm};
 use neblo_behaviour::{Behaviour, Handle};
 use parking_lot::Mutex;
 
-use crate::{Machine, Testnet};
+use crate::{machine::Machine, testnet::Testnet};
 
 /// Events that wait for the test. Past this, the oldest is dropped.
 const MAX_EVENTS: usize = 1024;

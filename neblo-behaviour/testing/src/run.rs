@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use crate::Testnet;
+use crate::testnet::Testnet;
 
 /// The variable that chooses the seed.
 const SEED_VARIABLE: &str = "NEBLO_SEED";

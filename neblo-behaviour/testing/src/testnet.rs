@@ -11,8 +11,8 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::Machine;
 use crate::clock::MachineClock;
+use crate::machine::Machine;
 use crate::wire::{Endpoint, Wire, to_link};
 
 /// Virtual time for which a test may wait outside [`Testnet::advance`]. It is longer than any time limit of a call.

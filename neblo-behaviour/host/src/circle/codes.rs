@@ -11,7 +11,7 @@ use super::{Circle, is_title, peers::choose_invited_peers};
 use crate::address::Reach;
 use crate::code::Pass;
 use crate::membership::SavedCode;
-use crate::{Error, Host, JoinCode};
+use crate::{code::JoinCode, error::Error, host::Host};
 
 /// Most codes of one node. It must remember each one, or it could not take it back.
 const MAX_CODES: usize = 10_000;

@@ -5,6 +5,6 @@ mod codes;
 mod peers;
 mod recovery;
 
-pub use codes::{CircleStatus, Invitation, InviteOptions, IssuedCode};
-pub use crate::membership::{Circle, Membership};
 pub use crate::code::network::{MAX_TITLE, Network, NetworkSecret, USUAL_SUBGROUP_SIZE, is_network_name, is_title};
+pub use crate::membership::{Circle, Membership};
+pub use codes::{CircleStatus, Invitation, InviteOptions, IssuedCode};

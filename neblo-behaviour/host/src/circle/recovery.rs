@@ -10,7 +10,7 @@ use super::peers::choose_invited_peers;
 use super::{Circle, Membership};
 use crate::address::is_named;
 use crate::code::{FounderKey, RecoveryText};
-use crate::{Error, Host, SavedState};
+use crate::{error::Error, host::Host, storage::SavedState};
 
 impl Circle {
     /// Returns the founder's key, if this node has founded the circle or has recovered it.

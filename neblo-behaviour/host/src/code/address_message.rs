@@ -11,8 +11,8 @@ use neblo_behaviour::swarm::circle::Chain;
 
 use super::envelope::{self, Fields, push_field, push_long_field};
 use super::join_code::{list_addresses, push_peers, read_peers};
-use super::{CodeError, InvitedPeer, MAX_ADDRESSES, MAX_PEERS, Scheme};
 use super::network::is_network_name;
+use super::{CodeError, InvitedPeer, MAX_ADDRESSES, MAX_PEERS, Scheme};
 
 const VERSION: u8 = 1;
 /// Longest signature, as in the protocol.

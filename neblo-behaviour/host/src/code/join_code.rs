@@ -11,12 +11,12 @@ use std::{fmt, str::FromStr};
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::{protocol::cost::MAX_JOIN_COST, swarm::circle::Invite};
 
+use super::network::{Network, NetworkSecret, USUAL_SUBGROUP_SIZE, is_network_name, is_title};
 use super::{
     CodeError, Scheme,
     envelope::{self, Fields, push_count, push_field, push_long_field},
 };
 use crate::address::find_dialable_peer;
-use super::network::{Network, NetworkSecret, USUAL_SUBGROUP_SIZE, is_network_name, is_title};
 
 /// Most peers in a code.
 pub const MAX_PEERS: usize = 3;

@@ -8,11 +8,11 @@ use std::{fmt, str::FromStr};
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::{protocol::cost::MAX_JOIN_COST, swarm::address::is_circuit};
 
+use super::FounderKey;
 use super::envelope::{Fields, push_field};
+use super::network::{Network, NetworkSecret, is_network_name, is_title};
 use super::{CodeError, Scheme, paper};
 use crate::address::find_dialable_peer;
-use super::FounderKey;
-use super::network::{Network, NetworkSecret, is_network_name, is_title};
 
 const VERSION: u8 = 1;
 const FLAG_PAPER_POLICY: u8 = 1;

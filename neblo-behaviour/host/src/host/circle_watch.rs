@@ -6,7 +6,7 @@ use std::time::Duration;
 use libp2p::Multiaddr;
 
 use super::{Host, Inner, Peer, Request};
-use crate::Error;
+use crate::error::Error;
 
 /// Interval between two looks. A node that has just started reaches a friend in this time, if it can.
 const LOOK_EVERY: Duration = Duration::from_secs(2);

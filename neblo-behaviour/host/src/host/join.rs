@@ -9,8 +9,8 @@ use neblo_behaviour::swarm::address::is_circuit;
 use neblo_behaviour::{Handle, protocol::interface::Failure};
 
 use super::{Host, Request, Shared, circle_watch::watch_circle};
-use crate::Error;
 use crate::address::find_peer;
+use crate::error::Error;
 use crate::name_lookup::look_up_names;
 
 /// Interval between checks for new addresses and peers.

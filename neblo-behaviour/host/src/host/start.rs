@@ -10,7 +10,7 @@ use super::Host;
 use crate::behaviour::{Behaviour, build_behaviour};
 use crate::own_behaviour::{Both, OwnBehaviour};
 use crate::transport::{BoxedTransport, build_transport};
-use crate::{Builder, Error};
+use crate::{builder::Builder, error::Error};
 
 /// An idle connection closes after this time.
 const IDLE: Duration = Duration::from_secs(15);

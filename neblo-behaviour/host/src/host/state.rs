@@ -12,7 +12,11 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
 use crate::reachability::Reachability;
-use crate::{DialFailure, Error, SavedState, Storage, membership::Membership};
+use crate::{
+    error::{DialFailure, Error},
+    membership::Membership,
+    storage::{SavedState, Storage},
+};
 
 /// Most addresses from the user: those of two messages. The oldest make way.
 const MAX_INTRODUCED: usize = 12;

@@ -4,7 +4,7 @@ use neblo_behaviour::Config;
 use tempfile::{TempDir, tempdir};
 
 use super::*;
-use crate::Folder;
+use crate::folder::Folder;
 
 pub(crate) fn open_builder() -> (Builder, TempDir) {
     let dir = tempdir().unwrap();

@@ -45,7 +45,9 @@ pub(super) struct Bridges {
 
 impl Bridges {
     pub(super) fn on_closed(&mut self, listener: ListenerId, now: Instant) {
-        let Some(bridge) = self.reservations.iter().find(|(_, own)| **own == listener).map(|(peer, _)| *peer) else { return };
+        let Some(bridge) = self.reservations.iter().find(|(_, own)| **own == listener).map(|(peer, _)| *peer) else {
+            return;
+        };
         self.reservations.remove(&bridge);
         self.pauses.insert(bridge, now + ASK_AGAIN_AFTER);
     }
@@ -65,8 +67,9 @@ impl Bridges {
         }
         let node = swarm.behaviour().neblo.node();
         let bridges: Vec<_> = self.offers.iter().copied().filter(|bridge| node.admits(*bridge)).collect();
-        let new =
-            bridges.iter().filter(|bridge| !self.reservations.contains_key(bridge) && !self.pauses.contains_key(bridge));
+        let new = bridges
+            .iter()
+            .filter(|bridge| !self.reservations.contains_key(bridge) && !self.pauses.contains_key(bridge));
         for bridge in new.sample(&mut rand::rng(), MAX_BRIDGES.saturating_sub(self.reservations.len())) {
             if let Ok(listener) = swarm.listen_on(write_bridge_address(*bridge)) {
                 self.reservations.insert(*bridge, listener);

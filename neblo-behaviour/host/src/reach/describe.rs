@@ -13,7 +13,8 @@ impl AddressManager {
     /// Whether nothing here waits for a time. That is so only for a node that needs neither router nor relay.
     pub(crate) fn is_idle(&self) -> bool {
         let is_near = |connection: &super::Connection| !connection.is_circuit && connection.network.is_none();
-        let has_relays = !self.reservations.is_empty() || !self.list_relays().is_empty() || self.relay_clients.count() > 0;
+        let has_relays =
+            !self.reservations.is_empty() || !self.list_relays().is_empty() || self.relay_clients.count() > 0;
         let is_local = self.router.is_none() && self.meeting.is_none() && self.connections.values().all(is_near);
         is_local && !has_relays && self.callers.is_empty()
     }
@@ -27,7 +28,8 @@ impl AddressManager {
         let direct = peers(false);
         let far = self.connections.values().any(|connection| connection.network.is_some());
         let on_host = self.public_addresses.iter().any(|own| self.is_on_host(own));
-        let asks_relay = !self.reservations.is_empty() || self.meeting.as_ref().is_some_and(|it| !it.reservations.is_empty());
+        let asks_relay =
+            !self.reservations.is_empty() || self.meeting.as_ref().is_some_and(|it| !it.reservations.is_empty());
         let state = match (self.is_public(), relays.len()) {
             (true, _) if on_host => Reached::Public,
             (true, _) => Reached::Forwarded,

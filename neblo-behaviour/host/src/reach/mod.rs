@@ -23,10 +23,10 @@ mod describe;
 mod events;
 mod external;
 mod firewall;
-mod relay_clients;
 mod meeting;
 mod observed;
 mod public_relays;
+mod relay_clients;
 mod reservations;
 mod waiting;
 

@@ -30,7 +30,8 @@ impl AddressManager {
             self.learns_since = None;
             return;
         }
-        let unknown: Vec<_> = [true, false].into_iter().filter(|over_tcp| !self.knows_observed_address(*over_tcp)).collect();
+        let unknown: Vec<_> =
+            [true, false].into_iter().filter(|over_tcp| !self.knows_observed_address(*over_tcp)).collect();
         let is_first = self.learns_since.is_none();
         let since = *self.learns_since.get_or_insert(now);
         if is_first {

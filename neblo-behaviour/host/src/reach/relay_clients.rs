@@ -81,7 +81,10 @@ impl RelayClients {
         let (relay_clients, others): (BTreeSet<_>, BTreeSet<_>) =
             connected.partition(|(peer, _)| self.since.contains_key(peer));
         let mut taken = BTreeMap::<_, usize>::new();
-        relay_clients.iter().filter_map(|(_, network)| *network).for_each(|network| *taken.entry(network).or_default() += 1);
+        relay_clients
+            .iter()
+            .filter_map(|(_, network)| *network)
+            .for_each(|network| *taken.entry(network).or_default() += 1);
         let is_crowded = |network: Option<Prefix>| network.and_then(|it| taken.get(&it)) >= Some(&MAX_PER_NETWORK);
         let refused = others.into_iter().filter(|(peer, network)| self.served.contains(peer) || is_crowded(*network));
         refused.map(|(peer, _)| peer).collect()

@@ -12,7 +12,9 @@ use neblo_behaviour::swarm::address::{ip, is_link_local, is_public, is_public_ip
 use route_manager::RouteManager;
 use tokio::sync::watch;
 
-use super::{Failure, Lease, PATIENT_TRIES, Port, Refusal, Report, RouterAnswer, TRIES, MappingRequest, nat_pmp, pcp, upnp};
+use super::{
+    Failure, Lease, MappingRequest, PATIENT_TRIES, Port, Refusal, Report, RouterAnswer, TRIES, nat_pmp, pcp, upnp,
+};
 use crate::name_lookup::find_source;
 
 /// The address at which UPnP clients search for routers.
@@ -88,7 +90,11 @@ impl Forwarder {
     }
 
     /// Asks for the ports whenever that is due. Returns when nobody wants any.
-    pub(super) async fn keep_forwarded(&mut self, mut mapping_requests: watch::Receiver<MappingRequest>, report: &watch::Sender<Report>) {
+    pub(super) async fn keep_forwarded(
+        &mut self,
+        mut mapping_requests: watch::Receiver<MappingRequest>,
+        report: &watch::Sender<Report>,
+    ) {
         if mapping_requests.wait_for(|wanted| !wanted.listening.is_empty()).await.is_err() {
             return;
         }

@@ -71,7 +71,8 @@ impl<P: Peer> Roster<P> {
         let (passes, removals, closings) = (BTreeMap::new(), BTreeMap::new(), Closings::default());
         let mut roster =
             Self { me, chain: circle.chain.clone(), passes, people, removals, closings, is_latecomer: false };
-        if let Ok(SavedRoster { removals, friends, closings, arrivals }) = from_bytes::<SavedRoster<P>>(&circle.memory) {
+        if let Ok(SavedRoster { removals, friends, closings, arrivals }) = from_bytes::<SavedRoster<P>>(&circle.memory)
+        {
             removals.iter().for_each(|removal| _ = roster.add_removal(keys, removal));
             arrivals.into_inner().into_iter().for_each(|arrival| roster.closings.add_arrival(arrival));
             closings.iter().for_each(|record| _ = roster.add_closing(keys, record));

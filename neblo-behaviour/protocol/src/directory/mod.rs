@@ -23,10 +23,10 @@
 mod copying;
 mod lookups;
 mod message;
+mod quota;
 mod repairable;
 mod replica;
 mod resolve;
-mod quota;
 mod rows;
 mod searches;
 mod shard;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::copying::TablePart;
-use super::repairable::{MAX_PATHS, RepairablePath, RepairablePaths};
 use super::quota::{MAX_ROWS, MAX_TABLE_BYTES};
+use super::repairable::{MAX_PATHS, RepairablePath, RepairablePaths};
 use super::rows::{Row, SealedRow, row_number};
 use super::{
     CopiedRow, Directory, DirectoryCtx, DirectoryEvent, DirectoryMessage, SubgroupLeader, TableCopied, TableCopy,

@@ -297,7 +297,8 @@ impl<P: Peer> Directory<P> {
         let first_attempt = self.leads.filter(|_| attempts == 0);
         let expected_ticket =
             first_attempt.map(|leads| publisher_ticket(&asker.requester_nonce, leads.subgroup, number));
-        let ticket = expected_ticket.filter(|it| !self.streams.open.contains_key(it)).unwrap_or_else(|| random_bytes(ctx.rng));
+        let ticket =
+            expected_ticket.filter(|it| !self.streams.open.contains_key(it)).unwrap_or_else(|| random_bytes(ctx.rng));
         let end = path.map(|(publisher, _)| publisher.end);
         let stream = StreamRequest::Publisher { asker, row: number, end, attempts: attempts + 1 };
         self.streams.open.insert(ticket, stream);

@@ -6,8 +6,8 @@ use std::time::Duration;
 use derive_where::derive_where;
 
 use super::copying::TablePart;
-use super::repairable::BROKEN_FOR;
 use super::quota::Quota;
+use super::repairable::BROKEN_FOR;
 use super::{CopiedRow, Directory, DirectoryCtx, DirectoryEvent, ReturnPath, send_reply};
 use crate::address::OverlayAddr;
 use crate::circle::Party;

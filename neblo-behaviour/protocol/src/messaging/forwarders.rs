@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::timer_wheel::TimerWheel;
 use super::return_path::ReturnPath;
+use super::timer_wheel::TimerWheel;
 use super::{
     Message, Messaging, MessagingCtx, MessagingEvent, MessagingTimer, Payload, Request, Router, Subject, wait_of,
 };

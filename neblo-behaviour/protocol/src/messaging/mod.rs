@@ -25,7 +25,6 @@
 //! Nobody can tell a neighbour's own messages from those that it forwards. This hides the requester. But a flood from farther away
 //! also slows down other messages through the same neighbour.
 
-mod timer_wheel;
 mod forwarders;
 mod message;
 mod onion;
@@ -34,6 +33,7 @@ mod pending_answers;
 mod return_path;
 #[cfg(test)]
 mod tests;
+mod timer_wheel;
 mod tracks;
 
 use std::time::Duration;

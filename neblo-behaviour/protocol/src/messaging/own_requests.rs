@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::timer_wheel::TimerWheel;
 use super::onion::Onions;
 use super::return_path::{ReturnPath, Sent};
+use super::timer_wheel::TimerWheel;
 use super::{
     LONGEST_WAIT, Messaging, MessagingCtx, MessagingEvent, MessagingTimer, Payload, Request, Route, Router, Subject,
     check, first_hops,

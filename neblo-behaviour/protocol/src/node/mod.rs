@@ -47,11 +47,11 @@ mod known_peers;
 mod line;
 mod log;
 mod members;
+mod numbered_timers;
 mod open;
 mod other_rings;
 mod output;
 mod paper;
-mod numbered_timers;
 mod ports;
 mod ranges;
 mod ring_port;
@@ -92,12 +92,12 @@ pub use frame::{Frame, Hello};
 pub use input::Input;
 use known_peers::KnownPeers;
 use members::{other_leaders, subgroup_config};
+use numbered_timers::NumberedTimers;
 use other_rings::OtherRings;
 pub use output::Output;
 use paper::PaperPaths;
 #[doc(hidden)]
 pub use ports::check_port;
-use numbered_timers::NumberedTimers;
 use ports::{Handlers, ReplyTo};
 use ranges::Ranges;
 #[doc(hidden)]

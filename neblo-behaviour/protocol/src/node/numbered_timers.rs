@@ -30,3 +30,16 @@ impl<T> NumberedTimers<T> {
         self.running.remove(&number)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_private_timer_expires_once() {
+        let mut timers = NumberedTimers::default();
+        let [one, other]: [Timer<u32>; 2] = ["one", "other"].map(|name| timers.insert(name));
+        let expired = [other, Timer::RetryInterval(1), one, one].map(|timer| timers.take(timer));
+        assert_eq!(expired, [Some("other"), None, Some("one"), None]);
+    }
+}

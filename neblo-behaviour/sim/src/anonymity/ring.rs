@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use neblo_protocol::OverlayAddr;
 
-use crate::IdealRing;
+use crate::ideal_ring::IdealRing;
 
 /// More hops than any route takes.
 const MOST_HOPS: usize = 1_000;

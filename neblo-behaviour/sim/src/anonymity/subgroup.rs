@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{BEGINS, Queue, StandInKeys, contact};
+use crate::{BEGINS, StandInKeys, contact, queue::Queue};
 use neblo_protocol::OverlayAddr;
 use neblo_protocol::context::{Contact, Time};
 use neblo_protocol::interface::{Announcement, Purpose};

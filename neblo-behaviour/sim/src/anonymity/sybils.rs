@@ -5,7 +5,7 @@ use std::time::Duration;
 use neblo_protocol::Config;
 
 use super::formulas::members_needed;
-use crate::{Conditions, Simulation};
+use crate::{Simulation, network::Conditions};
 
 /// The subgroups of one network with Sybils.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::{Conditions, Sent, Simulation};
+use crate::{Sent, Simulation, network::Conditions};
 use neblo_protocol::Config;
 use neblo_protocol::OverlayAddr;
 use neblo_protocol::context::Time;

@@ -10,7 +10,7 @@ use neblo_protocol::interface::{Command, Event};
 use super::content_of;
 use super::counts::{LINKS, Load, MULTICAST, Traffic, kind};
 use super::{Hour, KINDS};
-use crate::{Application, Sent, Simulation};
+use crate::{Sent, Simulation, application::Application};
 
 /// The application's state on one host.
 #[derive(Debug, Default)]

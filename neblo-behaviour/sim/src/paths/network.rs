@@ -11,7 +11,7 @@ use neblo_protocol::paper::{Paper, PaperEvent, PaperMessage, PaperTimer, Ping};
 
 use super::Scenario;
 use super::counts::{Hour, kind};
-use crate::Queue;
+use crate::queue::Queue;
 use crate::traces::Latencies;
 
 /// A scheduled event.

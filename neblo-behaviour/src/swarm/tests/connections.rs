@@ -437,7 +437,7 @@ fn two_nodes_with_one_identity_hear_of_each_other() {
                 let mut progress = false;
                 for (node, told) in nodes.iter_mut().zip(told.iter_mut()) {
                     if let Poll::Ready(Some(event)) = std::pin::Pin::new(node).poll_next(cx) {
-                        *told |= matches!(event, SwarmEvent::Behaviour(crate::Event::Twin));
+                        *told |= matches!(event, SwarmEvent::Behaviour(crate::swarm::Event::Twin));
                         progress = true;
                     }
                 }

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 use super::address::write_address;
 use super::*;
-use crate::MemoryBudget;
+use crate::budget::MemoryBudget;
 use crate::budget::QuicMuxer;
 use crate::transport::BoxedTransport;
 

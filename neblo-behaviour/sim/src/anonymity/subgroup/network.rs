@@ -10,7 +10,7 @@ use neblo_protocol::seal::KeyCtx;
 use rand_chacha::ChaCha8Rng;
 
 use crate::anonymity::log::{Log, RelayCounts};
-use crate::{BEGINS, Queue, StandInKeys};
+use crate::{BEGINS, StandInKeys, queue::Queue};
 
 /// One-way latency in microseconds: the minimum, and the range above it.
 const LATENCY: (u64, u64) = (5_000, 55_000);
