@@ -5,6 +5,7 @@ use std::sync::Arc;
 use libp2p::core::{muxing::StreamMuxerBox, transport::Boxed};
 use libp2p::identity::Keypair;
 use libp2p::{Multiaddr, PeerId};
+use neblo_behaviour::budget::MemoryBudget;
 use neblo_behaviour::swarm::address::is_loopback;
 use neblo_behaviour::{Clock, Config};
 use parking_lot::Mutex;
@@ -16,7 +17,6 @@ use crate::code::network::{Network, NetworkSecret, is_network_name, is_title};
 use crate::membership::{Consent, Membership};
 use crate::transport::OwnTransport;
 use crate::{
-    budget::MemoryBudget,
     code::{AddressMessage, JoinCode, RecoveryText},
     error::Error,
     storage::{SavedState, Storage},
