@@ -18,7 +18,7 @@ use crate::directory::LeaderLookup;
 use crate::interface::Event;
 use crate::link::{DialFailure, LinkMessage, LinkTimer, Links};
 use crate::messaging::Messaging;
-use crate::node::{Frame, Input, Node, Output, Timer};
+use crate::node::{Frame, Input, Node, Output};
 use crate::paper::PaperCast;
 use crate::path::{Draw, FirstRelays, Paths};
 use crate::ring::{Fingers, Ring, RingTimer, Rounds};
