@@ -3,7 +3,7 @@
 //! | private | leaves the node as |
 //! |---|---|
 //! | a frame | bytes in an event, or from [`Node::handle`] as much of it as a released [`Frame`] holds |
-//! | a timer | a number in a released [`Timer`] |
+//! | a timer | a number in a released [`Timer`](crate::node::Timer) |
 //! | how the first relay was drawn | one more entry in the list of first relays |
 //!
 //! The rest are former names and methods. Nothing else uses them.
