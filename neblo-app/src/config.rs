@@ -13,16 +13,18 @@ use neblo_host::circle::Network;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    codes::address::{self, check_announce},
-    pasted::is_stray,
+    formats::{
+        codes::address::{self, check_announce},
+        pasted::is_stray,
+        units::Cap,
+    },
     problem::{Code, Problem},
-    units::Cap,
 };
 
 use self::ipfs::Ipfs;
 pub use self::released::{Config, Limits, Paths};
-pub use crate::codes::address::{bootstrap_peer, check_listen};
-pub use crate::network::{NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network};
+pub use crate::formats::codes::address::{bootstrap_peer, check_listen};
+pub use crate::formats::network::{NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network};
 pub use neblo_host::address::default_listen;
 
 /// Name of the config file in the data directory.

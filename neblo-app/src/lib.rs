@@ -2,9 +2,10 @@
 #![deny(missing_docs)]
 #![cfg_attr(not(feature = "commands"), allow(dead_code, unused_imports, reason = "only the commands need some parts"))]
 
-// Front ends call the node. It moves data over streams, keeps it in storage, and all of them read and write formats.
+// Front ends call the node, with the types of `model`. It moves data over streams, keeps it in storage, and all of them read and write formats.
 mod formats;
 mod frontend;
+mod model;
 pub mod node;
 mod storage;
 mod streams;
@@ -14,8 +15,8 @@ pub mod problem;
 mod released;
 mod tasks;
 
+// These paths are for programs. Inside the crate, code imports by the real ones.
 pub use formats::codes::{address, invitation, link};
-use formats::{cbor, codes, media, network, spelling};
 pub use formats::{metadata, names, pasted, query, units};
 #[cfg(feature = "commands")]
 pub use frontend::cli;
@@ -25,5 +26,4 @@ pub use frontend::{api, files, files::Files, output};
 pub use neblo_behaviour;
 pub use problem::Problem;
 pub use storage::{content, index, store};
-use storage::{disks, kept_files, thumbnails, traces};
 pub use streams::{transfer, tunnel};

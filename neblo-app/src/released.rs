@@ -4,17 +4,21 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::time::Duration;
 
 use crate::{
-    api::{
+    model::{
         ExtendedGetRequest, ExtendedPublishRequest, GetOptions, GetRequest, PublishOptions, PublishRequest,
         SearchOptions, SearchRequest,
     },
-    content::{MemoryTarget, OrderedTarget, PartFile, Root},
-    index::Index,
     node::{DataDir, Net},
     problem::Problem,
-    store::{DataDirLock, Entry, PublicationRow, Store, StoreError},
-    transfer::{Fetcher, RateLimiter, Sources},
-    tunnel::Tunnel,
+    storage::{
+        content::{MemoryTarget, OrderedTarget, PartFile, Root},
+        index::Index,
+        store::{DataDirLock, Entry, PublicationRow, Store, StoreError},
+    },
+    streams::{
+        transfer::{Fetcher, RateLimiter, Sources},
+        tunnel::Tunnel,
+    },
 };
 
 /// Programs pass these types into `catch_unwind`. The locks of `parking_lot` inside them would forbid that.

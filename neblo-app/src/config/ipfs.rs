@@ -3,7 +3,7 @@
 use libp2p::Multiaddr;
 use serde::{Deserialize, Serialize};
 
-use crate::codes::address;
+use crate::formats::codes::address;
 
 /// Name of the table.
 pub(super) const TABLE: &str = "ipfs";

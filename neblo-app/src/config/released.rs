@@ -6,7 +6,10 @@ use libp2p::Multiaddr;
 use serde::{Deserialize, Serialize};
 
 use super::{CONFIG_FILE, LimitSettings, NetworkSecret, Overrides, PathSettings, Policy, Settings, file};
-use crate::{codes::address, problem::Problem, units::Cap};
+use crate::{
+    formats::{codes::address, units::Cap},
+    problem::Problem,
+};
 
 /// Settings of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

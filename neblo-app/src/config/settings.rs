@@ -10,7 +10,7 @@ use toml_edit::{Array, DocumentMut, Item, Table, Value};
 
 use crate::{
     config::{Policy, Settings, file::read},
-    network::NetworkSecret,
+    formats::network::NetworkSecret,
     problem::Problem,
 };
 
@@ -116,7 +116,8 @@ fn set_shared(document: &mut DocumentMut, shared: &Shared) {
     set_in_table(document, "paths", "policy", policy.into());
     let bootstrap = document.entry("bootstrap").or_insert(Item::Value(Array::new().into()));
     if let Some(bootstrap) = bootstrap.as_array_mut() {
-        let there: Vec<String> = bootstrap.iter().filter_map(Value::as_str).map(crate::pasted::clean).collect();
+        let there: Vec<String> =
+            bootstrap.iter().filter_map(Value::as_str).map(crate::formats::pasted::clean).collect();
         let new = shared.bootstrap.iter().map(ToString::to_string).filter(|address| !there.contains(address));
         // New addresses go first, because they are the most likely to work.
         new.enumerate().for_each(|(at, address)| bootstrap.insert(at, address));
@@ -162,7 +163,7 @@ fn replace_file(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
         file.as_file().set_permissions(old.permissions())?;
     }
     file.write_all(bytes)?;
-    crate::content::sync(file.as_file())?;
+    neblo_platform::durable::sync(file.as_file())?;
     file.persist(path)?;
     Ok(())
 }

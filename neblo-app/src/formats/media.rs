@@ -1,6 +1,6 @@
 //! The files that a browser may show. Their endings decide, not their publishers or their bytes.
 
-use crate::metadata::extension_of;
+use crate::formats::metadata::extension_of;
 
 /// Returns the media type under which a browser gets a stranger's file. Types that can run scripts, such as HTML and SVG, have none.
 pub(crate) fn choose_media_type(name: &str) -> Option<&'static str> {

@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
+use crate::formats::{
     cbor::{self, CborError},
     codes::link::{Kind, Link},
-    content::{MAX_CONTENT_LEN, Root},
     names::{NameError, check_name, is_deceptive},
+    root::{MAX_CONTENT_LEN, Root},
 };
 
 /// Most tags of one publication.
@@ -63,7 +63,7 @@ pub struct Metadata {
     #[serde(rename = "k", with = "kind")]
     pub kind: Kind,
     /// Root of the content's BLAKE3 tree.
-    #[serde(rename = "r", with = "crate::cbor::byte_array")]
+    #[serde(rename = "r", with = "crate::formats::cbor::byte_array")]
     pub root: Root,
 }
 

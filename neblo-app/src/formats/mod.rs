@@ -8,5 +8,6 @@ pub mod names;
 pub(crate) mod network;
 pub mod pasted;
 pub mod query;
+pub(crate) mod root;
 pub(crate) mod spelling;
 pub mod units;

@@ -11,7 +11,7 @@ use neblo_platform::paths::find_real;
 
 pub(crate) use neblo_host::code::pasted::is_deceptive;
 
-use crate::{pasted::is_invisible, spelling::compose};
+use crate::formats::{pasted::is_invisible, spelling::compose};
 
 /// Longest file name in bytes, as in common file systems.
 pub const MAX_NAME: usize = 255;

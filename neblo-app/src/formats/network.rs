@@ -4,7 +4,7 @@ use neblo_host::circle::{MAX_TITLE, is_network_name, is_title};
 pub use neblo_host::circle::{NetworkSecret, USUAL_SUBGROUP_SIZE};
 use serde::{Deserialize, Serialize};
 
-use crate::{problem::Problem, spelling::fold};
+use crate::{formats::spelling::fold, problem::Problem};
 
 /// The mechanism for building paths.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use icu_normalizer::{
     ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed, properties::CanonicalCombiningClassMapBorrowed,
 };
 
-use crate::pasted::is_invisible;
+use crate::formats::pasted::is_invisible;
 
 /// The words of a text in their common spelling, separated by spaces.
 pub(crate) fn fold(text: &str) -> String {

@@ -14,14 +14,14 @@ use neblo_behaviour::Handle;
 use tokio::sync::mpsc;
 
 use crate::{
-    api::{
+    formats::{codes::link::Target, query},
+    frontend::api::{
         CommandSearchEvent, GetEvent, GetOptions, InviteRequest, PublishEvent, PublishOptions, SearchEvent, SearchHit,
         SearchOptions, UnpublishRequest,
     },
-    codes::link::Target,
     node::Node,
     problem::{Code, NodeProblem, Problem},
-    query, tasks,
+    tasks,
 };
 
 pub use options::Options;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use neblo_platform::stdio;
 use serde::Serialize;
 
-use self::background::Place;
+use self::background::Destination;
 pub(crate) use self::background::{LogWriter, finish, report_panics};
 use crate::problem::{ErrorObject, Problem};
 
@@ -77,7 +77,7 @@ impl Output {
     /// Writes a line to stdout. A command continues if this fails, because its work matters more than its output.
     fn write_line(self, text: &str) {
         if self.never_waits {
-            return background::push(Place::Stdout, format!("{text}\n").as_bytes());
+            return background::push(Destination::Stdout, format!("{text}\n").as_bytes());
         }
         let mut stdout = std::io::stdout().lock();
         match check_write(writeln!(stdout, "{text}").and_then(|()| stdout.flush()), STDOUT) {
@@ -105,7 +105,7 @@ impl Output {
             return;
         }
         if self.never_waits {
-            return background::push(Place::Stderr, format!("{text}\n").as_bytes());
+            return background::push(Destination::Stderr, format!("{text}\n").as_bytes());
         }
         let _closed = writeln!(std::io::stderr().lock(), "{text}");
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{BinaryBytes, HumanDuration, ProgressBar, ProgressState, ProgressStyle, style::ProgressTracker};
 
-use crate::output::Output;
+use crate::frontend::output::Output;
 
 /// The rate is an average over this time. On a slow path, data arrives in steps of up to 4 s.
 const AVERAGE_OVER: Duration = Duration::from_secs(10);

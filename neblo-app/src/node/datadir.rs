@@ -1,4 +1,4 @@
-//! The data directory of one node: its identity, database and memory of the network.
+//! The data directory of one node: its identity, database and persisted state.
 
 use std::io::{ErrorKind, Write};
 use std::path::Path;
@@ -13,11 +13,13 @@ use neblo_platform::{
 };
 
 use super::membership::CIRCLE;
-use super::memory::{Memory, Remembered};
+use super::persisted::{PersistedState, Remembered};
 use crate::{
-    content::sync,
     problem::Problem,
-    store::{DataDirLock, LockError, Store},
+    storage::{
+        content::sync,
+        store::{DataDirLock, LockError, Store},
+    },
     tasks,
 };
 
@@ -32,7 +34,7 @@ const POLL_EVERY: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct DataDir {
     // Dropped first, because its thread may still write to the store.
-    memory: Memory,
+    persisted: PersistedState,
     store: Store,
     lock: DataDirLock,
 }
@@ -47,8 +49,8 @@ impl DataDir {
     pub(crate) fn open_with_clock(path: &Path, clock: Clock) -> Result<Self, Problem> {
         let lock = DataDirLock::acquire(path).map_err(|error| explain(path, &error))?;
         let store = Store::open_with_clock(path, clock).map_err(|error| Problem::failed(error.to_string()))?;
-        let memory = Memory::open(store.clone()).map_err(|error| Problem::failed(error.to_string()))?;
-        Ok(Self { memory, store, lock })
+        let persisted = PersistedState::open(store.clone()).map_err(|error| Problem::failed(error.to_string()))?;
+        Ok(Self { persisted, store, lock })
     }
 
     /// Path of the directory.
@@ -125,19 +127,19 @@ impl DataDir {
         before.is_some_and(|before| before.0 != inode && before.1 != changed)
     }
 
-    /// A copy of the node's memory of the network.
+    /// A copy of the node's persisted state.
     pub fn remembered(&self) -> Remembered {
-        self.memory.now()
+        self.persisted.now()
     }
 
-    /// Changes the memory. A background thread saves it if it differs.
+    /// Changes the state. A background thread saves it if it differs.
     pub fn remember(&self, change: impl FnOnce(&mut Remembered)) {
-        self.memory.change(change);
+        self.persisted.change(change);
     }
 
-    /// Saves the memory at once. Blocks on the disk.
+    /// Saves the state at once. Blocks on the disk.
     pub(super) fn flush_memory(&self) {
-        self.memory.flush();
+        self.persisted.flush();
     }
 
     /// Remembers an address of a member of `network`.

@@ -6,7 +6,7 @@ use neblo_behaviour::protocol::interface::{Failure, Refusal};
 
 use crate::{
     problem::{Code, NextStep, NodeProblem},
-    transfer::FetchError,
+    streams::transfer::FetchError,
 };
 
 /// Explains `failure` to a user who wanted `what` (as in "cannot search").

@@ -10,7 +10,7 @@ use neblo_host::{Builder, Error, Host, PostFiles, SavedState, Storage, topic::Po
 use super::{DataDir, IDENTITY_FILE};
 use crate::{
     config::{CONFIG_FILE, Overrides, Settings, settings},
-    network::{Policy, check_title, shorten_title},
+    formats::network::{Policy, check_title, shorten_title},
     problem::{Code, NextStep, NodeProblem, Problem},
 };
 

@@ -12,8 +12,8 @@
 //! | keeps hash trees and copies | `contents` |
 //! | keeps what it has fetched out of what it shares | `fetched` |
 //! | runs its host, which is [`neblo_host`] | `net` |
-//! | finds out why it is alone, and who is here | `trouble`, `presence` |
-//! | keeps its identity and the peers that it knows | `datadir`, `memory`, `membership` |
+//! | finds out why it is alone, and who is here | `diagnosis`, `presence` |
+//! | keeps its identity and the peers that it knows | `datadir`, `persisted`, `membership` |
 //! | explains failures of the protocol | `failure` |
 //! | recognises the drive of a download or publication | `mount` |
 //! | lets one task at a time work on a path | `path_locks` |
@@ -22,23 +22,25 @@
 mod contents;
 mod context;
 mod datadir;
+pub(crate) mod diagnosis;
 mod downloads;
 mod failure;
 mod fetched;
 mod keeper;
 pub(crate) mod membership;
-mod memory;
 mod mount;
 mod net;
 mod path_locks;
+mod persisted;
 mod presence;
 mod publications;
+#[cfg(feature = "page")]
+mod released;
 mod search;
 mod served_streams;
 mod service;
 #[cfg(test)]
 pub(crate) mod tests;
-pub(crate) mod trouble;
 #[cfg_attr(test, allow(clippy::disallowed_methods, reason = "its tests use real sockets"))]
 mod tunnels;
 mod uploads;
@@ -47,23 +49,21 @@ use std::sync::Arc;
 
 use neblo_behaviour::swarm::Handle;
 use neblo_host::Builder;
-use tokio::task::{AbortHandle, JoinHandle};
+use tokio::task::AbortHandle;
 
 use crate::{
     config::{Config, Settings},
-    frontend::foreground::joining::Joiner,
-    output::Output,
     problem::{NodeProblem, Problem},
-    store::StoreError,
+    storage::store::StoreError,
     tasks,
 };
 
-#[cfg(feature = "page")]
-pub use crate::frontend::foreground::run::run;
 pub use datadir::DataDir;
 pub(crate) use datadir::IDENTITY_FILE;
-pub use memory::Remembered;
 pub use net::Net;
+pub use persisted::Remembered;
+#[cfg(feature = "page")]
+pub use released::run;
 pub use service::Service;
 
 /// A running node.
@@ -104,15 +104,6 @@ impl Node {
         Ok(Self { net, handle, service, tasks, config, data })
     }
 
-    /// Starts a task that joins the ring and rejoins when needed. It ends only on failure.
-    pub fn join(&mut self, out: Output) -> JoinHandle<Problem> {
-        let joiner =
-            Joiner { config: self.config.clone(), net: self.net.clone(), data: self.data.clone(), out: out.for_node() };
-        let task = tasks::spawn(joiner.keep_joined());
-        self.tasks.push(task.abort_handle());
-        task
-    }
-
     /// The operations that the node offers to users.
     pub fn service(&self) -> &Service {
         &self.service
@@ -125,6 +116,15 @@ impl Node {
 
     pub(crate) fn data(&self) -> &Arc<DataDir> {
         &self.data
+    }
+
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.config
+    }
+
+    /// Ends this task when the node stops.
+    pub(crate) fn adopt_task(&mut self, task: AbortHandle) {
+        self.tasks.push(task);
     }
 
     /// The protocol's handle.

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 ///
 /// Device numbers are no help, because they change with each start of the computer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Place {
+pub(super) struct DriveLocation {
     /// Id of the disk's file system, if the system tells.
     pub(super) disk: Option<String>,
     pub(super) inode: u64,
@@ -29,7 +29,7 @@ pub(super) struct Place {
     pub(super) part: Option<u64>,
 }
 
-impl Place {
+impl DriveLocation {
     /// Identifies `folder`. Blocks on the disk.
     pub(super) fn of(folder: &Path) -> io::Result<Self> {
         let real = fs::canonicalize(folder)?;
@@ -83,10 +83,10 @@ pub(super) enum Drive {
 
 impl Drive {
     /// Compares `folder` with the place that it had. If it is gone, the nearest folder above counts. Blocks on the disk.
-    pub(super) fn compare(folder: &Path, before: &Place) -> Self {
+    pub(super) fn compare(folder: &Path, before: &DriveLocation) -> Self {
         // On Windows, the letter of a drive goes with it.
         let Some(nearest) = folder.ancestors().find(|folder| folder.is_dir()) else { return Self::Missing };
-        let Ok(now) = Place::of(nearest) else { return Self::Unknown };
+        let Ok(now) = DriveLocation::of(nearest) else { return Self::Unknown };
         if now.is_same(before) {
             Self::Same
         } else if before.covers(&now) {

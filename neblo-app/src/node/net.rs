@@ -10,9 +10,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::{datadir::DataDir, membership::open_host};
 use crate::{
-    api::{Direction, Peer, Reachability, reachability},
-    codes::address::Reach,
     config::Settings,
+    formats::codes::address::Reach,
+    model::{Direction, Peer, Reachability, reachability},
     problem::NodeProblem,
     streams::parting,
 };

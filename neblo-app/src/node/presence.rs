@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::memory::Remembered;
-use crate::api::Computers;
+use super::persisted::Remembered;
+use crate::model::Computers;
 
 /// Most computers that a node of a small network remembers. In a larger network, it sees only its neighbours anyway.
 const MAX_SEEN: usize = 32;

@@ -7,8 +7,8 @@ use std::path::Path;
 use neblo_testing::Testnet;
 
 use crate::{
-    api,
     config::{Config, Settings},
+    frontend::api,
     node::{DataDir, Node},
     tasks,
 };

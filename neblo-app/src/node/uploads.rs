@@ -6,9 +6,10 @@ use neblo_behaviour::swarm::AnonymousStream;
 
 use super::served_streams::{ActiveStream, Activity};
 use crate::{
-    content::Root,
-    disks::Disk,
-    transfer::{Catalogue, EarlyRequest, Precedence, RateLimiter, ServeOptions, keeping::FOR_A_COPY, serve_from},
+    storage::{content::Root, disks::Disk},
+    streams::transfer::{
+        Catalogue, EarlyRequest, Precedence, RateLimiter, ServeOptions, keeping::FOR_A_COPY, serve_from,
+    },
 };
 
 /// This node's line, as all uploads share it. Cheap to clone.

@@ -21,7 +21,7 @@ use tokio::{
     sync::{Semaphore, watch},
 };
 
-use crate::{content::PartError, problem::NodeProblem, tasks};
+use crate::{problem::NodeProblem, storage::content::PartError, tasks};
 
 /// Most threads that use one drive. More make no drive faster, and all could be lost to it.
 const AT_ONCE: usize = 16;

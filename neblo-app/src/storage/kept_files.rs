@@ -30,14 +30,16 @@ use neblo_platform::{
 pub(crate) use self::folder::CAPACITY;
 pub(crate) use self::folder::KeptFolder;
 use crate::{
-    cbor,
-    content::{
+    formats::{
+        cbor,
+        metadata::{
+            kept_copy::{KeptCopy, MAX_RECORD},
+            lease::LeaseId,
+        },
+    },
+    storage::content::{
         Attributes, Content, ContentError, Fingerprint, MAX_ATTRIBUTES, MAX_MANIFEST, MAX_SMALL, MAX_WINDOW, Manifest,
         Outboards, PartError, PartFile, Root, Sink, find_root, hash_file, open_folder_file,
-    },
-    metadata::{
-        kept_copy::{KeptCopy, MAX_RECORD},
-        lease::LeaseId,
     },
 };
 

@@ -16,7 +16,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::{
     config::MemoryShares,
-    metadata::{extension_of, previews::MAX_THUMBNAIL_LEN},
+    formats::metadata::{extension_of, previews::MAX_THUMBNAIL_LEN},
 };
 
 /// Longest photo. It is read into memory.

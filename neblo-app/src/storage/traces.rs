@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::reader::{check, clean, find_refusal, find_time_taken};
-use crate::{metadata::media_type_of, names::is_deceptive};
+use crate::formats::{metadata::media_type_of, names::is_deceptive};
 
 /// Most files, and most people, that one warning names.
 const MAX_EXAMPLES: usize = 5;

@@ -19,6 +19,7 @@ const PLACEHOLDERS: &str = "author,autor,auteur,anonymous,unknown,unknown author
 /// The things that a file tells about its owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
+#[doc(alias("metadata", "EXIF"))]
 pub struct Traces {
     /// Whether it tells where a photo or film was taken.
     pub place: bool,

@@ -19,7 +19,8 @@ use crate::transport::OwnTransport;
 use crate::{
     code::{AddressMessage, JoinCode, RecoveryText},
     error::Error,
-    storage::{SavedState, Storage},
+    saved_state::SavedState,
+    storage::Storage,
 };
 
 /// Configures and starts a [`Host`](crate::Host).

@@ -14,12 +14,7 @@ use neblo_behaviour::topic::PostRecord;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    error::Error,
-    membership::Membership,
-    post_files::PostFiles,
-    storage::{SavedState, Storage},
-};
+use crate::{error::Error, membership::Membership, post_files::PostFiles, saved_state::SavedState, storage::Storage};
 
 const IDENTITY: &str = "identity";
 const MEMBERSHIP: &str = "membership.json";

@@ -46,7 +46,8 @@ use crate::{
     budget::MemoryBudget,
     builder::Builder,
     error::{DialFailure, Error},
-    storage::{SavedState, Storage},
+    saved_state::SavedState,
+    storage::Storage,
 };
 
 /// Time after the last report of a duplicate peer id until the node counts as alone again. Peers report one again whenever they connect,

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use self::own_addresses::OwnAddresses;
 use crate::address::find_dialable_peer;
 use crate::code::{FounderKey, network::Network};
-use crate::{code::JoinCode, error::Error, storage::SavedState};
+use crate::{code::JoinCode, error::Error, saved_state::SavedState};
 
 /// A node's membership of a network. It has the network's secret, so keep it private.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use neblo_behaviour::topic::{MAX_POST, PostRecord};
 
-use crate::Error;
+use crate::error::Error;
 
 /// A longer file is no record.
 const MAX_RECORD: u64 = 2 * MAX_POST as u64;

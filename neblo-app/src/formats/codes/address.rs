@@ -6,7 +6,7 @@ use neblo_host::address::{can_listen, find_dialable_peer};
 use serde::{Deserialize, Deserializer};
 
 use super::Scheme;
-use crate::{pasted::clean, problem::Problem};
+use crate::{formats::pasted::clean, problem::Problem};
 
 /// The beginnings of an address.
 const HOSTS: [&str; 3] = ["/ip4/", "/ip6/", "/dns"];

@@ -9,7 +9,7 @@ use neblo_host::code::{
     envelope::{self, Fields},
 };
 
-use crate::{network::check_network, problem::Problem};
+use crate::{formats::network::check_network, problem::Problem};
 
 const SCHEME: &str = Scheme::Connect.prefix();
 const VERSION: u8 = 1;

@@ -8,7 +8,7 @@ use neblo_host::code::{self, CodeError, JoinCode};
 pub use neblo_host::code::{MAX_ADDRESSES, MAX_PEERS};
 
 use super::{Scheme, name_command};
-use crate::network::Policy;
+use crate::formats::network::Policy;
 
 /// The prefix of a code.
 pub const SCHEME: &str = Scheme::Invitation.prefix();
@@ -143,10 +143,10 @@ impl FromStr for Invitation {
 }
 
 /// Parses any code, and words its error.
-pub(crate) fn parse_code(text: &str) -> Result<JoinCode, crate::Problem> {
+pub(crate) fn parse_code(text: &str) -> Result<JoinCode, crate::problem::Problem> {
     text.parse()
         .map_err(InvitationError::from)
-        .map_err(|error| crate::Problem::usage(error.to_string()).hint(error.hint()))
+        .map_err(|error| crate::problem::Problem::usage(error.to_string()).hint(error.hint()))
 }
 
 #[cfg(test)]

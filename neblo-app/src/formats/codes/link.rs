@@ -22,9 +22,9 @@ pub use short::ShortLink;
 pub(crate) use wanted::{Inside, Wanted};
 
 use super::Scheme;
-use crate::{
-    content::{MAX_CONTENT_LEN, Root},
+use crate::formats::{
     names::{NameError, check_name},
+    root::{MAX_CONTENT_LEN, Root},
 };
 
 /// Longest text accepted as a link.
@@ -297,7 +297,7 @@ fn check_network_name(network: &str) -> Result<(), &'static str> {
     if network.is_empty() || network.len() > MAX_NETWORK {
         return Err("a network name has 1 to 64 bytes");
     }
-    if network.chars().any(crate::names::is_deceptive) {
+    if network.chars().any(crate::formats::names::is_deceptive) {
         return Err("a network name has no control characters");
     }
     Ok(())

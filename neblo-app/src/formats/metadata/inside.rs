@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::MAX_ENCODED;
-use crate::{cbor, content::Root, names::check_relative_path};
+use crate::formats::{cbor, names::check_relative_path, root::Root};
 
 /// Most lists of one folder. They hold about 20,000 photos, and take an eightieth of the catalogue.
 const MAX_LISTS: usize = 64;
@@ -20,7 +20,7 @@ const FILE_BYTES: usize = 9;
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct FileList {
     /// The root of the folder.
-    #[serde(rename = "f", with = "crate::cbor::byte_array")]
+    #[serde(rename = "f", with = "crate::formats::cbor::byte_array")]
     pub(crate) folder: Root,
     /// The size of each file, by subfolder and name. The folder itself has the empty name.
     #[serde(rename = "i")]

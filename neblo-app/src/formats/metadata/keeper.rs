@@ -14,7 +14,7 @@ use super::{
     MAX_ENCODED,
     lease::{LeaseId, sign, verify},
 };
-use crate::cbor::{self, byte_array};
+use crate::formats::cbor::{self, byte_array};
 
 /// The row that says that a member is a keeper.
 #[derive(Serialize, Deserialize)]
@@ -158,7 +158,7 @@ mod tests {
     use neblo_fuzz::{Run, fuzz_tests};
 
     use super::*;
-    use crate::metadata::lease::to_keypair;
+    use crate::formats::metadata::lease::to_keypair;
 
     fn list_ids(count: u64) -> impl Iterator<Item = LeaseId> {
         (0..count).map(|serial| LeaseId { key: [1; 32], serial })

@@ -8,10 +8,10 @@ use super::{
     Metadata,
     lease::{Lease, LeaseId},
 };
-use crate::{
+use crate::formats::{
     cbor::{self, CborError},
     codes::link::Kind,
-    content::Root,
+    root::Root,
 };
 
 /// Longest record. It may name each file of a large folder.

@@ -6,7 +6,7 @@ use libp2p::identity::ed25519::{Keypair, PublicKey, SecretKey};
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_ENCODED, Metadata};
-use crate::cbor::{self, byte_array};
+use crate::formats::cbor::{self, byte_array};
 
 /// Most days for which a lease lasts.
 pub(crate) const LEASE_DAYS: u32 = 30;
@@ -141,7 +141,7 @@ mod tests {
     use neblo_fuzz::{Run, fuzz_tests};
 
     use super::*;
-    use crate::metadata::keeper::{CopyMark, KeeperMark};
+    use crate::formats::metadata::keeper::{CopyMark, KeeperMark};
 
     fn describe_photo() -> Metadata {
         Metadata::file("photo.jpg".into(), [3; 32], 9)

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::{Metadata, SERVICE, versions::tag_of};
-use crate::{
+use crate::formats::{
     cbor::{self, CborError},
     codes::link::parse_root,
-    content::Root,
     query::Query,
+    root::Root,
 };
 
 /// Begins the key of that tag.

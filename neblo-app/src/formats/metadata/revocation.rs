@@ -11,7 +11,7 @@ use super::{
     MAX_ENCODED,
     lease::{LeaseId, Revocation, derive_key, sign, to_keypair, verify},
 };
-use crate::{cbor, content::Root};
+use crate::formats::{cbor, root::Root};
 
 /// Most files that one row withdraws. They take 4.6 kB.
 const MAX_FILES_PER_ROW: usize = 512;
@@ -33,7 +33,7 @@ struct Change {
     /// The files that are withdrawn. `None` stands for all.
     #[serde(rename = "x")]
     files: Option<Vec<RootPrefix>>,
-    #[serde(rename = "s", with = "crate::cbor::byte_array")]
+    #[serde(rename = "s", with = "crate::formats::cbor::byte_array")]
     signature: [u8; 64],
 }
 

@@ -11,10 +11,10 @@ use super::{
     lease::to_keypair,
     versions::{KEY, SIGNED, tag_of},
 };
-use crate::{
+use crate::formats::{
     codes::{follow::FollowKey, link::Kind},
-    content::Root,
     query::Query,
+    root::Root,
 };
 
 /// Keeps a signature from counting for anything else.
@@ -39,7 +39,7 @@ impl std::fmt::Debug for Signer {
 }
 
 impl Signer {
-    pub(crate) fn draw() -> Self {
+    pub(crate) fn random() -> Self {
         Self { secret: rand::random(), number: 0 }
     }
 
@@ -117,12 +117,12 @@ mod tests {
 
     #[test]
     fn only_the_key_of_the_link_signs_a_version() {
-        let mut signer = Signer::draw();
+        let mut signer = Signer::random();
         let (signed, version) = sign(&mut signer, "album", 20_000);
         assert!(signed.tags.keys().all(|key| is_version_tag(key)));
         let tag = tag_of(SIGNED, &signer.key()).0;
         let with_proof = |proof: String| Metadata { tags: [(tag.clone(), proof)].into(), ..signed.clone() };
-        let mut stranger = Signer::draw();
+        let mut stranger = Signer::random();
         let foreign = sign(&mut stranger, "album", 20_000).0.tags.remove(&tag_of(SIGNED, &stranger.key()).0).unwrap();
         for forged in [
             Metadata { root: [2; 32], ..signed.clone() },
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn an_older_version_never_follows_a_newer_one() {
-        let mut signer = Signer::draw();
+        let mut signer = Signer::random();
         let (_, first) = sign(&mut signer, "album", 20_000);
         let mut backup = signer.clone();
         sign(&mut signer, "album", 20_000);

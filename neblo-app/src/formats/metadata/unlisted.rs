@@ -4,7 +4,7 @@
 //! else can copy it into a row of their own, where a requester would then name the root.
 
 use super::Metadata;
-use crate::content::Root;
+use crate::formats::root::Root;
 
 /// A publication with this tag is unlisted. Nobody announces the tag. It is saved with the other metadata, so no crash can lose it.
 pub(crate) const UNLISTED_TAG: (&str, &str) = ("neblo unlisted", "yes");

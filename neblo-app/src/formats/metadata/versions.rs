@@ -4,7 +4,7 @@
 //! changed and is not shared again yet, its publisher announces the old root without a name, and refuses to serve it.
 
 use super::{MAX_TAGS, Metadata};
-use crate::{codes::link::parse_root, content::Root, query::Query};
+use crate::formats::{codes::link::parse_root, query::Query, root::Root};
 
 /// Most earlier versions with a tag. They take an eighth of the metadata.
 pub(crate) const MAX_EARLIER: usize = 12;

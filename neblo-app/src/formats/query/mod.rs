@@ -7,7 +7,7 @@ mod wire;
 
 use std::fmt;
 
-use crate::{content::Root, names::is_deceptive, spelling::is_symbol};
+use crate::formats::{names::is_deceptive, root::Root, spelling::is_symbol};
 
 pub use parse::{ParseError, parse};
 pub use wire::{MAX_ENCODED, WireError};

@@ -14,7 +14,7 @@
 use std::iter::Peekable;
 
 use super::{Comparison, MAX_TERMS, MAX_TEXT, Query, QueryError};
-use crate::{
+use crate::formats::{
     codes::link::{self, LinkError, parse_root},
     pasted,
     spelling::{is_symbol, is_whole_word},

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Comparison, MAX_NODES, Query, QueryError};
-use crate::cbor::{self, CborError};
+use crate::formats::cbor::{self, CborError};
 
 /// Longest encoding of a valid query.
 pub const MAX_ENCODED: usize = 1536;
@@ -43,7 +43,7 @@ enum Node {
     #[serde(rename = "g")]
     Tag(String, String),
     #[serde(rename = "r")]
-    Root(#[serde(with = "crate::cbor::byte_array")] [u8; 32]),
+    Root(#[serde(with = "crate::formats::cbor::byte_array")] [u8; 32]),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -153,7 +153,7 @@ fn take(done: &mut Vec<Query>, n: u8) -> Result<Vec<Query>, WireError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::tests::any_query;
+    use crate::formats::query::tests::any_query;
     use neblo_fuzz::{Run, fuzz_tests};
     use proptest::prelude::*;
 
@@ -209,7 +209,7 @@ mod tests {
 
     fn fuzz(run: Run) {
         let typed = ["holiday size:>1MB", "a (b OR \"c d\") NOT e", "tag:author=me type:pdf hol*", &"0f".repeat(32)];
-        let samples = typed.map(|text| encode(&crate::query::parse(text).unwrap()).unwrap());
+        let samples = typed.map(|text| encode(&crate::formats::query::parse(text).unwrap()).unwrap());
         run.fuzz("query", &samples, |bytes| {
             let Ok(query) = decode(bytes) else { return false };
             assert_eq!(decode(&encode(&query).unwrap()).unwrap(), query);

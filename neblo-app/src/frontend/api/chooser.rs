@@ -7,7 +7,7 @@ use neblo_platform::desktop::find_home;
 use serde::Serialize;
 
 use super::responses::Answer;
-use crate::{names::is_hidden, node::Service, problem::NodeProblem};
+use crate::{formats::names::is_hidden, node::Service, problem::NodeProblem};
 
 /// Most folders, and most files, in one answer.
 const MAX_ENTRIES: usize = 1_000;

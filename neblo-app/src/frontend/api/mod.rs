@@ -5,61 +5,37 @@
 //! same calls through the guard of [`neblo_page`]. Long answers are
 //! streams of JSON, one object a line. The last line is a result or an error.
 //!
-//! A command calls [`Client`]. In the node, `routes` passes the request to [`Service`](crate::node::Service). The other modules define
+//! A command calls [`Client`]. In the node, `routes` passes the request to [`Service`](crate::node::Service). The module `model` defines
 //! requests and answers, which `--json` prints too. `docs/json.md` documents them for users, and `openapi.json` for programs.
 
 mod chooser;
-mod circle;
 #[allow(clippy::disallowed_methods, reason = "it waits for another process, in real time")]
 mod client;
-mod computers;
-mod drafts;
 #[cfg(test)]
 mod fuzz;
-mod getting;
-mod hints;
-mod keeping;
 #[cfg(feature = "page")]
 pub(crate) mod metrics;
 #[cfg(test)]
 mod openapi;
 mod page;
-mod preferences;
-mod publishing;
-pub(crate) mod reachability;
 pub(crate) mod requests;
 mod responses;
 mod routes;
-mod searching;
 mod server;
-mod services;
-mod status;
-mod types;
 mod viewing;
 
 use std::path::{Path, PathBuf};
 
-pub use circle::*;
+pub use crate::model::*;
 pub(crate) use client::cut_off;
 pub use client::{Client, Lines};
-pub use computers::Computers;
-pub(crate) use drafts::{DraftFile, NewDraft, Preview};
-pub use getting::*;
-pub(crate) use hints::{write_hint, write_warning};
-pub(crate) use keeping::*;
 #[cfg(feature = "page")]
 pub(crate) use page::add_opening;
 pub(crate) use page::{PageAddress, PageRequest};
-pub(crate) use preferences::{PreferenceChanges, Preferences};
-pub use publishing::*;
 pub(crate) use responses::ErrorResponse;
 pub(crate) use routes::build_router;
-pub use searching::*;
 pub(crate) use server::keep_serving;
 pub use server::{bind, serve};
-pub use services::*;
-pub use status::*;
-pub use types::*;
 #[cfg(feature = "page")]
 pub(crate) use viewing::build_media_router;
 

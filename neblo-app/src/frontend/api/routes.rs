@@ -101,8 +101,8 @@ routes! {
     get "/v1/cache" viewing::measure_cache: "Counts the bytes that the node remembers of what was viewed",
     post "/v1/cache/empty" viewing::empty_cache: "Removes each trace of what was viewed",
     get "/v1/wishes" wishes: "Lists the downloads that have not begun",
-    post "/v1/wishes" page::add_wishes: "Asks for downloads into the user's folder for them, and returns at once",
-    post "/v1/wishes/remove" remove_wish: "Ends the wish for a link",
+    post "/v1/wishes" page::add_pending: "Asks for downloads into the user's folder for them, and returns at once",
+    post "/v1/wishes/remove" remove_pending: "Ends the wish for a link",
     post "/v1/get" download: "Downloads a link. The download goes on if the caller disconnects",
     post "/v1/follow" follow: "Downloads each version of a `neblo-follow:` link",
     post "/v1/download-folder" page::create_download_folder: "Creates the user's folder for downloads, and returns its path",
@@ -332,11 +332,11 @@ async fn known_files(State(service): State<Service>, Json(target): Json<String>)
 }
 
 async fn wishes(State(service): State<Service>) -> Json<Vec<ListedWish>> {
-    Json(service.downloads.list_wishes())
+    Json(service.downloads.list_pending())
 }
 
-async fn remove_wish(State(service): State<Service>, Json(target): Json<String>) -> Json<()> {
-    service.downloads.remove_wish(&target);
+async fn remove_pending(State(service): State<Service>, Json(target): Json<String>) -> Json<()> {
+    service.downloads.remove_pending(&target);
     Json(())
 }
 

@@ -15,7 +15,7 @@ use serde::Deserialize;
 
 use super::responses::{Answer, ErrorResponse};
 use crate::{
-    media::{choose_media_type, is_playlist},
+    formats::media::{choose_media_type, is_playlist},
     node::Service,
     problem::NodeProblem,
 };

@@ -3,7 +3,7 @@
 use clap::Args;
 
 use super::Env;
-use crate::{api, problem::Problem};
+use crate::{frontend::api, problem::Problem};
 
 /// Print a message that tells your friends where the circle is reachable now
 ///

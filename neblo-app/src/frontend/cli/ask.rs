@@ -4,8 +4,10 @@ use std::io::{self, BufRead, IsTerminal, Write};
 
 use super::Env;
 use crate::{
-    api::{self, Client},
-    output::Output,
+    frontend::{
+        api::{self, Client},
+        output::Output,
+    },
     problem::Problem,
 };
 

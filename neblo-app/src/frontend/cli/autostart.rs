@@ -14,9 +14,11 @@ use neblo_platform::{SYSTEM, System, desktop::find_home, process::find_program, 
 use super::data_dir::{DataDirs, claim, find_default_network, is_running, read_network};
 use super::{Env, background, last_start::read_reach_args, stop::stop_node};
 use crate::{
-    api::{Client, CommandStatus, Reached},
     config::{Config, Overrides},
-    output::Output,
+    frontend::{
+        api::{Client, CommandStatus, Reached},
+        output::Output,
+    },
     problem::{Code, Problem, quote},
 };
 

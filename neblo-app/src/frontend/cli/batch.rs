@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use crate::{
-    output::Output,
+    frontend::output::Output,
     problem::{Code, Problem},
 };
 

@@ -3,7 +3,7 @@
 use clap::Args;
 
 use super::{Env, list::list_folder, search::Search};
-use crate::{index::Order, problem::Problem};
+use crate::{problem::Problem, storage::index::Order};
 
 /// Look at all that is shared, and into folders
 #[derive(Debug, Args)]

@@ -14,11 +14,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Env, expose::parse_endpoint, input::read_input};
 use crate::{
-    api::{Client, ConnectEvent, ConnectRequest, Lines, cut_off, socket_path},
-    codes::connect::ConnectLink,
-    output::{STDOUT, check_write},
+    formats::codes::connect::ConnectLink,
+    frontend::{
+        api::{Client, ConnectEvent, ConnectRequest, Lines, cut_off, socket_path},
+        output::{STDOUT, check_write},
+    },
     problem::{Code, Problem},
-    tunnel::Endpoint,
+    streams::tunnel::Endpoint,
 };
 
 /// After the service has closed, the command sends standard input until it pauses for this long.

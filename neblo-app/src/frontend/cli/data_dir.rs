@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use neblo_platform::{desktop::find_data_folder, socket::is_listening};
 
 use crate::{
-    api::socket_path,
     config::{CONFIG_FILE, Config, settings},
-    network::shorten_title,
+    formats::network::shorten_title,
+    frontend::api::socket_path,
     node::{DataDir, IDENTITY_FILE},
     problem::{Code, Problem},
 };

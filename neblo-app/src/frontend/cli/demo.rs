@@ -7,7 +7,7 @@ use neblo_platform::signals::Signals;
 
 use super::Env;
 use crate::{
-    demo::{self, Transport},
+    frontend::demo::{self, Transport},
     problem::{Code, Problem},
 };
 

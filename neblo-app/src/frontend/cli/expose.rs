@@ -8,9 +8,9 @@ use neblo_platform::socket::IS_UNIX_SOCKET;
 
 use super::{Env, absolute};
 use crate::{
-    api::{Client, ExposeRequest, Exposed, UnexposeRequest},
+    frontend::api::{Client, ExposeRequest, Exposed, UnexposeRequest},
     problem::Problem,
-    tunnel::Endpoint,
+    streams::tunnel::Endpoint,
 };
 
 /// Let others use a local port, and print its link

@@ -27,12 +27,14 @@ use super::{
     wanted::{read_wanted, split_number},
 };
 use crate::{
-    api::{Client, GetEvent, GetOptions, TransferState, cut_off},
-    codes::{
+    formats::codes::{
         Scheme,
         link::{Target, Wanted},
     },
-    output::Output,
+    frontend::{
+        api::{Client, GetEvent, GetOptions, TransferState, cut_off},
+        output::Output,
+    },
     problem::{Code, Problem},
     tasks,
 };
@@ -353,8 +355,11 @@ async fn stop(client: &Client, id: u64) -> Problem {
             }
             TransferState::Done => interrupted(format!("the download was already complete: {}", transfer.output)),
             _ if transfer.done == 0 => interrupted("the download is stopped; no data had arrived".to_owned()),
-            _ => interrupted(format!("the download is stopped; {} are kept", crate::units::human(transfer.done)))
-                .hint(format!("to resume, run the same command again; to delete them: neblo transfers --cancel {id}")),
+            _ => interrupted(format!(
+                "the download is stopped; {} are kept",
+                crate::formats::units::human(transfer.done)
+            ))
+            .hint(format!("to resume, run the same command again; to delete them: neblo transfers --cancel {id}")),
         },
         _ => report_running(id),
     }

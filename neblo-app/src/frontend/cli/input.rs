@@ -7,11 +7,13 @@ use neblo_platform::paths::decode_file_address;
 use percent_encoding::percent_decode_str;
 
 use crate::{
-    codes::link::{self, LinkError, Target},
-    output::Output,
+    formats::{
+        codes::link::{self, LinkError, Target},
+        units::human,
+    },
+    frontend::output::Output,
     problem::{Code, Problem},
     tasks,
-    units::human,
 };
 
 /// Most bytes of text on standard input. They hold the links of 10,000 publications several times.

@@ -7,9 +7,11 @@ use qrcode::{EcLevel, QrCode, render::unicode::Dense1x2};
 
 use super::{Env, remove::note_if_alone};
 use crate::{
-    api,
-    codes::address::Reach,
-    output::{has_colours, has_unicode},
+    formats::codes::address::Reach,
+    frontend::{
+        api,
+        output::{has_colours, has_unicode},
+    },
     problem::Problem,
 };
 
@@ -65,7 +67,7 @@ impl Invite {
         let code = &told.invitation.code;
         if !env.out.json() && env.out.interactive() && std::io::stdout().is_terminal() {
             if has_unicode() && code.len() <= MAX_DRAWN {
-                env.out.say(draw(code, has_colours())?);
+                env.out.say(render_qr(code, has_colours())?);
             }
             let who = if self.mine { "your other computer" } else { "your friend" };
             env.out.say(format_args!("{who} runs `neblo join CODE` with this code:"));
@@ -121,7 +123,7 @@ fn explain_limit(told: &api::CommandInvitation) -> Option<String> {
 }
 
 /// Draws a QR code with half blocks, black on white. Without colours, it assumes light text on a dark background.
-fn draw(code: &str, colours: bool) -> Result<String, Problem> {
+fn render_qr(code: &str, colours: bool) -> Result<String, Problem> {
     // Capitals make the QR code smaller, and invitation codes ignore case.
     let drawn = QrCode::with_error_correction_level(code.to_ascii_uppercase(), EcLevel::L)
         .map_err(|error| Problem::failed(format!("cannot draw the QR code: {error}")).hint("send the text instead"))?;
@@ -140,12 +142,12 @@ mod tests {
     #[test]
     fn a_qr_code_fits_a_terminal() {
         let code = format!("neblo-join:{}", "a".repeat(268));
-        let drawn = draw(&code, true).unwrap();
+        let drawn = render_qr(&code, true).unwrap();
         let widths: Vec<_> = drawn.lines().map(|line| line.chars().filter(|c| " ▀▄█".contains(*c)).count()).collect();
         // The code has 49 modules and a margin of 4 on each side. Each line shows two rows.
         assert_eq!(widths, vec![57; 29]);
         assert!(drawn.lines().all(|line| line.starts_with("\x1b[30;47m") && line.ends_with("\x1b[0m")));
-        let plain = draw(&code, false).unwrap();
+        let plain = render_qr(&code, false).unwrap();
         assert!(plain.starts_with("█") && !plain.contains('\x1b'));
     }
 }

@@ -21,12 +21,14 @@ use super::{
     up::{ReachArgs, save_announced, save_meeting},
 };
 use crate::{
-    api::{self, Client},
-    codes::{Scheme, circle::Pasted, name_command},
     config::{Overrides, Settings},
-    frontend::foreground::readiness::{describe_circle, explain_wait},
+    formats::codes::{Scheme, circle::Pasted, name_command},
+    frontend::{
+        api::{self, Client},
+        foreground::readiness::{describe_circle, explain_wait},
+        output::Output,
+    },
     node::{IDENTITY_FILE, membership::prepare_to_accept},
-    output::Output,
     problem::{Code, NextStep, NodeProblem, Problem, quote},
 };
 

@@ -6,12 +6,12 @@ use clap::Args;
 
 use super::{Env, absolute};
 use crate::{
-    api::{
+    formats::units::{Cap, describe_day, human},
+    frontend::api::{
         AdoptRequest, Client, CommandStatus, KeepRequest, KeeperStatus, KeeperSummary, KeeperTrouble, KeptPublication,
         KeptState, LeftFolder, RefuseRequest,
     },
     problem::Problem,
-    units::{Cap, describe_day, human},
 };
 
 /// Keep copies of what your friends share, so that they can close their laptops

@@ -13,10 +13,12 @@ use super::{
     wanted::{read_wanted, split_number},
 };
 use crate::{
-    api::{CommandStatus, Exposed, FolderListing, FolderRequest, ListedPublication, PublicationState},
-    codes::link::{Inside, Kind, Link, Target},
+    formats::{
+        codes::link::{Inside, Kind, Link, Target},
+        units::{describe_day, human},
+    },
+    frontend::api::{CommandStatus, Exposed, FolderListing, FolderRequest, ListedPublication, PublicationState},
     problem::{Code, Problem, quote},
-    units::{describe_day, human},
 };
 
 /// The list warns this many days before keepers stop serving a publication.

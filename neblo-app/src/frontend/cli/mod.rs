@@ -51,11 +51,12 @@ use self::{
     other_circle::Stake,
 };
 use crate::{
-    api::Client,
     config::check_network,
-    names::make_absolute,
-    output::{self, LogWriter, Output},
-    pasted::is_stray,
+    formats::{names::make_absolute, pasted::is_stray},
+    frontend::{
+        api::Client,
+        output::{self, LogWriter, Output},
+    },
     problem::{Code, Problem, quote},
 };
 
@@ -231,7 +232,7 @@ impl Env {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
-    if let Some(code) = crate::thumbnails::run_as_decoder() {
+    if let Some(code) = crate::storage::thumbnails::run_as_decoder() {
         return code;
     }
     let args = typed::mark_names(std::env::args_os(), &command());

@@ -10,7 +10,7 @@ use super::{
     data_dir::{is_running, read_network},
 };
 use crate::{
-    api::{self, Client},
+    frontend::api::{self, Client},
     problem::Problem,
 };
 

@@ -13,10 +13,12 @@ use super::{
     up::{ReachArgs, save_announced, save_meeting},
 };
 use crate::{
-    api::{Client, CommandStatus},
     config::{Overrides, Settings},
-    frontend::foreground::circle_notices::WRITE_RECOVERY_TEXT,
-    network::{check_title, shorten_title},
+    formats::network::{check_title, shorten_title},
+    frontend::{
+        api::{Client, CommandStatus},
+        foreground::circle_notices::WRITE_RECOVERY_TEXT,
+    },
     node::membership::{found_circle, was_used},
     problem::Problem,
 };

@@ -14,10 +14,12 @@ use self::welcome::Welcome;
 use super::data_dir::{is_running, read_network};
 use super::{Env, background};
 use crate::{
-    api::{Client, PageAddress, PageRequest},
-    frontend::desktop,
+    frontend::{
+        api::{Client, PageAddress, PageRequest},
+        desktop,
+        output::Output,
+    },
     node::IDENTITY_FILE,
-    output::Output,
     problem::{Code, Problem},
 };
 

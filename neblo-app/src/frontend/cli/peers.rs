@@ -4,9 +4,9 @@ use clap::Args;
 
 use super::Env;
 use crate::{
-    api::{self, Direction},
+    formats::units::human,
+    frontend::api::{self, Direction},
     problem::Problem,
-    units::human,
 };
 
 /// List connected peers

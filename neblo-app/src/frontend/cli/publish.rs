@@ -23,13 +23,17 @@ use super::{
     input::{explain_unreadable, extract_path},
 };
 use crate::{
-    api::{
-        self, Client, CommandStatus, FileId, KeeperStatus, Lines, ListedPublication, Publication, PublicationState,
-        PublishEvent, PublishOptions, cut_off, explain_partial_catalogue,
+    formats::{
+        codes::link::to_short,
+        metadata::{check_tag, unlisted::UNLISTED_TAG},
     },
-    codes::link::to_short,
-    frontend::progress_bar::create_bar,
-    metadata::{check_tag, unlisted::UNLISTED_TAG},
+    frontend::{
+        api::{
+            self, Client, CommandStatus, FileId, KeeperStatus, Lines, ListedPublication, Publication, PublicationState,
+            PublishEvent, PublishOptions, cut_off, explain_partial_catalogue,
+        },
+        progress_bar::create_bar,
+    },
     problem::{Code, Problem},
 };
 

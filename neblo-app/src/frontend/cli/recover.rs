@@ -13,14 +13,16 @@ use super::{
     up::{ReachArgs, save_announced, save_meeting},
 };
 use crate::{
-    api::{self, Client},
-    codes::{
+    config::{Overrides, Settings},
+    formats::codes::{
         Scheme,
         circle::{Pasted, parse_recovery},
     },
-    config::{Overrides, Settings},
-    frontend::foreground::readiness::explain_wait,
-    output::Output,
+    frontend::{
+        api::{self, Client},
+        foreground::readiness::explain_wait,
+        output::Output,
+    },
     problem::Problem,
 };
 

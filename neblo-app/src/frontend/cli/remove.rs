@@ -4,9 +4,9 @@ use clap::Args;
 
 use super::Env;
 use crate::{
-    api::{self, Client, ListedCode},
+    formats::units::describe_time,
+    frontend::api::{self, Client, ListedCode},
     problem::Problem,
-    units::describe_time,
 };
 
 /// Most computers that the list names for one code.

@@ -9,13 +9,10 @@ use serde::Serialize;
 
 use super::{Env, input::read_input};
 use crate::{
-    api::{CommandSearchEvent, SearchEvent, SearchHit, SearchOptions, cut_off},
-    codes::link::to_short,
-    index::Order,
-    metadata::extension_of,
+    formats::{codes::link::to_short, metadata::extension_of, query, units::human},
+    frontend::api::{CommandSearchEvent, SearchEvent, SearchHit, SearchOptions, cut_off},
     problem::{Code, Problem},
-    query,
-    units::human,
+    storage::index::Order,
 };
 
 /// Highest value of `--limit`.

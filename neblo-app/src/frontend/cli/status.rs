@@ -8,14 +8,18 @@ use tokio::time::{Instant, sleep};
 
 use super::Env;
 use crate::{
-    api::{self, Observer, ObserverRole, Privacy, Reached, Role, Unmasked},
-    codes::address::Reach,
-    frontend::foreground::{
-        circle_notices,
-        readiness::{describe_circle, explain_wait},
+    formats::{
+        codes::address::Reach,
+        units::{describe_time, human},
+    },
+    frontend::{
+        api::{self, Observer, ObserverRole, Privacy, Reached, Role, Unmasked},
+        foreground::{
+            circle_notices,
+            readiness::{describe_circle, explain_wait},
+        },
     },
     problem::{Code, Problem},
-    units::{describe_time, human},
 };
 
 /// Time that a node may take to start before the command says that none runs.
@@ -126,7 +130,10 @@ fn describe_privacy(status: &api::CommandStatus) -> Option<String> {
 
 fn describe_batch(next: u64) -> String {
     let truth = "the keeper sees when you hand something over, and your first relay sees the upload";
-    format!("\nlater       the next batch appears on {}\n            {truth}", crate::units::describe_moment(next))
+    format!(
+        "\nlater       the next batch appears on {}\n            {truth}",
+        crate::formats::units::describe_moment(next)
+    )
 }
 
 /// Says what the leader or the keepers learn.

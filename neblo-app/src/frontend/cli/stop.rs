@@ -9,10 +9,9 @@ use tokio::time::{sleep, timeout};
 
 use super::Env;
 use crate::{
-    api::{Client, NodeNeed},
+    frontend::api::{Client, NodeNeed},
     problem::{Code, Problem},
-    store::is_locked,
-    traces::list_examples,
+    storage::{store::is_locked, traces::list_examples},
 };
 
 /// Time for a node to end. It leaves its network within five seconds, and then saves its downloads.

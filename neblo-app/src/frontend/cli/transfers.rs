@@ -7,11 +7,10 @@ use neblo_platform::shell;
 
 use super::Env;
 use crate::{
-    api::{ListedTransfer, Transfer, TransferState},
-    codes::link::Target,
-    content::list_parts,
+    formats::{codes::link::Target, units::human},
+    frontend::api::{ListedTransfer, Transfer, TransferState},
     problem::{Problem, quote},
-    units::human,
+    storage::content::list_parts,
 };
 
 /// List, cancel or forget downloads, and links that your node follows
@@ -137,9 +136,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        cli::data_dir::DataDirs,
-        content::{PartFile, part_folder},
-        output::Output,
+        frontend::{cli::data_dir::DataDirs, output::Output},
+        storage::content::{PartFile, part_folder},
     };
 
     #[test]

@@ -9,7 +9,7 @@ use clap::{
 };
 
 use crate::{
-    codes::{Scheme, name_command},
+    formats::codes::{Scheme, name_command},
     problem::Problem,
 };
 
@@ -158,7 +158,7 @@ const SYNONYMS: &[(&str, &str)] = &[
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::command;
+    use crate::frontend::cli::command;
 
     fn marked(args: &[&str]) -> Vec<String> {
         let args = ["neblo"].iter().chain(args).map(OsString::from);

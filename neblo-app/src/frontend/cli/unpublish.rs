@@ -13,15 +13,19 @@ use super::{
     input::{parse_target, read_input},
 };
 use crate::{
-    api::{KeptCause, ListedPublication, Publication, StillKept, UnpublishOptions, UnpublishResult, Unpublished},
-    codes::{
-        connect::ConnectLink,
-        follow::FollowLink,
-        link::{Target, to_short},
+    formats::{
+        codes::{
+            connect::ConnectLink,
+            follow::FollowLink,
+            link::{Target, to_short},
+        },
+        spelling::compose,
+        units::describe_day,
+    },
+    frontend::api::{
+        KeptCause, ListedPublication, Publication, StillKept, UnpublishOptions, UnpublishResult, Unpublished,
     },
     problem::{Code, Problem},
-    spelling::compose,
-    units::describe_day,
 };
 
 /// Stop sharing files, folders or ports
@@ -171,7 +175,7 @@ fn find(all: &[Publication], text: &str) -> Result<Vec<String>, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::PublicationState;
+    use crate::frontend::api::PublicationState;
 
     fn publication(path: &str, name: &str) -> Publication {
         Publication {

@@ -13,8 +13,8 @@ use super::{
     running::run_node,
 };
 use crate::{
-    codes::address::{self, bootstrap_peer, check_announce, check_listen},
     config::{CONFIG_FILE, Overrides, Policy, Settings, settings},
+    formats::codes::address::{self, bootstrap_peer, check_announce, check_listen},
     problem::Problem,
 };
 

@@ -12,12 +12,16 @@ use super::{
     input::{explain_unreadable, parse_target, read_input},
 };
 use crate::{
-    api::{ExtendedVerified, FileDifference, FileState, Verified},
-    codes::link::{Kind, Link, Target},
-    content::{self, ContentError, HashedCollection, Manifest, ManifestEntry, Outboards, Root},
-    frontend::progress_bar::create_bar,
-    names::{is_hidden, windows::adapt_paths},
+    formats::{
+        codes::link::{Kind, Link, Target},
+        names::{is_hidden, windows::adapt_paths},
+    },
+    frontend::{
+        api::{ExtendedVerified, FileDifference, FileState, Verified},
+        progress_bar::create_bar,
+    },
     problem::{Code, Problem, quote},
+    storage::content::{self, ContentError, HashedCollection, Manifest, ManifestEntry, Outboards, Root},
     tasks,
 };
 
@@ -270,7 +274,7 @@ fn list_differences(promised: &Manifest, found: &Manifest) -> Option<Difference>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{cli::data_dir::DataDirs, output::Output};
+    use crate::frontend::{cli::data_dir::DataDirs, output::Output};
 
     fn link(hashed: &HashedCollection) -> Link {
         Link {

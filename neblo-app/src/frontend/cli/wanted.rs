@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::{Env, input::explain_target};
 use crate::{
-    api::LatestRequest,
-    codes::{follow::FollowLink, link::Wanted},
+    formats::codes::{follow::FollowLink, link::Wanted},
+    frontend::api::LatestRequest,
     problem::{Code, Problem},
 };
 

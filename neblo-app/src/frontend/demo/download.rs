@@ -13,10 +13,12 @@ use super::{
     report::print,
 };
 use crate::{
-    api::{GetEvent, GetRequest, SearchHit},
-    frontend::progress_bar::create_bar,
+    frontend::{
+        api::{GetEvent, GetRequest, SearchHit},
+        output::Output,
+        progress_bar::create_bar,
+    },
     node::Service,
-    output::Output,
     problem::{Code, Problem},
     tasks,
 };

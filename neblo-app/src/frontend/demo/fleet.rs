@@ -12,10 +12,12 @@ use tokio::time::sleep;
 
 use super::{Options, PathShown, Transport};
 use crate::{
-    api::{Role, Status},
     config::Config,
+    frontend::{
+        api::{Role, Status},
+        output::Output,
+    },
     node::{DataDir, Node},
-    output::Output,
     problem::{Code, Problem},
 };
 

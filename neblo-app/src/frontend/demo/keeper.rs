@@ -12,8 +12,10 @@ use super::{
     fleet::{Fleet, is_leader},
 };
 use crate::{
-    api::{GetRequest, KeepRequest, SearchHit},
-    output::Output,
+    frontend::{
+        api::{GetRequest, KeepRequest, SearchHit},
+        output::Output,
+    },
     problem::{Code, Problem},
 };
 

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 
-use crate::{output::Output, problem::Problem};
+use crate::{frontend::output::Output, problem::Problem};
 
 pub use report::{PathShown, Step};
 

@@ -3,7 +3,10 @@
 use indicatif::ProgressBar;
 use serde::Serialize;
 
-use crate::{codes::link::to_short, output::Output, units::human};
+use crate::{
+    formats::{codes::link::to_short, units::human},
+    frontend::output::Output,
+};
 
 pub(super) fn print(out: Output, bar: &ProgressBar, step: &Step) {
     bar.suspend(|| out.data(step, Step::text));

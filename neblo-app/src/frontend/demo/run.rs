@@ -16,8 +16,10 @@ use super::{
     report::print,
 };
 use crate::{
-    api::{Publication, PublishEvent, PublishRequest, SearchEvent, SearchHit, SearchRequest, Status},
-    output::Output,
+    frontend::{
+        api::{Publication, PublishEvent, PublishRequest, SearchEvent, SearchHit, SearchRequest, Status},
+        output::Output,
+    },
     problem::{Code, Problem},
     tasks,
 };

@@ -9,14 +9,16 @@ use neblo_host::{Builder, JoinCode};
 
 use super::{Files, hints};
 use crate::{
-    codes::{address, invitation::InvitationError},
     config::{Overrides, Settings},
-    network::shorten_title,
+    formats::{
+        codes::{address, invitation::InvitationError},
+        network::shorten_title,
+    },
+    frontend::output::Output,
     node::{
         DataDir, Node,
         membership::{found_circle, prepare_to_accept},
     },
-    output::Output,
     problem::Problem,
 };
 

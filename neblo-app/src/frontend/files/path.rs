@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use crate::{
-    names::make_absolute,
+    formats::names::make_absolute,
     node::Service,
     problem::{Code, NodeProblem, Problem},
 };

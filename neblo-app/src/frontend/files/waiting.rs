@@ -31,7 +31,7 @@ impl Files {
 
     async fn explain(&self, what: &str, failure: &Failure) -> Problem {
         let why = match failure {
-            Failure::NotSubscribed => self.find_trouble().await,
+            Failure::NotSubscribed => self.diagnose().await,
             failure => failure.to_string(),
         };
         let code = if *failure == Failure::Closed { Code::NotRunning } else { Code::Unreachable };
@@ -44,7 +44,7 @@ impl Files {
     }
 
     /// Finds out why the node has not joined yet.
-    async fn find_trouble(&self) -> String {
+    async fn diagnose(&self) -> String {
         let status = self.node.service().status().await;
         let trouble = status.ok().and_then(|status| status.trouble);
         trouble.unwrap_or_else(|| "no known peer has let this node in yet".to_owned())

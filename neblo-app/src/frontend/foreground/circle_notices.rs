@@ -1,6 +1,6 @@
 //! Words what a circle needs from its user, for `neblo status` and the node's messages.
 
-use crate::api::Circle;
+use crate::frontend::api::Circle;
 
 pub(crate) const WRITE_RECOVERY_TEXT: &str = "if you lose this computer, only your recovery text makes another one the founder; write it down: neblo recover --print";
 

@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use neblo_host::Joined;
+use tokio::task::JoinHandle;
 
 use crate::{
     config::Settings,
+    frontend::output::Output,
     node::{
-        DataDir, Net,
-        trouble::{find_local_trouble, find_trouble},
+        DataDir, Net, Node,
+        diagnosis::{diagnose, diagnose_locally},
     },
-    output::Output,
     problem::{NodeProblem, Problem},
+    tasks,
 };
 
 /// First pause before the node explains again why it waits. It grows fourfold each time.
@@ -24,6 +26,21 @@ const LONGEST_REMINDER_AFTER: Duration = Duration::from_secs(6 * 3_600);
 const SILENT_AFTER: Duration = Duration::from_secs(60);
 /// Most different errors to show.
 const MAX_ERRORS: usize = 16;
+
+impl Node {
+    /// Starts a task that joins the ring and rejoins when needed. It ends only on failure.
+    pub fn join(&mut self, out: Output) -> JoinHandle<Problem> {
+        let joiner = Joiner {
+            config: self.settings().clone(),
+            net: self.net().clone(),
+            data: self.data().clone(),
+            out: out.for_node(),
+        };
+        let task = tasks::spawn(joiner.keep_joined());
+        self.adopt_task(task.abort_handle());
+        task
+    }
+}
 
 /// Joins the ring on behalf of a node.
 #[derive(Debug)]
@@ -60,24 +77,24 @@ impl Joiner {
         }
         if is_new || is_due {
             messages.next_reminder = clock.now() + messages.pause;
-            let trouble = trouble.unwrap_or_else(|| self.guess_trouble());
+            let trouble = trouble.unwrap_or_else(|| self.guess_cause());
             self.out.say(format_args!("warning: cannot join yet, trying again: {trouble}"));
         }
     }
 
     /// Explains why the node waits. A former member's friends get some time to answer first.
     fn explain_wait(&self) -> Option<Problem> {
-        let find = if self.net.host().was_member() { find_local_trouble } else { find_trouble };
+        let find = if self.net.host().was_member() { diagnose_locally } else { diagnose };
         find(&self.net, &self.data, &self.config).map(Problem::from)
     }
 
     /// Names the likely cause of a long wait.
-    fn guess_trouble(&self) -> Problem {
+    fn guess_cause(&self) -> Problem {
         if self.net.host().was_connected(SILENT_AFTER) {
             Problem::failed("your friend's node answers, but has not joined the others itself")
                 .hint("ask your friend what `neblo status` says there")
         } else {
-            find_trouble(&self.net, &self.data, &self.config).map(Problem::from).unwrap_or_else(|| {
+            diagnose(&self.net, &self.data, &self.config).map(Problem::from).unwrap_or_else(|| {
                 Problem::failed("no known peer answers")
                     .hint("check that a friend's node is running; if it is on your home network, add --lan")
             })

@@ -7,12 +7,14 @@ use neblo_behaviour::protocol::client::AnonymitySet;
 
 use super::circle_notices::list_warnings;
 use crate::{
-    api::{CommandStatus, Computers},
+    frontend::{
+        api::{CommandStatus, Computers},
+        output::Output,
+    },
     node::{
         DataDir, Net, Service,
-        trouble::{explain_few, find_twin},
+        diagnosis::{explain_few, find_duplicate_id},
     },
-    output::Output,
     problem::{Code, Problem},
 };
 
@@ -52,7 +54,7 @@ pub(super) async fn report_readiness(service: Service, net: Arc<Net>, data: Arc<
         for (_, warning) in warned.iter().filter(|warning| !before.contains(warning)) {
             out.say(format_args!("warning: {warning}"));
         }
-        let twin = find_twin(&net, &data).map(Problem::from);
+        let twin = find_duplicate_id(&net, &data).map(Problem::from);
         let has_twin = twin.is_some();
         if let Some(twin) = twin.filter(|_| !had_twin) {
             out.say(format_args!("warning: {twin}"));
@@ -152,7 +154,7 @@ fn describe_trouble(status: &CommandStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::Ring;
+    use crate::frontend::api::Ring;
 
     #[test]
     fn each_reason_to_wait_has_its_own_next_step() {

@@ -14,10 +14,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::readiness::report_readiness;
 use crate::{
-    api::{self, Listening},
     config::{CONFIG_FILE, Config, MIN_CONNECTIONS, Settings},
+    frontend::{
+        api::{self, Listening},
+        output::Output,
+    },
     node::{DataDir, IDENTITY_FILE, Node},
-    output::Output,
     problem::{Code, Problem},
     tasks,
 };

@@ -18,7 +18,7 @@ const FINISH_WITHIN: Duration = Duration::from_secs(1);
 
 /// Where a message goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Destination {
     Stdout,
     Stderr,
 }
@@ -27,7 +27,7 @@ pub(super) enum Place {
 struct Message {
     /// Number of messages that were left out just before this one.
     missing: usize,
-    place: Place,
+    place: Destination,
     text: Vec<u8>,
 }
 
@@ -61,7 +61,7 @@ impl Queue {
     }
 
     /// Adds a message. If too much waits already, this only counts it.
-    fn push(&self, place: Place, text: &[u8]) {
+    fn push(&self, place: Destination, text: &[u8]) {
         let mut waiting = self.lock();
         if waiting.bytes >= MAX_WAITING {
             waiting.missing = waiting.missing.saturating_add(1);
@@ -83,14 +83,14 @@ impl Queue {
         let message = waiting.messages.pop_front();
         let message = message.unwrap_or_else(|| {
             let missing = std::mem::take(&mut waiting.missing);
-            Message { missing, place: Place::Stderr, text: Vec::new() }
+            Message { missing, place: Destination::Stderr, text: Vec::new() }
         });
         waiting.bytes = waiting.bytes.saturating_sub(message.text.len());
         message
     }
 
     /// Passes each message to `write`. Counts those that it cannot write, for example because the disk is full.
-    fn write_all(&self, mut write: impl FnMut(Place, &[u8]) -> io::Result<()>) -> ! {
+    fn write_all(&self, mut write: impl FnMut(Destination, &[u8]) -> io::Result<()>) -> ! {
         let mut missing = 0_usize;
         loop {
             let message = self.take();
@@ -98,7 +98,7 @@ impl Queue {
             missing = missing.saturating_add(message.missing);
             if missing > 0 {
                 let note = format!("(lines missing here, because the output did not take them: {missing})\n");
-                if write(Place::Stderr, note.as_bytes()).is_err() {
+                if write(Destination::Stderr, note.as_bytes()).is_err() {
                     missing = missing.saturating_add(usize::from(!is_said));
                     continue;
                 }
@@ -131,18 +131,18 @@ fn queue() -> &'static Queue {
     })
 }
 
-fn write(place: Place, text: &[u8]) -> io::Result<()> {
+fn write(place: Destination, text: &[u8]) -> io::Result<()> {
     match place {
-        Place::Stdout => {
+        Destination::Stdout => {
             let mut stdout = io::stdout().lock();
             stdout.write_all(text).and_then(|()| stdout.flush())
         }
-        Place::Stderr => io::stderr().write_all(text),
+        Destination::Stderr => io::stderr().write_all(text),
     }
 }
 
 /// Writes a message as soon as the output takes it.
-pub(super) fn push(place: Place, text: &[u8]) {
+pub(super) fn push(place: Destination, text: &[u8]) {
     queue().push(place, text);
 }
 
@@ -158,7 +158,7 @@ pub(crate) fn report_panics() {
     panic::set_hook(Box::new(|panic| {
         let trace = Backtrace::capture();
         let trace = if trace.status() == BacktraceStatus::Captured { trace.to_string() } else { String::new() };
-        push(Place::Stderr, format!("{panic}\n{trace}").as_bytes());
+        push(Destination::Stderr, format!("{panic}\n{trace}").as_bytes());
         // The program may end now.
         finish();
     }));
@@ -170,7 +170,7 @@ pub(crate) struct LogWriter;
 
 impl Write for LogWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        push(Place::Stderr, line);
+        push(Destination::Stderr, line);
         Ok(line.len())
     }
 
@@ -209,14 +209,14 @@ mod tests {
     fn an_output_that_stands_still_holds_up_nobody_and_says_what_is_missing() {
         let (queue, written) = start(Arc::default());
         let long = vec![b'x'; MAX_WAITING];
-        queue.push(Place::Stderr, b"first");
+        queue.push(Destination::Stderr, b"first");
         // The thread has taken it, and waits for the reader.
         while !queue.lock().is_empty() {
             thread::yield_now();
         }
-        queue.push(Place::Stderr, &long);
+        queue.push(Destination::Stderr, &long);
         for _ in 0..3 {
-            queue.push(Place::Stderr, b"too much");
+            queue.push(Destination::Stderr, b"too much");
         }
         queue.finish(Duration::from_millis(1));
         assert_eq!(
@@ -224,7 +224,7 @@ mod tests {
             ["first".as_bytes(), &long].map(|it| String::from_utf8(it.to_vec()).unwrap())
         );
         assert!(read(&written).contains("them: 3)"));
-        queue.push(Place::Stderr, b"last");
+        queue.push(Destination::Stderr, b"last");
         assert_eq!(read(&written), "last");
         queue.finish(Duration::from_secs(20));
         assert!(queue.lock().is_empty());
@@ -235,11 +235,11 @@ mod tests {
         let is_full = Arc::new(Mutex::new(true));
         let (queue, written) = start(is_full.clone());
         for _ in 0..5 {
-            queue.push(Place::Stderr, b"refused");
+            queue.push(Destination::Stderr, b"refused");
         }
         queue.finish(Duration::from_secs(20));
         *is_full.lock() = false;
-        queue.push(Place::Stderr, b"next");
+        queue.push(Destination::Stderr, b"next");
         assert!(read(&written).contains("them: 5)"));
         assert_eq!(read(&written), "next");
     }

@@ -11,10 +11,10 @@ use neblo_platform::{disks::has_windows_names, paths::allow_long, rights::create
 use parking_lot::Mutex;
 
 use crate::{
-    content::{Root, sync, write_sparse},
-    names::windows::{adapt_name, is_storable},
+    formats::names::windows::{adapt_name, is_storable},
     node::run_blocking,
     problem::{Code, NodeProblem},
+    storage::content::{Root, sync, write_sparse},
 };
 
 /// Most drafts. The node refuses more. People who share more files put them into a folder.

@@ -10,7 +10,10 @@ use tokio::sync::RwLock;
 
 pub(super) use self::copies::Copies;
 use super::{datadir::DataDir, fetched::Fetched, run_blocking};
-use crate::{content::Outboards, problem::NodeProblem, thumbnails::Decoder};
+use crate::{
+    problem::NodeProblem,
+    storage::{content::Outboards, thumbnails::Decoder},
+};
 
 #[derive(Debug)]
 pub(super) struct Contents {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use super::Context;
-use crate::{metadata::revocation::RevocationRow, tasks};
+use crate::{formats::metadata::revocation::RevocationRow, tasks};
 
 const REVOCATION_TOPIC: &str = "neblo revocations";
 /// The name of the revocations in the database.

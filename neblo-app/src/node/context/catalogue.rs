@@ -15,10 +15,10 @@ use tokio::sync::watch;
 
 use super::Context;
 use crate::{
-    index::{KeepingRow, Leases, Listing},
-    metadata::{lease::LeaseId, revocation::RevocationRow},
+    formats::metadata::{lease::LeaseId, revocation::RevocationRow},
     node::run_blocking,
     problem::NodeProblem,
+    storage::index::{KeepingRow, Leases, Listing},
     tasks,
 };
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use neblo_behaviour::protocol::client::AnonymitySet;
 
 use super::{Context, session::Session};
-use crate::store::Store;
+use crate::storage::store::Store;
 
 /// They wait for the node to join, but no longer than this.
 const JOINS_WITHIN: Duration = Duration::from_secs(10);

@@ -9,8 +9,8 @@ use neblo_behaviour::swarm::Hit;
 
 use super::Context;
 use crate::{
-    api::KeeperAnswer,
-    metadata::{keeper::Declined, lease::LeaseId},
+    formats::metadata::{keeper::Declined, lease::LeaseId},
+    model::KeeperAnswer,
 };
 
 /// Interval at which a node looks for keepers in the member list.

@@ -33,14 +33,13 @@ use tokio_util::sync::CancellationToken;
 
 pub(super) use self::keepers::Keepers;
 use self::{batches::BatchRevocations, catalogue::HomeCatalogue, comeback::Attendance, revocations::RevocationOffers};
-use super::{datadir::DataDir, failure, net::Net, trouble};
+use super::{datadir::DataDir, diagnosis, failure, net::Net};
 use crate::{
-    api,
-    codes::link::{Inside, LinkError, Target, Wanted},
     config::Settings,
-    disks::Disks,
+    formats::codes::link::{Inside, LinkError, Target, Wanted},
+    model,
     problem::{Code, NextStep, NodeProblem},
-    store::Store,
+    storage::{disks::Disks, store::Store},
 };
 
 /// The shared state of one node.
@@ -142,8 +141,8 @@ impl Context {
     }
 
     /// Explains what cuts this node off, if it knows that.
-    pub(super) fn find_trouble(&self) -> Option<NodeProblem> {
-        trouble::find_trouble(&self.net, &self.data, &self.config)
+    pub(super) fn diagnose(&self) -> Option<NodeProblem> {
+        diagnosis::diagnose(&self.net, &self.data, &self.config)
     }
 
     /// Replaces a `problem` by its cause, if something cuts this node off. `what` is the command, as in "cannot search".
@@ -151,7 +150,7 @@ impl Context {
         if problem.code != Code::Unreachable {
             return problem;
         }
-        let cause = super::membership::explain_lost_place(self.net.host()).or_else(|| self.find_trouble());
+        let cause = super::membership::explain_lost_place(self.net.host()).or_else(|| self.diagnose());
         cause.map_or(problem, |cause| NodeProblem { message: format!("cannot {what}: {}", cause.message), ..cause })
     }
 
@@ -162,7 +161,7 @@ impl Context {
     }
 
     /// Counts the computers of a small network, and remembers who is here.
-    pub(super) fn count_computers(&self, status: &interface::Status) -> Option<api::Computers> {
+    pub(super) fn count_computers(&self, status: &interface::Status) -> Option<model::Computers> {
         let network = &self.config().network;
         let present = status.neighbours.iter().filter_map(|peer| peer_name(peer)).collect();
         let now = self.clock().unix_seconds();

@@ -6,7 +6,7 @@ use libp2p::PeerId;
 use neblo_behaviour::protocol::client::AnonymitySet;
 use neblo_behaviour::swarm::Details;
 
-use crate::api::{Observer, ObserverRole, Unmasked};
+use crate::model::{Observer, ObserverRole, Unmasked};
 
 /// Fewest suspects that a path leaves to anybody but its first relay, with four or more people here (design D10).
 const LEAST_SUSPECTS: usize = 2;

@@ -13,7 +13,7 @@ use rand::seq::IteratorRandom;
 
 use super::{Context, comeback::Attendance, revocations::RowId};
 use crate::{
-    metadata::revocation::RevocationRow,
+    formats::metadata::revocation::RevocationRow,
     streams::parting::{Behaviour, MAX_REQUESTS},
 };
 

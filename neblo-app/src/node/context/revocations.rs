@@ -9,12 +9,12 @@ use rand::seq::IteratorRandom;
 
 use super::Context;
 use crate::{
-    metadata::{
+    formats::metadata::{
         lease::{LeaseId, choose_last_day},
         revocation::RevocationRow,
     },
     node::run_blocking,
-    store::{Store, StoreError},
+    storage::store::{Store, StoreError},
 };
 
 /// Time for which a revocation stays listed at least, so that all members see it.

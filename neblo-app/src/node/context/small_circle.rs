@@ -7,9 +7,9 @@ use neblo_behaviour::swarm::Details;
 
 use super::Context;
 use crate::{
-    api::Privacy,
     config::{CONFIG_FILE, settings},
-    node::{failure, run_blocking, trouble::explain_few},
+    model::Privacy,
+    node::{diagnosis::explain_few, failure, run_blocking},
     problem::NodeProblem,
 };
 

@@ -9,14 +9,16 @@ use neblo_behaviour::swarm::{CatalogueState, Lookup, LookupEvent};
 
 use super::Context;
 use crate::{
-    codes::follow::FollowKey,
-    metadata::{
-        Metadata,
-        signed::{SignedVersion, find_signed},
+    formats::{
+        codes::follow::FollowKey,
+        metadata::{
+            Metadata,
+            signed::{SignedVersion, find_signed},
+        },
+        query::Query,
     },
     node::failure,
     problem::NodeProblem,
-    query::Query,
 };
 
 /// Time to wait for leaders.

@@ -10,16 +10,20 @@ use neblo_platform::{paths::ends_in_separator, rights::check_writable};
 
 use super::request::DownloadRequest;
 use crate::{
-    api::{FileId, UserFolder},
-    codes::link::{Kind, Link, Target},
-    content::{
-        CollectionError, Extras, Manifest, ManifestEntry, PartError, PartFile, Reason, empty_root, through_links,
-        verify_file,
+    formats::{
+        codes::link::{Kind, Link, Target},
+        names::{is_hidden, windows::join_name},
     },
-    names::{is_hidden, windows::join_name},
+    model::{FileId, UserFolder},
     node::mount::is_empty_folder,
     problem::{NextStep, NodeProblem},
-    store::Download,
+    storage::{
+        content::{
+            CollectionError, Extras, Manifest, ManifestEntry, PartError, PartFile, Reason, empty_root, through_links,
+            verify_file,
+        },
+        store::Download,
+    },
 };
 
 /// The reason for a delay while the node reads files at the destination.
@@ -104,7 +108,7 @@ fn find_folder_size(path: &Path, extras: Extras, link: &Link) -> Result<Option<u
 }
 
 /// Whether a file has this content. Blocks on the disk.
-pub(super) fn is_file(path: &Path, root: &crate::content::Root, len: u64) -> bool {
+pub(super) fn is_file(path: &Path, root: &crate::storage::content::Root, len: u64) -> bool {
     let go_on = &mut |_| std::ops::ControlFlow::Continue(());
     fs::metadata(path).is_ok_and(|found| found.is_file() && found.len() == len)
         && verify_file(path, root, Some(len), go_on).is_ok()

@@ -6,10 +6,10 @@ use futures::{StreamExt, stream};
 
 use super::running::to_id;
 use crate::{
+    formats::units::human,
     node::downloads::Downloads,
     problem::{NextStep, NodeProblem},
-    store::{Download, DownloadState},
-    units::human,
+    storage::store::{Download, DownloadState},
 };
 
 impl Downloads {
@@ -66,11 +66,10 @@ impl Downloads {
 #[cfg(test)]
 mod tests {
     use crate::{
-        codes::link::Target,
         config::{Config, Limits},
+        formats::{codes::link::Target, units::Cap},
         node::tests::start_node_with,
-        store::{DownloadState, NewDownload},
-        units::Cap,
+        storage::store::{DownloadState, NewDownload},
     };
 
     #[test]
@@ -101,7 +100,8 @@ mod tests {
                     && problem.next == Some(crate::problem::NextStep::FreeDiskLimit),
                 "{problem}"
             );
-            let problem = crate::Problem::from(downloads.check_disk_limit(2_000_000, &other).await.unwrap_err());
+            let problem =
+                crate::problem::Problem::from(downloads.check_disk_limit(2_000_000, &other).await.unwrap_err());
             assert!(
                 problem.to_string().contains("raise limits.disk") && !problem.to_string().contains("--cancel"),
                 "{problem}"

@@ -14,15 +14,17 @@ use tokio_util::sync::CancellationToken;
 
 use super::{destination::find_size, progress::DownloadProgress, request::DownloadRequest};
 use crate::{
-    codes::link::Kind,
-    content::{Root, list_parts},
-    disks::Disk,
+    formats::codes::link::Kind,
     node::{
         downloads::Downloads,
         failure::cancelled,
-        mount::{Drive, Place},
+        mount::{Drive, DriveLocation},
     },
     problem::{Code, NextStep, NodeProblem},
+    storage::{
+        content::{Root, list_parts},
+        disks::Disk,
+    },
 };
 
 /// Interval at which a download looks for its drive. Looking costs little.
@@ -79,7 +81,7 @@ impl Downloads {
     }
 
     /// Returns the folder in which a download began, if it has written anything.
-    pub(super) async fn find_place(&self, id: u64) -> Result<Option<Place>, NodeProblem> {
+    pub(super) async fn find_place(&self, id: u64) -> Result<Option<DriveLocation>, NodeProblem> {
         let saved = self.node.store().run(move |store| store.download_place(id.cast_signed())).await?;
         Ok(saved.and_then(|place| serde_json::from_str(&place).ok()))
     }
@@ -91,7 +93,7 @@ impl Downloads {
         download: &DownloadRequest,
         progress: &watch::Sender<DownloadProgress>,
         cancel: &CancellationToken,
-    ) -> Result<(Place, bool), NodeProblem> {
+    ) -> Result<(DriveLocation, bool), NodeProblem> {
         let clock = self.node.clock();
         let (id, done) = {
             let progress = progress.borrow();
@@ -139,7 +141,7 @@ impl Downloads {
     pub(super) async fn save_place(
         &self,
         progress: &watch::Sender<DownloadProgress>,
-        place: &Place,
+        place: &DriveLocation,
     ) -> Result<(), NodeProblem> {
         let id = progress.borrow().transfer.id.cast_signed();
         let place = serde_json::to_string(place).map_err(|error| NodeProblem::failed(error.to_string()))?;
@@ -148,13 +150,13 @@ impl Downloads {
 }
 
 /// Whether the partial data of a download is in another folder than the one that has its path now. Blocks on the disk.
-pub(super) fn is_elsewhere(destination: &Path, root: &Root, before: &Place) -> bool {
-    let now = Place::of(destination.parent().unwrap_or(destination));
+pub(super) fn is_elsewhere(destination: &Path, root: &Root, before: &DriveLocation) -> bool {
+    let now = DriveLocation::of(destination.parent().unwrap_or(destination));
     list_parts(destination, root).is_empty() && !now.is_ok_and(|now| now.is_same(before))
 }
 
 /// Whether the folder of a download is gone, although its drive is there. Blocks on the disk.
-fn has_moved(destination: &Path, before: Option<&Place>) -> bool {
+fn has_moved(destination: &Path, before: Option<&DriveLocation>) -> bool {
     let folder = destination.parent().unwrap_or(destination);
     matches!(folder.try_exists(), Ok(false))
         && before.is_some_and(|before| matches!(Drive::compare(folder, before), Drive::Same | Drive::Unknown))
@@ -168,11 +170,11 @@ fn explain_move(download: &DownloadRequest, id: u64) -> NodeProblem {
 
 /// Finds the folder in which a download of `done` bytes may go on. `before` is the one in which it began, if it is known.
 /// The error tells the user why it must wait. Blocks on the disk.
-fn find_folder(download: &DownloadRequest, before: Option<&Place>, done: u64) -> Result<Place, String> {
+fn find_folder(download: &DownloadRequest, before: Option<&DriveLocation>, done: u64) -> Result<DriveLocation, String> {
     let (path, root) = (&download.destination, download.part_id());
     let folder = path.parent().unwrap_or(path);
     let at = folder.display();
-    let now = match Place::of(folder) {
+    let now = match DriveLocation::of(folder) {
         Ok(now) => now,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return Err(format!("its drive is not there: the folder {at} does not exist"));
@@ -194,7 +196,7 @@ fn find_folder(download: &DownloadRequest, before: Option<&Place>, done: u64) ->
 
 /// Whether the node stopped just after it renamed the finished file or folder. `before` is the folder in which it began.
 /// Blocks on the disk.
-fn is_complete(download: &DownloadRequest, before: Option<&Place>) -> bool {
+fn is_complete(download: &DownloadRequest, before: Option<&DriveLocation>) -> bool {
     let (link, path) = (&download.link, &download.destination);
     // The user may have edited the file since.
     let is_renamed = || {
@@ -207,7 +209,7 @@ fn is_complete(download: &DownloadRequest, before: Option<&Place>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codes::link::Link;
+    use crate::formats::codes::link::Link;
 
     fn download(destination: &Path, after_restart: bool) -> DownloadRequest {
         let link = Link { network: "n".into(), root: [7; 32], len: 9, name: "a".into(), kind: Kind::File };
@@ -223,12 +225,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let [here, away] = ["here", "away"].map(|name| dir.path().join(name));
         let path = here.join("a");
-        let find = |before: Option<&Place>, done| find_folder(&download(&path, true), before, done);
+        let find = |before: Option<&DriveLocation>, done| find_folder(&download(&path, true), before, done);
         assert!(find(None, 0).unwrap_err().contains("does not exist"));
         fs::create_dir(&here).unwrap();
         // The test's own disk may have an id, which all its folders share.
-        let before = Place { disk: None, ..Place::of(&here).unwrap() };
-        let part = crate::content::PartFile::open(&path, [7; 32], 9, false).unwrap();
+        let before = DriveLocation { disk: None, ..DriveLocation::of(&here).unwrap() };
+        let part = crate::storage::content::PartFile::open(&path, [7; 32], 9, false).unwrap();
         drop(part);
         assert!(find(Some(&before), 0).is_ok());
         fs::rename(&here, &away).unwrap();
@@ -237,9 +239,9 @@ mod tests {
         assert!(find(None, 5).is_err(), "an earlier version began it");
         assert!(find(None, 0).is_ok(), "it has not begun");
         // A drive that is mounted over the folder is the one that the user meant.
-        let covered = Place { mounts: before.mounts - 1, ..before.clone() };
+        let covered = DriveLocation { mounts: before.mounts - 1, ..before.clone() };
         assert!(find(Some(&covered), 0).is_ok());
-        let missing = Place { mounts: before.mounts + 1, ..before.clone() };
+        let missing = DriveLocation { mounts: before.mounts + 1, ..before.clone() };
         assert!(find(Some(&missing), 0).is_err());
         // So is a folder that the user names again, but not that of a missing drive.
         let again = download(&path, false);
@@ -258,7 +260,7 @@ mod tests {
         fs::create_dir(&here).unwrap();
         let folder = OpenFolder::above(&here.join("a"), Disk::default()).unwrap();
         assert!(folder.is_in_place());
-        let part = crate::content::PartFile::open(&here.join("a"), [7; 32], 9, false).unwrap();
+        let part = crate::storage::content::PartFile::open(&here.join("a"), [7; 32], 9, false).unwrap();
         drop(part);
         fs::rename(&here, &away).unwrap();
         assert!(!folder.is_in_place());

@@ -6,11 +6,13 @@ use neblo_platform::rename::rename;
 
 use super::{request::DownloadRequest, running::to_id};
 use crate::{
-    content::{Root, list_parts},
+    formats::units::human,
     node::downloads::Downloads,
     problem::NodeProblem,
-    store::{Download, DownloadState, Store},
-    units::human,
+    storage::{
+        content::{Root, list_parts},
+        store::{Download, DownloadState, Store},
+    },
 };
 
 impl Downloads {
@@ -71,10 +73,12 @@ impl Downloads {
 mod tests {
     use super::*;
     use crate::{
-        codes::link::{Kind, Link, Target},
-        content::{Content, MemoryContent, PartFile, Sink},
+        formats::codes::link::{Kind, Link, Target},
         node::tests::start_node,
-        store::NewDownload,
+        storage::{
+            content::{Content, MemoryContent, PartFile, Sink},
+            store::NewDownload,
+        },
     };
 
     #[test]

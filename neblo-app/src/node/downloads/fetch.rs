@@ -18,18 +18,19 @@ use super::{
     request::DownloadRequest,
 };
 use crate::{
-    codes::link::Kind,
-    content::{PartError, PartFile, Sink},
-    disks::Disk,
+    formats::{codes::link::Kind, units::human},
     node::{
         downloads::Downloads,
         failure::cancelled,
-        mount::{Place, remove_empty_folders},
+        mount::{DriveLocation, remove_empty_folders},
     },
     problem::{Code, NextStep, NodeProblem},
+    storage::{
+        content::{PartError, PartFile, Sink},
+        disks::Disk,
+    },
+    streams::transfer::{FetchError, FetchOptions, Fetcher},
     tasks,
-    transfer::{FetchError, FetchOptions, Fetcher},
-    units::human,
 };
 
 /// Time without data before the first stream is replaced. Links detect dead relays sooner; this covers other faults. With
@@ -147,7 +148,7 @@ impl Downloads {
     async fn try_fetch(
         &self,
         download: &DownloadRequest,
-        (place, folder): (&Place, &Arc<OpenFolder>),
+        (place, folder): (&DriveLocation, &Arc<OpenFolder>),
         allow_weak: &watch::Receiver<bool>,
         progress: &watch::Sender<DownloadProgress>,
         cancel: &CancellationToken,
@@ -219,7 +220,7 @@ impl Downloads {
         &self,
         fetcher: &mut Fetcher<Publishers>,
         download: &DownloadRequest,
-        (place, folder): (&Place, &Arc<OpenFolder>),
+        (place, folder): (&DriveLocation, &Arc<OpenFolder>),
         progress: &watch::Sender<DownloadProgress>,
         cancel: &CancellationToken,
     ) -> Result<PathBuf, FetchFailure> {
@@ -401,23 +402,23 @@ mod tests {
         assert_eq!(explain(&error, why(), &progress_at(0, None), part).code, Code::NotFound);
         let problem = explain(&error, why(), &progress_at(2048, None), part);
         assert_eq!(problem.code, Code::Partial);
-        let said = crate::Problem::from(problem).to_string();
+        let said = crate::problem::Problem::from(problem).to_string();
         assert!(said.contains("it is gone") && said.contains("2.0 KiB are kept in /a/b.neblo-part"), "{said}");
         assert!(said.contains("--cancel 3"), "{said}");
         // A command has received the data, so none is kept.
         let problem = explain(&error, why(), &progress_at(2048, None), None);
         assert_eq!(problem.code, Code::Partial);
-        assert!(crate::Problem::from(problem).hint.unwrap().contains("ask the publisher for a new link"));
+        assert!(crate::problem::Problem::from(problem).hint.unwrap().contains("ask the publisher for a new link"));
         let wrong = NodeProblem::new(Code::Integrity, "wrong data");
         let problem = explain(&error, Some(wrong), &progress_at(2048, None), part);
         assert_eq!(problem.code, Code::Integrity);
-        assert!(crate::Problem::from(problem).hint.unwrap().contains("--cancel 3"));
+        assert!(crate::problem::Problem::from(problem).hint.unwrap().contains("--cancel 3"));
     }
 
     #[test]
     fn a_cancelled_download_offers_no_data_to_resume() {
         let problem = explain(&FetchError::Cancelled, None, &progress_at(2048, None), None);
-        assert_eq!((problem.code, crate::Problem::from(problem.clone()).hint), (Code::Interrupted, None));
+        assert_eq!((problem.code, crate::problem::Problem::from(problem.clone()).hint), (Code::Interrupted, None));
         assert_eq!(problem.message, "the download was cancelled");
     }
 

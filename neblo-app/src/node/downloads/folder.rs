@@ -34,11 +34,11 @@ use super::{
     request::DownloadRequest,
 };
 use crate::{
-    api::write_warning,
-    content::{Attributes, MAX_MANIFEST, ManifestEntry, PartError, PartFile, Sink, is_partial},
+    model::write_warning,
     node::{downloads::Downloads, run_blocking},
     problem::{Code, NextStep, NodeProblem},
-    transfer::{FetchError, Fetcher, Progress, Status, fetch_with_attributes},
+    storage::content::{Attributes, MAX_MANIFEST, ManifestEntry, PartError, PartFile, Sink, is_partial},
+    streams::transfer::{FetchError, Fetcher, Progress, Status, fetch_with_attributes},
 };
 
 /// Time to find another publisher for a refused file.

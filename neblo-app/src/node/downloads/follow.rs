@@ -19,11 +19,11 @@ use super::{
     running::to_id,
 };
 use crate::{
-    api::{GetEvent, GetOptions},
-    codes::{follow::FollowLink, link::LinkError},
+    formats::codes::{follow::FollowLink, link::LinkError},
+    model::{GetEvent, GetOptions},
     node::downloads::Downloads,
     problem::NodeProblem,
-    store::{Download, DownloadId, DownloadState, Follow, Store},
+    storage::store::{Download, DownloadId, DownloadState, Follow, Store},
     tasks,
 };
 
@@ -35,7 +35,7 @@ pub(super) struct Followers(Mutex<BTreeMap<u64, Follower>>);
 #[derive(Clone, Debug)]
 struct Follower {
     /// Each command that watches has a receiver.
-    news: watch::Sender<News>,
+    news: watch::Sender<StatusUpdate>,
     stop: CancellationToken,
     /// Cancelled once the task has saved its last state.
     has_ended: CancellationToken,
@@ -43,7 +43,7 @@ struct Follower {
 
 /// The state of a follower, for the commands that watch it.
 #[derive(Clone, Debug, Default)]
-struct News {
+struct StatusUpdate {
     /// The download of the latest version, and the number of downloads so far.
     download: Option<(u64, watch::Receiver<DownloadProgress>)>,
     /// The reason why it waits.
@@ -97,7 +97,7 @@ impl Downloads {
         let reason = "the node looks for the latest version".to_owned();
         let _reader_gone = events.send(GetEvent::Waiting { transfer: id, reason }).await;
         while !events.is_closed() {
-            let News { download, trouble, ended } = news.borrow_and_update().clone();
+            let StatusUpdate { download, trouble, ended } = news.borrow_and_update().clone();
             if let Some((number, progress)) = download.filter(|(number, _)| shown != Some(*number)) {
                 shown = Some(number);
                 // The follower reports a failure, and tries again.
@@ -121,13 +121,13 @@ impl Downloads {
         Ok(())
     }
 
-    /// Saves the wish, and starts its follower unless it runs.
+    /// Saves the subscription, and starts its follower if none runs.
     async fn start_following(
         &self,
         link: FollowLink,
         folder: PathBuf,
         options: &GetOptions,
-    ) -> Result<(u64, watch::Receiver<News>), NodeProblem> {
+    ) -> Result<(u64, watch::Receiver<StatusUpdate>), NodeProblem> {
         let _one_at_a_time = self.active.destinations.lock(&folder).await;
         let GetOptions { overwrite, hidden, allow_weak, umask, waits, timeout_ms, .. } = *options;
         let find = move |store: &Store| {
@@ -158,7 +158,7 @@ impl Downloads {
         Ok((to_id(row), running.unwrap_or_else(|| self.spawn_follower(row, timeout, false))))
     }
 
-    /// Goes on with a wish that the node keeps, after its start or a pause. Returns whether nothing else is left to resume.
+    /// Goes on with a subscription that the node keeps, after its start or a pause. Returns whether nothing else is left to resume.
     pub(super) async fn resume_following(&self, saved: &Download) -> Result<bool, NodeProblem> {
         let Download { id: row, root, overwrite, hidden, allow_weak, state, .. } = *saved;
         let Some(Follow { is_kept, fetched, .. }) = self.node.store().run(move |store| store.follow(row)).await? else {
@@ -180,8 +180,8 @@ impl Downloads {
         Ok(is_finished)
     }
 
-    fn spawn_follower(&self, row: DownloadId, timeout: Duration, after_restart: bool) -> watch::Receiver<News> {
-        let (news, receiver) = watch::channel(News::default());
+    fn spawn_follower(&self, row: DownloadId, timeout: Duration, after_restart: bool) -> watch::Receiver<StatusUpdate> {
+        let (news, receiver) = watch::channel(StatusUpdate::default());
         let follower = Follower { news, stop: self.node.stopping.child_token(), has_ended: CancellationToken::new() };
         self.active.followers.0.lock().insert(to_id(row), follower.clone());
         tasks::spawn(self.clone().keep_following(row, follower, timeout, after_restart));

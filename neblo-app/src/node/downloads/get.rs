@@ -14,16 +14,17 @@ use super::{
     request::{DownloadRequest, TIMEOUT},
 };
 use crate::{
-    api::{GetEvent, GetOptions},
-    codes::{
-        follow::FollowLink,
-        link::{Inside, Kind, Link, Target, Wanted},
+    formats::{
+        codes::{
+            follow::FollowLink,
+            link::{Inside, Kind, Link, Target, Wanted},
+        },
+        names::windows::{adapt_name, describe_change, explain_renaming},
     },
-    content::Root,
-    names::windows::{adapt_name, describe_change, explain_renaming},
+    model::{GetEvent, GetOptions},
     node::downloads::Downloads,
     problem::{Code, NextStep, NodeProblem},
-    store::Store,
+    storage::{content::Root, store::Store},
 };
 
 /// Time after which a command learns that a drive has not answered yet. It prints that a second later.

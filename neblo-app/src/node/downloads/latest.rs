@@ -5,14 +5,16 @@ use std::collections::BTreeSet;
 use parking_lot::Mutex;
 
 use crate::{
-    codes::{
-        follow::{FollowKey, FollowLink},
-        link::Link,
+    formats::{
+        codes::{
+            follow::{FollowKey, FollowLink},
+            link::Link,
+        },
+        metadata::signed::SignedVersion,
     },
-    metadata::signed::SignedVersion,
     node::downloads::Downloads,
     problem::{Code, NodeProblem},
-    store::{Store, StoreError},
+    storage::store::{Store, StoreError},
 };
 
 /// Begins the name of each saved version in the database.

@@ -9,14 +9,16 @@ use neblo_behaviour::swarm::{Finder, LookupEvent};
 
 use super::request::DownloadRequest;
 use crate::{
-    content::Root,
-    metadata::{Metadata, unlisted::is_unlisted_row, versions::find_newer},
+    formats::{
+        metadata::{Metadata, unlisted::is_unlisted_row, versions::find_newer},
+        query::Query,
+    },
     node::{
         context::versions::{WINDOW, explain_lookup},
         downloads::Downloads,
     },
     problem::{Code, NextStep, NodeProblem},
-    query::Query,
+    storage::content::Root,
 };
 
 /// Time to wait for leaders once a publisher was found. Lookups then repeat, and a dead leader must not delay each of them.

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | chooses what to fetch, and where to | `get`, `latest`, `request`, `destination` |
 //! | keeps that place out of what it shares | `places` |
-//! | does that without a command that waits | `wishes` |
+//! | does that without a command that waits | `pending` |
 //! | shows a file without saving it | `viewing` |
 //! | starts, resumes and ends downloads | `running`, `disk_limit` |
 //! | follows a link, version after version | `follow` |
@@ -28,6 +28,7 @@ mod get;
 mod latest;
 mod lookups;
 mod moving_stream;
+mod pending;
 mod places;
 mod progress;
 mod publishers;
@@ -37,13 +38,12 @@ mod running;
 mod standard_output;
 mod transfers;
 mod viewing;
-mod wishes;
 
 use std::sync::Arc;
 
-use self::{running::Active, viewing::Viewing, wishes::Wishes};
+use self::{pending::PendingDownloads, running::Active, viewing::Viewing};
 use super::{contents::Contents, context::Context};
-use crate::transfer::RateLimiter;
+use crate::streams::transfer::RateLimiter;
 
 /// The downloads of one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -53,12 +53,12 @@ pub(crate) struct Downloads {
     download: RateLimiter,
     active: Arc<Active>,
     viewing: Arc<Viewing>,
-    wishes: Arc<Wishes>,
+    pending: Arc<PendingDownloads>,
 }
 
 impl Downloads {
     pub(super) fn new(node: Arc<Context>, contents: Arc<Contents>, download: RateLimiter) -> Self {
-        Self { node, contents, download, active: Arc::default(), viewing: Arc::default(), wishes: Arc::default() }
+        Self { node, contents, download, active: Arc::default(), viewing: Arc::default(), pending: Arc::default() }
     }
 
     /// Counts those that have not ended yet.

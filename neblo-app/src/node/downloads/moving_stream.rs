@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use futures::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 
-use crate::transfer::{StreamEnd, WireError};
+use crate::streams::transfer::{StreamEnd, WireError};
 
 #[derive(Debug, thiserror::Error)]
 #[error("the download moves to a faster path")]

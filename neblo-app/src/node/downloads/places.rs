@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::{
     node::{downloads::Downloads, fetched::describe_overlap, run_blocking},
     problem::NodeProblem,
-    store::Download,
+    storage::store::Download,
     tasks,
 };
 

@@ -8,7 +8,7 @@ use neblo_behaviour::Clock;
 use tokio::sync::{mpsc, watch};
 
 use crate::{
-    api::{GetEvent, Transfer, TransferState},
+    model::{GetEvent, Transfer, TransferState},
     problem::NodeProblem,
 };
 

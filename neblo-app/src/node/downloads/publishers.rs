@@ -17,15 +17,15 @@ use super::{
     request::DownloadRequest,
 };
 use crate::{
-    api::write_warning,
-    content::Root,
+    model::write_warning,
     node::{
         context::versions::{WINDOW, explain_lookup},
         downloads::Downloads,
         failure,
     },
     problem::{Code, NextStep, NodeProblem},
-    transfer::{EarlyRequest, NoMoreSources, Sources, StreamEnd},
+    storage::content::Root,
+    streams::transfer::{EarlyRequest, NoMoreSources, Sources, StreamEnd},
 };
 
 /// Pauses after failures. The first is short, because a broken path is often repaired at once.
@@ -199,7 +199,7 @@ impl Publishers {
 
     /// Explains why no publisher was found.
     fn explain_none(&self, asked: Result<&Found, &NodeProblem>) -> String {
-        if let Some(trouble) = self.downloads.node.find_trouble() {
+        if let Some(trouble) = self.downloads.node.diagnose() {
             return trouble.message;
         }
         match asked {
@@ -334,7 +334,7 @@ impl Publishers {
             Failure::Gone => "its publisher does not answer: it is away, or has stopped sharing it".to_owned(),
             _ => format!("its publisher does not answer ({})", failure::describe(failure)),
         };
-        let why = self.downloads.node.find_trouble().map_or(why, |trouble| trouble.message);
+        let why = self.downloads.node.diagnose().map_or(why, |trouble| trouble.message);
         self.progress.send_modify(|progress| progress.record_wait(why));
         Ok(())
     }
@@ -363,10 +363,10 @@ fn explain_fault(end: &StreamEnd) -> NodeProblem {
 mod tests {
     use super::{super::progress::progress_at, *};
     use crate::{
-        codes::link::{Kind, Link},
-        content::SliceError,
+        formats::codes::link::{Kind, Link},
         node::tests::start_node,
-        transfer::Status,
+        storage::content::SliceError,
+        streams::transfer::Status,
     };
 
     #[test]

@@ -6,12 +6,12 @@ use std::time::Duration;
 use neblo_behaviour::protocol::interface::Hit;
 
 use crate::{
-    codes::{
+    formats::codes::{
         follow::FollowKey,
         link::{Inside, Kind, Link},
     },
-    content::{Root, part_file, part_folder},
     problem::NodeProblem,
+    storage::content::{Root, part_file, part_folder},
 };
 
 /// A download ends after this time without data, unless its user chose another time.

@@ -18,14 +18,14 @@ use super::{
     request::{DownloadRequest, TIMEOUT},
 };
 use crate::{
-    api::{Transfer, TransferState},
-    codes::{
+    formats::codes::{
         follow::FollowLink,
         link::{Inside, Kind, Target},
     },
+    model::{Transfer, TransferState},
     node::{downloads::Downloads, path_locks::PathLocks},
     problem::{Code, NextStep, NodeProblem},
-    store::{Download, DownloadState, NewDownload, Store, StoreError},
+    storage::store::{Download, DownloadState, NewDownload, Store, StoreError},
     tasks,
 };
 
@@ -317,14 +317,13 @@ pub(super) fn to_id(row: i64) -> u64 {
 mod tests {
     use super::{super::progress::progress_at, *};
     use crate::{
-        api::{GetEvent, GetOptions},
-        codes::link::Link,
         config::{Config, Limits},
+        formats::{codes::link::Link, units::Cap},
+        model::{GetEvent, GetOptions},
         node::{
-            mount::Place,
+            mount::DriveLocation,
             tests::{start_node, start_node_with},
         },
-        units::Cap,
     };
     use tokio::sync::mpsc;
 
@@ -386,7 +385,7 @@ mod tests {
             };
             let id = store.add_download(&new).unwrap();
             std::fs::write(&new.part, "x").unwrap();
-            let place = Place::of(dir.path()).unwrap().with_part(&new.part);
+            let place = DriveLocation::of(dir.path()).unwrap().with_part(&new.part);
             store.set_download_place(id, Some(&serde_json::to_string(&place).unwrap())).unwrap();
             std::fs::rename(&new.part, &new.destination).unwrap();
             std::fs::write(&new.destination, "edited since").unwrap();
@@ -519,7 +518,7 @@ mod tests {
             // Two versions of a file cannot go to one place at once.
             download.link.root = [6; 32];
             let problem = downloads.start_download(download).await.unwrap_err();
-            assert!(crate::Problem::from(problem).hint.unwrap().contains(&format!("--cancel {id}")));
+            assert!(crate::problem::Problem::from(problem).hint.unwrap().contains(&format!("--cancel {id}")));
             downloads.cancel_transfer(to_id(id)).await.unwrap();
         });
     }

@@ -14,13 +14,13 @@ use super::{
     request::DownloadRequest,
 };
 use crate::{
-    api::{GetEvent, Transfer, TransferState},
-    codes::link::Kind,
-    content::OrderedTarget,
+    formats::codes::link::Kind,
+    model::{GetEvent, Transfer, TransferState},
     node::downloads::Downloads,
     problem::{NextStep, NodeProblem},
+    storage::content::OrderedTarget,
+    streams::transfer::Progress,
     tasks,
-    transfer::Progress,
 };
 
 /// Bytes in one event.

@@ -8,11 +8,11 @@ use futures::future::join_all;
 
 use super::{destination::discard, drives::is_elsewhere, request::DownloadRequest, running::to_id};
 use crate::{
-    api::{ListedTransfer, Transfer, TransferState},
-    codes::link::{Inside, Kind, Target},
+    formats::codes::link::{Inside, Kind, Target},
+    model::{ListedTransfer, Transfer, TransferState},
     node::downloads::Downloads,
     problem::{Code, NextStep, NodeProblem},
-    store::{Download, DownloadState, Store},
+    storage::store::{Download, DownloadState, Store},
 };
 
 /// Time for the node to notice that a command has disconnected.
@@ -216,11 +216,13 @@ fn describe_download(download: &Download) -> Transfer {
 mod tests {
     use super::*;
     use crate::{
-        codes::link::{Kind, Link},
         config::{Config, Limits},
+        formats::{
+            codes::link::{Kind, Link},
+            units::Cap,
+        },
         node::tests::start_node_with,
-        store::NewDownload,
-        units::Cap,
+        storage::store::NewDownload,
     };
 
     #[test]

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::{Fetched, Key, derive_entry_keys, derive_path_key, explain, read_identity, read_keys};
-use crate::{content::Foreign, problem::NodeProblem};
+use crate::{problem::NodeProblem, storage::content::Foreign};
 
 /// Marks the data directory of any node.
 const DATABASE: &str = "neblo.sqlite";

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::{Fetched, resolve};
 use crate::{
     problem::{NextStep, NodeProblem},
-    store::{SharedPath, Store},
+    storage::store::{SharedPath, Store},
 };
 
 /// Lists the sources above, at and below a destination. Releases before 0.2.2 saved their paths with links.

@@ -1,7 +1,7 @@
 use std::os::unix::fs::symlink;
 
 use super::*;
-use crate::content::Extras;
+use crate::storage::content::Extras;
 
 struct Home {
     dir: tempfile::TempDir,

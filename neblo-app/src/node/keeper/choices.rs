@@ -8,14 +8,18 @@ use super::{
     copies::{Copies, KeepOrder},
 };
 use crate::{
-    api::{AdoptRequest, KeepRequest, RefuseRequest},
-    codes::link::Target,
     config::Policy,
-    content::Root,
-    metadata::{Metadata, kept_copy::CopyState},
+    formats::{
+        codes::link::Target,
+        metadata::{Metadata, kept_copy::CopyState},
+        spelling::fold,
+    },
+    model::{AdoptRequest, KeepRequest, RefuseRequest},
     problem::{Code, NextStep, NodeProblem},
-    spelling::fold,
-    store::{RefusedCopy, Store},
+    storage::{
+        content::Root,
+        store::{RefusedCopy, Store},
+    },
 };
 
 /// Returns whether a publication with this name and root is the one that the user has named.

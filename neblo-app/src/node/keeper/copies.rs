@@ -34,16 +34,18 @@ use super::{
     ledger::{Holding, Ledger, read_standing},
 };
 use crate::{
-    api::KeeperTrouble,
-    content::{Attributes, Manifest, Root},
-    index::Leases,
-    kept_files::{KeptFolder, estimate_space},
-    metadata::{
+    formats::metadata::{
         kept_copy::{CopyState, KeptCopy, Owner, Standing},
         lease::{Lease, LeaseId, LeaseKey},
     },
+    model::KeeperTrouble,
     problem::NodeProblem,
-    store::{RefusedCopy, Store, StoreError},
+    storage::{
+        content::{Attributes, Manifest, Root},
+        index::Leases,
+        kept_files::{KeptFolder, estimate_space},
+        store::{RefusedCopy, Store, StoreError},
+    },
 };
 
 /// The names of the user's choices and of `SavedState` in the database.
@@ -62,7 +64,7 @@ struct SavedState {
 
 /// Where the copies are.
 #[derive(Debug, Default)]
-struct Place {
+struct Location {
     /// `None` unless this node is a keeper.
     settings: Option<KeeperSettings>,
     leftovers: Vec<Leftover>,
@@ -92,7 +94,7 @@ pub(super) struct Copies {
     owner: Owner,
     /// Take the locks in this order.
     leases: Arc<RwLock<Leases>>,
-    place: Mutex<Place>,
+    place: Mutex<Location>,
     ledger: Mutex<Ledger>,
 }
 
@@ -148,7 +150,7 @@ impl Copies {
             ..Ledger::default()
         };
         let unrestored = ledger.copies.values().flat_map(|copy| copy.revocations.clone()).collect();
-        let place = Place { settings, leftovers, is_clean, unrestored, ..Place::default() };
+        let place = Location { settings, leftovers, is_clean, unrestored, ..Location::default() };
         let copies = Self { store, data_dir, owner, leases, place: place.into(), ledger: ledger.into() };
         copies.read_refused()?;
         Ok(copies)
@@ -158,7 +160,7 @@ impl Copies {
         self.ledger.lock()
     }
 
-    fn place(&self) -> MutexGuard<'_, Place> {
+    fn place(&self) -> MutexGuard<'_, Location> {
         self.place.lock()
     }
 
@@ -182,7 +184,7 @@ impl Copies {
         self.place().leftovers.clone()
     }
 
-    pub(super) fn find_trouble(&self) -> Option<KeeperTrouble> {
+    pub(super) fn diagnose(&self) -> Option<KeeperTrouble> {
         let place = self.place();
         place.trouble.clone().or_else(|| place.tidy_trouble.clone().filter(|_| place.attached.is_some()))
     }

@@ -11,14 +11,14 @@ use tokio::sync::Semaphore;
 
 use super::{Keeper, copies::CopyError, fetch::Task};
 use crate::{
-    metadata::{
+    formats::metadata::{
         Metadata,
         kept_copy::KeptCopy,
         lease::{Lease, LeaseId},
         revocation::RevocationRow,
     },
     problem::NodeProblem,
-    transfer::keeping::{DepositAnswer, FOR_A_BATCH, answer_deposit, receive_deposit},
+    streams::transfer::keeping::{DepositAnswer, FOR_A_BATCH, answer_deposit, receive_deposit},
 };
 
 /// Deposits that a keeper takes at once. It closes further streams, and their publishers try again.

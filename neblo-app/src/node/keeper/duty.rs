@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::metadata::lease::LEASE_DAYS;
+use crate::formats::metadata::lease::LEASE_DAYS;
 
 /// Most days by which a keeper's absence prolongs a lease.
 const MAX_CREDIT_DAYS: u32 = 365;

@@ -13,12 +13,14 @@ use super::{
     sources::CopySources,
 };
 use crate::{
-    content::{MAX_MANIFEST, MAX_SMALL, PartError, Root, Sample, Sink},
-    index::LeasedRow,
-    kept_files::{KeptFiles, KeptFolder, estimate_space},
-    metadata::{Metadata, kept_copy::KeptCopy, lease::LeaseId},
+    formats::metadata::{Metadata, kept_copy::KeptCopy, lease::LeaseId},
     problem::NodeProblem,
-    transfer::{FetchError, FetchOptions, Fetcher, Progress, fetch_with_attributes},
+    storage::{
+        content::{MAX_MANIFEST, MAX_SMALL, PartError, Root, Sample, Sink},
+        index::LeasedRow,
+        kept_files::{KeptFiles, KeptFolder, estimate_space},
+    },
+    streams::transfer::{FetchError, FetchOptions, Fetcher, Progress, fetch_with_attributes},
 };
 
 /// Time without data after which a keeper turns to other publications.
@@ -190,7 +192,7 @@ impl CopyJob {
     }
 
     async fn fetch_sample(&mut self, root: Root, len: u64) -> Result<Arc<Sample>, CopyError> {
-        let sample = Arc::new(Sample::draw(root, len));
+        let sample = Arc::new(Sample::random(root, len));
         self.fetcher.fetch(sample.clone(), &self.cancel, &mut |_| {}).await?;
         Ok(sample)
     }

@@ -7,14 +7,16 @@ use std::sync::Arc;
 
 use super::{
     duty::Duty,
-    room::{Rank, Room},
+    quota::{Quota, Rank},
 };
 use crate::{
-    index::{LeasedRow, Leases},
-    kept_files::estimate_space,
-    metadata::{
+    formats::metadata::{
         kept_copy::{CopyState, KeptCopy, REPLACED_FOR_DAYS, Standing},
         lease::{LEASE_DAYS, LEASE_GRID_DAYS, Lease, LeaseId, LeaseKey},
+    },
+    storage::{
+        index::{LeasedRow, Leases},
+        kept_files::estimate_space,
     },
 };
 
@@ -207,8 +209,8 @@ impl Ledger {
     }
 
     /// Measures the room. All that belongs to `pinned` stays.
-    pub(super) fn measure_room(&self, today: u32, pinned: Option<LeaseKey>) -> Room<Holding> {
-        Room::new(self.size, self.list_holdings(today, pinned, |_| true))
+    pub(super) fn measure_room(&self, today: u32, pinned: Option<LeaseKey>) -> Quota<Holding> {
+        Quota::new(self.size, self.list_holdings(today, pinned, |_| true))
     }
 
     fn list_holdings(
@@ -243,7 +245,7 @@ impl Ledger {
     }
 
     /// Guesses from its row whether a version has room. `space` is its real space, if an earlier try has found that.
-    pub(super) fn may_admit(&self, room: &Room<Holding>, row: &LeasedRow, space: Option<u64>) -> bool {
+    pub(super) fn may_admit(&self, room: &Quota<Holding>, row: &LeasedRow, space: Option<u64>) -> bool {
         let (key, space) = (row.lease.id.key, space.unwrap_or(estimate_space(row.bytes, 0)));
         let own = self.list_relatives(key, !row.is_listed).map(|it| it.space).chain(self.strays.get(&key).copied());
         let has_place = self.copies.len() < MAX_COPIES || !room.find_spare(1).is_empty();
@@ -266,7 +268,7 @@ impl Ledger {
             };
             let mut held = self.list_holdings(today, Some(key), |it| !goes(it));
             held.retain(|(it, ..)| *it != Holding::Strays(key) || new.is_previews());
-            let room = Room::new(self.size, held);
+            let room = Quota::new(self.size, held);
             let mut evicted = room.admit(added, new.space)?;
             if self.copies.len() >= MAX_COPIES && evicted.is_empty() {
                 evicted.push(*room.find_spare(1).first()?);

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | takes its user's choices, and reports its state | `choices`, `report` |
 //! | compares its copies with the catalogue, in rounds | `rounds` |
-//! | decides which it serves, takes and deletes | `ledger`, `duty`, `room` |
+//! | decides which it serves, takes and deletes | `ledger`, `duty`, `quota` |
 //! | does that in its folder and its database | `copies` |
 //! | fetches them | `fetch`, `sources` |
 //! | takes those that publishers hand over for a batch | `deposits` |
@@ -18,8 +18,8 @@ mod deposits;
 mod duty;
 mod fetch;
 mod ledger;
+mod quota;
 mod report;
-mod room;
 mod rounds;
 mod rows;
 mod serve;
@@ -40,12 +40,12 @@ use tokio_util::sync::CancellationToken;
 use self::{copies::Copies, deposits::Deposits, rows::OfferedCopies};
 use super::{context::Context, path_locks::PathLocks, run_blocking, served_streams::ServedStreams, uploads::Uploads};
 use crate::{
-    api::KeeperTrouble,
-    kept_files::KeptFolder,
-    metadata::{keeper::Declined, kept_copy::Owner},
+    formats::metadata::{keeper::Declined, kept_copy::Owner},
+    model::KeeperTrouble,
     problem::NodeProblem,
+    storage::kept_files::KeptFolder,
+    streams::transfer::RateLimiter,
     tasks,
-    transfer::RateLimiter,
 };
 
 /// Time that a stopping node waits for its keeper. Otherwise, the next start checks all copies.

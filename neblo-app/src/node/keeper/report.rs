@@ -2,10 +2,10 @@
 
 use super::{Keeper, ledger::Ledger};
 use crate::{
-    api::{KeeperStatus, KeeperSummary, KeeperTrouble, KeptPublication, KeptState, LeftFolder},
-    metadata::kept_copy::{CopyState, KeptCopy, Standing},
+    formats::metadata::kept_copy::{CopyState, KeptCopy, Standing},
+    model::{KeeperStatus, KeeperSummary, KeeperTrouble, KeptPublication, KeptState, LeftFolder},
     problem::NodeProblem,
-    store::Store,
+    storage::store::Store,
 };
 
 /// Days before its end on which a copy gets a warning. A publisher who is online renews it earlier.
@@ -27,8 +27,8 @@ fn ends_soon(ledger: &Ledger, copy: &KeptCopy, today: u32) -> bool {
 }
 
 impl Keeper {
-    fn find_trouble(&self) -> Option<KeeperTrouble> {
-        let (trouble, is_attached) = (self.copies().find_trouble(), self.copies().attached());
+    fn diagnose(&self) -> Option<KeeperTrouble> {
+        let (trouble, is_attached) = (self.copies().diagnose(), self.copies().attached());
         trouble.or_else(|| is_attached.and(self.state().trouble.clone()))
     }
 
@@ -36,7 +36,7 @@ impl Keeper {
     pub(in crate::node) fn summarize(&self) -> Option<KeeperSummary> {
         self.folder()?;
         let (today, no_room) = (self.node.today(), self.state().left_out);
-        let mut summary = KeeperSummary { trouble: self.find_trouble(), no_room, ..KeeperSummary::default() };
+        let mut summary = KeeperSummary { trouble: self.diagnose(), no_room, ..KeeperSummary::default() };
         let ledger = self.copies().ledger();
         for copy in ledger.copies.values().filter(|it| !it.is_previews()) {
             let state = describe_state(&ledger, copy, today);

@@ -15,18 +15,22 @@ use super::{
     ledger::Ledger,
 };
 use crate::{
-    api::KeeperTrouble,
-    index::{LeasedRow, Leases},
-    kept_files::{KeptFolder, estimate_space},
-    metadata::{
+    formats::metadata::{
         keeper::Declined,
         lease::{LeaseId, LeaseKey},
     },
+    model::KeeperTrouble,
     problem::NodeProblem,
+    storage::{
+        index::{LeasedRow, Leases},
+        kept_files::{KeptFolder, estimate_space},
+    },
 };
 
 /// Interval of rounds without a change. Pauses between them take four times as long as the last one, and at least `LEAST_PAUSE`.
 const ROUND_EVERY: Duration = Duration::from_secs(3);
+/// Interval of rounds while there is nothing to keep or to withdraw. A change wakes the keeper sooner.
+const IDLE_ROUND_EVERY: Duration = Duration::from_secs(3_000);
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
 /// Copies that a keeper works on at once. Some of their publishers may be away or slow.
 const MAX_JOBS: usize = 4;
@@ -108,21 +112,22 @@ impl Keeper {
                 }
             }
             tokio::select! {
-                Some(Ok((id, result))) = jobs.join_next() => self.record_result(&mut rounds, id, result),
-                _ = changes.changed() => {}
-                () = self.shared.wake.notified() => {}
-                () = clock.sleep_until(next_round) => {
-                    let began = clock.now();
-                    if let Err(problem) = self.run_round(&mut rounds).await {
-                        tracing::debug!(target: "neblo", %problem, "a keeper's round has failed");
-                    }
-                    earliest = clock.now() + clock.elapsed(began).saturating_mul(4).clamp(LEAST_PAUSE, ROUND_EVERY);
-                    let has_work = self.is_on() || !self.copies().list_leftovers().is_empty();
-                    let is_idle = !has_work && !self.state().offered.has_stale();
-                    next_round = (began + ROUND_EVERY * if is_idle { 1_000 } else { 1 }).max(earliest);
-                    continue;
-                }
-            }
+                            Some(Ok((id, result))) = jobs.join_next() => self.record_result(&mut rounds, id, result),
+                            _ = changes.changed() => {}
+                            () = self.shared.wake.notified() => {}
+                            () = clock.sleep_until(next_round) => {
+                                let began = clock.now();
+                                if let Err(problem) = self.run_round(&mut rounds).await {
+                                    tracing::debug!(target: "neblo", %problem, "a keeper's round has failed");
+                                }
+                                earliest = clock.now() + clock.elapsed(began).saturating_mul(4).clamp(LEAST_PAUSE, ROUND_EVERY);
+                                let has_work = self.is_on() || !self.copies().list_leftovers().is_empty();
+                                let is_idle = !has_work && !self.state().offered.has_stale();
+                                let interval = if is_idle { IDLE_ROUND_EVERY } else { ROUND_EVERY };
+            next_round = (began + interval).max(earliest);
+                                continue;
+                            }
+                        }
             next_round = next_round.min(earliest);
         }
     }
@@ -256,7 +261,7 @@ impl Keeper {
         let to_task = |id| wanted.get(&id).map_or(Task::Complete, |row| Task::Take(Box::new(LeasedRow::clone(row))));
         rounds.queue = work.into_iter().rev().map(|(.., id)| (id, to_task(id))).collect();
         rounds.checks = checks.into_iter().rev().map(|(.., id)| id).collect();
-        let find_trouble = |failure: &Failure| match &failure.error {
+        let diagnose = |failure: &Failure| match &failure.error {
             CopyError::DiskFull => Some(KeeperTrouble::DiskFull),
             CopyError::Local(reason) => {
                 Some(KeeperTrouble::Failed { reason: format!("it cannot save a copy: {reason}") })
@@ -264,7 +269,7 @@ impl Keeper {
             _ => None,
         };
         let mut state = self.state();
-        state.trouble = rounds.failures.values().find_map(find_trouble);
+        state.trouble = rounds.failures.values().find_map(diagnose);
         state.declined = list_declined(rounds, &leases, &ledger, &left_out);
         (state.waiting, state.left_out) = (wanted.len().saturating_sub(left_out.len()), left_out.len());
     }

@@ -9,15 +9,14 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{Keeper, REVOCATIONS_ARRIVE_WITHIN, copies::Fault, ledger::CopyRow};
 use crate::{
-    content::Root,
-    kept_files::KeptFolder,
-    metadata::{
+    formats::metadata::{
         inside::FileList,
         keeper::{CopyMark, Declined, KeeperMark},
         kept_copy::KeptCopy,
         lease::LeaseId,
     },
     problem::NodeProblem,
+    storage::{content::Root, kept_files::KeptFolder},
     tasks,
 };
 

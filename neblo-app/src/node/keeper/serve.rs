@@ -12,10 +12,10 @@ use super::{
     copies::{CopyReader, Fault},
 };
 use crate::{
-    content::{Attributes, Content, ContentError, Root},
-    metadata::lease::Lease,
+    formats::metadata::lease::Lease,
     node::served_streams::Activity,
-    transfer::{
+    storage::content::{Attributes, Content, ContentError, Root},
+    streams::transfer::{
         Catalogue, Status,
         keeping::{WITH_A_LEASE, receive_lease},
     },

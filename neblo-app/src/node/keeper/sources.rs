@@ -8,8 +8,8 @@ use rand::seq::SliceRandom;
 
 use super::Keeper;
 use crate::{
-    metadata::lease::LeaseId,
-    transfer::{NoMoreSources, Sources, StreamEnd, keeping::FOR_A_COPY},
+    formats::metadata::lease::LeaseId,
+    streams::transfer::{NoMoreSources, Sources, StreamEnd, keeping::FOR_A_COPY},
 };
 
 /// Most rows that a keeper tries for one stream. Anybody can repeat a lease in a row of their own.

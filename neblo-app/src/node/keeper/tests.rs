@@ -12,17 +12,16 @@ use super::{
     copies::KeepOrder,
 };
 use crate::{
-    api::{KeeperTrouble, KeptState::*},
-    content::MAX_SMALL,
-    metadata::lease::LeaseId,
-    store::FILE_NAME,
+    formats::metadata::lease::LeaseId,
+    frontend::api::{KeeperTrouble, KeptState::*},
+    storage::{content::MAX_SMALL, store::FILE_NAME},
 };
 
 const SIZE: u64 = 3_000_000;
 
 /// Starts a keeper that has an album of two photos. Its lease ends 28 days later.
 fn keep_album(disk: Option<&str>) -> (Lab, LeaseId, [Arc<File>; 2]) {
-    let (mut lab, photos) = (Lab::start(), [1, 2].map(|seed| File::draw(seed, 500_000)));
+    let (mut lab, photos) = (Lab::start(), [1, 2].map(|seed| File::random(seed, 500_000)));
     lab.keep(SIZE, disk.map(|name| lab.make_folder(name)).as_deref()).unwrap();
     let id = lab.publish(&photos.each_ref());
     lab.run_round(usize::MAX);
@@ -52,10 +51,10 @@ fn an_ended_copy_stays_until_its_room_is_needed_and_a_lease_revives_it() {
 
     lab.set_offered(false);
     lab.run_days(40);
-    let small = lab.publish(&[&File::draw(3, 1_000_000)]);
+    let small = lab.publish(&[&File::random(3, 1_000_000)]);
     lab.run_days(1);
     assert_eq!([id, small].map(|id| lab.find_state(id)), [Some(Ended), Some(Kept)]);
-    let large = lab.publish(&[&File::draw(4, 1_500_000)]);
+    let large = lab.publish(&[&File::random(4, 1_500_000)]);
     lab.run_days(1);
     assert_eq!([id, small, large].map(|id| lab.find_state(id)), [None, Some(Kept), Some(Kept)]);
     assert!(!lab.locate(id, &photo).exists());
@@ -108,7 +107,7 @@ fn a_lease_from_two_wrong_clocks_is_corrected() {
 #[test]
 fn a_change_takes_away_only_the_withdrawn_file_and_shared_files_count_once() {
     let (mut lab, old, [stays, deleted]) = keep_album(None);
-    let (films, used) = ([3, 4].map(|seed| File::draw(seed, 900_000)), lab.copies().ledger().count_used());
+    let (films, used) = ([3, 4].map(|seed| File::random(seed, 900_000)), lab.copies().ledger().count_used());
     let all = [stays.clone(), deleted.clone(), films[0].clone(), films[1].clone()];
     lab.set_offered(true);
     let new = lab.change(0, all.to_vec(), &[]);
@@ -154,7 +153,7 @@ fn a_new_version_pushes_out_the_old_one_only_without_room() {
     for (len, state) in [(1_500_000, Some(Kept)), (2_000_000, None), (4_000_000, Some(Kept))] {
         let (mut lab, old, [photo, _]) = keep_album(None);
         lab.set_offered(true);
-        lab.change(0, vec![photo.clone(), File::draw(3, len)], &[]);
+        lab.change(0, vec![photo.clone(), File::random(3, len)], &[]);
         lab.run_round(0);
         assert_eq!((lab.find_state(old), lab.is_on_disk(old, &photo)), (state, true), "{len}");
     }
@@ -182,7 +181,7 @@ fn an_adopted_copy_outlasts_its_lease_and_any_lack_of_room_but_not_its_withdrawa
     lab.lose_database();
     lab.restart();
     lab.today += 1_000;
-    (3..9).for_each(|seed| _ = lab.publish(&[&File::draw(seed, 400_000)]));
+    (3..9).for_each(|seed| _ = lab.publish(&[&File::random(seed, 400_000)]));
     lab.run_days(1);
     assert!(lab.is_served(id, &photo));
     assert!(lab.keep(1_000_000, None).unwrap_err().message.contains("adopted"));
@@ -194,7 +193,7 @@ fn an_adopted_copy_outlasts_its_lease_and_any_lack_of_room_but_not_its_withdrawa
 #[test]
 fn a_damaged_film_stays_until_somebody_has_the_right_one_and_a_damaged_tree_needs_nobody() {
     let (mut lab, ..) = keep_album(None);
-    let film = File::draw(3, MAX_SMALL as usize + 50_000);
+    let film = File::random(3, MAX_SMALL as usize + 50_000);
     let id = lab.publish(&[&film]);
     lab.run_days(1);
     lab.set_offered(false);
@@ -264,7 +263,7 @@ fn a_bare_mount_point_is_no_empty_folder_and_off_deletes_when_the_disk_is_back()
     fs::rename(&folder, &drawer).and_then(|()| fs::create_dir(&folder)).unwrap();
     lab.restart();
     lab.run_days(1);
-    assert_eq!((lab.copies().find_trouble(), lab.is_served(id, &photo)), (Some(KeeperTrouble::DiskMissing), false));
+    assert_eq!((lab.copies().diagnose(), lab.is_served(id, &photo)), (Some(KeeperTrouble::DiskMissing), false));
     lab.copies().configure(KeepOrder::Off).unwrap();
     lab.restart();
     lab.run_days(1);
@@ -292,7 +291,7 @@ fn a_found_folder_is_neither_cut_down_nor_given_to_another_circle() {
     assert!(lab.is_served(id, &photo));
     lab.install("first");
     lab.run_days(1);
-    assert!(lab.copies().find_trouble().is_some() && !lab.is_served(id, &photo));
+    assert!(lab.copies().diagnose().is_some() && !lab.is_served(id, &photo));
 }
 
 #[test]
@@ -303,7 +302,7 @@ fn a_restored_database_with_less_room_deletes_nothing() {
     fs::copy(&database, &backup).unwrap();
     lab.restart();
     lab.keep(2 * SIZE, None).unwrap();
-    let films = [3, 4].map(|seed| lab.publish(&[&File::draw(seed, 2_000_000)]));
+    let films = [3, 4].map(|seed| lab.publish(&[&File::random(seed, 2_000_000)]));
     lab.run_days(1);
     lab.set_offered(false);
     lab.lose_database();

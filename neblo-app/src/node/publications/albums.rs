@@ -8,7 +8,7 @@ use std::path::Path;
 use neblo_platform::{durable::sync_all_below, paths::allow_long};
 
 use super::scan::Scan;
-use crate::content::find_root;
+use crate::storage::content::find_root;
 
 /// Files that got a number, each with the names that were taken.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@ use neblo_behaviour::swarm::{OfferState, PublicationId};
 use parking_lot::Mutex;
 
 use super::rows::OfferedRows;
-use crate::store::PublicationRow;
+use crate::storage::store::PublicationRow;
 
 /// The offers of each publication. While one is renewed, it has two. Removing an offer withdraws it.
 #[derive(Debug, Default)]

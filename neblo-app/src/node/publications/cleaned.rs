@@ -16,10 +16,12 @@ use serde::{Deserialize, Serialize};
 
 use super::scan::{Scan, ScannedFile};
 use crate::{
-    content::Stamp,
     node::mount::remove_empty_folders,
     problem::{Code, NextStep, NodeProblem},
-    traces::{self, Cleaning, Refused, describe_refused, list_examples},
+    storage::{
+        content::Stamp,
+        traces::{self, Cleaning, Refused, describe_refused, list_examples},
+    },
 };
 
 /// The originals from which a copy was made.
@@ -95,7 +97,7 @@ impl CleanedCopy {
         let mut by_reason = Refused::new();
         refused.into_iter().for_each(|(name, why)| by_reason.entry(why.clone()).or_default().push(name.clone()));
         let warnings =
-            describe_refused(&by_reason).map(|it| crate::api::write_warning(&it, &NextStep::PublishUncleaned));
+            describe_refused(&by_reason).map(|it| crate::model::write_warning(&it, &NextStep::PublishUncleaned));
         let left_out = original.folder.iter().flat_map(|folder| folder.left_out.sentences(&original.path));
         Ok((left_out.chain(warnings).chain(self.describe_remarks(&stamps)).collect(), by_reason))
     }
@@ -187,7 +189,7 @@ fn explain(path: &Path, error: &io::Error) -> NodeProblem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::content::{Extras, walk};
+    use crate::storage::content::{Extras, walk};
 
     #[test]
     fn each_version_updates_one_copy() {

@@ -21,8 +21,8 @@ use super::lessor::Lessor;
 use crate::{
     node::{failure, path_locks::PathLocks, publications::Publications, run_blocking, served_streams::Activity},
     problem::{Code, NextStep, NodeProblem},
-    store::{Publication, PublicationRow, Store},
-    transfer::keeping::{DepositAnswer, FOR_A_BATCH, FOR_A_COPY, send_deposit},
+    storage::store::{Publication, PublicationRow, Store},
+    streams::transfer::keeping::{DepositAnswer, FOR_A_BATCH, FOR_A_COPY, send_deposit},
 };
 
 /// Interval at which the node looks for publications to hand over.

@@ -9,11 +9,11 @@ use super::{
     source::{check_place, suggest_copy},
 };
 use crate::{
-    api::{FileId, PublishOptions, explain_partial_catalogue},
-    content::{MAX_CONTENT_LEN, Root, is_partial},
-    metadata::Metadata,
+    formats::metadata::Metadata,
+    model::{FileId, PublishOptions, explain_partial_catalogue},
     node::context::Context,
     problem::{NextStep, NodeProblem},
+    storage::content::{MAX_CONTENT_LEN, Root, is_partial},
 };
 
 /// Creates metadata before the source is read, and returns the file that it checked. It uses the largest possible
@@ -115,6 +115,8 @@ mod tests {
         let file = Some(FileId { device: 1, inode: 1 });
         let problem = create_metadata(&PublishOptions { path, file, ..PublishOptions::default() }).unwrap_err();
         assert_eq!(problem.code, Code::NotFound);
-        assert!(crate::Problem::from(problem).hint.unwrap().contains("neblo publish - --name 'my notes.txt' < '"));
+        assert!(
+            crate::problem::Problem::from(problem).hint.unwrap().contains("neblo publish - --name 'my notes.txt' < '")
+        );
     }
 }

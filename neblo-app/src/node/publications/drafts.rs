@@ -15,13 +15,15 @@ use super::{
     source::{Source, check_place},
 };
 use crate::{
-    api::{DraftFile, Preview, PublishEvent, PublishOptions},
-    content::{Extras, KnownFiles},
-    names::check_name,
+    formats::names::check_name,
+    model::{DraftFile, Preview, PublishEvent, PublishOptions},
     node::{contents::Copies, publications::Publications, run_blocking},
     problem::NodeProblem,
+    storage::{
+        content::{Extras, KnownFiles},
+        traces::{self, Rehearsal, Report},
+    },
     tasks,
-    traces::{self, Rehearsal, Report},
 };
 
 /// Blocks on the disk.

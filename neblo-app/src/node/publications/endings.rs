@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
-use crate::{store::PublicationRow, transfer::Status};
+use crate::{storage::store::PublicationRow, streams::transfer::Status};
 
 /// The end of a publication, and the reason for its requesters.
 pub(super) type Ending = watch::Receiver<Option<Status>>;

@@ -22,10 +22,10 @@ use neblo_behaviour::{
 
 use super::{lessor::Lessor, visit::VisitError};
 use crate::{
-    metadata::lease::LeaseId,
+    formats::metadata::lease::LeaseId,
     node::{context::Keepers, publications::Publications, run_blocking},
     problem::NodeProblem,
-    store::{PublicationRow, PublicationState, Store},
+    storage::store::{PublicationRow, PublicationState, Store},
 };
 
 /// Interval of rounds without a change. Pauses between them take ten times as long as the last one, and at least `LEAST_PAUSE`.

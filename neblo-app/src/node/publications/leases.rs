@@ -9,11 +9,15 @@ use super::{
     versions::Version,
 };
 use crate::{
-    codes::link::Kind,
-    content::Root,
-    metadata::revocation::{RevocationRow, to_prefix},
+    formats::{
+        codes::link::Kind,
+        metadata::revocation::{RevocationRow, to_prefix},
+    },
     node::{context::comeback::Attendance, publications::Publications, run_blocking},
-    store::{PublicationRow, StoreError},
+    storage::{
+        content::Root,
+        store::{PublicationRow, StoreError},
+    },
 };
 
 /// Most earlier versions and previews that keepers go on serving. The oldest is revoked first.

@@ -6,12 +6,12 @@ use libp2p::PeerId;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    metadata::{
+    formats::metadata::{
         Metadata,
         lease::{LEASE_DAYS, LEASE_GRID_DAYS, Lease, LeaseId, LeaseKey, choose_last_day, derive_key},
         revocation::{RevocationRow, RootPrefix},
     },
-    store::{PublicationRow, Store, StoreError},
+    storage::store::{PublicationRow, Store, StoreError},
 };
 
 /// An earlier version, or its previews, that keepers serve until they have this one.

@@ -11,17 +11,17 @@ use tokio::sync::mpsc;
 
 use super::{lessor::Lessor, versions::Version};
 use crate::{
-    api::{self, ListedPublication},
-    codes::{
+    formats::codes::{
         follow::FollowLink,
         link::{Kind, to_short},
     },
+    model::{self, ListedPublication},
     node::{
         mount::{Drive, is_empty_folder},
         publications::Publications,
     },
     problem::NodeProblem,
-    store::{Publication, PublicationRow, PublicationState, Store},
+    storage::store::{Publication, PublicationRow, PublicationState, Store},
     tasks,
 };
 
@@ -74,7 +74,7 @@ impl Publications {
         let ask = self.node.read_keeper_answers();
         let is_settled = |it: &Lessor| match it.later {
             Some(_) => it.find_confirmed_day().is_some(),
-            None => self.count_copies(it) > 0 || ask(it.id()) == Some(api::KeeperAnswer::Declined),
+            None => self.count_copies(it) > 0 || ask(it.id()) == Some(model::KeeperAnswer::Declined),
         };
         let problems = self.offers.deposits.problems.lock().clone();
         let is_kept =
@@ -83,7 +83,7 @@ impl Publications {
             previews.iter().filter(is_kept).filter_map(|it| it.publication.metadata.find_previewed()).collect();
         settled.extend(self.offers.previews.failed.lock().iter());
         let described = self.describe_publications(all.iter().map(|it| it.publication.clone()).collect()).await;
-        let list = |(publication, version): (api::Publication, Version)| {
+        let list = |(publication, version): (model::Publication, Version)| {
             let Version { publication: saved, upkeep, lessor, original, .. } = version;
             let has_user_files = original.is_some() || !self.contents.copies.contains(&saved.path);
             ListedPublication {
@@ -134,7 +134,7 @@ impl Publications {
     }
 
     /// Describes publications. It looks at their sources, but does not wait for a drive that does not answer.
-    pub(super) async fn describe_publications(&self, all: Vec<Publication>) -> Vec<api::Publication> {
+    pub(super) async fn describe_publications(&self, all: Vec<Publication>) -> Vec<model::Publication> {
         let mut drives = BTreeMap::<_, (_, Vec<_>)>::new();
         for (place, publication) in all.iter().enumerate() {
             let disk = self.node.disks.find(&publication.path);
@@ -191,13 +191,13 @@ impl Publications {
         format!("the drive at {} does not answer", self.node.disks.find(path).path().display())
     }
 
-    pub(super) fn describe_publication(&self, publication: &Publication, look: &Look) -> api::Publication {
+    pub(super) fn describe_publication(&self, publication: &Publication, look: &Look) -> model::Publication {
         let metadata = &publication.metadata;
         let offered = self.offers.announcements.state(publication.row) == OfferState::Held
             || self.offers.is_left_to_keepers(publication.row);
         let is_lost = publication.state == PublicationState::SourceLost;
         let silence = if let Look::Unknown(reason) = look { Some(reason.clone()) } else { None };
-        api::Publication {
+        model::Publication {
             link: metadata.link(&self.node.config().network).to_string(),
             root: hex::encode(metadata.root),
             name: metadata.name.clone(),
@@ -205,12 +205,12 @@ impl Publications {
             collection: metadata.kind == Kind::Collection,
             path: publication.path.display().to_string(),
             state: match look {
-                Look::Missing => api::PublicationState::Missing,
-                Look::Unknown(_) if is_lost => api::PublicationState::Missing,
-                Look::Changed => api::PublicationState::Changed,
-                _ if is_lost => api::PublicationState::Changed,
-                _ if offered => api::PublicationState::Offered,
-                _ => api::PublicationState::Announcing,
+                Look::Missing => model::PublicationState::Missing,
+                Look::Unknown(_) if is_lost => model::PublicationState::Missing,
+                Look::Changed => model::PublicationState::Changed,
+                _ if is_lost => model::PublicationState::Changed,
+                _ if offered => model::PublicationState::Offered,
+                _ => model::PublicationState::Announcing,
             },
             reason: silence.or_else(|| self.offers.explain(publication.row)),
             expiry_day: publication.expiry_day,

@@ -11,10 +11,12 @@ use parking_lot::Mutex;
 
 use super::{scan::Scan, source_check::EditedFiles, versions::Version};
 use crate::{
-    codes::link::Kind,
-    content::{Extras, Root, Stamp},
+    formats::codes::link::Kind,
     node::{mount::Drive, publications::Publications},
-    store::Entry,
+    storage::{
+        content::{Extras, Root, Stamp},
+        store::Entry,
+    },
 };
 
 /// The contents that a source no longer has.

@@ -7,12 +7,14 @@ use std::path::{Path, PathBuf};
 
 use super::{upkeep::Upkeep, versions::Version};
 use crate::{
-    codes::link::Kind,
-    content::{Fingerprint, Outboards, Root, hash_file},
-    node::{mount::Place, publications::Publications, run_blocking},
+    formats::codes::link::Kind,
+    node::{mount::DriveLocation, publications::Publications, run_blocking},
     problem::NodeProblem,
-    store::{Details, Entry, Publication, PublicationRow, PublicationState},
-    transfer::Status,
+    storage::{
+        content::{Fingerprint, Outboards, Root, hash_file},
+        store::{Details, Entry, Publication, PublicationRow, PublicationState},
+    },
+    streams::transfer::Status,
 };
 
 impl Publications {
@@ -72,7 +74,7 @@ impl Publications {
         let (path, root) = (now.path.clone(), now.metadata.root);
         let at = path.clone();
         let looking = self.node.run_at(&now.path, move || {
-            Ok((fs::metadata(&at).ok().map(|found| Fingerprint::of(&found)), Place::of_source(&at).ok()))
+            Ok((fs::metadata(&at).ok().map(|found| Fingerprint::of(&found)), DriveLocation::of_source(&at).ok()))
         });
         let Ok((found, place)) = looking.await else { return };
         let earlier = self.node.store().run(move |store| {

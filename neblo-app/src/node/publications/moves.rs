@@ -10,9 +10,11 @@ use neblo_platform::file_id::identify;
 use parking_lot::Mutex;
 
 use crate::{
-    codes::link::Kind,
-    content::Stamp,
-    store::{Publication, PublicationRow},
+    formats::codes::link::Kind,
+    storage::{
+        content::Stamp,
+        store::{Publication, PublicationRow},
+    },
 };
 
 /// Most files and folders that one search looks at. The nearest come first.

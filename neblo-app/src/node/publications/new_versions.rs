@@ -10,14 +10,15 @@ use super::{
     versions::Version,
 };
 use crate::{
-    api::write_warning,
-    api::{FollowRequest, PublishEvent, PublishOptions},
-    content::KnownFiles,
+    model::{FollowRequest, PublishEvent, PublishOptions, write_warning},
     node::publications::Publications,
     problem::NodeProblem,
-    store::Store,
+    storage::{
+        content::KnownFiles,
+        store::Store,
+        traces::{Sorts, list_examples},
+    },
     tasks,
-    traces::{Sorts, list_examples},
 };
 
 impl Publications {

@@ -25,17 +25,19 @@ use super::{
     versions::Version,
 };
 use crate::{
-    api::{FileId, write_warning},
-    disks::DiskError,
-    metadata::lease::LeaseKey,
+    formats::metadata::lease::LeaseKey,
+    model::{FileId, write_warning},
     node::{
         context::comeback::Attendance, failure, mount::Drive, path_locks::PathLocks, publications::Publications,
         run_blocking,
     },
     problem::{NextStep, NodeProblem},
-    store::{Publication, PublicationRow, PublicationState, Store},
+    storage::{
+        disks::DiskError,
+        store::{Publication, PublicationRow, PublicationState, Store},
+    },
+    streams::transfer::Status,
     tasks,
-    transfer::Status,
 };
 
 /// Least lifetime of a publication in days, unless it is renewed.
@@ -482,9 +484,9 @@ impl Publications {
 mod tests {
     use super::*;
     use crate::{
-        content::hash_file,
-        metadata::Metadata,
-        node::{mount::Place, tests::start_node},
+        formats::metadata::Metadata,
+        node::{mount::DriveLocation, tests::start_node},
+        storage::content::hash_file,
     };
     use std::{fs, ops::ControlFlow, path::Path};
 
@@ -531,7 +533,7 @@ mod tests {
             let set_place = |place: serde_json::Value| {
                 publications.node.store().set_publication_place(first.row, &place.to_string()).unwrap();
             };
-            let mut place = serde_json::to_value(Place::of_source(&path).unwrap()).unwrap();
+            let mut place = serde_json::to_value(DriveLocation::of_source(&path).unwrap()).unwrap();
             let mounts = place["mounts"].as_u64().unwrap();
             place["mounts"] = (mounts + 1).into();
             set_place(place.clone());

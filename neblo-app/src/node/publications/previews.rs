@@ -14,17 +14,21 @@ use tokio::sync::Notify;
 
 use super::{lessor::Lessor, upkeep::Upkeep, versions::Version};
 use crate::{
-    codes::link::Kind,
-    content::{Fingerprint, Root, hash_file, sync},
-    metadata::{
-        Metadata,
-        previews::{MAX_THUMBNAILS, PreviewIndex, encode_times},
+    formats::{
+        codes::link::Kind,
+        metadata::{
+            Metadata,
+            previews::{MAX_THUMBNAILS, PreviewIndex, encode_times},
+        },
     },
     node::{publications::Publications, run_blocking},
     problem::NodeProblem,
-    store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
-    thumbnails::{Size, is_photo},
-    traces::{find_time_taken, may_tell_time},
+    storage::{
+        content::{Fingerprint, Root, hash_file, sync},
+        store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
+        thumbnails::{Size, is_photo},
+        traces::{find_time_taken, may_tell_time},
+    },
 };
 
 /// Interval of tries after a failure.

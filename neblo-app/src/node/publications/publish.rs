@@ -22,14 +22,16 @@ use super::{
     versions::{Version, Versions, explain_published_openly, prepare_for_batch},
 };
 use crate::{
-    api::{self, FileId, PublishEvent, PublishOptions},
-    content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root},
-    metadata::Metadata,
-    node::{failure, mount::Place, publications::Publications, run_blocking},
+    formats::metadata::Metadata,
+    model::{self, FileId, PublishEvent, PublishOptions},
+    node::{failure, mount::DriveLocation, publications::Publications, run_blocking},
     problem::{Code, NextStep, NodeProblem},
-    store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
-    thumbnails::is_photo,
-    traces::{Refused, Sorts},
+    storage::{
+        content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root},
+        store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
+        thumbnails::is_photo,
+        traces::{Refused, Sorts},
+    },
 };
 
 /// Default name for standard input.
@@ -215,8 +217,8 @@ impl Publications {
             self.remove_previews(version.publication.metadata.root).await?;
         }
         // A leader has just had it, even if its path has broken since.
-        let state = api::PublicationState::Offered;
-        let described = api::Publication { state, ..self.describe_publication(&version.publication, &Look::Same) };
+        let state = model::PublicationState::Offered;
+        let described = model::Publication { state, ..self.describe_publication(&version.publication, &Look::Same) };
         let _reader_gone = events.send(PublishEvent::Published(described)).await;
         Ok(())
     }
@@ -432,7 +434,7 @@ impl Publications {
             .add_tags(&mut metadata, if upkeep.is_later { self.node.find_window_start() } else { self.node.now() })?;
         let lessor = earlier.issue_lease(options, &metadata, self.node.today());
         let original = options.clean.then(|| path.clone());
-        let place = Place::of_source(original.as_ref().unwrap_or(&read_from)).ok();
+        let place = DriveLocation::of_source(original.as_ref().unwrap_or(&read_from)).ok();
         let publication = Publication {
             row: 0,
             metadata,

@@ -13,13 +13,15 @@ use tokio::sync::Notify;
 
 use super::{offers::MAX_CHECKS, scan::Scan, versions::Version};
 use crate::{
-    content::Root,
     node::{
         context::comeback::{Attendance, MEMBER_POLL_INTERVAL},
         fetched::Fetched,
         publications::Publications,
     },
-    store::{Publication, PublicationRow, Store},
+    storage::{
+        content::Root,
+        store::{Publication, PublicationRow, Store},
+    },
 };
 
 /// A look at the sources is repeated if the node joins more than this time after it.

@@ -5,10 +5,12 @@ use neblo_behaviour::swarm::Offer;
 
 use super::{lessor::Lessor, upkeep::Upkeep};
 use crate::{
-    codes::link::Kind,
-    metadata::{Metadata, inside::FileList, unlisted::write_unlisted},
+    formats::{
+        codes::link::Kind,
+        metadata::{Metadata, inside::FileList, unlisted::write_unlisted},
+    },
     node::publications::Publications,
-    store::{Entry, Publication, PublicationRow, PublicationState},
+    storage::store::{Entry, Publication, PublicationRow, PublicationState},
 };
 
 /// The rows of one publication. Dropping this withdraws them.

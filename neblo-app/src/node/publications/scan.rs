@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 use neblo_platform::disks::open_folder;
 
 use crate::{
-    content::{Collection, Extras, Foreign, Root, Stamp},
     node::fetched::Fetched,
     problem::{Code, NodeProblem},
+    storage::content::{Collection, Extras, Foreign, Root, Stamp},
 };
 
 /// A file that has changed less than this time ago may still be written to. A program that copies photos writes far more often.

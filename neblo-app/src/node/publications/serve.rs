@@ -14,12 +14,14 @@ use tokio::runtime;
 
 use super::{endings::Ending, upkeep::Upkeep};
 use crate::{
-    codes::link::Kind,
-    content::{Attributes, Content, ContentError, Extras, Fingerprint, Manifest, ManifestEntry, Root},
+    formats::codes::link::Kind,
     node::{fetched::Fetched, publications::Publications, run_blocking, served_streams::Activity},
     problem::NodeProblem,
-    store::{Entry, Publication, PublicationRow},
-    transfer::{Catalogue, Status},
+    storage::{
+        content::{Attributes, Content, ContentError, Extras, Fingerprint, Manifest, ManifestEntry, Root},
+        store::{Entry, Publication, PublicationRow},
+    },
+    streams::transfer::{Catalogue, Status},
 };
 
 /// Interval at which a stream looks whether its file has changed. What a user deletes stops within a second, and the
@@ -254,7 +256,11 @@ impl Catalogue for Offered {
 #[cfg(test)]
 mod tests {
     use super::{super::source::Source, *};
-    use crate::{content::Outboards, metadata::Metadata, node::tests::start_node, store::PublicationState};
+    use crate::{
+        formats::metadata::Metadata,
+        node::tests::start_node,
+        storage::{content::Outboards, store::PublicationState},
+    };
 
     #[test]
     fn of_many_files_with_one_content_any_intact_one_is_served() {

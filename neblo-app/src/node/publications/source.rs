@@ -5,11 +5,13 @@ use std::path::Path;
 
 use super::scan::{Scan, look_at};
 use crate::{
-    api::FileId,
-    content::{self, Attributes, Collection, ContentError, Fingerprint, KnownFiles, Outboards, Root},
+    model::FileId,
     problem::{NextStep, NodeProblem},
-    store::Entry,
-    traces,
+    storage::{
+        content::{self, Attributes, Collection, ContentError, Fingerprint, KnownFiles, Outboards, Root},
+        store::Entry,
+        traces,
+    },
 };
 
 /// A source that was read. Its hash trees are saved.
@@ -176,7 +178,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::content::Extras;
+    use crate::storage::content::Extras;
 
     #[test]
     fn a_file_that_grows_can_be_published_as_a_copy() {
@@ -190,7 +192,7 @@ mod tests {
             std::io::Write::write_all(&mut log, b"line").unwrap();
             ControlFlow::Continue(())
         });
-        assert!(crate::Problem::from(grown.err().unwrap()).hint.unwrap().contains("neblo publish - --name"));
+        assert!(crate::problem::Problem::from(grown.err().unwrap()).hint.unwrap().contains("neblo publish - --name"));
     }
 
     #[test]
@@ -202,7 +204,7 @@ mod tests {
         let outboards = Outboards::open(dir.path()).unwrap();
         let read = |extras| Source::read_all(&link, extras, &outboards);
         let problem = read(Extras::default()).err().unwrap();
-        assert!(crate::Problem::from(problem).hint.unwrap().contains("--secrets"));
+        assert!(crate::problem::Problem::from(problem).hint.unwrap().contains("--secrets"));
         assert!(read(Extras::ALL).is_ok());
     }
 }

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 
 use crate::{
-    codes::link::Kind,
-    content::{self, ContentError, Fingerprint, Outboards, Root, Stamp},
-    store::{Entry, Publication, Store, StoreError},
+    formats::codes::link::Kind,
+    storage::{
+        content::{self, ContentError, Fingerprint, Outboards, Root, Stamp},
+        store::{Entry, Publication, Store, StoreError},
+    },
 };
 
 /// State of a published source.

@@ -9,16 +9,18 @@ use neblo_behaviour::Clock;
 
 use super::{offers::RENEWAL_DAYS, publish::save_publication, source::Source};
 use crate::{
-    api::{self, PublishEvent, PublishRequest},
-    content::{Extras, hash_file},
-    metadata::Metadata,
+    formats::metadata::Metadata,
+    frontend::api::{self, PublishEvent, PublishRequest},
     node::{
         Node,
         tests::{node, start_node},
     },
-    store::{Details, Publication, PublicationState},
+    storage::{
+        content::{Extras, hash_file},
+        store::{Details, Publication, PublicationState},
+    },
+    streams::transfer::Status,
     tasks,
-    transfer::Status,
 };
 
 async fn wait_until(what: &str, mut done: impl AsyncFnMut() -> bool) {

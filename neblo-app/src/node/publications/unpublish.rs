@@ -4,13 +4,17 @@ use std::collections::BTreeSet;
 
 use super::{lessor::Lessor, versions::explain_unpublished};
 use crate::{
-    api::{KeptCause, StillKept, UnpublishOptions, UnpublishResult, Unpublished},
-    codes::link::Target,
-    content::Root,
-    metadata::{Metadata, lease::LeaseId},
+    formats::{
+        codes::link::Target,
+        metadata::{Metadata, lease::LeaseId},
+    },
+    model::{KeptCause, StillKept, UnpublishOptions, UnpublishResult, Unpublished},
     node::publications::Publications,
     problem::{NextStep, NodeProblem},
-    store::{Publication, Store},
+    storage::{
+        content::Root,
+        store::{Publication, Store},
+    },
 };
 
 impl Publications {

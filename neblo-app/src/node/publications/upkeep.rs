@@ -3,11 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    content::{Extras, Root},
-    metadata::{Metadata, signed::Signer},
+    formats::metadata::{Metadata, signed::Signer},
     problem::NodeProblem,
-    store::{PublicationRow, Store, StoreError},
-    traces::{Refused, Sorts},
+    storage::{
+        content::{Extras, Root},
+        store::{PublicationRow, Store, StoreError},
+        traces::{Refused, Sorts},
+    },
 };
 
 /// The options with which the node publishes a source again.

@@ -9,22 +9,25 @@ use super::{
     upkeep::Upkeep,
 };
 use crate::{
-    api::PublishOptions,
-    api::write_warning,
-    codes::link::Kind,
-    metadata::{
-        Metadata,
-        signed::Signer,
-        unlisted::UNLISTED_TAG,
-        versions::{MAX_EARLIER, is_version_tag},
+    formats::{
+        codes::link::Kind,
+        metadata::{
+            Metadata,
+            signed::Signer,
+            unlisted::UNLISTED_TAG,
+            versions::{MAX_EARLIER, is_version_tag},
+        },
     },
+    model::{PublishOptions, write_warning},
     node::{
         contents::Copies,
-        mount::{Drive, Place},
+        mount::{Drive, DriveLocation},
     },
     problem::{Code, NextStep, NodeProblem},
-    store::{Publication, Store},
-    traces::{Refused, Sorts},
+    storage::{
+        store::{Publication, Store},
+        traces::{Refused, Sorts},
+    },
 };
 
 /// A publication, with all that the node has saved about its source.
@@ -37,7 +40,7 @@ pub(super) struct Version {
     /// The user's file or folder, if the publication is a cleaned copy of it.
     pub(super) original: Option<PathBuf>,
     /// Earlier releases saved none.
-    pub(super) place: Option<Place>,
+    pub(super) place: Option<DriveLocation>,
 }
 
 impl Version {
@@ -222,7 +225,7 @@ impl Versions {
             secrets: options.secrets,
             withheld: withheld.without(warned),
             earlier,
-            signer: signer.or_else(|| follow.then(Signer::draw)),
+            signer: signer.or_else(|| follow.then(Signer::random)),
             digest: None,
             inode: None,
             note: None,

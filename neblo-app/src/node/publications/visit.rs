@@ -9,15 +9,17 @@ use rand::seq::IteratorRandom;
 
 use super::lessor::Lessor;
 use crate::{
-    content::Sample,
-    metadata::lease::LeaseId,
+    formats::metadata::lease::LeaseId,
     node::publications::Publications,
-    store::{PublicationRow, Store},
-    tasks,
-    transfer::{
+    storage::{
+        content::Sample,
+        store::{PublicationRow, Store},
+    },
+    streams::transfer::{
         FetchError, FetchOptions, Fetcher, NoMoreSources, RateLimiter, Sources,
         keeping::{WITH_A_LEASE, send_lease},
     },
+    tasks,
 };
 
 /// Time for the piece to arrive.
@@ -65,7 +67,7 @@ impl Publications {
         let download = RateLimiter::with_clock(None, self.node.clock().clone());
         let options = FetchOptions { no_progress: SAMPLE_WITHIN, download, ..FetchOptions::default() };
         let mut fetcher = Fetcher::new(OneStream(Some(stream)), options);
-        match fetcher.fetch(Arc::new(Sample::draw(root, len)), &self.node.stopping, &mut |_| {}).await {
+        match fetcher.fetch(Arc::new(Sample::random(root, len)), &self.node.stopping, &mut |_| {}).await {
             Ok(()) => {
                 tasks::spawn(fetcher.finish());
                 Ok(lease.last_day)

@@ -19,7 +19,7 @@ use super::rows::list_secret_keys;
 use crate::{
     node::{publications::Publications, run_blocking},
     problem::NodeProblem,
-    store::{Publication, Withdrawal},
+    storage::store::{Publication, Withdrawal},
 };
 
 /// Pauses between looks at the catalogue. The first lets an ordinary withdrawal arrive there.

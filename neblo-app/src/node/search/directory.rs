@@ -7,7 +7,11 @@ use neblo_behaviour::swarm::{DirectoryEvent, ExactIndex};
 use tokio::sync::Semaphore;
 
 use super::Search;
-use crate::{index::Index, metadata::Metadata, query::Query, tasks};
+use crate::{
+    formats::{metadata::Metadata, query::Query},
+    storage::index::Index,
+    tasks,
+};
 
 /// Searches in progress at once. The index runs them one at a time.
 const SEARCHES: usize = 32;

@@ -17,13 +17,14 @@ use tokio::sync::mpsc;
 use self::numbered_lists::{NumberedHits, NumberedLists};
 use super::{context::Context, failure};
 use crate::{
-    api::{CommandSearchEvent, SearchEvent, SearchHit, SearchOptions},
-    codes::link::{Inside, Kind},
-    content::Root,
-    index::Finding,
-    metadata::{Metadata, media_type_of, versions::is_version_tag},
+    formats::{
+        codes::link::{Inside, Kind},
+        metadata::{Metadata, media_type_of, versions::is_version_tag},
+        query,
+    },
+    model::{CommandSearchEvent, SearchEvent, SearchHit, SearchOptions},
     problem::{Code, NextStep, NodeProblem},
-    query,
+    storage::{content::Root, index::Finding},
 };
 
 /// Most hits that a leader sends.

@@ -6,22 +6,24 @@ use neblo_host::{Error, JoinCode, address::Reach, code::InvitedPeer};
 
 use super::Service;
 use crate::{
-    api::{self, InviteRequest, ListedCode, Reached},
-    codes::circle::Pasted,
-    network::{Policy, check_title},
+    formats::{
+        codes::circle::Pasted,
+        network::{Policy, check_title},
+        spelling::fold,
+    },
+    model::{self, InviteRequest, ListedCode, Reached},
     node::{membership::explain_circle_trouble, run_blocking},
     problem::{Code, NextStep, NodeProblem},
-    spelling::fold,
 };
 
 impl Service {
     /// Creates a code with which others join the network, and says where it works.
-    pub(crate) async fn invite(&self, request: InviteRequest) -> Result<api::CommandInvitation, NodeProblem> {
+    pub(crate) async fn invite(&self, request: InviteRequest) -> Result<model::CommandInvitation, NodeProblem> {
         let service = self.clone();
         run_blocking(move || service.write_invitation(request)).await
     }
 
-    pub(super) fn write_invitation(&self, request: InviteRequest) -> Result<api::CommandInvitation, NodeProblem> {
+    pub(super) fn write_invitation(&self, request: InviteRequest) -> Result<model::CommandInvitation, NodeProblem> {
         request.name.as_deref().map_or(Ok(()), check_title)?;
         let (host, mut options) = (self.node.net.host(), InviteOptions::default());
         (options.name, options.people) = (request.name, request.people);
@@ -36,7 +38,7 @@ impl Service {
         } else {
             how.to_do.filter(|_| reach < Reach::Internet || is_public && !how.is_tested)
         };
-        let invitation = api::Invitation {
+        let invitation = model::Invitation {
             code: code.to_string(),
             network: code.network.name.clone(),
             join_cost: code.network.join_cost,
@@ -45,17 +47,17 @@ impl Service {
             reach,
             peers: code.peers.iter().map(describe_peer).collect(),
         };
-        Ok(api::CommandInvitation { invitation, next_step, people: code.people() })
+        Ok(model::CommandInvitation { invitation, next_step, people: code.people() })
     }
 
     /// Describes the circle, and the trouble that it has with this node.
-    pub(super) async fn describe_circle(&self) -> Result<(Option<api::Circle>, Option<NodeProblem>), NodeProblem> {
+    pub(super) async fn describe_circle(&self) -> Result<(Option<model::Circle>, Option<NodeProblem>), NodeProblem> {
         let circle = match self.node.net.host().describe_circle().await {
             Err(Error::NoCircle) => return Ok((None, None)),
             described => described?,
         };
         let trouble = explain_circle_trouble(&circle);
-        let described = api::Circle {
+        let described = model::Circle {
             is_founder: circle.is_founder,
             title: circle.title,
             people_here: circle.people_here,
@@ -71,20 +73,20 @@ impl Service {
         Ok((Some(described), trouble))
     }
 
-    pub(crate) async fn write_recovery_text(&self) -> Result<api::Recovery, NodeProblem> {
+    pub(crate) async fn write_recovery_text(&self) -> Result<model::Recovery, NodeProblem> {
         let host = self.node.net.host().clone();
         let text = run_blocking(move || host.write_recovery_text().map_err(explain_without_circle)).await?;
-        Ok(api::Recovery { text: text.to_string(), addresses: write_addresses(text.addresses()) })
+        Ok(model::Recovery { text: text.to_string(), addresses: write_addresses(text.addresses()) })
     }
 
-    pub(crate) async fn write_address_message(&self) -> Result<api::AddressMessage, NodeProblem> {
+    pub(crate) async fn write_address_message(&self) -> Result<model::AddressMessage, NodeProblem> {
         let host = self.node.net.host().clone();
         let message = run_blocking(move || host.write_address_message().map_err(explain_without_circle)).await?;
-        Ok(api::AddressMessage { message: message.to_string(), addresses: write_addresses(&message.addresses()) })
+        Ok(model::AddressMessage { message: message.to_string(), addresses: write_addresses(&message.addresses()) })
     }
 
     /// Takes the addresses in a member's message or code.
-    pub(crate) async fn accept_addresses(&self, text: &str) -> Result<api::AcceptedAddresses, NodeProblem> {
+    pub(crate) async fn accept_addresses(&self, text: &str) -> Result<model::AcceptedAddresses, NodeProblem> {
         let host = self.node.net.host();
         let (accepted, addresses) = match Pasted::parse(text)? {
             Pasted::Addresses(message) => (host.accept_addresses(&message).await, message.addresses()),
@@ -94,7 +96,7 @@ impl Service {
             }
         };
         accepted.map_err(explain_without_circle)?;
-        Ok(api::AcceptedAddresses { addresses: write_addresses(&addresses) })
+        Ok(model::AcceptedAddresses { addresses: write_addresses(&addresses) })
     }
 
     /// Lists the codes that this node has made.
@@ -168,8 +170,8 @@ fn write_addresses(addresses: &[Multiaddr]) -> Vec<String> {
     addresses.iter().map(ToString::to_string).collect()
 }
 
-fn describe_peer(peer: &InvitedPeer) -> api::InvitedPeer {
-    api::InvitedPeer {
+fn describe_peer(peer: &InvitedPeer) -> model::InvitedPeer {
+    model::InvitedPeer {
         peer_id: peer.id.to_string(),
         addresses: peer.addresses.iter().map(ToString::to_string).collect(),
     }

@@ -26,11 +26,10 @@ use super::{
     search::Search, served_streams::ServedStreams, tunnels::Tunnels, uploads::Uploads,
 };
 use crate::{
-    index::{Index, Location},
     problem::NodeProblem,
+    storage::index::{Index, Location},
+    streams::{transfer::RateLimiter, tunnel::Rates},
     tasks,
-    transfer::RateLimiter,
-    tunnel::Rates,
 };
 
 /// Interval at which idle streams end if there are too many.
@@ -87,7 +86,7 @@ impl Service {
             tasks::spawn(node.clone().keep_parting()).abort_handle(),
             tasks::spawn(node.clone().keep_attendance()).abort_handle(),
             tasks::spawn(service.clone().keep_serving()).abort_handle(),
-            tasks::spawn(service.downloads.clone().keep_wishes()).abort_handle(),
+            tasks::spawn(service.downloads.clone().keep_pending()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_freeing_cache()).abort_handle(),
             tasks::spawn(service.keeper.clone().keep_copies()).abort_handle(),
             tasks::spawn(service.publications.clone().keep_offering()).abort_handle(),

@@ -5,7 +5,7 @@ use tokio::sync::mpsc;
 
 use super::Service;
 use crate::{
-    api::{
+    model::{
         CommandSearchEvent, CommandStatus, ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedGetRequest,
         ExtendedPublishRequest, GetEvent, Invitation, InviteRequest, Paths, Publication, PublishEvent, SearchEvent,
         SearchRequest, Status, Transfer, UnexposeRequest, UnpublishRequest, Unpublished,

@@ -6,8 +6,8 @@ use neblo_platform::rights::check_writable;
 
 use super::Service;
 use crate::{
-    api::{PreferenceChanges, Preferences},
     config::{CONFIG_FILE, Overrides, Settings, settings},
+    model::{PreferenceChanges, Preferences},
     node::run_blocking,
     problem::{NextStep, NodeProblem},
 };

@@ -1,7 +1,7 @@
 //! Ends the node when a command asks for it, and tells its user who needs it.
 
 use super::Service;
-use crate::api::{NodeNeed, NodeUse};
+use crate::model::{NodeNeed, NodeUse};
 
 impl Service {
     /// Asks the node to leave its network and end. Returns who needs it.

@@ -7,14 +7,16 @@ use neblo_behaviour::{protocol::interface, swarm::Details};
 
 use super::Service;
 use crate::{
-    api::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Subgroup, reachability},
     config::Policy,
-    node::context::{
-        observers::Evening,
-        peer_name,
-        small_circle::{count_nodes, judge_privacy},
+    model::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Subgroup, reachability},
+    node::{
+        context::{
+            observers::Evening,
+            peer_name,
+            small_circle::{count_nodes, judge_privacy},
+        },
+        net,
     },
-    node::net,
     problem::NodeProblem,
 };
 
@@ -42,7 +44,7 @@ impl Service {
         let net = &self.node.net;
         let (circle, trouble) = self.describe_circle().await?;
         let is_removed = circle.as_ref().is_some_and(|circle| circle.is_removed);
-        let trouble = trouble.or_else(|| self.node.find_trouble());
+        let trouble = trouble.or_else(|| self.node.diagnose());
         let next = trouble.as_ref().and_then(|trouble| trouble.next.clone());
         let (publications, publications_held) =
             self.publications.count_publications(status.publications, status.publications_held);
@@ -65,7 +67,7 @@ impl Service {
                 && count_nodes(&status) >= self.node.needed_nodes(false),
             computers: ring.as_ref().and_then(|_| self.node.count_computers(&status)),
             allows_weak: self.node.allows_weak(),
-            next_step: next.as_ref().map(|step| api::write_hint(step, "")),
+            next_step: next.as_ref().map(|step| model::write_hint(step, "")),
             next,
             trouble: trouble.map(|trouble| trouble.message),
             ring,
@@ -122,8 +124,8 @@ impl Service {
     }
 
     /// Reports the next batch.
-    pub(crate) async fn report_batch(&self) -> api::Batch {
-        api::Batch { appears_at: self.node.find_next_batch(), keepers: self.node.list_holding_keepers().await.len() }
+    pub(crate) async fn report_batch(&self) -> model::Batch {
+        model::Batch { appears_at: self.node.find_next_batch(), keepers: self.node.list_holding_keepers().await.len() }
     }
 
     /// The node's paths and relayed traffic.

@@ -8,8 +8,10 @@ use tokio::sync::mpsc;
 
 use super::*;
 use crate::{
-    api::{GetOptions, PublishEvent, PublishRequest, SearchEvent, SearchRequest},
-    output::Output,
+    frontend::{
+        api::{GetOptions, PublishEvent, PublishRequest, SearchEvent, SearchRequest},
+        output::Output,
+    },
     problem::{Code, Problem},
 };
 

@@ -10,12 +10,11 @@ use neblo_behaviour::protocol::interface::{Failure, Refusal};
 use parking_lot::Mutex;
 
 use crate::{
-    api::Services,
-    codes::connect::ConnectLink,
+    formats::{codes::connect::ConnectLink, query::Query},
+    model::Services,
     node::{failure, tunnels::Tunnels},
     problem::{Code, NextStep, NodeProblem},
-    query::Query,
-    tunnel::{Connection, Tunnel},
+    streams::tunnel::{Connection, Tunnel},
 };
 
 /// Most tunnels.

@@ -11,11 +11,11 @@ use tokio_util::io::InspectWriter;
 
 use super::server::Counted;
 use crate::{
-    api::{ConnectEvent, ConnectRequest},
-    codes::connect::ConnectLink,
+    formats::codes::connect::ConnectLink,
+    model::{ConnectEvent, ConnectRequest},
     node::tunnels::Tunnels,
     problem::{Code, NextStep, NodeProblem},
-    tunnel::{Endpoint, Listener, LocalStream, StreamState, forward},
+    streams::tunnel::{Endpoint, Listener, LocalStream, StreamState, forward},
 };
 
 /// Most connections of one `neblo connect`. Further ones wait.
@@ -162,11 +162,11 @@ mod tests {
     use super::*;
     use crate::{
         node::tests::node,
-        tunnel::{Tunnel, accept},
+        streams::tunnel::{Tunnel, accept},
     };
 
     /// Connects to a service that sends `answer` and then breaks the connection. Returns what the user sees.
-    async fn break_after(answer: &[u8]) -> crate::Problem {
+    async fn break_after(answer: &[u8]) -> crate::problem::Problem {
         let dir = tempfile::tempdir().unwrap();
         let node = node(dir.path()).await;
         let tunnels = &node.service.tunnels;

@@ -13,13 +13,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::server::TunnelServer;
 use crate::{
-    api::{self, ExposeRequest, UnexposeRequest},
-    codes::connect::{ConnectLink, Password},
-    metadata::Metadata,
+    formats::{
+        codes::connect::{ConnectLink, Password},
+        metadata::Metadata,
+    },
+    model::{self, ExposeRequest, UnexposeRequest},
     node::{failure, tunnels::Tunnels},
     problem::{Code, NextStep, NodeProblem},
+    streams::tunnel::Endpoint,
     tasks,
-    tunnel::Endpoint,
 };
 
 /// Name of the database setting that holds them.
@@ -55,7 +57,8 @@ impl Exposure {
     fn announcement(&self, network: &str) -> Result<Announcement, NodeProblem> {
         let tag = self.link(network).tag();
         let name: String = hex::encode(tag).chars().take(16).collect();
-        let metadata = Metadata { media_type: crate::metadata::SERVICE.to_owned(), ..Metadata::file(name, tag, 0) };
+        let metadata =
+            Metadata { media_type: crate::formats::metadata::SERVICE.to_owned(), ..Metadata::file(name, tag, 0) };
         let payload = metadata.encode().map_err(|error| NodeProblem::failed(error.to_string()))?;
         Ok(Announcement { secret: self.secret, payload, expiry_day: NO_EXPIRY })
     }
@@ -121,7 +124,7 @@ impl Tunnels {
     }
 
     /// Exposes a local address, and returns once a leader knows the service. The same address keeps its link.
-    pub(crate) async fn expose(&self, request: ExposeRequest) -> Result<api::Exposed, NodeProblem> {
+    pub(crate) async fn expose(&self, request: ExposeRequest) -> Result<model::Exposed, NodeProblem> {
         let to: Endpoint = request.to.parse()?;
         if to.port() == Some(0) {
             return Err(NodeProblem::usage("no service has port 0").advise("name the port on which yours listens"));
@@ -138,7 +141,7 @@ impl Tunnels {
         self.save_exposures().await?;
         guard.keep();
         let exposed = self.exposed().into_iter().find(|exposed| exposed.to == key).ok_or_else(not_exposed)?;
-        Ok(api::Exposed { warning: self.node.check_anonymity().await?, ..exposed })
+        Ok(model::Exposed { warning: self.node.check_anonymity().await?, ..exposed })
     }
 
     /// Starts to serve an address. Returns false if it is exposed already. It may then accept weak anonymity from now on.
@@ -187,10 +190,10 @@ impl Tunnels {
     }
 
     /// Lists the exposed addresses.
-    pub(crate) fn exposed(&self) -> Vec<api::Exposed> {
+    pub(crate) fn exposed(&self) -> Vec<model::Exposed> {
         let describe = |exposed: &Exposed| {
             let state = exposed.offer.as_ref().map(Offer::state);
-            api::Exposed {
+            model::Exposed {
                 link: exposed.exposure.link(&self.node.config().network).to_string(),
                 to: exposed.exposure.to.clone(),
                 offered: state == Some(OfferState::Held),
@@ -206,7 +209,7 @@ impl Tunnels {
     }
 
     /// Stops exposing the address of a link. Its connections break.
-    pub(crate) async fn unexpose(&self, request: UnexposeRequest) -> Result<api::Exposed, NodeProblem> {
+    pub(crate) async fn unexpose(&self, request: UnexposeRequest) -> Result<model::Exposed, NodeProblem> {
         let link: ConnectLink = request.link.parse()?;
         let link = link.to_string();
         let exposed = self.exposed().into_iter().find(|exposed| exposed.link == link);

@@ -7,11 +7,11 @@ use tokio::sync::mpsc;
 use tokio_util::sync::DropGuard;
 
 use crate::{
-    api::{ConnectEvent, ConnectRequest, KeptConnection},
+    model::{ConnectEvent, ConnectRequest, KeptConnection},
     node::tunnels::Tunnels,
     problem::NodeProblem,
+    streams::tunnel::Endpoint,
     tasks,
-    tunnel::Endpoint,
 };
 
 /// Most services, with those that have failed. The node refuses more.

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use self::{client::OpenTunnels, exposures::Exposures, kept::KeptConnections};
 use super::context::Context;
-use crate::tunnel::Rates;
+use crate::streams::tunnel::Rates;
 
 /// The exposed ports and the tunnels of one node. Cheap to clone.
 #[derive(Clone, Debug)]

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::tunnel::{Connection, Endpoint, Rates, forward};
+use crate::streams::tunnel::{Connection, Endpoint, Rates, forward};
 
 /// Time for the address to read the last bytes after a tunnel has ended.
 const DELIVER_WITHIN: Duration = Duration::from_secs(120);

@@ -70,7 +70,7 @@ fn day_of(at: SystemTime) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cbor;
+    use crate::formats::cbor;
     use neblo_fuzz::{Run, fuzz_tests};
 
     #[test]

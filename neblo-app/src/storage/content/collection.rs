@@ -13,7 +13,7 @@ use super::{
     ContentError, Fingerprint, Foreign, Hashed, LeftOut, Manifest, ManifestEntry, ManifestError, Outboards, Reason,
     Root, consume, find_secret_folder, hash_with, is_partial, litter::is_likely_litter,
 };
-use crate::names::check_relative_path;
+use crate::formats::names::check_relative_path;
 
 /// Most files in a collection, including empty folders.
 pub const MAX_FILES: usize = 200_000;

@@ -38,7 +38,7 @@ pub(super) fn is_likely_litter(name: &OsStr) -> bool {
 mod tests {
     use std::fs;
 
-    use crate::content::Extras;
+    use crate::storage::content::Extras;
 
     #[test]
     fn litter_stays_out_even_with_hidden_files() {

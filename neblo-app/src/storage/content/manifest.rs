@@ -6,7 +6,7 @@ use cbor4ii::core::utils::IoReader;
 use serde::{Deserialize, Deserializer, Serialize, de};
 
 use super::{MAX_CONTENT_LEN, MAX_FILES, Root, empty_root, pieces::consume_bytes};
-use crate::{
+use crate::formats::{
     cbor::{self, CborError},
     names::{NameError, check_relative_path},
 };
@@ -36,7 +36,7 @@ pub struct ManifestEntry {
     #[serde(rename = "p")]
     pub path: String,
     /// Root of its content.
-    #[serde(rename = "r", with = "crate::cbor::byte_array")]
+    #[serde(rename = "r", with = "crate::formats::cbor::byte_array")]
     pub root: Root,
     /// Its length.
     #[serde(rename = "l")]

@@ -55,17 +55,13 @@ pub(crate) use sparse::write_sparse;
 pub(crate) use stamp::Stamp;
 pub use stream::OrderedTarget;
 
+pub use crate::formats::root::{MAX_CONTENT_LEN, Root};
 use bao_tree::{BaoTree, BlockSize, ChunkNum, ChunkRanges};
 pub(crate) use neblo_platform::durable::sync;
 use std::ops::Range;
 
-/// Root of a BLAKE3 tree.
-pub type Root = [u8; 32];
-
 /// Smallest unit of verification.
 pub const GROUP: u64 = 16 * 1024;
-/// Longest content: 64 TiB, so that arithmetic on lengths cannot overflow.
-pub const MAX_CONTENT_LEN: u64 = 1 << 46;
 /// Longest range of one slice.
 pub const MAX_WINDOW: u64 = 2 * 1024 * 1024;
 

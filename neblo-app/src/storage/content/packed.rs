@@ -86,7 +86,7 @@ fn list_parts(len: u64, range: &Range<u64>) -> Vec<Part> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::content::{Content, GROUP, MAX_WINDOW, MemoryContent};
+    use crate::storage::content::{Content, GROUP, MAX_WINDOW, MemoryContent};
     use neblo_fuzz::{Run, fuzz_tests};
 
     /// Content with this number of groups and one byte. Only the groups in `data` are not zeros.

@@ -32,7 +32,7 @@ use super::{
     Attributes, MAX_CONTENT_LEN, Ranges, Root, Sink, empty_root, hash::hash_open, slice, small, sparse::write_sparse,
     verify_file,
 };
-use crate::cbor;
+use crate::formats::cbor;
 
 pub use error::PartError;
 pub(crate) use names::{is_partial, list_parts};
@@ -81,7 +81,7 @@ struct State {
 #[derive(Serialize, Deserialize)]
 struct Progress {
     version: u8,
-    #[serde(with = "crate::cbor::byte_array")]
+    #[serde(with = "crate::formats::cbor::byte_array")]
     root: Root,
     len: u64,
     present: Ranges,

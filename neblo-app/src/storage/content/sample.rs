@@ -18,7 +18,7 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    pub(crate) fn draw(root: Root, len: u64) -> Self {
+    pub(crate) fn random(root: Root, len: u64) -> Self {
         let start = rand::random_range(0..len.div_ceil(GROUP).max(1)).saturating_mul(GROUP);
         let range = start..start.saturating_add(GROUP).min(len);
         Self { root, len, range, has_arrived: AtomicBool::new(len == 0), attributes: Mutex::default() }

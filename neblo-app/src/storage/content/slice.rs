@@ -202,7 +202,7 @@ impl Sink for MemoryTarget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::content::{Content, MAX_WINDOW, MemoryContent};
+    use crate::storage::content::{Content, MAX_WINDOW, MemoryContent};
     use neblo_fuzz::{Run, fuzz_tests};
     use proptest::prelude::*;
 
@@ -279,7 +279,7 @@ mod tests {
     proptest! {
         #[test]
         fn hostile_slices_never_panic(
-            slice: Vec<u8>, len in 0..=crate::content::MAX_CONTENT_LEN, start: u64, size in 0u64..9_000_000,
+            slice: Vec<u8>, len in 0..=crate::storage::content::MAX_CONTENT_LEN, start: u64, size in 0u64..9_000_000,
         ) {
             let start = start % (len + 1) / GROUP * GROUP;
             let _ = decode(&[7; 32], len, &(start..(start + size / GROUP * GROUP).min(len)), &slice);

@@ -90,7 +90,7 @@ impl Sink for SmallFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::content::{Content, MemoryContent, empty_root};
+    use crate::storage::content::{Content, MemoryContent, empty_root};
 
     #[test]
     fn a_small_file_is_there_when_its_last_byte_is() {

@@ -76,7 +76,7 @@ impl Sink for OrderedTarget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::content::{Content, MemoryContent};
+    use crate::storage::content::{Content, MemoryContent};
 
     #[test]
     fn bytes_come_in_order_and_a_reader_that_left_is_noticed() {

@@ -1,9 +1,11 @@
 //! A file or folder in the form in which searches read it.
 
 use crate::{
-    content::Root,
-    metadata::{Metadata, extension_of},
-    spelling::{fold, fold_spellings, is_symbol, split_joined_words},
+    formats::{
+        metadata::{Metadata, extension_of},
+        spelling::{fold, fold_spellings, is_symbol, split_joined_words},
+    },
+    storage::content::Root,
 };
 
 /// The searchable facts of one file or folder.

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use libp2p::PeerId;
 use neblo_behaviour::{OverlayAddr, swarm::Hit};
 
-use super::{Changes, listing::Place, revocations::Revocations};
+use super::{Changes, listing::RowId, revocations::Revocations};
 use crate::{
-    content::Root,
-    metadata::{
+    formats::metadata::{
         Metadata,
         keeper::{CopyMark, Holder, KeeperMark},
         lease::{LEASE_DAYS, Lease, LeaseId, LeaseKey, Revocation},
         revocation::RevocationRow,
     },
+    storage::content::Root,
 };
 
 /// A row with a valid lease.
@@ -59,18 +59,18 @@ impl KeepingRow {
 
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
-    leased: BTreeMap<(LeaseId, Place), LeasedRow>,
-    ids: BTreeMap<Place, LeaseId>,
-    keepers: BTreeMap<Place, (PeerId, Hit)>,
+    leased: BTreeMap<(LeaseId, RowId), LeasedRow>,
+    ids: BTreeMap<RowId, LeaseId>,
+    keepers: BTreeMap<RowId, (PeerId, Hit)>,
     /// The digest of each.
-    listed_revocations: BTreeMap<Place, [u8; 32]>,
+    listed_revocations: BTreeMap<RowId, [u8; 32]>,
     /// All that this node has seen or made, also in earlier runs.
     revocations: Revocations,
 }
 
 impl Leases {
     /// Adds a row. Returns its revocation if that is new.
-    pub(crate) fn insert(&mut self, place: Place, row: KeepingRow, today: u32) -> Option<RevocationRow> {
+    pub(crate) fn insert(&mut self, place: RowId, row: KeepingRow, today: u32) -> Option<RevocationRow> {
         match row {
             KeepingRow::Leased(row) => {
                 self.ids.insert(place, row.lease.id);
@@ -85,7 +85,7 @@ impl Leases {
         None
     }
 
-    pub(crate) fn remove(&mut self, place: Place) {
+    pub(crate) fn remove(&mut self, place: RowId) {
         if let Some(id) = self.ids.remove(&place) {
             self.leased.remove(&(id, place));
         }
@@ -152,7 +152,7 @@ impl Leases {
         self.leased.values()
     }
 
-    pub(crate) fn find_row(&self, place: Place) -> Option<&LeasedRow> {
+    pub(crate) fn find_row(&self, place: RowId) -> Option<&LeasedRow> {
         self.leased.get(&(*self.ids.get(&place)?, place))
     }
 
@@ -166,7 +166,7 @@ impl Leases {
     }
 
     /// Returns whether this row is a copy that its publisher has taken back.
-    pub(crate) fn is_revoked_copy(&self, place: Place) -> bool {
+    pub(crate) fn is_revoked_copy(&self, place: RowId) -> bool {
         self.find_row(place).is_some_and(|row| row.holder.is_some() && self.find_revocation(row.lease.id).is_some())
     }
 

@@ -11,17 +11,19 @@ use super::{
     matcher::{Matcher, Strictness},
 };
 use crate::{
-    codes::link::Kind,
-    content::Root,
-    metadata::{Metadata, inside::FileList, versions::find_newer},
-    query::Query,
+    formats::{
+        codes::link::Kind,
+        metadata::{Metadata, inside::FileList, versions::find_newer},
+        query::Query,
+    },
+    storage::content::Root,
 };
 
 /// Most lists of files that one search reads. Each takes about a millisecond.
 const MAX_LISTS_READ: usize = 256;
 
 /// Names a row of the catalogue by its subgroup and number.
-pub(crate) type Place = (OverlayAddr, u64);
+pub(crate) type RowId = (OverlayAddr, u64);
 type Payload = neblo_behaviour::protocol::Blob<{ neblo_behaviour::protocol::interface::MAX_PUBLICATION }>;
 
 /// The order of hits.
@@ -80,10 +82,10 @@ pub(crate) struct Findings {
 /// of a word.
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
-    listed: BTreeMap<Place, Listed>,
+    listed: BTreeMap<RowId, Listed>,
     /// Lists of files by their folder, and the folder of each.
-    inside: BTreeMap<(Root, Place), Inside>,
-    folders: BTreeMap<Place, Root>,
+    inside: BTreeMap<(Root, RowId), Inside>,
+    folders: BTreeMap<RowId, Root>,
 }
 
 impl Listing {
@@ -102,7 +104,7 @@ impl Listing {
         }
     }
 
-    pub(crate) fn remove(&mut self, place: Place) {
+    pub(crate) fn remove(&mut self, place: RowId) {
         self.listed.remove(&place);
         if let Some(folder) = self.folders.remove(&place) {
             self.inside.remove(&(folder, place));

@@ -3,7 +3,7 @@
 use memchr::memmem::Finder;
 
 use super::entry::{Entry, join_symbols, join_words};
-use crate::{
+use crate::formats::{
     query::{Comparison, MIN_PREFIX, Query},
     spelling::{fold, fold_spellings},
 };
@@ -30,7 +30,7 @@ pub(crate) enum Matcher {
     Size(Comparison, u64),
     Type(String),
     Tag((String, String)),
-    Root(crate::content::Root),
+    Root(crate::storage::content::Root),
 }
 
 impl Matcher {

@@ -27,8 +27,10 @@ use self::{
     matcher::{Matcher, Strictness},
 };
 use crate::{
-    metadata::Metadata,
-    query::{Query, QueryError},
+    formats::{
+        metadata::Metadata,
+        query::{Query, QueryError},
+    },
     tasks,
 };
 pub(crate) use listing::{Finding, Listing, Order};

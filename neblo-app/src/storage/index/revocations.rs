@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    content::Root,
-    metadata::{
+    formats::metadata::{
         lease::{LeaseId, LeaseKey, Revocation},
         revocation::{RevocationRow, RootPrefix, Scope, to_prefix},
     },
+    storage::content::Root,
 };
 
 /// Most rows that a node remembers. It then ignores further ones, except its own, and those of a listed version.

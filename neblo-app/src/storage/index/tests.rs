@@ -5,9 +5,11 @@ use neblo_behaviour::{OverlayAddr, protocol::Blob, swarm::Hit};
 
 use super::*;
 use crate::{
-    content::empty_root,
-    metadata::inside::FileList,
-    query::{parse, tests::any_query},
+    formats::{
+        metadata::inside::FileList,
+        query::{parse, tests::any_query},
+    },
+    storage::content::empty_root,
 };
 use proptest::prelude::*;
 

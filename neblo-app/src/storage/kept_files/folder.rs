@@ -12,11 +12,11 @@ use neblo_platform::{
 
 use super::{KeptFiles, ignore_missing, parse_hash, read_file, replace_file};
 use crate::{
-    content::{find_root, is_partial},
-    metadata::{
+    formats::metadata::{
         kept_copy::{Label, MAX_LABEL},
         lease::LeaseKey,
     },
+    storage::content::{find_root, is_partial},
 };
 
 /// A keeper leaves a twentieth of its disk free, but no more than this.

@@ -8,8 +8,8 @@ use rusqlite::{OptionalExtension, Row, params};
 
 use super::{Store, StoreError, decode_path, encode_path};
 use crate::{
-    codes::link::{Kind, Target},
-    content::Root,
+    formats::codes::link::{Kind, Target},
+    storage::content::Root,
 };
 
 /// Most downloads in the list. The oldest finished ones are removed first.

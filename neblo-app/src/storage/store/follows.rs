@@ -6,9 +6,9 @@ use rusqlite::params;
 use serde::{Deserialize, Serialize};
 
 use super::{DownloadId, MAX_DOWNLOADS, NewDownload, Store, StoreError, encode_path};
-use crate::content::Root;
+use crate::storage::content::Root;
 
-/// The user's wish to get each version of a link.
+/// The user's subscription to each version of a link.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Follow {
@@ -72,7 +72,7 @@ impl Store {
         Ok(saved.and_then(|saved| serde_json::from_str(&saved).ok()))
     }
 
-    /// Changes a wish in one transaction. It leaves other downloads alone.
+    /// Changes a subscription in one transaction. It leaves other downloads alone.
     pub(crate) fn change_follow(&self, id: DownloadId, change: impl FnOnce(&mut Follow)) -> Result<(), StoreError> {
         self.write(|tx| {
             let sql = "SELECT (SELECT follow FROM downloads WHERE id = ?)";

@@ -4,12 +4,12 @@ use rusqlite::{Row, params};
 
 use super::{Store, StoreError};
 use crate::{
-    content::Root,
-    metadata::{
+    formats::metadata::{
         Metadata,
         kept_copy::{CopyState, KeptCopy, REPLACED_FOR_DAYS, Standing},
         lease::{Lease, LeaseId, LeaseKey},
     },
+    storage::content::Root,
 };
 
 /// A publication that the user does not want to keep, in any version.

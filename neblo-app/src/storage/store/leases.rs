@@ -3,7 +3,7 @@
 use rusqlite::params;
 
 use super::{PublicationRow, Store, StoreError};
-use crate::metadata::{lease::LeaseId, revocation::RevocationRow};
+use crate::formats::metadata::{lease::LeaseId, revocation::RevocationRow};
 
 /// Deletes all rows of one version. Each key begins with the version's id.
 const DELETE_VERSION: &str = "DELETE FROM revocations WHERE lease BETWEEN ? AND ?";

@@ -7,9 +7,8 @@ use rusqlite::{Connection, OptionalExtension, Params, Row, params};
 
 use super::{Store, StoreError, decode_path, encode_path};
 use crate::{
-    cbor,
-    content::{Attributes, Fingerprint, MAX_ATTRIBUTES, MAX_FILES, Root},
-    metadata::Metadata,
+    formats::{cbor, metadata::Metadata},
+    storage::content::{Attributes, Fingerprint, MAX_ATTRIBUTES, MAX_FILES, Root},
 };
 
 /// Most files and folders that a user can publish. The protocol allows more publications.

@@ -1,8 +1,10 @@
 use super::*;
 use crate::{
-    codes::link::{Kind, Link, Target},
-    content::{Attributes, Fingerprint, Root},
-    metadata::Metadata,
+    formats::{
+        codes::link::{Kind, Link, Target},
+        metadata::Metadata,
+    },
+    storage::content::{Attributes, Fingerprint, Root},
 };
 
 fn open() -> (tempfile::TempDir, Store) {

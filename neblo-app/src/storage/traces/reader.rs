@@ -9,7 +9,7 @@ pub(crate) use neblo_traces::find_time_taken;
 use neblo_traces::{CleanError, Finding, Options, inspect, survey, try_cleaning};
 
 use super::{Cleaning, Names, Report, Sorts, list_examples};
-use crate::metadata::media_type_of;
+use crate::formats::metadata::media_type_of;
 
 /// Time for looking through a folder. Tuned by hand: it is enough for thousands of photos, and people wait for it.
 const CHECK_WITHIN: Duration = Duration::from_secs(10);

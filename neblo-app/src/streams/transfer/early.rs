@@ -4,7 +4,7 @@ use neblo_behaviour::swarm::MAX_EARLY_DATA;
 use serde::{Deserialize, Serialize};
 
 use super::wire::Window;
-use crate::{cbor, content::Root};
+use crate::{formats::cbor, storage::content::Root};
 
 /// Longest request in bytes.
 const MAX_LEN: usize = MAX_EARLY_DATA;

@@ -11,7 +11,7 @@ use super::{
     EarlyRequest, RateLimiter, Status, StreamEnd, padding::Padding, publisher_stream::PublisherStream, queue::Queue,
     saving::Saving,
 };
-use crate::{
+use crate::storage::{
     content::{Attributes, GROUP, MemoryTarget, PartError, Root, Sink},
     disks::Disk,
 };

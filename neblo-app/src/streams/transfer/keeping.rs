@@ -7,7 +7,7 @@ use neblo_behaviour::Clock;
 use serde::{Deserialize, Serialize};
 
 use super::{WireError, wire};
-use crate::metadata::{MAX_ENCODED, lease::Lease};
+use crate::formats::metadata::{MAX_ENCODED, lease::Lease};
 
 /// The early data of a keeper that fetches a copy. Other requesters come first. It is no valid CBOR.
 pub(crate) const FOR_A_COPY: &[u8] = b"\xffk";

@@ -11,7 +11,7 @@ use std::{iter, ops::Range};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::wire::Window;
-use crate::content::{GROUP, Root};
+use crate::storage::content::{GROUP, Root};
 
 /// Data in a large record of a stream. `neblo-behaviour` defines it.
 pub(super) const RECORD: u64 = 16_364;
@@ -194,7 +194,7 @@ mod tests;
 #[cfg(test)]
 mod unit_tests {
     use super::*;
-    use crate::content::{Content, MemoryContent};
+    use crate::storage::content::{Content, MemoryContent};
 
     #[test]
     fn the_length_of_an_answer_is_known_before_it_comes() {

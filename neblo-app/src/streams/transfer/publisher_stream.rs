@@ -29,8 +29,8 @@ use super::{
     wire::{self, Request, Response, Status, Window, WireError},
 };
 use crate::{
-    cbor,
-    content::{
+    formats::cbor,
+    storage::content::{
         GROUP, MAX_ATTRIBUTES, MAX_WINDOW, PartError, Sink, SliceError, ZeroGroups, max_slice_len, restore_zeros,
     },
     tasks,

@@ -9,7 +9,7 @@ use std::{
 use tokio::sync::mpsc;
 
 use super::{EarlyRequest, FetchOptions, Status, wire::Window};
-use crate::content::Sink;
+use crate::storage::content::Sink;
 
 /// Content with missing ranges.
 pub(super) struct QueuedContent {
@@ -131,7 +131,7 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::content::MemoryTarget;
+    use crate::storage::content::MemoryTarget;
 
     fn target(len: u64) -> Option<Arc<dyn Sink>> {
         Some(Arc::new(MemoryTarget::new([7; 32], len, 9).unwrap()))

@@ -4,7 +4,7 @@ use std::{io, sync::Arc};
 
 use tokio::task::{JoinError, JoinSet};
 
-use crate::{
+use crate::storage::{
     content::{PartError, Sink},
     disks::Disk,
 };
@@ -82,7 +82,7 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
-    use crate::content::Root;
+    use crate::storage::content::Root;
 
     /// A file on a slow disk.
     #[derive(Default)]

@@ -11,9 +11,11 @@ use super::{
     wire::{self, REFUSAL_LEN, Request, Response, Status, Window, WireError},
 };
 use crate::{
-    cbor,
-    content::{Attributes, Content, ContentError, GROUP, MAX_ATTRIBUTES, Root, is_window, remove_zeros},
-    disks::{Disk, DiskError},
+    formats::cbor,
+    storage::{
+        content::{Attributes, Content, ContentError, GROUP, MAX_ATTRIBUTES, Root, is_window, remove_zeros},
+        disks::{Disk, DiskError},
+    },
 };
 
 /// Bytes in one write without a rate limit.
@@ -259,7 +261,7 @@ fn encode_attributes(attributes: &[Attributes]) -> Option<(u32, Vec<u8>)> {
 }
 
 fn slice_capacity(range: &std::ops::Range<u64>) -> usize {
-    let bound = crate::content::max_slice_len(range.end.saturating_sub(range.start));
+    let bound = crate::storage::content::max_slice_len(range.end.saturating_sub(range.start));
     usize::try_from(bound).unwrap_or_default()
 }
 

@@ -30,7 +30,7 @@ use tokio_util::{
 };
 
 use super::*;
-use crate::content::{Attributes, Content, ContentError, MemoryTarget, PartFile, Root, Sink};
+use crate::storage::content::{Attributes, Content, ContentError, MemoryTarget, PartFile, Root, Sink};
 use crate::tasks;
 
 type Duplex = Compat<tokio::io::DuplexStream>;

@@ -6,8 +6,8 @@ use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    cbor::{self, CborError},
-    content::Root,
+    formats::cbor::{self, CborError},
+    storage::content::Root,
 };
 
 /// Longest message in bytes, without its length prefix.
@@ -27,7 +27,7 @@ pub(super) enum Request {
 /// A range of content.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Window {
-    #[serde(rename = "r", with = "crate::cbor::byte_array")]
+    #[serde(rename = "r", with = "crate::formats::cbor::byte_array")]
     pub(super) root: Root,
     /// Expected length of the content.
     #[serde(rename = "l")]
@@ -220,7 +220,7 @@ mod unit_tests {
 
     #[derive(Debug, PartialEq, Deserialize)]
     struct OldWindow {
-        #[serde(rename = "r", with = "crate::cbor::byte_array")]
+        #[serde(rename = "r", with = "crate::formats::cbor::byte_array")]
         root: Root,
         #[serde(rename = "l")]
         len: u64,

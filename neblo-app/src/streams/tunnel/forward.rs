@@ -7,7 +7,7 @@ use neblo_behaviour::net::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 
 use super::LocalStream;
-use crate::transfer::RateLimiter;
+use crate::streams::transfer::RateLimiter;
 
 /// Most bytes of one read. One record of the anonymous stream.
 const BUFFER: usize = 16 * 1024 - 2;

@@ -15,7 +15,7 @@ mod sides;
 #[cfg(test)]
 mod tests;
 
-pub use crate::codes::connect::{ConnectLink, ConnectLinkError, Password};
+pub use crate::formats::codes::connect::{ConnectLink, ConnectLinkError, Password};
 pub use endpoint::{Endpoint, EndpointError, Listener, LocalStream};
 pub use forward::{Connection, Rates, forward};
 #[doc(inline)]

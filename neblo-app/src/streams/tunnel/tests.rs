@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio_util::compat::TokioAsyncReadCompatExt;
 
 use super::*;
-use crate::transfer::RateLimiter;
+use crate::streams::transfer::RateLimiter;
 use neblo_behaviour::net::layers::MAX_STREAMS as MAX_CONNECTIONS;
 use neblo_fuzz::{Run, fuzz_tests};
 

@@ -10,7 +10,7 @@ use super::peers::{choose_invited_peers, list_own_addresses};
 use crate::address::{Reach, find_peer};
 use crate::code::AddressMessage;
 use crate::membership::own_addresses::{Company, OwnAddresses, find_reach};
-use crate::{code::JoinCode, error::Error, host::Host, storage::SavedState};
+use crate::{code::JoinCode, error::Error, host::Host, saved_state::SavedState};
 
 impl Membership {
     /// Returns the addresses in a message, if a member of this circle has signed it.

@@ -8,7 +8,7 @@ use neblo_behaviour::swarm::address::{ip, is_circuit, is_tcp};
 use crate::address::{Reach, is_named};
 use crate::code::{InvitedPeer, MAX_ADDRESSES, MAX_PEERS};
 use crate::reachability::Reached;
-use crate::{host::Host, storage::SavedState};
+use crate::{host::Host, saved_state::SavedState};
 
 /// A peer that the invitation may name.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ use super::peers::choose_invited_peers;
 use super::{Circle, Membership};
 use crate::address::is_named;
 use crate::code::{FounderKey, RecoveryText};
-use crate::{error::Error, host::Host, storage::SavedState};
+use crate::{error::Error, host::Host, saved_state::SavedState};
 
 impl Circle {
     /// Returns the founder's key, if this node has founded the circle or has recovered it.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use neblo_behaviour::Handle;
 use tokio::task::spawn_blocking;
 
-use crate::{Error, Storage};
+use crate::{error::Error, storage::Storage};
 
 /// Passes the saved posts to the node, and saves its changes from now on.
 pub(super) async fn attach_storage(handle: &Handle, storage: &Arc<dyn Storage>) {

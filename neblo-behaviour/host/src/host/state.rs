@@ -15,7 +15,8 @@ use crate::reachability::Reachability;
 use crate::{
     error::{DialFailure, Error},
     membership::Membership,
-    storage::{SavedState, Storage},
+    saved_state::SavedState,
+    storage::Storage,
 };
 
 /// Most addresses from the user: those of two messages. The oldest make way.

@@ -10,7 +10,7 @@ use derive_where::derive_where;
 use super::forwarding::seal;
 use super::relay_table::LinkEnd;
 use super::{Down, Open, PathCtx, PathEvent, PathMessage, Paths, Sealed, Up, send_broken_to_leader};
-use crate::context::{Contact, Peer, draw};
+use crate::context::{Contact, Peer, random_bytes};
 use crate::interface::Failure;
 use crate::leader_rpc::{Delivery, OneShotEnvelope, OneShotRequest, PathEnd};
 
@@ -104,7 +104,7 @@ impl<P: Peer> Paths<P> {
         let envelope = OneShotEnvelope { request: OneShotRequest::Delivery(delivery) };
         let request = seal(ctx.keys, ctx.rng, &view.leader_key, &envelope).ok_or(Failure::Invalid("too long"))?;
         let ((contact, left), id) = (self.choose_first_hop(ctx, &view, first_relay), ctx.rng.next_u64());
-        let open = Open { id, subgroup: view.subgroup, resume: draw(ctx.rng), left: Some(left) };
+        let open = Open { id, subgroup: view.subgroup, resume: random_bytes(ctx.rng), left: Some(left) };
         ctx.out.send(&contact, PathMessage::Open(open));
         ctx.out.emit(PathEvent::SetupBegan(contact.peer));
         self.one_shots.paths.insert(number, OneShotPath { first: LinkEnd { contact, id }, request: Some(request) });

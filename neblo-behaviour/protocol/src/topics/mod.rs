@@ -78,7 +78,7 @@ pub(crate) enum TopicEvent<P> {
     /// Send this sealed reply down a path that ends at this leader. Without one, close the path.
     AnswerOneShot {
         end: PathEnd<P>,
-        reply: Option<crate::Blob<{ SEALED_SIZES[1] }>>,
+        reply: Option<crate::codec::Blob<{ SEALED_SIZES[1] }>>,
     },
     HoldersChanged,
     Answer(Token, Result<(), Failure>),

@@ -102,16 +102,17 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// because the node works only then. If none does, each call fails within two minutes, most of them as
 /// [`NotPolled`](crate::Failure::NotPolled).
 ///
-/// The methods below are in the order in which you learn them:
+/// Each job has one way. The other methods are advanced.
 ///
-/// 1. [`subscribe`](Self::subscribe) joins a network.
-/// 2. [`listen`](Self::listen) takes connections, and [`dial`](Self::dial) opens one. [`serve`](Self::serve) and [`open`](Self::open) do the
-///    same for single streams, which end when a relay does.
-/// 3. [`ask`](Self::ask) sends a question to an overlay address, and [`answer`](Self::answer) answers it.
-/// 4. [`send`](Self::send) and [`request`](Self::request) send messages to several nodes at once.
-/// 5. [Handlers](Self::set_message_receiver) receive messages, or change them on their way.
-/// 6. [`offer`](Self::offer), [`catalogue`](Self::catalogue), [`lookup`](Self::lookup) and [`find`](Self::find) are for programs with a
-///    search of their own.
+/// | to | call |
+/// |---|---|
+/// | join a network, and leave it | [`subscribe`](Self::subscribe), [`leave`](Self::leave) |
+/// | accept connections, or open one | [`listen`](Self::listen), [`dial`](Self::dial) |
+/// | post to a whole circle, and read | [`topic`](Self::topic) |
+/// | publish for a search of your own, and find | [`offer`](Self::offer), [`catalogue`](Self::catalogue) |
+/// | ask the owner of an overlay address, and answer | [`ask`](Self::ask), [`answer`](Self::answer) |
+/// | accept fewer than four people | [`with_weak_anonymity`](Self::with_weak_anonymity) |
+/// | read the node's state | [`status`](Self::status) |
 ///
 /// Dropping a future or a stream from this page cancels its work. When the behaviour is gone, all calls return
 /// [`Failure::Closed`](crate::Failure::Closed).

@@ -6,7 +6,7 @@
 use percent_encoding::percent_decode_str;
 
 use super::{Kind, Link, LinkError, MAX_LINK, SCHEME, Target, parse_root, short};
-use crate::{codes::Scheme, content::Root, pasted::is_stray};
+use crate::formats::{codes::Scheme, pasted::is_stray, root::Root};
 
 /// Number of hex digits in a root.
 const DIGITS: usize = 64;
@@ -20,7 +20,7 @@ pub fn read(text: &str) -> Result<Target, LinkError> {
     {
         return Err(LinkError::TooLong(text.len()));
     }
-    let mut text = crate::pasted::unescape(text);
+    let mut text = crate::formats::pasted::unescape(text);
     if text.to_ascii_lowercase().contains("neblo%3a") {
         // Web pages embed links in other links.
         text = percent_decode_str(&text).decode_utf8_lossy().into_owned();
@@ -52,7 +52,7 @@ fn split_scheme(text: &str) -> Option<(&str, &str)> {
 
 /// Whether the text has `neblo:` before a root, possibly a damaged one.
 pub(crate) fn has_root(text: &str) -> bool {
-    split_scheme(&crate::pasted::unescape(text)).is_some_and(|(_, link)| begins_with_root(link))
+    split_scheme(&crate::formats::pasted::unescape(text)).is_some_and(|(_, link)| begins_with_root(link))
 }
 
 fn begins_with_root(text: &str) -> bool {

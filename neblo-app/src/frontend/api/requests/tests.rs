@@ -6,7 +6,7 @@ use tower::ServiceExt;
 
 use super::*;
 use crate::{
-    api::{
+    frontend::api::{
         ExtendedGetRequest, ExtendedPublishRequest, FileId, GetOptions, GetRequest, PublishOptions, build_router,
         openapi::generate, routes::REQUEST_HEADER,
     },

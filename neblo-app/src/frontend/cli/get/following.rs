@@ -8,9 +8,11 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Get, PATIENCE, TIMEOUT, is_read_by_person, printer::Printer, stop};
 use crate::{
-    api::{Client, GetEvent, GetOptions, cut_off},
-    cli::Env,
-    codes::follow::FollowLink,
+    formats::codes::follow::FollowLink,
+    frontend::{
+        api::{Client, GetEvent, GetOptions, cut_off},
+        cli::Env,
+    },
     problem::{Code, Problem},
 };
 
@@ -67,7 +69,7 @@ impl Get {
         ended
     }
 
-    /// Shows the events of each version. If the wish `is_kept`, only those of the first.
+    /// Shows the events of each version. If the subscription `is_kept`, only those of the first.
     async fn watch_versions(
         &self,
         env: &Env,

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::is_follow_link;
 use crate::{
-    cli::input::explain_target,
-    codes::{
+    formats::codes::{
         follow::FollowLink,
         link::{Target, Wanted, has_root},
     },
+    frontend::cli::input::explain_target,
     problem::Problem,
 };
 
@@ -115,7 +115,7 @@ fn remove_repeats(all: Vec<Wanted>) -> Vec<Wanted> {
 mod tests {
     use super::*;
     use crate::{
-        codes::link::{Kind, Link},
+        formats::codes::link::{Kind, Link},
         problem::Code,
     };
 

@@ -8,7 +8,10 @@ use indicatif::ProgressBar;
 use tokio::time::Instant;
 
 use super::super::QUIET;
-use crate::{api::GetEvent, frontend::progress_bar::show_bytes, output::Output, units::human};
+use crate::{
+    formats::units::human,
+    frontend::{api::GetEvent, output::Output, progress_bar::show_bytes},
+};
 
 const TICK: Duration = Duration::from_millis(100);
 

@@ -17,10 +17,10 @@ use neblo_platform::{
 use tempfile::{Builder, NamedTempFile};
 
 use crate::{
-    api::{FileId, UserFolder},
-    content::{Root, through_links, verify_file},
-    names::windows::join_name,
+    formats::names::windows::join_name,
+    frontend::api::{FileId, UserFolder},
     problem::Problem,
+    storage::content::{Root, through_links, verify_file},
 };
 
 /// The destination of a download.

@@ -12,7 +12,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::user_folder::{Destination, finish};
 use crate::{
-    output::{Output, STDOUT, check_write},
+    frontend::output::{Output, STDOUT, check_write},
     problem::Problem,
     tasks,
 };

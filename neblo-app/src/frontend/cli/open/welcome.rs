@@ -9,11 +9,13 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    api::{
-        ErrorResponse, PageAddress,
-        requests::{get, post},
+    frontend::{
+        api::{
+            ErrorResponse, PageAddress,
+            requests::{get, post},
+        },
+        cli::{data_dir::DataDirs, running::commands::Commands},
     },
-    cli::{data_dir::DataDirs, running::commands::Commands},
     problem::{Code, Problem},
 };
 

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Env;
 use crate::{
-    api::{Client, CommandStatus, KeeperAnswer, ListedPublication, NodeUse},
+    frontend::api::{Client, CommandStatus, KeeperAnswer, ListedPublication, NodeUse},
     problem::{Code, Problem},
 };
 

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use crate::{
-    api::{Client, ListedPublication},
-    frontend::cli::Env,
+    formats::units::describe_moment,
+    frontend::{
+        api::{Client, ListedPublication},
+        cli::Env,
+    },
     problem::Problem,
-    units::describe_moment,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);

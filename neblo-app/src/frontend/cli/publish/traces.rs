@@ -4,15 +4,17 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::{
-    api::{Client, ListedPublication, PublishOptions},
-    cli::{
-        Env,
-        ask::{Answered, ask},
+    formats::units::human,
+    frontend::{
+        api::{Client, ListedPublication, PublishOptions},
+        cli::{
+            Env,
+            ask::{Answered, ask},
+        },
     },
-    content::Extras,
     problem::Problem,
-    tasks, traces,
-    units::human,
+    storage::{content::Extras, traces},
+    tasks,
 };
 
 const LOSES_TIME: &str =

@@ -2,10 +2,12 @@
 
 use super::has_changed;
 use crate::{
-    api::{Client, FollowRequest, ListedPublication},
-    cli::{
-        Env,
-        ask::{Answered, ask},
+    frontend::{
+        api::{Client, FollowRequest, ListedPublication},
+        cli::{
+            Env,
+            ask::{Answered, ask},
+        },
     },
     problem::Problem,
 };

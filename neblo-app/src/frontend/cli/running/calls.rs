@@ -10,17 +10,19 @@ use serde::Serialize;
 
 use super::{commands::Commands, leaving::take_all_back};
 use crate::{
-    api::{
-        AcceptedAddresses, AddressRequest, Client, CommandStatus, ErrorResponse, KeepRequest, KeeperStatus,
-        ListedPublication, NodeNeed, PageAddress,
-        requests::{get, post},
-    },
-    cli::{
-        autostart::Autostart,
-        data_dir::{DataDirs, is_running, read_network},
-    },
-    codes::circle::Pasted,
     config::{Overrides, Settings},
+    formats::codes::circle::Pasted,
+    frontend::{
+        api::{
+            AcceptedAddresses, AddressRequest, Client, CommandStatus, ErrorResponse, KeepRequest, KeeperStatus,
+            ListedPublication, NodeNeed, PageAddress,
+            requests::{get, post},
+        },
+        cli::{
+            autostart::Autostart,
+            data_dir::{DataDirs, is_running, read_network},
+        },
+    },
     problem::Problem,
     tasks,
 };

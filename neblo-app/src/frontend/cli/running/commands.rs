@@ -7,10 +7,11 @@ use neblo_platform::process::prepare_independent;
 use tokio::{io::AsyncWriteExt, process::Command};
 
 use crate::{
-    api::PageAddress,
-    cli::{autostart::UNDER_LAUNCHD, background::DETACHED, data_dir::DataDirs},
-    codes::circle::Pasted,
-    network::shorten_title,
+    formats::{codes::circle::Pasted, network::shorten_title},
+    frontend::{
+        api::PageAddress,
+        cli::{autostart::UNDER_LAUNCHD, background::DETACHED, data_dir::DataDirs},
+    },
     problem::{ErrorObject, Problem},
     tasks,
 };

@@ -1,13 +1,13 @@
 //! Takes all publications back before a node leaves its circle for good.
 
 use crate::{
-    api::{
+    formats::units::describe_day,
+    frontend::api::{
         Client, CommandStatus, KeeperStatus, KeeperTrouble, KeptCause, ListedPublication, UnpublishOptions,
         UnpublishResult,
     },
     problem::{Code, Problem},
-    traces::list_examples,
-    units::describe_day,
+    storage::traces::list_examples,
 };
 
 /// Unpublishes everything. Unless it `is_forced`, it fails if a keeper goes on serving something.

@@ -23,8 +23,7 @@ use super::{
 };
 use crate::{
     config::{Overrides, Settings},
-    frontend::foreground::run::run_with_metrics,
-    output::Output,
+    frontend::{foreground::run::run_with_metrics, output::Output},
     problem::Problem,
 };
 

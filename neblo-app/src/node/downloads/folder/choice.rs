@@ -9,12 +9,12 @@ use std::{
 
 use super::{Item, contents::decode_list};
 use crate::{
-    content::{Attributes, ManifestEntry, consume},
-    names::{
+    formats::names::{
         self, fold,
         windows::{adapt_paths, describe_change, explain_renaming},
     },
     problem::NodeProblem,
+    storage::content::{Attributes, ManifestEntry, consume},
 };
 
 /// Most files in one group of small files.

@@ -8,18 +8,22 @@ use tokio::sync::{Semaphore, watch};
 
 use super::super::{fetch::explain, progress::DownloadProgress, running::describe_start};
 use crate::{
-    api::{FolderListing, FolderRequest},
-    codes::link::{Inside, Kind, Link, Target, Wanted},
-    content::{Attributes, MAX_MANIFEST, Manifest, ManifestEntry},
+    formats::{
+        codes::link::{Inside, Kind, Link, Target, Wanted},
+        spelling::compose,
+    },
+    model::{FolderListing, FolderRequest},
     node::{
-        downloads::Downloads,
-        downloads::request::{DownloadRequest, TIMEOUT},
+        downloads::{
+            Downloads,
+            request::{DownloadRequest, TIMEOUT},
+        },
         run_blocking,
     },
     problem::{Code, NextStep, NodeProblem},
-    spelling::compose,
+    storage::content::{Attributes, MAX_MANIFEST, Manifest, ManifestEntry},
+    streams::transfer::fetch_with_attributes,
     tasks,
-    transfer::fetch_with_attributes,
 };
 
 impl Downloads {

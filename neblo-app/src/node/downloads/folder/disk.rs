@@ -14,9 +14,9 @@ use neblo_platform::{
 
 use super::{super::destination::is_file, Item, Missing, staging::sort_staging};
 use crate::{
-    content::{MAX_SMALL, PartFile, check_space, consume},
     node::{downloads::drives::OpenFolder, mount::is_empty_folder},
     problem::{Code, NextStep, NodeProblem},
+    storage::content::{MAX_SMALL, PartFile, check_space, consume},
 };
 
 /// Longest path that every disk takes. Longer ones are tried first, because some encrypted file systems refuse them.
@@ -50,7 +50,7 @@ pub(super) fn find_missing(
         let there = destination.join(&entry.path);
         let found = completes.then(|| there.symlink_metadata().ok()).flatten();
         if let Some(found) = found {
-            if let Some(why) = find_twin(&item, destination) {
+            if let Some(why) = find_duplicate_id(&item, destination) {
                 todo.impossible.push(Missing { path: item.entry.path, why });
                 continue;
             }
@@ -114,7 +114,7 @@ pub(super) fn make_folder(path: &Path) -> Result<(), NodeProblem> {
 pub(super) fn find_obstacle(item: &Item, folder: &Path) -> Option<String> {
     let (path, len) = (folder.join(&item.entry.path), item.entry.len);
     let is_long = len > u64::from(u32::MAX);
-    if let Some(why) = find_twin(item, folder) {
+    if let Some(why) = find_duplicate_id(item, folder) {
         return Some(why);
     }
     let made = path.parent().map_or(Ok(()), fs::create_dir_all);
@@ -144,7 +144,7 @@ pub(super) fn find_obstacle(item: &Item, folder: &Path) -> Option<String> {
 }
 
 /// The reason why a file would replace another one with nearly the same name.
-pub(super) fn find_twin(item: &Item, folder: &Path) -> Option<String> {
+pub(super) fn find_duplicate_id(item: &Item, folder: &Path) -> Option<String> {
     let alike = item.alike.as_ref()?;
     let (one, other) = (folder.join(alike), folder.join(&item.entry.path));
     // Folders have folded names here. So `make` may be the name of this file and stand for the folder `MAKE`.
@@ -223,7 +223,7 @@ fn add_files(from: &Path, to: &Path, overwrite: bool) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{content::MAX_CONTENT_LEN, disks::Disk};
+    use crate::storage::{content::MAX_CONTENT_LEN, disks::Disk};
 
     fn item(path: &str, content: &str) -> Item {
         Item::of(path, content.as_bytes())

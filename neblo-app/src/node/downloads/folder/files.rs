@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use super::{super::fetch::FetchFailure, Item, disk::make_folder};
-use crate::content::{Sink, open_folder_file};
+use crate::storage::content::{Sink, open_folder_file};
 
 /// Opens a file in `staging`. `None` if it is complete. Blocks on the disk.
 pub(super) fn open(item: &Item, staging: &Path) -> Result<Option<Arc<dyn Sink>>, FetchFailure> {
@@ -17,7 +17,7 @@ mod tests {
     use std::{fs, ops::Range};
 
     use super::*;
-    use crate::content::{Content, MAX_SMALL, ManifestEntry, MemoryContent};
+    use crate::storage::content::{Content, MAX_SMALL, ManifestEntry, MemoryContent};
 
     #[test]
     fn a_file_gets_its_name_when_it_is_complete_and_leaves_nothing_without_data() {

@@ -31,10 +31,10 @@ use super::{
     written::{Mark, State, Written},
 };
 use crate::{
-    content::{ManifestEntry, Root, Stamp, find_root, walk},
-    names::{MAX_NAME, fold},
+    formats::names::{MAX_NAME, fold},
     node::mount::remove_empty_folders,
     problem::NodeProblem,
+    storage::content::{ManifestEntry, Root, Stamp, find_root, walk},
 };
 
 /// Marks the publisher's file beside one of the user.

@@ -8,9 +8,9 @@ use neblo_platform::rename::rename_new;
 
 use super::Item;
 use crate::{
-    content::{ManifestEntry, PartialData, Root, find_root, is_partial},
     node::mount::remove_empty_folders,
     problem::{NextStep, NodeProblem},
+    storage::content::{ManifestEntry, PartialData, Root, find_root, is_partial},
 };
 
 /// Data that a wanted file needs under another name.
@@ -120,7 +120,7 @@ pub(super) fn ignore_missing(error: io::Error) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::content::{Content, MemoryContent, PartFile, Sink};
+    use crate::storage::content::{Content, MemoryContent, PartFile, Sink};
 
     #[test]
     fn data_follows_its_file_to_a_new_name_and_the_rest_goes() {

@@ -13,18 +13,17 @@ use super::{
     },
     Item, Missing,
     choice::list_names,
-    disk::{Todo, find_staged, find_twin, make_folder, sync_staging},
+    disk::{Todo, find_duplicate_id, find_staged, make_folder, sync_staging},
     mirror::{Mirror, Outcome},
     staging::sort_staging,
     written::Written,
 };
 use crate::{
-    codes::link::Kind,
-    content::ManifestEntry,
-    node::{downloads::Downloads, mount::Place},
+    formats::codes::link::Kind,
+    node::{downloads::Downloads, mount::DriveLocation},
     problem::{Code, NodeProblem},
-    store::DownloadId,
-    transfer::Fetcher,
+    storage::{content::ManifestEntry, store::DownloadId},
+    streams::transfer::Fetcher,
 };
 
 /// A version whose missing files are being fetched.
@@ -55,7 +54,8 @@ impl Downloads {
                 Mirror::new(destination, &staging, is_folder, written, download.overwrite).with_umask(download.umask);
             let mut todo = Todo::default();
             items.retain(|item| {
-                let twin = find_twin(item, destination).map(|why| Missing { path: item.entry.path.clone(), why });
+                let twin =
+                    find_duplicate_id(item, destination).map(|why| Missing { path: item.entry.path.clone(), why });
                 twin.map(|twin| todo.impossible.push(twin)).is_none()
             });
             todo.impossible.extend(mirror.leave_out_unreachable(&mut items));
@@ -111,7 +111,7 @@ impl Downloads {
         &self,
         fetcher: &mut Fetcher<Publishers>,
         download: &DownloadRequest,
-        (place, staging, above): (&Place, &Path, &Arc<OpenFolder>),
+        (place, staging, above): (&DriveLocation, &Path, &Arc<OpenFolder>),
         progress: &watch::Sender<DownloadProgress>,
         cancel: &CancellationToken,
     ) -> Result<PathBuf, FetchFailure> {

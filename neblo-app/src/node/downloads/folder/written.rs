@@ -6,10 +6,9 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    cbor,
-    content::{Root, Stamp},
-    names::fold,
+    formats::{cbor, names::fold},
     problem::NodeProblem,
+    storage::content::{Root, Stamp},
 };
 
 /// Longest encoding. It holds the largest folder several times, with the files that its publisher has deleted since.
@@ -21,7 +20,7 @@ pub(super) struct Mark {
     /// Begins with the name of the followed file or folder. That of an empty folder ends in a slash.
     #[serde(rename = "p")]
     pub(super) path: String,
-    #[serde(rename = "r", with = "crate::cbor::byte_array")]
+    #[serde(rename = "r", with = "crate::formats::cbor::byte_array")]
     pub(super) root: Root,
     /// While the file has this stamp, nobody needs to read it. `None` if it may not be there yet.
     #[serde(rename = "s")]

@@ -16,11 +16,13 @@ use super::{
     Follower,
 };
 use crate::{
-    codes::{follow::FollowLink, link::Link},
-    content::Root,
+    formats::codes::{follow::FollowLink, link::Link},
     node::downloads::Downloads,
     problem::{Code, NodeProblem},
-    store::{Download, DownloadId, DownloadState, Follow, Store},
+    storage::{
+        content::Root,
+        store::{Download, DownloadId, DownloadState, Follow, Store},
+    },
 };
 
 /// Pauses between looks. They begin again after each version, because more changes often follow. Publishers look at their files once a
@@ -114,7 +116,7 @@ impl Downloads {
     /// Waits until no command watches a follower that the node does not keep.
     async fn wait_until_unwanted(&self, row: DownloadId, follower: &Follower) {
         follower.news.closed().await;
-        if self.read_wish(row).await.is_ok_and(|(_, follow)| follow.is_kept) {
+        if self.read_pending(row).await.is_ok_and(|(_, follow)| follow.is_kept) {
             std::future::pending::<()>().await;
         }
     }
@@ -126,7 +128,7 @@ impl Downloads {
         follower: &Follower,
         after_restart: bool,
     ) -> Result<(), NodeProblem> {
-        let (_, follow) = self.read_wish(course.row).await?;
+        let (_, follow) = self.read_pending(course.row).await?;
         let link: FollowLink = follow.link.parse()?;
         course.seen_before =
             self.node.store().run(move |store| read_seen(store, &link.key)).await?.map(|seen| seen.root);
@@ -165,7 +167,7 @@ impl Downloads {
         link: &FollowLink,
         follower: &Follower,
     ) -> Result<(), NodeProblem> {
-        let (saved, follow) = self.read_wish(course.row).await?;
+        let (saved, follow) = self.read_pending(course.row).await?;
         let latest = self.find_latest(link.clone(), saved.allow_weak).await?;
         let root = latest.root;
         let rests = course.failed.is_some_and(|(failed, _, until)| failed == root && self.node.clock().now() < until);
@@ -229,7 +231,7 @@ impl Downloads {
         Ok(())
     }
 
-    /// Reports a problem, and returns it if following must end. A wish that has worked once outlasts all problems.
+    /// Reports a problem, and returns it if following must end. A subscription that has worked once outlasts all problems.
     async fn judge(
         &self,
         row: DownloadId,
@@ -252,18 +254,18 @@ impl Downloads {
         Ok(())
     }
 
-    async fn read_wish(&self, row: DownloadId) -> Result<(Download, Follow), NodeProblem> {
+    async fn read_pending(&self, row: DownloadId) -> Result<(Download, Follow), NodeProblem> {
         let saved = self.node.store().run(move |store| Ok(store.download(row)?.zip(store.follow(row)?))).await?;
         saved.ok_or_else(|| NodeProblem::failed("the node has lost the record of this download"))
     }
 
-    /// Gives the row of a follower the state of its last version. A `problem` ends the wish too.
+    /// Gives the row of a follower the state of its last version. A `problem` ends the subscription too.
     pub(super) async fn save_end_of_following(
         &self,
         row: DownloadId,
         problem: Option<NodeProblem>,
     ) -> Result<(), NodeProblem> {
-        let (saved, follow) = self.read_wish(row).await?;
+        let (saved, follow) = self.read_pending(row).await?;
         let save = move |store: &Store| {
             store.change_follow(row, |follow| follow.is_kept &= problem.is_none())?;
             if follow.fetched == Some(saved.root) {

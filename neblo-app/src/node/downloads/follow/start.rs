@@ -17,11 +17,13 @@ use super::{
     follower::Attempt,
 };
 use crate::{
-    codes::link::{Kind, Link, Target},
-    content::{Extras, Outboards, Root},
+    formats::codes::link::{Kind, Link, Target},
     node::{downloads::Downloads, mount::is_empty_folder},
     problem::{Code, NodeProblem},
-    store::{Download, DownloadId, DownloadState, Follow, NewDownload},
+    storage::{
+        content::{Extras, Outboards, Root},
+        store::{Download, DownloadId, DownloadState, Follow, NewDownload},
+    },
 };
 
 impl Downloads {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::body::Bytes;
 
-use crate::{config::MemoryShares, content::Root};
+use crate::{config::MemoryShares, storage::content::Root};
 
 /// A player waits for one block after each jump. That takes a tenth of a second at 20 Mbit/s.
 pub(super) const BLOCK: u64 = 256 * 1024;

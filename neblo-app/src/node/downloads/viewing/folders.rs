@@ -6,11 +6,11 @@ use parking_lot::Mutex;
 
 use super::GIVE_UP_AFTER;
 use crate::{
-    api::KnownFiles,
-    codes::link::{Kind, Link, Target},
-    content::Root,
+    formats::codes::link::{Kind, Link, Target},
+    model::KnownFiles,
     node::downloads::Downloads,
     problem::NodeProblem,
+    storage::content::Root,
     tasks,
 };
 

@@ -11,13 +11,17 @@ use parking_lot::Mutex;
 
 use super::View;
 use crate::{
-    codes::link::{Inside, Kind, Link, Target},
-    content::{Fingerprint, Manifest, ManifestEntry, Outboards, Root, find_root},
-    names::windows::join_name,
+    formats::{
+        codes::link::{Inside, Kind, Link, Target},
+        names::windows::join_name,
+    },
     node::downloads::Downloads,
     problem::NodeProblem,
-    store::{Download, DownloadId, DownloadState, Store, StoreError},
-    traces::find_time_taken,
+    storage::{
+        content::{Fingerprint, Manifest, ManifestEntry, Outboards, Root, find_root},
+        store::{Download, DownloadId, DownloadState, Store, StoreError},
+        traces::find_time_taken,
+    },
 };
 
 /// Most downloaded files that the node looks among. The latest come first.

@@ -34,13 +34,13 @@ use self::{
     thumbnails::KnownPreviews,
 };
 use crate::{
-    codes::link::{Inside, Kind, Link, Target, Wanted},
-    content::{Manifest, Outboards, Root},
+    formats::codes::link::{Inside, Kind, Link, Target, Wanted},
     node::{
         downloads::{Downloads, latest::forget_unused_versions},
         run_blocking,
     },
     problem::{NextStep, NodeProblem},
+    storage::content::{Manifest, Outboards, Root},
 };
 
 /// Time without data after which a view fails. A browser has few connections, and its user waits.

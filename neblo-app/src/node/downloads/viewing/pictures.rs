@@ -10,7 +10,7 @@ use super::{
 use crate::{
     node::downloads::Downloads,
     problem::NodeProblem,
-    thumbnails::{Size, is_photo},
+    storage::thumbnails::{Size, is_photo},
 };
 
 impl Downloads {

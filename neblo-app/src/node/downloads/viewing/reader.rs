@@ -21,11 +21,11 @@ use super::{
     cache::BLOCK,
 };
 use crate::{
-    content::{OrderedTarget, Root, Sink},
     node::downloads::Downloads,
     problem::NodeProblem,
+    storage::content::{OrderedTarget, Root, Sink},
+    streams::transfer::Fetcher,
     tasks,
-    transfer::Fetcher,
 };
 
 /// Longest padded load.

@@ -18,17 +18,21 @@ use tokio::sync::OnceCell;
 
 use super::{View, cache::THUMBNAIL, reader::Reader};
 use crate::{
-    codes::link::{Inside, Kind, Link, Target, Wanted},
-    content::Root,
-    metadata::{
-        Metadata,
-        lease::Lease,
-        previews::{HEADER, MAX_THUMBNAILS, PreviewIndex, decode_times, find_previews, hash_path},
+    formats::{
+        codes::link::{Inside, Kind, Link, Target, Wanted},
+        metadata::{
+            Metadata,
+            lease::Lease,
+            previews::{HEADER, MAX_THUMBNAILS, PreviewIndex, decode_times, find_previews, hash_path},
+        },
     },
     node::{context::versions::WINDOW, downloads::Downloads},
     problem::{Code, NodeProblem},
-    thumbnails::{Size, is_photo},
-    traces::may_tell_time,
+    storage::{
+        content::Root,
+        thumbnails::{Size, is_photo},
+        traces::may_tell_time,
+    },
 };
 
 /// Folders whose previews the node remembers.

@@ -11,10 +11,9 @@ use neblo_platform::{
 
 use super::{Copies, list_needed};
 use crate::{
-    api::KeeperTrouble,
-    kept_files::KeptFolder,
-    metadata::kept_copy::{CopyState, KeptCopy, Label, Standing},
-    store::is_locked,
+    formats::metadata::kept_copy::{CopyState, KeptCopy, Label, Standing},
+    model::KeeperTrouble,
+    storage::{kept_files::KeptFolder, store::is_locked},
 };
 
 pub(super) fn describe_trouble(error: &io::Error) -> KeeperTrouble {

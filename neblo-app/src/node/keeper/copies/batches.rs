@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Copies;
-use crate::metadata::{kept_copy::KeptCopy, lease::Lease};
+use crate::formats::metadata::{kept_copy::KeptCopy, lease::Lease};
 
 impl Copies {
     /// Takes an untrusted lease from a publisher who hands over for this batch. Returns its copy, if there is one.

@@ -7,11 +7,13 @@ use neblo_platform::durable::sync_all_below;
 
 use super::{Copies, CopyError, list_needed};
 use crate::{
-    content::{MAX_SMALL, Root},
-    kept_files::KeptFiles,
-    metadata::{
+    formats::metadata::{
         kept_copy::{CopyState, KeptCopy, Standing},
         lease::LeaseId,
+    },
+    storage::{
+        content::{MAX_SMALL, Root},
+        kept_files::KeptFiles,
     },
 };
 

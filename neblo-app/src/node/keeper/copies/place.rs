@@ -13,10 +13,12 @@ use serde::{Deserialize, Serialize};
 
 use super::Copies;
 use crate::{
-    kept_files::KeptFolder,
-    metadata::kept_copy::{KeptCopy, Owner, Standing},
+    formats::{
+        metadata::kept_copy::{KeptCopy, Owner, Standing},
+        units::human,
+    },
     problem::NodeProblem,
-    units::human,
+    storage::kept_files::KeptFolder,
 };
 
 /// The usual folder, in the data directory.

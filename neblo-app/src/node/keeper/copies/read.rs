@@ -5,11 +5,13 @@ use std::sync::{Arc, OnceLock};
 
 use super::Copies;
 use crate::{
-    content::{Attributes, Content, ContentError, MAX_SMALL, Root},
-    kept_files::KeptFiles,
-    metadata::{
+    formats::metadata::{
         kept_copy::{CopyState, KeptCopy},
         lease::LeaseId,
+    },
+    storage::{
+        content::{Attributes, Content, ContentError, MAX_SMALL, Root},
+        kept_files::KeptFiles,
     },
 };
 

@@ -10,22 +10,24 @@ use parking_lot::RwLock;
 use tempfile::TempDir;
 
 use crate::{
-    api::KeptState,
-    content::{Content, GROUP, MAX_WINDOW, Manifest, ManifestEntry, MemoryContent, Root},
-    index::{KeepingRow, Leases},
-    kept_files::estimate_space,
-    metadata::{
+    formats::metadata::{
         Metadata,
         kept_copy::{KeptCopy, Owner},
         lease::{Lease, LeaseId, choose_last_day, derive_key},
         revocation::{RevocationRow, to_prefix},
     },
+    frontend::api::KeptState,
     node::keeper::{
         copies::{Beginning, Copies, CopyError, Fault, KeepOrder},
         report::describe_state,
     },
     problem::NodeProblem,
-    store::Store,
+    storage::{
+        content::{Content, GROUP, MAX_WINDOW, Manifest, ManifestEntry, MemoryContent, Root},
+        index::{KeepingRow, Leases},
+        kept_files::estimate_space,
+        store::Store,
+    },
 };
 
 /// It lies on the grid of leases.
@@ -37,7 +39,7 @@ pub(super) struct File {
 }
 
 impl File {
-    pub(super) fn draw(seed: u64, len: usize) -> Arc<Self> {
+    pub(super) fn random(seed: u64, len: usize) -> Arc<Self> {
         let mut bytes = vec![0; len];
         blake3::Hasher::new().update(&seed.to_be_bytes()).finalize_xof().fill(&mut bytes);
         Self::new(bytes)
@@ -155,7 +157,8 @@ impl Lab {
     pub(super) fn lose_database(&mut self) {
         self.kill();
         for ending in ["", "-wal", "-shm"] {
-            let _is_absent = fs::remove_file(self.data_dir().join(format!("{}{ending}", crate::store::FILE_NAME)));
+            let _is_absent =
+                fs::remove_file(self.data_dir().join(format!("{}{ending}", crate::storage::store::FILE_NAME)));
         }
     }
 
@@ -363,7 +366,7 @@ fn begin(version: &Version) -> Beginning {
     Beginning { list: Some(version.list.bytes.clone()), attributes: Vec::new() }
 }
 
-fn encode(content: &dyn Content, len: u64) -> Result<Vec<u8>, crate::content::ContentError> {
+fn encode(content: &dyn Content, len: u64) -> Result<Vec<u8>, crate::storage::content::ContentError> {
     let mut slice = Vec::new();
     content.encode(0..len, &mut slice).map(|()| slice)
 }

@@ -8,12 +8,14 @@ use rand::{RngExt, SeedableRng, rngs::Xoshiro256PlusPlus, seq::IndexedRandom};
 
 use super::lab::{FIRST_DAY, File, Lab, list_below};
 use crate::{
-    api::KeptState,
-    content::{MAX_SMALL, Root},
-    kept_files::{CAPACITY, estimate_space},
-    metadata::lease::LeaseId,
+    formats::metadata::lease::LeaseId,
+    frontend::api::KeptState,
     node::keeper::choices::adopt_named,
-    store::FILE_NAME,
+    storage::{
+        content::{MAX_SMALL, Root},
+        kept_files::{CAPACITY, estimate_space},
+        store::FILE_NAME,
+    },
 };
 
 const ALBUMS: usize = 8;
@@ -73,7 +75,7 @@ impl Year {
 
     fn draw_file(&mut self) -> std::sync::Arc<File> {
         let len = if self.rng.random_ratio(1, 25) { MAX_SMALL as usize + 1 } else { self.rng.random_range(1..60_000) };
-        File::draw(self.rng.random(), len)
+        File::random(self.rng.random(), len)
     }
 
     fn draw_folder(&mut self) -> PathBuf {
@@ -245,7 +247,7 @@ impl Year {
             self.check_promises(may_lack_room);
         } else {
             assert_eq!(list_below(&self.disk), [].into(), "it writes to the bare mount point");
-            assert!(self.lab.copies().find_trouble().is_some());
+            assert!(self.lab.copies().diagnose().is_some());
         }
     }
 

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{content::SliceError, problem::NextStep};
+use crate::{problem::NextStep, storage::content::SliceError};
 
 /// The reason why a download cannot start, continue or finish. Verified data stays in the part file.
 #[derive(Debug, thiserror::Error)]

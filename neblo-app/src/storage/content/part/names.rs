@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::PartError;
-use crate::{content::Root, names::MAX_NAME};
+use crate::{formats::names::MAX_NAME, storage::content::Root};
 
 pub(super) const PART: &str = ".neblo-part";
 pub(super) const RANGES: &str = ".neblo-ranges";

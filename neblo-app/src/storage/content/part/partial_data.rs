@@ -9,7 +9,7 @@ use super::{
     names::{PART, RANGES, part_and_ranges},
     read_progress,
 };
-use crate::content::Root;
+use crate::storage::content::Root;
 
 /// The two files of an unfinished download. All methods block on the disk.
 #[derive(Debug)]

@@ -1,5 +1,5 @@
 use super::*;
-use crate::content::{Content, MemoryContent, SliceError};
+use crate::storage::content::{Content, MemoryContent, SliceError};
 use neblo_fuzz::{Run, fuzz_tests};
 
 const LEN: usize = 100_000;

@@ -13,12 +13,12 @@ use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 
 use super::*;
 use crate::{
-    content::{Content, ContentError, MemoryContent, MemoryTarget},
-    tasks,
-    transfer::{
+    storage::content::{Content, ContentError, MemoryContent, MemoryTarget},
+    streams::transfer::{
         Catalogue, FetchOptions, Fetcher, NoMoreSources, RateLimiter, ServeOptions, Sources, Status, serve,
         tests::fetch_files,
     },
+    tasks,
 };
 
 /// Content that counts the bytes of its answers.

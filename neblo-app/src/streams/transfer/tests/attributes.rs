@@ -1,7 +1,7 @@
 //! Attributes of files, which arrive with the first window.
 
 use super::*;
-use crate::content::{MAX_MANIFEST, MemoryContent, MemoryTarget};
+use crate::storage::content::{MAX_MANIFEST, MemoryContent, MemoryTarget};
 
 /// A source with one open stream. It records how the stream ended.
 struct Ready(Option<Duplex>, Option<String>);

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::*;
-use crate::content::{MAX_MANIFEST, Manifest, MemoryContent, Outboards, walk};
+use crate::storage::content::{MAX_MANIFEST, Manifest, MemoryContent, Outboards, walk};
 
 #[test]
 fn files_of_any_length_arrive() {

@@ -6,7 +6,7 @@ use super::{
     wire::{Request, Response},
     *,
 };
-use crate::content::MemoryContent;
+use crate::storage::content::MemoryContent;
 use crate::tasks;
 
 /// Files that must be requested before the one that arrives is complete.

@@ -3,8 +3,8 @@
 use std::{ops::Range, sync::atomic::AtomicBool};
 
 use super::*;
-use crate::content::{MemoryContent, MemoryTarget};
-use crate::transfer::padding::RECORD;
+use crate::storage::content::{MemoryContent, MemoryTarget};
+use crate::streams::transfer::padding::RECORD;
 
 /// Fetches `lens` as one download. Returns the number of records that its streams need.
 async fn count_records(net: &Testnet, lens: &[usize], rate: Option<u64>) -> u64 {

@@ -8,7 +8,9 @@ use std::{
 use futures::future::{BoxFuture, FutureExt};
 
 use super::*;
-use crate::content::{MemoryContent, MemoryTarget, OrderedTarget, Outboards, PartError, SourceFile, hash_file};
+use crate::storage::content::{
+    MemoryContent, MemoryTarget, OrderedTarget, Outboards, PartError, SourceFile, hash_file,
+};
 use crate::tasks;
 
 /// A publisher that flips a bit in every slice.

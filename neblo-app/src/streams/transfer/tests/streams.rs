@@ -5,7 +5,7 @@ use std::fs;
 use proptest::prelude::*;
 
 use super::*;
-use crate::content::MemoryContent;
+use crate::storage::content::MemoryContent;
 use crate::tasks;
 
 /// A source with a single stream.

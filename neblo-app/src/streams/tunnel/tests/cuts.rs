@@ -60,13 +60,13 @@ impl AsyncWrite for Cuttable {
 }
 
 /// A tunnel to a service, and what replaces its streams at both ends.
-struct Lasting {
+struct Resumable {
     tunnel: Tunnel,
     here: StreamSupply<Cuttable>,
     there: StreamSupply<Cuttable>,
 }
 
-impl Lasting {
+impl Resumable {
     /// The first stream carries so many bytes.
     fn start(endpoint: Endpoint, carries: usize) -> Self {
         let (near, far) = cuttable(carries);
@@ -101,7 +101,7 @@ async fn connections_survive_all_cuts() {
             });
         }
     });
-    let mut lasting = Lasting::start(endpoint, 1);
+    let mut lasting = Resumable::start(endpoint, 1);
     let tunnel = lasting.tunnel.clone();
     let clients = (0..3u8).map(|number| {
         let tunnel = tunnel.clone();
@@ -132,9 +132,9 @@ async fn connections_survive_all_cuts() {
 }
 
 /// Returns a tunnel, with a program and a service that are connected through it.
-async fn start_session() -> (Lasting, TcpStream, TcpStream) {
+async fn start_session() -> (Resumable, TcpStream, TcpStream) {
     let (listener, endpoint) = listener().await;
-    let lasting = Lasting::start(endpoint, usize::MAX);
+    let lasting = Resumable::start(endpoint, usize::MAX);
     let (mut program, _forwarding) = connect(&lasting.tunnel).await;
     program.write_all(b"hello").await.unwrap();
     let (mut service, _) = in_time(listener.accept()).await.unwrap();

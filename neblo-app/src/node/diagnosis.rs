@@ -10,15 +10,15 @@ use super::{
     net::Net,
 };
 use crate::{
-    api::Computers,
-    codes::address::Reach,
     config::{CONFIG_FILE, PathSettings, Policy, Settings, bootstrap_peer},
+    formats::codes::address::Reach,
+    model::Computers,
     problem::{Code, NextStep, NodeProblem, quote},
 };
 
 /// Explains what cuts this node off, if it knows that.
-pub(crate) fn find_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
-    find_local_trouble(net, data, config).or_else(|| find_other_settings(net, data, config)).or_else(|| {
+pub(crate) fn diagnose(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
+    diagnose_locally(net, data, config).or_else(|| find_other_settings(net, data, config)).or_else(|| {
         if net.connected() > 0 {
             return None;
         }
@@ -109,8 +109,8 @@ fn hash_network(config: &Settings, join_cost: u8, policy: Policy) -> String {
 }
 
 /// The same for causes on this computer alone.
-pub(crate) fn find_local_trouble(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
-    find_twin(net, data).or_else(|| {
+pub(crate) fn diagnose_locally(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
+    find_duplicate_id(net, data).or_else(|| {
         (net.connected() == 0 && is_offline(&config.listen, &net.addresses())).then(|| {
             unreachable("this computer has no network connection")
                 .advise("connect it to a network; the node then joins the others by itself")
@@ -119,7 +119,7 @@ pub(crate) fn find_local_trouble(net: &Net, data: &DataDir, config: &Settings) -
 }
 
 /// Explains that another node runs with this identity.
-pub(crate) fn find_twin(net: &Net, data: &DataDir) -> Option<NodeProblem> {
+pub(crate) fn find_duplicate_id(net: &Net, data: &DataDir) -> Option<NodeProblem> {
     net.host().has_twin().then(|| {
         let file = quote(&data.path().join(IDENTITY_FILE));
         unreachable("another node runs with the same identity, and the two cut each other off").advise(format!(
@@ -159,7 +159,7 @@ mod tests {
         let peer = libp2p::PeerId::random();
         let explain = |at: &str, why| {
             let address = format!("{at}/p2p/{peer}").parse().unwrap();
-            crate::Problem::from(explain_closed_door(&address, Reach::of(&address), &why)).to_string()
+            crate::problem::Problem::from(explain_closed_door(&address, Reach::of(&address), &why)).to_string()
         };
         let closed = explain("/ip4/8.8.4.4/tcp/4001", DialCause::NoAnswer);
         assert!(

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{codes::address::Reach, config::Policy};
+use crate::{config::Policy, formats::codes::address::Reach};
 
 /// `neblo invite`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -32,7 +32,7 @@ pub(crate) struct Preview {
     /// The photos and films that say when they were taken. Cleaning removes that, unless it is asked not to.
     pub(crate) timed: usize,
     /// The files that cleaning would leave out, by the reason.
-    pub(crate) left_out: crate::traces::Refused,
+    pub(crate) left_out: crate::storage::traces::Refused,
     /// The files for which the last two took too long to find out.
     pub(crate) untried: usize,
 }

@@ -11,7 +11,7 @@ use neblo_host::SavedState;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
-use crate::store::{Store, StoreError};
+use crate::storage::store::{Store, StoreError};
 
 /// Database setting that stores [`Remembered`].
 const REMEMBERED: &str = "network";
@@ -81,15 +81,15 @@ impl Remembered {
     }
 }
 
-/// The memory and the thread that saves it.
+/// The state and the thread that saves it.
 #[derive(Debug)]
-pub(super) struct Memory {
+pub(super) struct PersistedState {
     store: Store,
     remembered: Arc<Mutex<Remembered>>,
     writer: Mutex<Option<Writer>>,
 }
 
-/// Saves the memory on its own thread, because the task that owns the swarm must not wait for the disk.
+/// Saves the state on its own thread, because the task that owns the swarm must not wait for the disk.
 #[derive(Debug)]
 struct Writer {
     changed: SyncSender<()>,
@@ -112,7 +112,7 @@ fn write_changes(store: &Store, remembered: &Mutex<Remembered>, changes: &Receiv
     }
 }
 
-/// Saves the memory as it is now. A failure is logged, and the node continues.
+/// Saves the state as it is now. A failure is logged, and the node continues.
 fn save(store: &Store, remembered: &Mutex<Remembered>) {
     // An older state must not be written last.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
@@ -125,7 +125,7 @@ fn save(store: &Store, remembered: &Mutex<Remembered>) {
     }
 }
 
-impl Drop for Memory {
+impl Drop for PersistedState {
     /// Waits until the last change is saved.
     fn drop(&mut self) {
         let writer = self.writer.get_mut().take();
@@ -136,8 +136,8 @@ impl Drop for Memory {
     }
 }
 
-impl Memory {
-    /// Loads the memory, or starts an empty one if it cannot be parsed.
+impl PersistedState {
+    /// Loads the state, or starts an empty one if it cannot be parsed.
     pub(super) fn open(store: Store) -> Result<Self, StoreError> {
         let remembered = store.setting(REMEMBERED)?.and_then(|text| serde_json::from_str(&text).ok());
         Ok(Self { store, remembered: Arc::new(Mutex::new(remembered.unwrap_or_default())), writer: Mutex::default() })
@@ -148,7 +148,7 @@ impl Memory {
         self.lock().clone()
     }
 
-    /// Changes the memory. The thread saves it if it differs.
+    /// Changes the state. The thread saves it if it differs.
     pub(super) fn change(&self, change: impl FnOnce(&mut Remembered)) {
         let mut remembered = self.lock();
         let before = remembered.clone();
@@ -164,11 +164,11 @@ impl Memory {
                 Err(error) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
             }
         }
-        // A full channel means that the writer has not read the memory yet. It will save this change too.
+        // A full channel means that the writer has not read the state yet. It will save this change too.
         let _told = writer.as_ref().map(|writer| writer.changed.try_send(()));
     }
 
-    /// Saves the memory at once. Blocks on the disk.
+    /// Saves the state at once. Blocks on the disk.
     pub(super) fn flush(&self) {
         save(&self.store, &self.remembered);
     }

@@ -11,20 +11,20 @@ use crate::problem::{NextStep, NodeProblem, Problem, quote};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ApiProblem {
     #[serde(flatten)]
-    pub(super) problem: Problem,
+    pub(crate) problem: Problem,
     /// The next step, for programs that word it themselves. Later releases may add steps.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "read_known_step")]
     next: Option<NextStep>,
 }
 
 /// Skips a step of a later release. Its `hint` says the same.
-pub(super) fn read_known_step<'de, D: Deserializer<'de>>(from: D) -> Result<Option<NextStep>, D::Error> {
+pub(crate) fn read_known_step<'de, D: Deserializer<'de>>(from: D) -> Result<Option<NextStep>, D::Error> {
     Ok(serde_json::from_value(serde_json::Value::deserialize(from)?).ok())
 }
 
 impl ApiProblem {
     /// Words the next step for a command whose user has selected the node with the options `selection`.
-    pub(super) fn select_node(self, selection: &str) -> Problem {
+    pub(crate) fn select_node(self, selection: &str) -> Problem {
         match self.next {
             Some(step) => self.problem.hint(write_hint(&step, selection)),
             None => self.problem,

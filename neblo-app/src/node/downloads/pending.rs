@@ -1,4 +1,4 @@
-//! Starts downloads for callers that do not wait. A *wish* lasts until its download is in the list of transfers.
+//! Starts downloads for callers that do not wait. A download is *pending* until it is in the list of transfers.
 //!
 //! A file in a folder may wait long for that, because the node first needs the folder's list from its publisher.
 
@@ -16,21 +16,21 @@ use super::{
     request::DownloadRequest,
 };
 use crate::{
-    api::{GetEvent, GetOptions, ListedWish, WishRequest},
-    codes::{
+    formats::codes::{
         follow::FollowLink,
         link::{Target, Wanted},
     },
+    model::{GetEvent, GetOptions, ListedWish, WishRequest},
     node::{downloads::Downloads, path_locks::PathLocks},
     problem::{Code, NextStep, NodeProblem},
-    store::DownloadState,
+    storage::store::DownloadState,
     tasks,
 };
 
 /// Their name in the database.
 const SETTING: &str = "wishes";
-/// Most wishes. The node refuses more.
-const MAX_WISHES: usize = 2_000;
+/// Most pending downloads. The node refuses more.
+const MAX_PENDING: usize = 2_000;
 /// Time for a folder's list, and the pause before the next try.
 const LIST_WITHIN: Duration = Duration::from_secs(20);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
@@ -40,7 +40,7 @@ const SAVE_AFTER: Duration = Duration::from_millis(500);
 const MAX_NAMES: usize = 50;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Wish {
+struct PendingDownload {
     target: String,
     folder: PathBuf,
     follow: bool,
@@ -48,16 +48,16 @@ struct Wish {
 
 #[derive(Debug)]
 struct Pending {
-    wish: Wish,
+    download: PendingDownload,
     problem: Option<NodeProblem>,
     has_failed: bool,
     _cancel: DropGuard,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Wishes {
+pub(super) struct PendingDownloads {
     pending: Mutex<BTreeMap<String, Pending>>,
-    /// One wish for each publication at a time. The first fetches the list that the others need.
+    /// One pending download for each publication at a time. The first fetches the list that the others need.
     publications: PathLocks,
     changed: Notify,
 }
@@ -72,46 +72,54 @@ fn number_name(name: &str, number: usize) -> String {
 }
 
 impl Downloads {
-    /// Takes wishes for downloads into `folder`, and returns at once.
-    pub(crate) fn add_wishes(
+    /// Queues downloads into `folder`, and returns at once.
+    pub(crate) fn add_pending(
         &self,
         WishRequest { targets, follow }: WishRequest,
         folder: &Path,
     ) -> Result<(), NodeProblem> {
-        if self.wishes.pending.lock().len().saturating_add(targets.len()) > MAX_WISHES {
-            return Err(NodeProblem::usage(format!("more than {MAX_WISHES} downloads would wait"))
+        if self.pending.pending.lock().len().saturating_add(targets.len()) > MAX_PENDING {
+            return Err(NodeProblem::usage(format!("more than {MAX_PENDING} downloads would wait"))
                 .advise("get their whole folder"));
         }
-        targets.into_iter().for_each(|target| self.start_wish(Wish { target, folder: folder.to_owned(), follow }));
+        targets
+            .into_iter()
+            .for_each(|target| self.start_pending(PendingDownload { target, folder: folder.to_owned(), follow }));
         Ok(())
     }
 
-    pub(crate) fn list_wishes(&self) -> Vec<ListedWish> {
+    pub(crate) fn list_pending(&self) -> Vec<ListedWish> {
         let describe = |it: &Pending| ListedWish {
-            target: it.wish.target.clone(),
+            target: it.download.target.clone(),
             has_failed: it.has_failed,
             problem: it.problem.clone().map(Into::into),
         };
-        self.wishes.pending.lock().values().map(describe).collect()
+        self.pending.pending.lock().values().map(describe).collect()
     }
 
-    pub(crate) fn remove_wish(&self, target: &str) {
-        self.wishes.pending.lock().remove(target);
-        self.wishes.changed.notify_one();
+    pub(crate) fn remove_pending(&self, target: &str) {
+        self.pending.pending.lock().remove(target);
+        self.pending.changed.notify_one();
     }
 
-    /// Resumes the wishes of the last run, and saves each change until the node stops.
-    pub(in crate::node) async fn keep_wishes(self) {
+    /// Resumes the pending downloads of the last run, and saves each change until the node stops.
+    pub(in crate::node) async fn keep_pending(self) {
         let saved = self.node.store().run(|store| store.setting(SETTING)).await.ok().flatten();
-        let saved: Vec<Wish> = saved.and_then(|saved| serde_json::from_str(&saved).ok()).unwrap_or_default();
+        let saved: Vec<PendingDownload> = saved.and_then(|saved| serde_json::from_str(&saved).ok()).unwrap_or_default();
         if !saved.is_empty() {
             self.node.wait_after_start().await;
         }
-        saved.into_iter().for_each(|wish| self.start_wish(wish));
+        saved.into_iter().for_each(|download| self.start_pending(download));
         loop {
-            self.wishes.changed.notified().await;
-            let open: Vec<_> =
-                self.wishes.pending.lock().values().filter(|it| !it.has_failed).map(|it| it.wish.clone()).collect();
+            self.pending.changed.notified().await;
+            let open: Vec<_> = self
+                .pending
+                .pending
+                .lock()
+                .values()
+                .filter(|it| !it.has_failed)
+                .map(|it| it.download.clone())
+                .collect();
             let text = serde_json::to_string(&open).unwrap_or_default();
             if let Err(error) = self.node.store().run(move |store| store.set_setting(SETTING, &text)).await {
                 tracing::warn!(target: "neblo", %error, "cannot save which downloads wait");
@@ -120,34 +128,41 @@ impl Downloads {
         }
     }
 
-    fn start_wish(&self, wish: Wish) {
+    fn start_pending(&self, download: PendingDownload) {
         let (downloads, cancel) = (self.clone(), self.node.stopping.child_token());
-        let pending =
-            Pending { wish: wish.clone(), problem: None, has_failed: false, _cancel: cancel.clone().drop_guard() };
-        self.wishes.pending.lock().insert(wish.target.clone(), pending);
-        self.wishes.changed.notify_one();
+        let pending = Pending {
+            download: download.clone(),
+            problem: None,
+            has_failed: false,
+            _cancel: cancel.clone().drop_guard(),
+        };
+        self.pending.pending.lock().insert(download.target.clone(), pending);
+        self.pending.changed.notify_one();
         tasks::spawn(CancellationToken::run_until_cancelled_owned(cancel, async move {
-            while let Err(problem) = downloads.start_wished(&wish).await {
+            while let Err(problem) = downloads.start_requested(&download).await {
                 let has_failed = problem.code != Code::Unreachable;
-                if let Some(pending) = downloads.wishes.pending.lock().get_mut(&wish.target) {
+                if let Some(pending) = downloads.pending.pending.lock().get_mut(&download.target) {
                     (pending.problem, pending.has_failed) = (Some(problem), has_failed);
                 }
                 if has_failed {
-                    return downloads.wishes.changed.notify_one();
+                    return downloads.pending.changed.notify_one();
                 }
                 downloads.node.clock().sleep(RETRY_AFTER).await;
             }
-            downloads.remove_wish(&wish.target);
+            downloads.remove_pending(&download.target);
         }));
     }
 
-    async fn start_wished(&self, Wish { target, folder, follow }: &Wish) -> Result<(), NodeProblem> {
+    async fn start_requested(
+        &self,
+        PendingDownload { target, folder, follow }: &PendingDownload,
+    ) -> Result<(), NodeProblem> {
         let wanted = match FollowLink::find(target)? {
-            Some(link) if *follow => return self.start_wished_follow(link, folder).await,
+            Some(link) if *follow => return self.start_requested_follow(link, folder).await,
             Some(link) => Wanted::Whole(Target::Link(self.find_latest(link, false).await?)),
             None => self.node.parse_wanted(target)?,
         };
-        let _one_at_a_time = self.wishes.publications.lock(Path::new(&hex::encode(wanted.publication().root()))).await;
+        let _one_at_a_time = self.pending.publications.lock(Path::new(&hex::encode(wanted.publication().root()))).await;
         self.node.check_nodes("fetch", false).await?;
         let (link, inside) = match wanted {
             Wanted::Whole(Target::Link(link)) => (link, None),
@@ -188,7 +203,7 @@ impl Downloads {
         if is_listed { Ok(()) } else { Err(NodeProblem::usage(format!("you have it already: {}", path.display()))) }
     }
 
-    async fn start_wished_follow(&self, link: FollowLink, folder: &Path) -> Result<(), NodeProblem> {
+    async fn start_requested_follow(&self, link: FollowLink, folder: &Path) -> Result<(), NodeProblem> {
         let options = GetOptions {
             target: link.to_string(),
             output: folder.display().to_string(),

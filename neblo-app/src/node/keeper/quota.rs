@@ -19,7 +19,7 @@ pub(super) enum Rank {
 
 /// A keeper's holdings with their space, in the order of eviction.
 #[derive(Debug)]
-pub(super) struct Room<T> {
+pub(super) struct Quota<T> {
     size: u64,
     used: u64,
     spare: Vec<(T, u64)>,
@@ -31,7 +31,7 @@ pub(super) struct Room<T> {
     spare_space: u64,
 }
 
-impl<T: Copy> Room<T> {
+impl<T: Copy> Quota<T> {
     pub(super) fn new(size: u64, mut held: Vec<(T, u64, Rank)>) -> Self {
         held.sort_by_key(|(.., rank)| match *rank {
             Rank::Spare(day) => day.into(),
@@ -113,7 +113,7 @@ mod tests {
     fn offer_in_turn(spaces: impl IntoIterator<Item = u64>) -> Vec<u64> {
         let mut copies = Vec::<(u64, u64, Rank)>::new();
         for (number, space) in (0..).zip(spaces) {
-            if let Some(evicted) = Room::new(100, copies.clone()).admit(space, space) {
+            if let Some(evicted) = Quota::new(100, copies.clone()).admit(space, space) {
                 copies.retain(|(number, ..)| !evicted.contains(number));
                 copies.push((number, space, Rank::Served(number)));
             }
@@ -138,7 +138,7 @@ mod tests {
     fn spare_copies_go_first_and_pinned_ones_never() {
         let held =
             [("served", Rank::Served(0)), ("late", Rank::Spare(9)), ("early", Rank::Spare(2)), ("own", Rank::Pinned)];
-        let measure = |size| Room::new(size, held.map(|(name, rank)| (name, 20, rank)).to_vec());
+        let measure = |size| Quota::new(size, held.map(|(name, rank)| (name, 20, rank)).to_vec());
         assert_eq!(measure(100).admit(20, 20), Some(vec![]));
         assert_eq!(measure(100).admit(30, 30), Some(vec!["early"]));
         assert_eq!(measure(100).admit(60, 60), Some(vec!["early", "late"]));

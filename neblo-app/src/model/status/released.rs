@@ -47,7 +47,7 @@ pub struct Status {
     pub leaders: usize,
     /// Counts of `neblo expose` and `neblo connect`.
     #[serde(default)]
-    pub services: crate::api::Services,
+    pub services: crate::model::Services,
     /// Counters since the start: frames, bytes by kind, drops, dials, violations.
     #[serde(default)]
     pub counters: std::collections::BTreeMap<String, u64>,
@@ -56,10 +56,10 @@ pub struct Status {
     pub clock_ahead: i64,
     /// The computers of a small network. `None` in a larger one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub computers: Option<crate::api::Computers>,
+    pub computers: Option<crate::model::Computers>,
     /// The circle, if the network is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub circle: Option<crate::api::Circle>,
+    pub circle: Option<crate::model::Circle>,
     /// Whether the user agrees to share among fewer than four computers. `None` if nobody has asked yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allows_weak: Option<bool>,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{index::Order, problem::Problem};
+use crate::{problem::Problem, storage::index::Order};
 
 /// `neblo search`: the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,23 +2,23 @@
 
 use neblo_host::reachability::{Advice, IpfsState, Lease, Port, Reachability, Reached, RouterAnswer, Shortage};
 
-use crate::api;
+use crate::model;
 
 /// The way out for friends who cannot open a port.
 const MEET: &str =
     "let friends meet through IPFS, whose hosts then see your IP address: `neblo stop`, `neblo up --meet-through-ipfs`";
 
 /// Describes the reachability for `neblo status`. `could_meet` tells whether the user could turn on meeting through IPFS.
-pub(crate) fn describe(facts: &Reachability, could_meet: bool) -> api::Reachability {
+pub(crate) fn describe(facts: &Reachability, could_meet: bool) -> model::Reachability {
     let offers_meeting = could_meet && matches!(facts.state, Reached::Unreachable | Reached::Local);
-    api::Reachability {
+    model::Reachability {
         state: match facts.state {
-            Reached::Public => api::Reached::Public,
-            Reached::Forwarded => api::Reached::Forwarded,
-            Reached::Relayed => api::Reached::Relayed,
-            Reached::Local => api::Reached::Local,
-            Reached::Unreachable => api::Reached::Unreachable,
-            _ => api::Reached::Checking,
+            Reached::Public => model::Reached::Public,
+            Reached::Forwarded => model::Reached::Forwarded,
+            Reached::Relayed => model::Reached::Relayed,
+            Reached::Local => model::Reached::Local,
+            Reached::Unreachable => model::Reached::Unreachable,
+            _ => model::Reached::Checking,
         },
         relays: facts.relays.len(),
         relay_ids: facts.relays.iter().map(ToString::to_string).collect(),

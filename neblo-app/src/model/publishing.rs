@@ -6,10 +6,9 @@ use neblo_platform::file_id::identify;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    codes::link::to_short,
-    metadata::unlisted::UNLISTED_TAG,
+    formats::{codes::link::to_short, metadata::unlisted::UNLISTED_TAG},
     problem::{NodeProblem, Problem},
-    traces::Refused,
+    storage::traces::Refused,
 };
 
 /// `neblo publish`: the request.

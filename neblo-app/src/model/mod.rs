@@ -1,0 +1,28 @@
+//! The requests that a node takes, and its answers. All front ends share them, and programs find them in [`api`](crate::api).
+
+mod circle;
+mod computers;
+mod drafts;
+mod getting;
+pub(crate) mod hints;
+mod keeping;
+mod preferences;
+mod publishing;
+pub(crate) mod reachability;
+mod searching;
+mod services;
+mod status;
+mod types;
+
+pub use circle::*;
+pub use computers::Computers;
+pub(crate) use drafts::{DraftFile, NewDraft, Preview};
+pub use getting::*;
+pub(crate) use hints::{write_hint, write_warning};
+pub(crate) use keeping::*;
+pub(crate) use preferences::{PreferenceChanges, Preferences};
+pub use publishing::*;
+pub use searching::*;
+pub use services::*;
+pub use status::*;
+pub use types::*;

@@ -1,0 +1,3 @@
+//! Keeps the released path of a front end.
+
+pub use crate::frontend::foreground::run::run;
