@@ -84,7 +84,7 @@ impl Topic {
 
     /// Reads the topic: first what this node has, in the order of its appearance, and then what comes.
     ///
-    /// A stream yields each post once. A later stream begins anew, so remember the [ids](Post::id) that you have handled. Reading sends
+    /// A stream yields each post once. A later stream starts over, so remember the [ids](Post::id) that you have handled. Reading sends
     /// nothing, and a slow reader loses nothing. The stream ends with the node.
     pub fn read(&self) -> Posts {
         Posts::new(self.handle.shared.clone(), self.name.as_bytes())

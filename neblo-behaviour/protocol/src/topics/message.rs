@@ -39,7 +39,7 @@ record! {
 record! {
     /// Tells a partner the state of the sender's log.
     pub(crate) struct Summary {
-        /// A random number for this run of the sender. Positions count anew in each run.
+        /// A random number for this run of the sender. Positions start again in each run.
         1 => run: u64,
         /// The position of its latest entry.
         2 => last: u64,
