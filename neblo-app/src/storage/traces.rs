@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::reader::{check, clean, find_refusal, find_time_taken};
-use crate::{metadata::media_type_of, names::is_deceptive};
+use crate::formats::{metadata::media_type_of, names::is_deceptive};
 
 /// Most files, and most people, that one warning names.
 const MAX_EXAMPLES: usize = 5;
@@ -46,7 +46,7 @@ pub(crate) struct Report {
     pub(crate) sorts: Sorts,
 }
 
-/// What cleaning would do to some files.
+/// The effect that cleaning would have on some files.
 #[derive(Debug, Default)]
 pub(crate) struct Rehearsal {
     /// The files that would lose the time taken.

@@ -3,14 +3,11 @@
 //! | private | leaves the node as |
 //! |---|---|
 //! | a frame | bytes in an event, or from [`Node::handle`] as much of it as a released [`Frame`] holds |
-//! | a timer | a number in a released [`Timer`] |
+//! | a timer | a number in a released [`Timer`](crate::node::Timer) |
 //! | how the first relay was drawn | one more entry in the list of first relays |
 //!
 //! The rest are former names and methods. Nothing else uses them.
 
-use std::collections::BTreeMap;
-
-use derive_where::derive_where;
 use rand::Rng;
 
 use crate::address::{AddrRange, OverlayAddr};
@@ -21,7 +18,7 @@ use crate::directory::LeaderLookup;
 use crate::interface::Event;
 use crate::link::{DialFailure, LinkMessage, LinkTimer, Links};
 use crate::messaging::Messaging;
-use crate::node::{Frame, Input, Node, Output, Timer};
+use crate::node::{Frame, Input, Node, Output};
 use crate::paper::PaperCast;
 use crate::path::{Draw, FirstRelays, Paths};
 use crate::ring::{Fingers, Ring, RingTimer, Rounds};
@@ -44,31 +41,6 @@ impl<P: Peer> Node<P> {
 fn downgrade<P: Peer>(output: Output<P>) -> Option<Output<P>> {
     let Output::Event(Event::SendFrame { to, lane, frame }) = output else { return Some(output) };
     Some(Output::Send { to, lane, frame: Box::new(Frame::from_bytes(&frame).ok()?) })
-}
-
-/// Private timers that are running. The caller gets a number for each, in [`Timer::RetryInterval`].
-#[derive(Debug)]
-#[derive_where(Default)]
-pub(crate) struct NumberedTimers<T> {
-    running: BTreeMap<u64, T>,
-    count: u64,
-}
-
-impl<T> NumberedTimers<T> {
-    /// The numbers of real intervals count up from 1, and never get here.
-    const FIRST: u64 = 1 << 63;
-
-    pub(crate) fn insert<P>(&mut self, timer: T) -> Timer<P> {
-        self.count += 1;
-        self.running.insert(Self::FIRST + self.count, timer);
-        Timer::RetryInterval(Self::FIRST + self.count)
-    }
-
-    /// Returns the private timer that an expired one stands for, if any.
-    pub(crate) fn take<P>(&mut self, expired: Timer<P>) -> Option<T> {
-        let Timer::RetryInterval(number) = expired else { return None };
-        self.running.remove(&number)
-    }
 }
 
 /// Begins the subgroup of the entry that records a [`Draw`]. The last four bytes are free.
@@ -520,14 +492,6 @@ mod tests {
         assert_eq!(from_bytes(&frame.to_bytes()), Ok(LaterFrame::Link(LongerProbe { more: None, ..longer.clone() })));
         assert_eq!(Frame::<u32>::read_private(&frame.to_bytes()), Err(WireError::UnknownKind));
         assert!(send(LaterFrame::Unheard(longer)).is_none());
-    }
-
-    #[test]
-    fn a_private_timer_expires_once() {
-        let mut timers = NumberedTimers::default();
-        let [one, other]: [Timer<u32>; 2] = ["one", "other"].map(|name| timers.insert(name));
-        let expired = [other, Timer::RetryInterval(1), one, one].map(|timer| timers.take(timer));
-        assert_eq!(expired, [Some("other"), None, Some("one"), None]);
     }
 
     #[test]

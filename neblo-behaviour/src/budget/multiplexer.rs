@@ -273,9 +273,9 @@ mod tests {
     use tokio_util::compat::TokioAsyncReadCompatExt;
 
     use super::*;
-    use crate::{Clock, budget::MemoryBudget};
+    use crate::{budget::MemoryBudget, swarm::Clock};
 
-    /// Connects two multiplexers, of which the second has this budget. Returns both ends of a stream.
+    /// Connects two multiplexers. The second has this budget. Returns both ends of a stream.
     async fn connect(budget: &MemoryBudget) -> [MultiplexedStream; 2] {
         let (here, there) = duplex(1_000);
         let mut client = Multiplexer::new(here.compat(), Config::default(), Mode::Client, Account::default());

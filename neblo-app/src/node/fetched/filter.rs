@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::{Fetched, Key, derive_entry_keys, derive_path_key, explain, read_identity, read_keys};
-use crate::{content::Foreign, problem::NodeProblem};
+use crate::{problem::NodeProblem, storage::content::Foreign};
 
 /// Marks the data directory of any node.
 const DATABASE: &str = "neblo.sqlite";
@@ -35,7 +35,7 @@ impl Fetched {
         let (others, mut other_keys) = (list_other_nodes(&self.data_dir), BTreeSet::new());
         for dir in &others {
             match read_keys(dir) {
-                // That node belongs to another user.
+                // Another user owns that node.
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {}
                 read => other_keys.extend(read.map_err(|error| explain(&error))?),
             }

@@ -7,10 +7,11 @@ use libp2p::PeerId;
 use libp2p::identity::{Keypair, PublicKey};
 use neblo_behaviour::swarm::circle::{self, Chain, CodeKey};
 
-use super::{Circle, is_title, membership::SavedCode, peers::choose_invited_peers};
+use super::{Circle, is_title, peers::choose_invited_peers};
 use crate::address::Reach;
 use crate::code::Pass;
-use crate::{Error, Host, JoinCode};
+use crate::membership::SavedCode;
+use crate::{code::JoinCode, error::Error, host::Host};
 
 /// Most codes of one node. It must remember each one, or it could not take it back.
 const MAX_CODES: usize = 10_000;

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{BEGINS, Queue, StandInKeys, contact};
+use crate::{BEGINS, StandInKeys, contact, queue::Queue};
 use neblo_protocol::OverlayAddr;
 use neblo_protocol::context::{Contact, Time};
 use neblo_protocol::interface::{Announcement, Purpose};
@@ -86,7 +86,7 @@ impl Setting {
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Mix {
-    /// What holds for all members.
+    /// The setting of all members.
     pub setting: Setting,
     /// Members that do not know the relay count; hardened mechanism only. On links to and from them, chance decides whether a path
     /// continues.

@@ -1,0 +1,393 @@
+//! Requests and answers of `neblo publish` and `neblo unpublish`, and the publications that `neblo list` prints.
+
+use std::{io, path::Path};
+
+use neblo_platform::file_id::identify;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    formats::{codes::link::to_short, metadata::unlisted::UNLISTED_TAG},
+    problem::{NodeProblem, Problem},
+    storage::traces::Refused,
+};
+
+/// `neblo publish`: the request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct PublishRequest {
+    /// Absolute path of the file or folder.
+    pub path: String,
+    /// Name to publish under; the file's own by default.
+    pub name: Option<String>,
+    /// Tags.
+    #[serde(default)]
+    pub tags: Vec<(String, String)>,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub allow_weak: bool,
+}
+
+/// A [`PublishRequest`] with the options added after version 0.1. All are fields of one JSON object.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ExtendedPublishRequest {
+    /// The original request.
+    #[serde(flatten)]
+    pub request: PublishRequest,
+    /// Publish a folder's hidden files too.
+    #[serde(default)]
+    pub hidden: bool,
+    /// Publish private keys, passwords and folders that hold them too.
+    #[serde(default)]
+    pub secrets: bool,
+    /// The file that the user sees at the path. The node refuses if it sees another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<FileId>,
+}
+
+impl From<PublishRequest> for ExtendedPublishRequest {
+    fn from(request: PublishRequest) -> Self {
+        Self { request, ..Self::default() }
+    }
+}
+
+/// All options of publishing.
+///
+/// A choice for privacy holds for later versions too. So each has a second option that ends it. `false` chooses nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct PublishOptions {
+    /// Absolute path of the file or folder. A draft needs none.
+    #[serde(default)]
+    pub(crate) path: String,
+    /// Name to publish under; the file's own by default.
+    pub(crate) name: Option<String>,
+    /// Tags.
+    #[serde(default)]
+    pub(crate) tags: Vec<(String, String)>,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
+    /// Publish a folder's hidden files too.
+    #[serde(default)]
+    pub(crate) hidden: bool,
+    /// Publish private keys, passwords and folders that hold them too.
+    #[serde(default)]
+    pub(crate) secrets: bool,
+    /// The file that the user sees at the path. The node refuses if it sees another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) file: Option<FileId>,
+    /// Publish each new version too, and take the last one back.
+    #[serde(default)]
+    pub(crate) follow: bool,
+    /// Publish it again with the tags and options of the last time.
+    #[serde(default)]
+    pub(crate) again: bool,
+    /// Publish a copy without places, names and dates.
+    #[serde(default)]
+    pub(crate) clean: bool,
+    /// Publish the user's own files again, after `clean`.
+    #[serde(default)]
+    pub(crate) no_clean: bool,
+    /// Whether a cleaned copy says when photos and films were taken. Without it, as in the last version, or else not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) keep_time: Option<bool>,
+    /// Do not tell on which days the files were last changed.
+    #[serde(default)]
+    pub(crate) no_dates: bool,
+    /// Tell the dates again, after `no_dates`.
+    #[serde(default)]
+    pub(crate) dates: bool,
+    /// Do not let keepers hold a copy.
+    #[serde(default)]
+    pub(crate) no_copies: bool,
+    /// Let them again, after `no_copies`.
+    #[serde(default)]
+    pub(crate) copies: bool,
+    /// Whether a keeper holds it, and lists it with the next batch. Without it, as in the last version, or else not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) later: Option<bool>,
+    /// Let only those find it who have the link.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) unlisted: bool,
+    /// List it again, after `unlisted`.
+    #[serde(default)]
+    pub(crate) listed: bool,
+    /// Take back the earlier version with this name. For a draft, that is the folder of this name that was dropped before.
+    #[serde(default)]
+    pub(crate) replace: bool,
+    /// For a draft: replace the dropped folder of this name, but keep its files. A new file whose name is taken gets a number.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) add: bool,
+    /// Accept that it is on another drive than the last version.
+    #[serde(default)]
+    pub(crate) moved: bool,
+    /// Whether the node publishes this version by itself. Nobody can answer a question then.
+    #[serde(skip)]
+    pub(crate) is_automatic: bool,
+}
+
+impl PublishOptions {
+    pub(crate) fn is_later(&self) -> bool {
+        self.later == Some(true)
+    }
+
+    /// Whether it asks for an unlisted publication. Programs for earlier releases do that with a tag.
+    pub(crate) fn is_unlisted(&self) -> bool {
+        self.unlisted || self.tags.iter().any(|(key, _)| key == UNLISTED_TAG.0)
+    }
+
+    /// Lists the tags of the publication, with the one that makes it unlisted.
+    pub(crate) fn list_tags(&self) -> Vec<(String, String)> {
+        let unlisted = self.unlisted.then(|| (UNLISTED_TAG.0.to_owned(), UNLISTED_TAG.1.to_owned()));
+        self.tags.iter().cloned().chain(unlisted).collect()
+    }
+}
+
+/// Friends would ask leaders for the root of an unlisted publication, and those could then fetch it.
+pub(crate) fn explain_partial_catalogue() -> NodeProblem {
+    NodeProblem::failed("cannot publish it unlisted: in this network, computers must ask others for a link")
+        .advise("some run an older version of NEBLO, or too much is shared; ask your friends to update")
+}
+
+/// Identifies a file on a running system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct FileId {
+    /// Device number of the file system.
+    pub device: u64,
+    /// Inode number.
+    pub inode: u64,
+}
+
+impl FileId {
+    /// Identifies the file at this path.
+    pub(crate) fn of(path: &Path) -> io::Result<Self> {
+        identify(path).map(|(device, inode)| Self { device, inode })
+    }
+}
+
+/// `neblo publish`: the answer, one event a line.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub enum PublishEvent {
+    /// Reading the source.
+    Hashing {
+        /// Bytes read.
+        done: u64,
+        /// Bytes in all.
+        total: u64,
+    },
+    /// Announcing to the leader.
+    Announcing,
+    /// A warning to show.
+    Warning {
+        /// Its text.
+        message: String,
+    },
+    /// A leader has acknowledged it. The last line.
+    Published(Publication),
+    /// Publishing failed. The last line.
+    Error(Problem),
+}
+
+/// A publication, as `neblo publish` and `neblo list` print it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Publication {
+    /// The `neblo:` link.
+    pub link: String,
+    /// Root of the content's tree, 64 hex digits.
+    pub root: String,
+    /// The published name.
+    pub name: String,
+    /// Size shown to the user.
+    pub size: u64,
+    /// Whether it is a folder.
+    pub collection: bool,
+    /// Where the source is.
+    pub path: String,
+    /// Whether it is offered.
+    pub state: PublicationState,
+    /// The reason why it is not offered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The day it expires on unless it is renewed, days since 1970.
+    pub expiry_day: u32,
+}
+
+/// A [`Publication`], as `neblo list` prints it. All are fields of one JSON object.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ListedPublication {
+    /// The publication.
+    #[serde(flatten)]
+    pub(crate) publication: Publication,
+    /// Whether the node publishes each new version.
+    #[serde(default)]
+    pub(crate) follow: bool,
+    /// Whether only those find it who have the link.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) unlisted: bool,
+    /// The link to give to people. If the node publishes each new version, it leads to the latest one. Empty from older nodes.
+    #[serde(default)]
+    pub(crate) share_link: String,
+    /// Whether its drive has not answered, so that nobody knows if it has changed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) drive_silent: bool,
+    /// Whether its user has yet to say if the node publishes each new version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) undecided: bool,
+    /// The user's file or folder, if `path` is a cleaned copy of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) original: Option<String>,
+    /// Whether it is a cleaned copy, also of something that was dropped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_cleaned: bool,
+    /// Whether that copy says when photos and films were taken.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) keeps_time: bool,
+    /// The files that it lacks, by the reason why they cannot be cleaned.
+    #[serde(default, skip_serializing_if = "Refused::is_empty")]
+    pub(crate) left_out: Refused,
+    /// Says what the node has left out of this version, or why it publishes no new one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) note: Option<String>,
+    /// Whether only keepers list it, each version with a batch.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) later: bool,
+    /// When this version appears, in seconds since 1970. Missing until a keeper holds it, and once it is listed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) appears_at: Option<u64>,
+    /// Other computers that keep a checked copy. Missing if keepers must not hold one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) copies: Option<usize>,
+    /// The last day on which keepers serve it unless this node is online before, counted from 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kept_until: Option<u32>,
+    /// Whether a keeper will take it. Missing if none is online, or if keepers must not hold a copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) keeper_answer: Option<super::KeeperAnswer>,
+    /// Whether the node has only a copy that it got from the page or from standard input. Unpublishing deletes that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_dropped: bool,
+    /// Whether the node still makes thumbnails of its photos, or no keeper has those yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) awaits_previews: bool,
+}
+
+impl ListedPublication {
+    /// The path that its user has published.
+    pub(crate) fn source_path(&self) -> &str {
+        self.original.as_deref().unwrap_or(&self.publication.path)
+    }
+
+    pub(crate) fn write_link(&self) -> String {
+        if self.share_link.is_empty() { to_short(&self.publication.link) } else { self.share_link.clone() }
+    }
+}
+
+/// The user's answer whether the node publishes each new version of these publications.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct FollowRequest {
+    /// Their paths.
+    pub(crate) paths: Vec<String>,
+    pub(crate) follow: bool,
+}
+
+/// State of a publication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum PublicationState {
+    /// A leader has acknowledged it.
+    Offered,
+    /// It is being announced.
+    Announcing,
+    /// The source has changed, so the node does not serve it.
+    Changed,
+    /// The source is gone, so the node cannot serve it.
+    Missing,
+}
+
+/// `neblo unpublish`: the request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct UnpublishRequest {
+    /// A `neblo:` link or a root.
+    pub target: String,
+}
+
+/// [`UnpublishRequest`], with all options.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "UnpublishRequest"))]
+pub(crate) struct UnpublishOptions {
+    /// A `neblo:` link or a root.
+    pub(crate) target: String,
+    /// Whether it goes with the next batch, or at once. A publication for later needs this choice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) later: Option<bool>,
+}
+
+impl From<UnpublishRequest> for UnpublishOptions {
+    fn from(UnpublishRequest { target }: UnpublishRequest) -> Self {
+        Self { target, later: None }
+    }
+}
+
+/// The next batch of the circle.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Batch {
+    /// Its time, in seconds since 1970.
+    pub(crate) appears_at: u64,
+    /// The keepers that are online, and hold for it.
+    pub(crate) keepers: usize,
+}
+
+/// `neblo unpublish`: the answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Unpublished {
+    /// The publications withdrawn.
+    pub unpublished: Vec<Publication>,
+}
+
+/// [`Unpublished`], with what keepers still serve. All are fields of one JSON object.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct UnpublishResult {
+    /// The publications withdrawn.
+    #[serde(flatten)]
+    pub(crate) unpublished: Unpublished,
+    /// Copies of the same content that friends can still fetch.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) still_kept: Vec<StillKept>,
+}
+
+/// A copy that a keeper still serves.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct StillKept {
+    /// The name of the file or folder.
+    pub(crate) name: String,
+    /// The last day on which the keeper serves it without a renewal, counted from 1970.
+    pub(crate) last_day: u32,
+    /// Why this node has not ended it.
+    pub(crate) cause: KeptCause,
+}
+
+/// Why a keeper still serves a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum KeptCause {
+    /// This node has reached nobody. It tells the circle as soon as it can.
+    NotTold,
+    /// Another node has published the same content, or this one before it lost its data directory.
+    OtherPublisher,
+    /// It goes with the next batch.
+    NextBatch,
+}

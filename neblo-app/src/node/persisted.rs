@@ -1,0 +1,200 @@
+//! Ports, peers and relays that a node remembers across restarts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::thread::JoinHandle;
+
+use libp2p::Multiaddr;
+use neblo_behaviour::OverlayAddr;
+use neblo_host::SavedState;
+use parking_lot::{Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
+
+use crate::storage::store::{Store, StoreError};
+
+/// Database setting that stores [`Remembered`].
+const REMEMBERED: &str = "network";
+
+/// Ports, peers and relays that a node remembers across restarts.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Remembered {
+    /// The port chosen for each listen address with port 0.
+    pub ports: BTreeMap<String, u16>,
+    /// Addresses of members, by network. The latest come last.
+    pub known: BTreeMap<String, Vec<Multiaddr>>,
+    /// First relays, by network: the subgroup (32 hex digits) and the peer id.
+    pub relays: BTreeMap<String, Vec<(String, String)>>,
+    /// Networks in which this node has made the first ring. It does so again if nobody else has one.
+    pub founded: BTreeSet<String>,
+    /// Networks in which the user has read how few others are there.
+    pub warned: BTreeSet<String>,
+    /// Public addresses at which others last reached this node, by network.
+    pub outside: BTreeMap<String, Vec<Multiaddr>>,
+    /// Members of small networks, by network: the peer id, and when it was last here, in seconds since 1970.
+    pub seen: BTreeMap<String, BTreeMap<String, u64>>,
+    /// Friends and removals of this node's circle, in hex digits.
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub circle: Arc<str>,
+    /// Hosts of IPFS that have answered, the latest last. They lead into the DHT if its bootstrap peers are gone.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ipfs_hosts: Vec<Multiaddr>,
+    /// The members of a small network that are here now.
+    #[serde(skip)]
+    pub present: BTreeSet<String>,
+}
+
+impl Remembered {
+    /// Returns the host's part, for one network.
+    pub(super) fn read_host(&self, network: &str) -> SavedState {
+        let read_relay = |(group, peer): &(String, String)| {
+            Some((OverlayAddr(u128::from_str_radix(group, 16).ok()?), peer.parse().ok()?))
+        };
+        let mut saved = SavedState::default();
+        saved.ports = self.ports.iter().filter_map(|(address, port)| Some((address.parse().ok()?, *port))).collect();
+        saved.known = self.known.get(network).cloned().unwrap_or_default();
+        saved.first_relays = self.relays.get(network).into_iter().flatten().filter_map(read_relay).collect();
+        saved.has_founded = self.founded.contains(network);
+        saved.public_addresses = self.outside.get(network).cloned().unwrap_or_default();
+        saved.circle = hex::decode(&*self.circle).unwrap_or_default();
+        saved.ipfs_hosts.clone_from(&self.ipfs_hosts);
+        saved
+    }
+
+    /// Replaces the host's part, for one network.
+    pub(super) fn write_host(&mut self, network: &str, saved: &SavedState) {
+        /// An entry shows that the node has been in a network, so an empty list creates none.
+        fn replace<T>(all: &mut BTreeMap<String, Vec<T>>, network: &str, list: Vec<T>) {
+            if !list.is_empty() || all.contains_key(network) {
+                all.insert(network.to_owned(), list);
+            }
+        }
+        let relays = saved.first_relays.iter().map(|(group, peer)| (group.to_string(), peer.to_string()));
+        self.ports = saved.ports.iter().map(|(address, port)| (address.to_string(), *port)).collect();
+        replace(&mut self.known, network, saved.known.clone());
+        replace(&mut self.relays, network, relays.collect());
+        self.founded.extend(saved.has_founded.then(|| network.to_owned()));
+        replace(&mut self.outside, network, saved.public_addresses.clone());
+        self.circle = hex::encode(&saved.circle).into();
+        self.ipfs_hosts.clone_from(&saved.ipfs_hosts);
+    }
+}
+
+/// The state and the thread that saves it.
+#[derive(Debug)]
+pub(super) struct PersistedState {
+    store: Store,
+    remembered: Arc<Mutex<Remembered>>,
+    writer: Mutex<Option<Writer>>,
+}
+
+/// Saves the state on its own thread, because the task that owns the swarm must not wait for the disk.
+#[derive(Debug)]
+struct Writer {
+    changed: SyncSender<()>,
+    thread: JoinHandle<()>,
+}
+
+impl Writer {
+    fn start(store: Store, remembered: Arc<Mutex<Remembered>>) -> std::io::Result<Self> {
+        // One pending signal is enough: the next write saves all changes.
+        let (changed, changes) = sync_channel(1);
+        let thread = std::thread::Builder::new().name("neblo-memory".to_owned());
+        Ok(Self { changed, thread: thread.spawn(move || write_changes(&store, &remembered, &changes))? })
+    }
+}
+
+/// Saves changes until the data directory closes.
+fn write_changes(store: &Store, remembered: &Mutex<Remembered>, changes: &Receiver<()>) {
+    while changes.recv().is_ok() {
+        save(store, remembered);
+    }
+}
+
+/// Saves the state as it is now. A failure is logged, and the node continues.
+fn save(store: &Store, remembered: &Mutex<Remembered>) {
+    // An older state must not be written last.
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _held = ONE_AT_A_TIME.lock();
+    let now = remembered.lock().clone();
+    match serde_json::to_string(&now).map(|text| store.set_setting(REMEMBERED, &text)) {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
+        Err(error) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
+    }
+}
+
+impl Drop for PersistedState {
+    /// Waits until the last change is saved.
+    fn drop(&mut self) {
+        let writer = self.writer.get_mut().take();
+        if let Some(Writer { changed, thread }) = writer {
+            drop(changed);
+            let _panicked = thread.join();
+        }
+    }
+}
+
+impl PersistedState {
+    /// Loads the state, or starts an empty one if it cannot be parsed.
+    pub(super) fn open(store: Store) -> Result<Self, StoreError> {
+        let remembered = store.setting(REMEMBERED)?.and_then(|text| serde_json::from_str(&text).ok());
+        Ok(Self { store, remembered: Arc::new(Mutex::new(remembered.unwrap_or_default())), writer: Mutex::default() })
+    }
+
+    /// A copy of the current state.
+    pub(super) fn now(&self) -> Remembered {
+        self.lock().clone()
+    }
+
+    /// Changes the state. The thread saves it if it differs.
+    pub(super) fn change(&self, change: impl FnOnce(&mut Remembered)) {
+        let mut remembered = self.lock();
+        let before = remembered.clone();
+        change(&mut remembered);
+        if *remembered == before {
+            return;
+        }
+        drop(remembered);
+        let mut writer = self.writer.lock();
+        if writer.is_none() {
+            match Writer::start(self.store.clone(), self.remembered.clone()) {
+                Ok(started) => *writer = Some(started),
+                Err(error) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
+            }
+        }
+        // A full channel means that the writer has not read the state yet. It will save this change too.
+        let _told = writer.as_ref().map(|writer| writer.changed.try_send(()));
+    }
+
+    /// Saves the state at once. Blocks on the disk.
+    pub(super) fn flush(&self) {
+        save(&self.store, &self.remembered);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Remembered> {
+        self.remembered.lock()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_state_of_the_host_survives_and_stays_in_its_network() {
+        let address: Multiaddr = "/ip4/203.0.113.7/tcp/1".parse().unwrap();
+        let mut saved = SavedState::default();
+        saved.ports.insert(address.clone(), 7);
+        saved.first_relays.push((OverlayAddr(7), libp2p::PeerId::random()));
+        (saved.has_founded, saved.circle) = (true, vec![7]);
+        [saved.known, saved.public_addresses, saved.ipfs_hosts] = [(); 3].map(|()| vec![address.clone()]);
+        let mut remembered = Remembered::default();
+        remembered.write_host("other", &SavedState::default());
+        assert_eq!(remembered, Remembered::default());
+        remembered.write_host("n", &saved);
+        assert_eq!(remembered.read_host("n"), saved);
+        assert!(remembered.read_host("other").known.is_empty());
+    }
+}
