@@ -9,18 +9,16 @@ use cddl_cat::context::BasicContext;
 use cddl_cat::flatten::flatten_from_str;
 use ciborium::Value;
 use libp2p::PeerId;
-use neblo_behaviour::protocol::WireError;
 use neblo_behaviour::protocol::directory::LeaderLookup;
 use neblo_behaviour::protocol::interface::{Hit, StreamHeader};
 use neblo_behaviour::protocol::leader_rpc::{Envelope, LeaderReply};
 use neblo_behaviour::protocol::node::RingRequest;
 use neblo_behaviour::protocol::paper::{Download, PaperCast, Reference};
 use neblo_behaviour::protocol::subgroup::{RegistryRequest, Rows};
+use neblo_behaviour::protocol::{WireError, sealed_records};
 
 use super::golden;
-
-/// Decodes a frame and encodes it again.
-type Reads = fn(&[u8]) -> Result<Vec<u8>, WireError>;
+use super::samples::Reads;
 
 /// For each kind of golden file: the start of its name, the CDDL rule and the decoder. The first match counts. All other files are frames.
 const DOCUMENTED: &[(&str, &str, Reads)] = &[
@@ -35,6 +33,9 @@ const DOCUMENTED: &[(&str, &str, Reads)] = &[
     ("ring-request", "RingRequest", |bytes| RingRequest::from_bytes(bytes).map(|it| it.to_bytes())),
     ("envelope", "Envelope", |bytes| Envelope::from_bytes(bytes).map(|it| it.to_bytes())),
     ("notice", "LeaderReply", |bytes| LeaderReply::from_bytes(bytes).map(|it| it.to_bytes())),
+    ("one-shot-envelope", "OneShotEnvelope", sealed_records::read_envelope),
+    ("one-shot-handover", "Handover", sealed_records::read_handover),
+    ("one-shot-receipt", "Receipt", sealed_records::read_receipt),
     ("", "Frame", golden::read_frame),
 ];
 

@@ -161,6 +161,7 @@ fn frameless_names() -> Vec<String> {
     names.extend(frameless::envelopes().into_iter().map(|(name, _)| name));
     names.extend(frameless::envelopes_with_new_fields().map(|(name, _)| name.to_owned()));
     names.extend(frameless::notices().into_iter().map(|(name, _)| name));
+    names.extend(samples::sealed_records().map(|(name, ..)| name.to_owned()));
     names
 }
 
@@ -199,6 +200,9 @@ fn every_record_without_a_frame_has_its_golden_bytes() {
     }
     for (name, envelope) in &frameless::envelopes_with_new_fields() {
         check(name, envelope, Envelope::to_bytes, Envelope::from_bytes);
+    }
+    for (name, bytes, read) in samples::sealed_records() {
+        check(name, &bytes, Vec::clone, read);
     }
     let notices = frameless::notices();
     for (name, notice) in &notices {

@@ -37,6 +37,7 @@ use neblo_behaviour::protocol::subgroup::{
     Statement, SteppedDown, SubgroupInfo, SubgroupMessage, Suspect, Vote,
 };
 use neblo_behaviour::protocol::{Blob, List};
+use neblo_behaviour::protocol::{WireError, sealed_records};
 use neblo_behaviour::swarm::keys::SwarmKeys;
 use neblo_behaviour::{AddrRange, OverlayAddr};
 
@@ -241,12 +242,29 @@ pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
         ("closing-compare", cbor!([9, [0, { 1 => digest, 2 => true }]])),
         ("closing-closings", cbor!([9, [1, { 1 => [closing] }]])),
     ];
-    let encode = |value: Result<Value, _>| {
-        let mut bytes = Vec::new();
-        ciborium::into_writer(&value.unwrap(), &mut bytes).unwrap();
-        bytes
-    };
-    frames.into_iter().map(|(name, value)| (name, encode(value))).collect()
+    frames.into_iter().map(|(name, value)| (name, encode(&value.unwrap()))).collect()
+}
+
+/// Decodes a record and encodes it again.
+pub(crate) type Reads = fn(&[u8]) -> Result<Vec<u8>, WireError>;
+
+/// The private records of topics that travel sealed.
+pub(crate) fn sealed_records() -> [(&'static str, Vec<u8>, Reads); 3] {
+    let bytes = |byte, len| Value::Bytes(vec![byte; len]);
+    let (topic, hash, peer, sealed) = (Value::Bytes(b"board".to_vec()), bytes(6, 32), bytes(7, 38), bytes(9, 48));
+    let envelope = cbor!({ 2 => [8, { 1 => peer, 2 => sealed }] });
+    let handover = cbor!({ 1 => hash, 2 => [0, { 1 => topic, 2 => 20_000, 3 => hash, 4 => sealed }], 3 => NOW });
+    [
+        ("one-shot-envelope", encode(&envelope.unwrap()), sealed_records::read_envelope),
+        ("one-shot-handover", encode(&handover.unwrap()), sealed_records::read_handover),
+        ("one-shot-receipt", encode(&cbor!({ 1 => 2 }).unwrap()), sealed_records::read_receipt),
+    ]
+}
+
+fn encode(value: &Value) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    ciborium::into_writer(value, &mut bytes).unwrap();
+    bytes
 }
 
 fn hello() -> Hello {

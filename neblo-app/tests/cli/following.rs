@@ -59,17 +59,22 @@ fn one_link_leads_to_the_latest_version_also_after_a_restored_backup() {
     command.args(["get", &link, "--follow", "-o"]).arg(&copies).arg("--data-dir").arg(&net.nodes[2].data_dir);
     let follower = Follower(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
     arrives("first");
-    restart(&mut net, &|data| copy_database(data, &backup));
     assert_eq!(publish(&net, "the second"), link);
     assert_eq!(publish(&net, "and the third"), link);
     arrives("and the third");
-    drop(follower);
 
+    // This comes before the restart. The rows of an ended run stay for minutes, so that they do not tell whose they were.
     let hits = wait_until(SOON, "former versions leave searches", || {
         Some(net.nodes[2].run(&["search", "album", "--json"]).json()).filter(|hits| hits.len() == 1)
     });
     assert_eq!((&hits[0]["size"], &hits[0]["tags"]), (&13.into(), &serde_json::json!({})));
     assert!(net.nodes[0].run(&["list", &link]).expect(0).stdout.contains("13 B"));
+
+    restart(&mut net, &|data| copy_database(data, &backup));
+    assert_eq!(publish(&net, "a fourth"), link);
+    assert_eq!(publish(&net, "and a fifth"), link);
+    arrives("and a fifth");
+    drop(follower);
 
     net.nodes[1].run(&["unpublish", &link]).expect(0);
     assert_eq!(net.nodes[1].run(&["list", "--json"]).expect(0).stdout, "");

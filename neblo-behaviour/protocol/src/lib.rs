@@ -110,5 +110,7 @@ pub use codec::{Blob, List, Shared, WireError};
 pub use config::{Config, ReturnWay};
 pub use node::{Node, Timer};
 pub use policy::{Mechanism, PathPolicy};
+#[doc(hidden)]
+pub use topics::sealed_records;
 
 former_names!(protocol);

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     formats::{
         codes::link::{Inside, Kind, Link, Target},
-        units::{describe_day, human},
+        units::{describe_day, describe_moment, human},
     },
     frontend::api::{CommandStatus, Exposed, FolderListing, FolderRequest, ListedPublication, PublicationState},
     problem::{Code, Problem, quote},
@@ -143,10 +143,12 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                         describe_day(day)
                     )
                 });
+                let waiting = publication.appears_at.map(|batch| format!("appears on {}", describe_moment(batch)));
                 let reasons: String = reason
                     .into_iter()
                     .chain(note.as_deref())
                     .chain(ending.as_deref())
+                    .chain(waiting.as_deref())
                     .map(|line| format!("\n  {line}"))
                     .collect();
                 let copies = match copies {
@@ -160,6 +162,7 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                 let marks = [
                     (*follow, "new versions too"),
                     (*unlisted, "unlisted"),
+                    (publication.later, "later"),
                     (original.is_some(), "cleaned"),
                     (has_keepers, &copies),
                 ];

@@ -23,7 +23,8 @@ impl Circle {
 
     /// Lists the hits of a friend's search.
     fn search(&self, word: &str) -> Vec<Value> {
-        self.run(FRIEND, &["search", word, "--json"]).json()
+        let lines = self.run(FRIEND, &["search", word, "--json"]).json();
+        lines.into_iter().filter(|line| line.get("name").is_some()).collect()
     }
 
     fn count_rows(&self) -> u64 {

@@ -21,6 +21,7 @@ mod log;
 mod message;
 mod recipient;
 mod replication;
+pub mod sealed_records;
 mod storage;
 
 use std::collections::BTreeMap;

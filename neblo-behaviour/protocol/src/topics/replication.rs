@@ -88,7 +88,9 @@ impl<P: Peer> Topics<P> {
     pub(crate) fn list_holders(&self) -> Vec<P> {
         let leader = self.leader.and_then(|leader| self.replication.partners.get(&leader));
         let mut named = leader.map_or_else(Vec::new, |leader| leader.holders.clone());
-        named.extend(self.leads().then(|| self.list_named_holders()).unwrap_or_default());
+        if self.leads() {
+            named.extend(self.list_named_holders());
+        }
         named.retain(|holder| (holder.period, holder.offset) == (self.schedule.period, self.schedule.offset));
         let peers = named.iter().filter_map(|holder| P::from_bytes(&holder.peer));
         peers.filter(|peer| self.members.contains_key(peer)).collect()
