@@ -132,7 +132,7 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         NextStep::PublishNow => "to share it at once, use --now".into(),
         NextStep::ChooseWhen => "add --later for the next batch, or --now".into(),
         NextStep::WaitForKeeper => {
-            "wait until one is back; it needs `neblo keep`, this release of NEBLO, and the same times for batches".into()
+            "wait until one is back; keeper and leader need this release, and the keeper your times for batches".into()
         }
         NextStep::ListKept => "`neblo keep` shows what is kept and refused".into(),
         NextStep::PublishChanged => "to share them as they are now: neblo publish --changed".into(),

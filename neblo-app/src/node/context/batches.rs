@@ -13,7 +13,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use super::Context;
-use crate::{formats::metadata::revocation::RevocationRow, tasks};
+use crate::{
+    formats::metadata::{lease::LeaseKey, revocation::RevocationRow},
+    tasks,
+};
 
 const REVOCATION_TOPIC: &str = "neblo revocations";
 /// The name of the revocations in the database.
@@ -112,6 +115,21 @@ impl Context {
             all.len() > before
         });
         self.batch_revocations.added.notify_one();
+    }
+
+    /// Forgets the revocations of whole versions under this key, and returns them. Blocks on the disk.
+    pub(in crate::node) fn take_batch_revocations(&self, key: LeaseKey) -> Vec<RevocationRow> {
+        let mut taken = Vec::new();
+        self.change_batch_revocations(|all| {
+            all.retain(|digits, _| {
+                let row = hex::decode(digits).ok().and_then(|bytes| RevocationRow::decode_unverified(&bytes));
+                let Some(row) = row.filter(|row| row.id.key == key && row.is_for_whole_version()) else { return true };
+                taken.push(row);
+                false
+            });
+            !taken.is_empty()
+        });
+        taken
     }
 
     /// Waits a while until a holder has all revocations. Returns whether one has.

@@ -38,7 +38,16 @@ impl Publications {
     fn revoke_versions(&self, lessor: &Lessor, versions: &[Predecessor], is_final: bool) {
         let today = self.choose_signing_day(lessor);
         let sign = |it: &Predecessor| lessor.sign_revocation(it.serial, is_final || it.is_previews, today);
-        self.send_revocations(lessor, versions.iter().map(sign).collect());
+        let mut rows: Vec<_> = versions.iter().map(sign).collect();
+        if lessor.later.is_none() {
+            // Its user has chosen "now". Earlier versions must not stay listed until the batch.
+            let waiting = self.node.take_batch_revocations(lessor.key);
+            rows.extend(waiting.iter().map(|row| {
+                let was_final = row.revocation.is_some_and(|it| it.is_final);
+                lessor.sign_revocation(row.id.serial, is_final || was_final, today)
+            }));
+        }
+        self.send_revocations(lessor, rows);
     }
 
     /// Returns the day on which a revocation is signed, as far as others may know.
