@@ -2,6 +2,11 @@
 //!
 //! Left alone, it can take the rate of a few probes for that of the line, and is then slow to speed up for a download. So this
 //! wrapper tells it when there was nothing to send, and lets it start again after a pause if its window is small.
+//!
+//! It also leaves out BBR's pacing rate, so the library spreads the window over a round trip. With that rate, each late timer costs
+//! packets. BBR takes the loss of speed for the line's, and a busy machine sinks to a tenth. The `ceiling` keeps the queue short instead.
+
+mod ceiling;
 
 use std::any::Any;
 use std::sync::Arc;
@@ -9,6 +14,8 @@ use std::time::{Duration, Instant};
 
 use noq::congestion::{Bbr3Config, Controller, ControllerFactory, ControllerMetrics};
 use noq_proto::RttEstimator;
+
+use self::ceiling::Ceiling;
 
 /// The first window: twice that of RFC 9002, because a download starts on up to seven links.
 const INITIAL_WINDOW: u64 = 24_000;
@@ -21,7 +28,7 @@ pub(super) struct BbrFactory;
 
 impl ControllerFactory for BbrFactory {
     fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
-        Box::new(Bbr { inner: start(now, mtu), mtu, last_busy: now, is_idle: false })
+        Box::new(Bbr { inner: start(now, mtu), ceiling: Ceiling::new(now), mtu, last_busy: now, is_idle: false })
     }
 }
 
@@ -34,6 +41,7 @@ fn start(now: Instant, mtu: u16) -> Box<dyn Controller> {
 #[derive(Debug)]
 struct Bbr {
     inner: Box<dyn Controller>,
+    ceiling: Ceiling,
     mtu: u16,
     /// When it started, or last held a packet back.
     last_busy: Instant,
@@ -43,8 +51,11 @@ struct Bbr {
 
 impl Controller for Bbr {
     fn on_packet_sent(&mut self, now: Instant, bytes: u16, number: u64) {
-        if std::mem::take(&mut self.is_idle) && now >= self.last_busy + PAUSE && self.window() < SMALL_WINDOW {
-            (self.inner, self.last_busy) = (start(now, self.mtu), now);
+        if std::mem::take(&mut self.is_idle) && now >= self.last_busy + PAUSE {
+            self.ceiling.lift();
+            if self.window() < SMALL_WINDOW {
+                (self.inner, self.last_busy) = (start(now, self.mtu), now);
+            }
         }
         self.inner.on_packet_sent(now, bytes, number);
     }
@@ -75,9 +86,14 @@ impl Controller for Bbr {
 
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, number: u64, app_limited: bool, rtt: &RttEstimator) {
         self.inner.on_ack(now, sent, bytes, number, app_limited, rtt);
+        self.ceiling.record_round_trip(now, sent, self.inner.window());
+        if !app_limited {
+            self.ceiling.rise(bytes, self.inner.window());
+        }
     }
 
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, lasts: bool, is_ecn: bool, lost: u64, largest: u64) {
+        self.ceiling.record_loss(now, sent, self.inner.window());
         self.inner.on_congestion_event(now, sent, lasts, is_ecn, lost, largest);
     }
 
@@ -94,11 +110,13 @@ impl Controller for Bbr {
     }
 
     fn window(&self) -> u64 {
-        self.inner.window()
+        self.ceiling.limit(self.inner.window())
     }
 
     fn metrics(&self) -> ControllerMetrics {
-        self.inner.metrics()
+        let mut metrics = self.inner.metrics();
+        (metrics.congestion_window, metrics.pacing_rate) = (self.window(), None);
+        metrics
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
