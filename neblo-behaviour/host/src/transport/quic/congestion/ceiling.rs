@@ -6,13 +6,17 @@
 //! |---|---|---|
 //! | none | any | rises ever faster, until it is gone |
 //! | short | none | rises as Cubic's window does |
-//! | short | some | falls as Cubic's window does, but no further than empties the queue |
+//! | short | some | falls as Cubic's window does, or less if the queue is very short |
 //! | long | any | falls until the queue is short |
 
 use std::time::{Duration, Instant};
 
-/// A shorter queue counts as none. Timers and Wi-Fi add as much to all packets of a round trip.
-const LEAST_QUEUE: Duration = Duration::from_millis(3);
+/// A shorter queue counts as none. Jitter adds to it, because Wi-Fi or a busy machine can delay all packets of a round trip.
+const LEAST_QUEUE: Duration = Duration::from_millis(2);
+/// A longer one counts whatever the jitter. On a busy machine, a limit of 3 ms halved the speed of a line with 1 % loss.
+const SURE_QUEUE: Duration = Duration::from_millis(15);
+/// The jitter is a mean over about so many packets.
+const JITTER_PACKETS: u32 = 64;
 /// A longer queue lowers the ceiling without a loss. With the probes of BBR on top, a ping gains less than 100 ms.
 const LONG_QUEUE: Duration = Duration::from_millis(60);
 /// The least part of the window that one cut leaves, and the bytes that a round trip adds. They are Cubic's (RFC 9438, 4.3).
@@ -57,6 +61,8 @@ pub(super) struct Ceiling {
     base: Shortest,
     /// Its periods are round trips. A queue stands only if it delays all their packets.
     recent: Shortest,
+    /// How much longer than that a packet takes.
+    jitter: Duration,
     /// Round trips since a queue last stood.
     calm_rounds: u32,
 }
@@ -64,7 +70,14 @@ pub(super) struct Ceiling {
 impl Ceiling {
     pub(super) fn new(now: Instant) -> Self {
         let unknown = Shortest { began: now, periods: [Duration::MAX; 2] };
-        Self { bytes: f64::INFINITY, last_cut: now, base: unknown, recent: unknown, calm_rounds: 0 }
+        Self {
+            bytes: f64::INFINITY,
+            last_cut: now,
+            base: unknown,
+            recent: unknown,
+            jitter: Duration::ZERO,
+            calm_rounds: 0,
+        }
     }
 
     pub(super) fn limit(&self, window: u64) -> u64 {
@@ -76,7 +89,7 @@ impl Ceiling {
     }
 
     fn has_queue(&self) -> bool {
-        self.recent.get().saturating_sub(self.base.get()) > LEAST_QUEUE
+        self.recent.get().saturating_sub(self.base.get()) > SURE_QUEUE.min(LEAST_QUEUE + self.jitter)
     }
 
     /// Records the round trip of a packet. `window` is the controller's own, here and below.
@@ -84,9 +97,10 @@ impl Ceiling {
         let (round_trip, begins_round) = (now.saturating_duration_since(sent), sent > self.recent.began);
         self.base.record(now, round_trip, now >= self.base.began + BASE_PERIOD);
         self.recent.record(now, round_trip, begins_round);
+        self.jitter = (self.jitter * (JITTER_PACKETS - 1) + (round_trip - self.recent.get())) / JITTER_PACKETS;
         if self.has_queue() {
             self.calm_rounds = 0;
-            self.cut(now, sent, window, LONG_QUEUE, LEAST_AFTER_DELAY);
+            self.cut(now, sent, window, self.find_part(LONG_QUEUE), LEAST_AFTER_DELAY);
         } else if self.limit(window) == window {
             self.lift();
         } else if begins_round {
@@ -104,13 +118,17 @@ impl Ceiling {
 
     pub(super) fn record_loss(&mut self, now: Instant, sent: Instant, window: u64) {
         if self.has_queue() {
-            self.cut(now, sent, window, Duration::ZERO, LEAST_AFTER_LOSS);
+            // Twice what empties the queue. With less, Cubic keeps under a third beside a queue of 5 ms.
+            self.cut(now, sent, window, self.find_part(Duration::ZERO).powi(2), LEAST_AFTER_LOSS);
         }
     }
 
-    /// Lowers the ceiling so that the queue shrinks to `allowed`.
-    fn cut(&mut self, now: Instant, sent: Instant, window: u64, allowed: Duration, least: f64) {
-        let part = self.base.get().saturating_add(allowed).div_duration_f64(self.recent.get());
+    /// Returns the part of the window with which the queue shrinks to this time.
+    fn find_part(&self, queue: Duration) -> f64 {
+        self.base.get().saturating_add(queue).div_duration_f64(self.recent.get())
+    }
+
+    fn cut(&mut self, now: Instant, sent: Instant, window: u64, part: f64, least: f64) {
         if part < 1.0 && sent > self.last_cut {
             let lower = (self.limit(window) as f64 * part.max(BETA)).max(least);
             (self.bytes, self.last_cut) = (self.bytes.min(lower), now);
@@ -147,9 +165,23 @@ mod tests {
 
     #[test]
     fn only_a_loss_behind_a_standing_queue_costs_speed() {
-        assert_eq!(run([(40, 2, true), (42, 2, true), (90, 1, true), (90, 9, false)]), [100; 4]);
+        assert_eq!(run([(40, 2, true), (41, 2, true), (90, 1, true), (90, 9, false)]), [100; 4]);
         assert_eq!(run([(40, 2, false), (64, 2, true), (64, 10, false), (40, 15, false)]), [100, 70, 76, 100]);
-        assert_eq!(run([(40, 2, false), (45, 2, true)]), [100, 88]);
+        assert_eq!(run([(40, 2, false), (45, 2, true)]), [100, 79]);
+    }
+
+    #[test]
+    fn jitter_hides_only_a_very_short_queue() {
+        let is_seen = |queue: u64| {
+            let mut now = Clock::system().now();
+            let mut ceiling = Ceiling::new(now);
+            for milliseconds in [40].into_iter().chain([40 + queue, 80].repeat(100)) {
+                now += Duration::from_millis(100);
+                ceiling.record_round_trip(now, now - Duration::from_millis(milliseconds), WINDOW);
+            }
+            ceiling.has_queue()
+        };
+        assert_eq!([8, 16].map(is_seen), [false, true]);
     }
 
     #[test]
