@@ -69,6 +69,7 @@ fn encode(address: SocketAddr) -> String {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use std::net::{TcpListener, TcpStream};
+    use std::time::{Duration, Instant};
 
     use super::*;
 
@@ -80,6 +81,10 @@ mod tests {
         let (_accepted, client) = listener.accept().unwrap();
         assert_eq!(find_owner(client, server), Owner::User(crate::terminal::find_user_id().unwrap()));
         drop(stream);
-        assert_eq!(find_owner(client, server), Owner::Gone);
+        // If another test starts a program just now, that holds a copy of the socket for a moment.
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while find_owner(client, server) != Owner::Gone {
+            assert!(Instant::now() < deadline);
+        }
     }
 }

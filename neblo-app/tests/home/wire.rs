@@ -18,7 +18,7 @@ const MTU: usize = 1500;
 /// The type of the frames that find a neighbour. Losing one would cost a second.
 const ARP: [u8; 2] = [8, 6];
 
-/// What happens to packets in each direction.
+/// The delay and loss of packets, in each direction.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Faults {
     pub(crate) delay: Duration,

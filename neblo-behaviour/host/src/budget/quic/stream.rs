@@ -13,7 +13,7 @@ use crate::budget::{COPY_BUFFER, Charge, STREAM};
 /// Shortest read that suggests more data, if it fills its buffer. Such a stream counts as unread without a further check.
 const LONG_READ: usize = 4 * 1024;
 
-/// What all streams of a connection have done. The library wakes them under its lock, so this takes none.
+/// Counters that all streams of a connection share. They need no lock, because the library wakes streams under its own.
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
     pub(super) read: AtomicU64,
