@@ -15,7 +15,6 @@ use rand::{RngExt, SeedableRng};
 use crate::address::default_listen;
 use crate::code::network::{Network, NetworkSecret, is_network_name, is_title};
 use crate::membership::{Consent, Membership};
-use crate::transport::OwnTransport;
 use crate::{
     code::{AddressMessage, JoinCode, RecoveryText},
     error::Error,
@@ -280,5 +279,17 @@ impl Builder {
         self.protocol = membership.network.apply_to(self.protocol.clone());
         self.protocol.circle = membership.circle.as_ref().map(|circle| circle.restore(&self.saved)).transpose()?;
         Ok(membership)
+    }
+}
+
+/// A program's transport, with the settings of its swarm.
+pub(crate) struct OwnTransport {
+    pub(crate) transport: Boxed<(PeerId, StreamMuxerBox)>,
+    pub(crate) config: libp2p::swarm::Config,
+}
+
+impl std::fmt::Debug for OwnTransport {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("OwnTransport").finish_non_exhaustive()
     }
 }

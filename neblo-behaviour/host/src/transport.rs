@@ -23,18 +23,6 @@ const CONNECTS_WITHIN: Duration = Duration::from_secs(10);
 
 pub(crate) type BoxedTransport = Boxed<(PeerId, StreamMuxerBox)>;
 
-/// A program's transport, with the settings of its swarm.
-pub(crate) struct OwnTransport {
-    pub(crate) transport: BoxedTransport,
-    pub(crate) config: libp2p::swarm::Config,
-}
-
-impl std::fmt::Debug for OwnTransport {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("OwnTransport").finish_non_exhaustive()
-    }
-}
-
 /// Adds circuits to the program's `own` transport, or to sockets.
 pub(crate) fn build_transport(
     builder: &Builder,

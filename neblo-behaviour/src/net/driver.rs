@@ -25,6 +25,7 @@ use super::socket::Socket;
 use super::stream::{Command, Flush, RawStream};
 use crate::budget::{Account, Multiplexer};
 use crate::swarm::clock::{Clock, Sleep};
+use crate::swarm::handle::FAREWELL_TIMEOUT;
 
 /// Yamux's own limit on streams. Exceeding it breaks the whole connection, so it is higher than ours.
 const YAMUX_LIMIT: usize = 4 * MAX_STREAMS;
@@ -32,8 +33,6 @@ const YAMUX_LIMIT: usize = 4 * MAX_STREAMS;
 const MAX_WAITING: usize = YAMUX_LIMIT * 256 * 1024 + (64 << 20);
 /// Time limit for closing on order. It allows for one new path.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time for the last word with the other end. It is a round trip over two paths. An end that does not read must not delay the close.
-pub(super) const FAREWELL_TIMEOUT: Duration = Duration::from_secs(2);
 
 enum Phase {
     Open,

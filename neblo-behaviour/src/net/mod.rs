@@ -56,13 +56,14 @@ mod control;
 mod dialer;
 mod driver;
 mod greeting;
+mod handle;
 mod listener;
 mod port;
 mod read_ahead;
-mod registry;
 mod resumable;
 mod segments;
 mod socket;
+mod start;
 mod stream;
 #[cfg(feature = "tokio")]
 mod tokio_io;
@@ -77,7 +78,6 @@ pub use self::stream::Stream;
 pub use self::transport::Transport;
 
 pub(crate) use self::dialer::Dialer;
-pub(crate) use self::registry::Registry;
 
 /// The layers of a connection, one by one. `neblo-app` has released them, and its exposed ports have links of their own.
 #[doc(hidden)]

@@ -21,8 +21,8 @@ use super::address::Address;
 use super::connection::Connection;
 use super::control::Control;
 use super::greeting::{Message, Password, ResumeToken, check_password, read_token, send_token};
-use super::registry::{start_plain, start_resumable};
 use super::resumable::{RESUME_TIMEOUT, StreamSupply};
+use super::start::{start_plain, start_resumable};
 use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::{AnonymousStream, Handle};
 use crate::swarm::{Incoming, IncomingStream, Offer};
@@ -97,16 +97,16 @@ impl Port {
         accepts_plain: bool,
         backlog: mpsc::Sender<Connection>,
     ) -> Result<Arc<Self>, Failure> {
-        let mut ports = handle.shared.net.ports.lock();
+        let mut ports = handle.shared.ports.lock();
         ports.retain(|_, port| port.strong_count() > 0);
-        let port = match ports.get(&announcement.id()).and_then(Weak::upgrade) {
+        let port = match ports.get(&announcement.id()).and_then(|port| port.upgrade()?.downcast::<Self>().ok()) {
             Some(port) => port,
             None => {
                 let (incoming, (running, stopped)) = (handle.incoming_to(announcement)?.into(), oneshot::channel());
                 let (handle, state) = (handle.clone(), Mutex::default());
                 let port = Arc::new(Self { handle, address, accepts_plain, incoming, state, _running: running });
                 port.handle.shared.spawn(greet_callers(BacklogGuard(Arc::downgrade(&port)), stopped).boxed());
-                ports.insert(announcement.id(), Arc::downgrade(&port));
+                ports.insert(announcement.id(), Arc::<Self>::downgrade(&port));
                 port
             }
         };

@@ -1,27 +1,29 @@
 //! State that the behaviour shares with connection handlers and handles, and the notes that they leave for it.
 
-use std::sync::Arc;
+use std::any::Any;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
+use tokio::sync::watch;
 
 use crate::address::OverlayAddr;
 use crate::budget::MemoryBudget;
-use crate::net::Registry;
 use crate::protocol::context::Time;
-use crate::protocol::interface::{Failure, Passage, Refusal, ShelfRow, Token};
+use crate::protocol::interface::{Failure, Passage, PublicationId, Refusal, ShelfRow, Token};
 use crate::swarm::catalogue::CatalogueCopy;
 use crate::swarm::counters::Counters;
 use crate::swarm::offers::Offers;
+use crate::swarm::posts::{PostIndex, UnsavedPosts};
 use crate::swarm::rate_limit::RateLimiter;
 use crate::swarm::stream::OpenStream;
 use crate::swarm::tasks::Task;
 use crate::swarm::{Clock, SwarmConfig};
-use crate::topic::{PostIndex, UnsavedPosts};
 
 /// Notes for the behaviour from code that cannot wait, such as `drop`. A list holds at most one for each live stream, command, request or
 /// receiver.
@@ -63,8 +65,10 @@ pub(crate) struct Shared {
     pub(crate) unsaved_posts: Mutex<UnsavedPosts>,
     pub(crate) clock: Clock,
     pub(crate) budget: MemoryBudget,
-    /// The anonymous listeners and connections.
-    pub(crate) net: Registry,
+    /// The ports of the module `net`. Each lives as long as its listener or one of its connections.
+    pub(crate) ports: Mutex<BTreeMap<PublicationId, Weak<dyn Any + Send + Sync>>>,
+    /// Each anonymous connection has a receiver. A change closes them.
+    pub(crate) connections: watch::Sender<()>,
     /// When the node's time was 0.
     start: Instant,
     /// Makes the random choices of handles.
@@ -98,7 +102,8 @@ impl Shared {
             unsaved_posts: Mutex::default(),
             clock: config.clock.clone(),
             budget: config.budget.clone().unwrap_or_default(),
-            net: Registry::default(),
+            ports: Mutex::default(),
+            connections: watch::Sender::default(),
             start: config.clock.now(),
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),

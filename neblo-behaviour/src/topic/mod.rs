@@ -36,26 +36,21 @@
 //! Let a computer that is always on call [`Handle::hold_posts`]. A holder that is off at the time of a batch waits for the next one.
 //! **The holder still sees the moment of each handover.** Relays and leader do not, because all members send cover traffic.
 
-mod index;
-mod post;
 mod reader;
 mod receipt;
-mod storage;
 
 use std::time::{Duration, SystemTime};
 
 use rand::RngExt;
 
-pub(crate) use self::index::PostIndex;
-pub use self::post::{Post, PostId};
 pub use self::reader::{Posts, TopicEvent};
 pub use self::receipt::{InvalidToken, Receipt, WithdrawalToken};
-pub(crate) use self::storage::{UnsavedPosts, keep_saving};
 pub use crate::protocol::interface::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord};
 use crate::protocol::interface::{Failure, TopicEntry};
 use crate::swarm::Handle;
+pub use crate::swarm::posts::{Post, PostId};
+use crate::swarm::posts::{SECONDS_PER_DAY, to_system_time};
 
-const SECONDS_PER_DAY: u64 = 86_400;
 /// Pause before another attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Attempts after a refusal that may not last: a new leader has yet to hear of its holders, or a batch has just passed.
@@ -65,8 +60,23 @@ fn to_day(unix: u64) -> u32 {
     u32::try_from(unix / SECONDS_PER_DAY).unwrap_or(u32::MAX)
 }
 
-pub(crate) fn to_system_time(unix: u64) -> SystemTime {
-    SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(unix)).unwrap_or(SystemTime::UNIX_EPOCH)
+/// # Topics
+///
+/// A post reaches every member of a circle. The module [`topic`](crate::topic) has an example, and the limits.
+impl Handle {
+    /// Returns the topic with this name. It needs no setup, and the call sends nothing.
+    ///
+    /// # Errors
+    ///
+    /// - [`NoCircle`](Failure::NoCircle): the network is open.
+    /// - [`Invalid`](Failure::Invalid): the name has more than 64 bytes.
+    pub fn topic(&self, name: &str) -> Result<Topic, Failure> {
+        let schedule = self.shared.posts.lock().schedule.ok_or(Failure::NoCircle)?;
+        if name.len() > MAX_TOPIC {
+            return Err(Failure::Invalid("the name of a topic has at most 64 bytes"));
+        }
+        Ok(Topic::new(self.clone(), name.to_owned(), schedule))
+    }
 }
 
 /// A named topic of a circle. [`Handle::topic`] returns it, with that handle's deadline and its consent to weak anonymity.

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use futures::Stream;
 
-use super::post::{Post, PostId};
+use crate::swarm::posts::{Post, PostId};
 use crate::swarm::shared::Shared;
 
 /// A change of a topic.

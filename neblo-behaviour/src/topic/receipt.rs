@@ -6,9 +6,8 @@ use std::time::SystemTime;
 
 use data_encoding::BASE64URL_NOPAD;
 
-use super::post::{PostId, find_expiry};
-use super::to_system_time;
 use crate::protocol::interface::TopicEntry;
+use crate::swarm::posts::{PostId, find_expiry, to_system_time};
 
 /// Longest text of a token. A real one has at most 200 characters.
 const MAX_TOKEN_TEXT: usize = 512;

@@ -1,5 +1,7 @@
 //! Joins and leaves a network.
 
+use std::time::Duration;
+
 use libp2p_core::Multiaddr;
 use libp2p_core::multiaddr::Protocol;
 use libp2p_identity::PeerId;
@@ -8,6 +10,9 @@ use super::Handle;
 use crate::address::OverlayAddr;
 use crate::protocol::context::Contact;
 use crate::protocol::interface::{Answer, Command, Failure, Token};
+
+/// Time for the last word with a connection's other end. It is a round trip over two paths. An end that does not read must not delay the close.
+pub(crate) const FAREWELL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// # Join a network
 ///
@@ -84,6 +89,13 @@ impl Handle {
     pub async fn leave(&self) -> Result<(), Failure> {
         self.close_connections().await;
         self.run_long(|token| Command::Leave { token }).await.map(drop)
+    }
+
+    /// Closes all connections, and waits a moment until their other ends know. [`leave`](Self::leave) does that first.
+    #[doc(hidden)]
+    pub async fn close_connections(&self) {
+        self.shared.connections.send_replace(());
+        let _late = self.clock().timeout(FAREWELL_TIMEOUT, self.shared.connections.closed()).await;
     }
 }
 

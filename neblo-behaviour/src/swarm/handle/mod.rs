@@ -17,16 +17,15 @@
 //!
 //! `commands` carries all calls to the behaviour.
 //!
-//! rustdoc lists the methods in the order of these modules. It is the order in which somebody learns them.
+//! rustdoc lists the methods in the order of these modules. It is the order in which somebody learns them. The modules `net` and `topic`
+//! add their own.
 
 // The empty lines keep rustfmt from sorting.
 mod membership;
 
 mod ready;
 
-mod connections;
-
-mod topics;
+mod posts;
 
 mod service;
 
@@ -86,6 +85,9 @@ pub use self::service::Service;
 pub(crate) use self::commands::{MAX_COMMANDS, Pending, Request};
 pub(crate) use self::directory::DirectoryQueue;
 pub(crate) use self::incoming::IncomingQueues;
+pub(crate) use self::membership::FAREWELL_TIMEOUT;
+pub(crate) use self::service::NO_EXPIRY;
+pub(crate) use self::service_link::check_name;
 
 use super::shared::Shared;
 

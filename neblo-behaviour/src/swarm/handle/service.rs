@@ -18,7 +18,7 @@ const MAX_HANDLED: usize = 256;
 /// Refusals that it sends at once. Further streams wait in the queue.
 const MAX_REFUSALS: usize = 32;
 /// A service has no last day. It ends when the program drops it.
-pub(super) const NO_EXPIRY: u32 = u32::MAX;
+pub(crate) const NO_EXPIRY: u32 = u32::MAX;
 
 /// # Advanced: single streams
 ///
@@ -89,7 +89,7 @@ impl Handle {
     }
 
     /// Offers a publication once the network is ready, and waits until others can find it.
-    pub(super) async fn offer_when_ready(&self, announcement: Announcement) -> Result<Offer, Failure> {
+    pub(crate) async fn offer_when_ready(&self, announcement: Announcement) -> Result<Offer, Failure> {
         let offering = async {
             self.ready().await?;
             let offer = self.offer(announcement);

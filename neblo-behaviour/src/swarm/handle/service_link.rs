@@ -53,7 +53,7 @@ pub(super) fn write_link(key: &[u8; 32], name: &str) -> String {
 }
 
 /// Returns the name if a service may have it.
-pub(super) fn check_name(name: &str) -> Result<&str, Failure> {
+pub(crate) fn check_name(name: &str) -> Result<&str, Failure> {
     if name.is_empty() || name.len() > MAX_NAME || has_scheme(name) || name.chars().any(char::is_control) {
         return Err(Failure::Invalid(
             "the name of a service has 1 to 255 bytes, no control characters, and no link in it",

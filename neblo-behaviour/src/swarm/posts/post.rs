@@ -1,14 +1,15 @@
 //! A post, as its readers get it.
 
 use std::fmt;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use super::{POST_LIFETIME_DAYS, SECONDS_PER_DAY, to_system_time};
-use crate::protocol::interface::TopicEntry;
+use crate::protocol::interface::{POST_LIFETIME_DAYS, TopicEntry};
+
+pub(crate) const SECONDS_PER_DAY: u64 = 86_400;
 
 /// Names a post. It is the same at all members, and says nothing about the author.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PostId(pub(super) [u8; 16]);
+pub struct PostId(pub(crate) [u8; 16]);
 
 impl PostId {
     /// Returns its bytes, to save it.
@@ -33,9 +34,9 @@ impl fmt::Debug for PostId {
 /// A post. Clones share its payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Post {
-    pub(super) id: PostId,
-    pub(super) entry: TopicEntry,
-    pub(super) order: u64,
+    pub(crate) id: PostId,
+    pub(crate) entry: TopicEntry,
+    pub(crate) order: u64,
 }
 
 impl Post {
@@ -60,11 +61,15 @@ impl Post {
     }
 }
 
+pub(crate) fn to_system_time(unix: u64) -> SystemTime {
+    SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(unix)).unwrap_or(SystemTime::UNIX_EPOCH)
+}
+
 fn find_start(day: u32) -> SystemTime {
     to_system_time(u64::from(day) * SECONDS_PER_DAY)
 }
 
 /// Returns when the posts of a day are deleted.
-pub(super) fn find_expiry(day: u32) -> SystemTime {
+pub(crate) fn find_expiry(day: u32) -> SystemTime {
     find_start(day.saturating_add(POST_LIFETIME_DAYS + 1)).max(find_start(day))
 }

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use super::Handle;
-use super::service::NO_EXPIRY;
-use super::service_link::check_name;
-use crate::net::{Address, Connection, Dialer, ListenOptions, Listener};
+use super::{Address, Connection, Dialer, ListenOptions, Listener};
 use crate::protocol::interface::{Announcement, Failure};
+use crate::swarm::Handle;
+use crate::swarm::handle::{NO_EXPIRY, check_name};
 
 /// # Connections
 ///
@@ -69,12 +68,6 @@ impl Handle {
     /// The same as for [`dial`](Self::dial).
     pub async fn dial_name(&self, name: &str) -> Result<Connection, Failure> {
         Dialer::for_name(self.provide(), name).dial().await
-    }
-
-    /// Closes all connections, and waits a moment until their other ends know. [`leave`](Self::leave) does that first.
-    #[doc(hidden)]
-    pub async fn close_connections(&self) {
-        self.shared.net.close_all(self.clock()).await;
     }
 
     fn provide(&self) -> Arc<dyn Fn() -> Self + Send + Sync> {

@@ -1,45 +1,24 @@
-//! The listeners and connections of one node.
+//! Starts a connection's task in the node.
 
-use std::collections::BTreeMap;
 use std::future::pending;
 use std::pin::pin;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use futures::future::{BoxFuture, select};
 use futures::{AsyncRead, AsyncWrite, FutureExt};
-use parking_lot::Mutex;
-use tokio::sync::watch;
 use yamux::Mode;
 
 use super::connection::Connection;
-use super::driver::{Driver, FAREWELL_TIMEOUT};
-use super::port::Port;
+use super::driver::Driver;
 use super::resumable::{ResumableStream, StreamSupply};
 use crate::budget::Account;
-use crate::protocol::interface::PublicationId;
-use crate::swarm::{AnonymousStream, Clock, Handle};
+use crate::swarm::{AnonymousStream, Handle};
 
 /// Memory of an anonymous stream: its buffers for ciphertext and for one record, in both directions.
 const STREAM_MEMORY: usize = 2 * (128 + 16) * 1024;
 
 /// Brings a connection new streams. When it returns, the connection gets no more.
 pub(super) type Supplier = BoxFuture<'static, ()>;
-
-#[derive(Debug, Default)]
-pub(crate) struct Registry {
-    /// A port lives as long as its listener or one of its connections.
-    pub(super) ports: Mutex<BTreeMap<PublicationId, Weak<Port>>>,
-    /// Each connection has a receiver. A change closes them.
-    connections: watch::Sender<()>,
-}
-
-impl Registry {
-    /// Closes all connections, so that their other ends do not wait for another path.
-    pub(crate) async fn close_all(&self, clock: &Clock) {
-        self.connections.send_replace(());
-        let _late = clock.timeout(FAREWELL_TIMEOUT, self.connections.closed()).await;
-    }
-}
 
 /// Starts a connection to or from the service with this key. `supply` gets the means to replace its stream.
 pub(super) fn start_resumable(
@@ -76,7 +55,7 @@ fn spawn<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let (mut node, control) = (handle.shared.net.connections.subscribe(), Arc::clone(&connection.control));
+    let (mut node, control) = (handle.shared.connections.subscribe(), Arc::clone(&connection.control));
     let mut charge = account.open_charge();
     charge.set(STREAM_MEMORY);
     handle.shared.spawn(Box::pin(async move {

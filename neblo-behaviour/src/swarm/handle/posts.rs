@@ -1,4 +1,4 @@
-//! Opens topics, and lets this node save and hold their posts.
+//! Lets this node send, save and hold posts.
 
 use std::io;
 use std::time::SystemTime;
@@ -7,28 +7,12 @@ use futures::FutureExt;
 
 use super::circle::check_answer;
 use super::{Handle, Request};
-use crate::protocol::interface::{Command, Failure, MAX_TOPIC, PostRecord, TopicEntry};
-use crate::topic::{Topic, keep_saving, to_system_time};
+use crate::protocol::interface::{Command, Failure, PostRecord, TopicEntry};
+use crate::swarm::posts::{keep_saving, to_system_time};
 
-/// # Topics
-///
-/// A post reaches every member of a circle. The module [`topic`](crate::topic) has an example, and the limits.
+/// # Holding and saving posts
 impl Handle {
-    /// Returns the topic with this name. It needs no setup, and the call sends nothing.
-    ///
-    /// # Errors
-    ///
-    /// - [`NoCircle`](Failure::NoCircle): the network is open.
-    /// - [`Invalid`](Failure::Invalid): the name has more than 64 bytes.
-    pub fn topic(&self, name: &str) -> Result<Topic, Failure> {
-        let schedule = self.shared.posts.lock().schedule.ok_or(Failure::NoCircle)?;
-        if name.len() > MAX_TOPIC {
-            return Err(Failure::Invalid("the name of a topic has at most 64 bytes"));
-        }
-        Ok(Topic::new(self.clone(), name.to_owned(), schedule))
-    }
-
-    /// Sets whether this node holds the posts of others [for their batch](Topic::post_later). Call it after each start.
+    /// Sets whether this node holds the posts of others [for their batch](crate::topic::Topic::post_later). Call it after each start.
     ///
     /// Let only a computer hold that is always on. It sees when each post is handed over, and all members see that it holds. After `false`,
     /// it still releases the posts that it has.

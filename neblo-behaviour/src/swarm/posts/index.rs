@@ -16,10 +16,10 @@ pub(crate) struct PostIndex {
     /// The posts and withdrawals of each topic, by the order of their arrival.
     topics: BTreeMap<Vec<u8>, BTreeMap<u64, Post>>,
     positions: BTreeMap<PostId, u64>,
-    pub(super) last_position: u64,
+    pub(crate) last_position: u64,
     /// Waiting readers, by their numbers.
-    pub(super) readers: BTreeMap<u64, Waker>,
-    pub(super) is_closed: bool,
+    pub(crate) readers: BTreeMap<u64, Waker>,
+    pub(crate) is_closed: bool,
 }
 
 impl PostIndex {
@@ -49,12 +49,12 @@ impl PostIndex {
         std::mem::take(&mut self.readers).into_values().for_each(Waker::wake);
     }
 
-    pub(super) fn get(&self, topic: &[u8], position: u64) -> Option<&Post> {
+    pub(crate) fn get(&self, topic: &[u8], position: u64) -> Option<&Post> {
         self.topics.get(topic)?.get(&position)
     }
 
     /// Lists the positions of all that has arrived after this one. The post that has appeared first comes last.
-    pub(super) fn list_after(&self, topic: &[u8], position: u64) -> Vec<u64> {
+    pub(crate) fn list_after(&self, topic: &[u8], position: u64) -> Vec<u64> {
         let later =
             self.topics.get(topic).into_iter().flat_map(|it| it.range((Bound::Excluded(position), Bound::Unbounded)));
         let mut later: Vec<_> = later.map(|(position, post)| (post.order, post.id, *position)).collect();
