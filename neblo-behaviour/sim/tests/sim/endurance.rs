@@ -216,3 +216,29 @@ fn publications_are_found_and_streams_open_while_hosts_hang_and_restart() {
     assert!(search_within < Duration::from_secs(3) && longest_search < Duration::from_secs(10));
     assert!(stream_within < Duration::from_secs(5) && longest_stream < Duration::from_secs(20));
 }
+
+/// A host returns under its old identity, but at another address. Meanwhile the others stall, as on an overloaded machine.
+#[test]
+fn the_ring_closes_after_quick_restarts_among_stalls() {
+    const MEMBERS: usize = 18;
+    for seed in seeds(2_100..2_140) {
+        let config = Config::default().with_subgroup_size(9);
+        let mut sim = start_network_with(seed, MEMBERS, config.clone());
+        let killed: BTreeSet<_> = (0..5).map(|_| 1 + sim.draw(MEMBERS - 1) as u32).collect();
+        killed.iter().for_each(|peer| sim.kill(*peer));
+        let mut restarts = killed.into_iter();
+        for _ in 0..5 + seed % 10 {
+            let living = sim.living();
+            let stalled: BTreeSet<_> = (0..4).map(|_| living[sim.draw(living.len())]).collect();
+            stalled.iter().for_each(|peer| sim.freeze(*peer, true));
+            let stall = Duration::from_millis(sim.draw(4_000) as u64);
+            sim.run(stall);
+            stalled.iter().for_each(|peer| sim.freeze(*peer, false));
+            if let Some(peer) = restarts.next() {
+                sim.restart(peer, config.clone());
+                sim.command(peer, |token| Command::Rejoin { token, known: vec![contact(0)] });
+            }
+        }
+        assert!(sim.run_until(Duration::from_secs(60), is_ideal), "seed {seed}");
+    }
+}
