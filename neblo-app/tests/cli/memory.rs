@@ -6,7 +6,8 @@ use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use futures::{AsyncWriteExt, FutureExt, StreamExt, future::select_all, stream};
+use futures::future::{LocalBoxFuture, select_all};
+use futures::{AsyncWriteExt, FutureExt, StreamExt, stream};
 use libp2p::core::muxing::{StreamMuxerBox, StreamMuxerExt};
 use libp2p::core::transport::{DialOpts, PortUse};
 use libp2p::core::{Endpoint, Transport, upgrade::Version};
@@ -45,7 +46,7 @@ fn measure(node: &Node, name: &str) -> u64 {
 }
 
 /// Connects with a new identity, opens all streams that it may, fills them, and reads nothing. Returns when the connection ends.
-async fn fill_connection(address: &str) -> Option<()> {
+async fn fill_connection(address: String) -> Option<()> {
     let (key, is_quic) = (Keypair::generate_ed25519(), address.contains("quic"));
     let mut transport = if is_quic {
         let transport = quic::tokio::Transport::new(quic::Config::new(&key));
@@ -80,9 +81,9 @@ async fn fill_connection(address: &str) -> Option<()> {
 }
 
 /// Opens connections through tunnels, and sends until one breaks.
-async fn fill_tunnels(at: &str) {
+async fn fill_tunnels(at: String) {
     let fill = async |_| {
-        let mut connection = tokio::net::TcpStream::connect(at).await?;
+        let mut connection = tokio::net::TcpStream::connect(&at).await?;
         socket2::SockRef::from(&connection).set_send_buffer_size(16 << 10)?;
         while connection.write_all(&[0; 16 << 10]).await.is_ok() {}
         std::io::Result::Ok(())
@@ -112,27 +113,34 @@ fn strangers_and_tunnels_stay_within_the_limit_while_a_download_goes_on() {
 
     let (before, runtime) = (measure(&node, "VmRSS:"), tokio::runtime::Runtime::new().unwrap());
     let count_cuts = || node.status()["memory_cuts"].as_u64().unwrap();
-    let strangers = || (0..).map(|number| fill_connection(&node.bootstrap[number % 2]));
-    let fill = |what: &str, filling: &mut (dyn Future<Output = ()> + Unpin)| {
+    let strangers = || node.bootstrap[..2].to_vec().into_iter().cycle().map(fill_connection);
+    // On a busy machine, connections may time out before they fill the memory. So the attempt repeats.
+    let fill = |what: &str, attempt: &dyn Fn() -> LocalBoxFuture<'static, ()>| {
         let cuts = count_cuts();
-        runtime.block_on(async { timeout(WITHIN, filling).await }).unwrap_or_else(|_| panic!("{what} go on for ever"));
+        let until_cut = async {
+            while count_cuts() == cuts {
+                attempt().await;
+            }
+        };
+        runtime
+            .block_on(async { timeout(WITHIN, until_cut).await })
+            .unwrap_or_else(|_| panic!("{what} go on for ever"));
         let (cuts, grown) = (count_cuts() - cuts, measure(&node, "VmHWM:") - before);
         println!("{what}: {cuts} cut off; the process has grown by {} MiB at most", grown >> 20);
         // The allocator cannot give freed memory of one thread to another.
-        assert!(cuts > 0 && grown < 2 * LIMIT, "{what}");
+        assert!(grown < 2 * LIMIT, "{what}");
     };
     // Those that fit stay until the node closes them as idle.
-    let all_at_once = stream::iter(strangers().take(STRANGERS)).buffer_unordered(STRANGERS).take(STRANGERS * 3 / 4);
-    fill("many strangers", &mut Box::pin(all_at_once.count().map(drop)));
-    fill("few strangers", &mut Box::pin(stream::iter(strangers()).buffer_unordered(6).take(8).count().map(drop)));
-    let cuts = count_cuts();
-    let until_cut = async {
-        // On a busy machine, a tunnel may also fail to open in time.
-        while count_cuts() == cuts {
-            fill_tunnels(&tunnel.at).await;
-        }
-    };
-    fill("tunnels", &mut Box::pin(until_cut));
+    fill("many strangers", &|| {
+        stream::iter(strangers().take(STRANGERS))
+            .buffer_unordered(STRANGERS)
+            .take(STRANGERS * 3 / 4)
+            .count()
+            .map(drop)
+            .boxed_local()
+    });
+    fill("few strangers", &|| stream::iter(strangers()).buffer_unordered(6).take(8).count().map(drop).boxed_local());
+    fill("tunnels", &|| fill_tunnels(tunnel.at.clone()).boxed_local());
 
     let (since, deadline) = (Instant::now(), Instant::now() + WITHIN);
     loop {
