@@ -113,7 +113,7 @@ fn strangers_and_tunnels_stay_within_the_limit_while_a_download_goes_on() {
 
     let (before, runtime) = (measure(&node, "VmRSS:"), tokio::runtime::Runtime::new().unwrap());
     let count_cuts = || node.status()["memory_cuts"].as_u64().unwrap();
-    let strangers = || node.bootstrap[..2].to_vec().into_iter().cycle().map(fill_connection);
+    let strangers = || [0, 1].map(|number| node.bootstrap[number].clone()).into_iter().cycle().map(fill_connection);
     // On a busy machine, connections may time out before they fill the memory. So the attempt repeats.
     let fill = |what: &str, attempt: &dyn Fn() -> LocalBoxFuture<'static, ()>| {
         let cuts = count_cuts();
