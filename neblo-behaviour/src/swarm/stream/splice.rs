@@ -28,6 +28,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// When one direction ends, the splice writes the bytes it has read and ends both. If it half-closed and the other direction stayed
 /// silent, both peers would hang.
 ///
+/// When a write fails, the other direction goes on until it ends. A peer that has stopped reading may have sent its last bytes just before.
+///
 /// It resolves when both have ended, and drops both streams.
 pub(crate) struct Splice<A, B> {
     a: A,
@@ -46,6 +48,8 @@ struct Direction {
     end: usize,
     unflushed: bool,
     ended: bool,
+    /// A write has failed, so it copies no more.
+    refused: bool,
 }
 
 enum Step {
@@ -55,16 +59,38 @@ enum Step {
     Yield,
     /// Has reached the rate limit.
     Limited,
-    /// The reading side ended, and all its bytes are written.
+    /// The reading side ended and all its bytes are written, or it failed.
     Ended,
 }
 
 impl Direction {
     fn new() -> Self {
-        Self { buffer: Vec::new(), start: 0, end: 0, unflushed: false, ended: false }
+        Self { buffer: Vec::new(), start: 0, end: 0, unflushed: false, ended: false, refused: false }
     }
 
     /// Copies bytes until a stream blocks, ends or fails.
+    fn advance<R, W>(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &mut R,
+        to: &mut W,
+        shared: &Shared,
+        carried: &AtomicU64,
+    ) -> Step
+    where
+        R: AsyncRead + Unpin,
+        W: AsyncWrite + Unpin,
+    {
+        if self.refused {
+            return Step::Waiting;
+        }
+        self.copy(cx, from, to, shared, carried).unwrap_or_else(|_| {
+            self.refused = true;
+            if self.ended { Step::Ended } else { Step::Waiting }
+        })
+    }
+
+    /// Fails only if a write does.
     fn copy<R, W>(
         &mut self,
         cx: &mut Context<'_>,
@@ -116,7 +142,7 @@ impl Direction {
             };
             shared.limiter.give_back(granted - len);
             match read {
-                Poll::Ready(Err(error)) => return Err(error),
+                Poll::Ready(Err(_)) => return Ok(Step::Ended),
                 Poll::Ready(Ok(0)) => (self.start, self.end, self.ended) = (0, 0, true),
                 Poll::Ready(Ok(len)) => {
                     (self.start, self.end) = (0, len);
@@ -152,18 +178,21 @@ where
         }
         // When one direction has ended, stop reading the other.
         if !self.back.ended {
-            let copied = self.forth.copy(cx, &mut self.a, &mut self.b, &self.shared, carried);
+            let copied = self.forth.advance(cx, &mut self.a, &mut self.b, &self.shared, carried);
             if self.ends_after(cx, copied) {
                 return Poll::Ready(());
             }
         }
         if !self.forth.ended {
-            let copied = self.back.copy(cx, &mut self.b, &mut self.a, &self.shared, carried);
+            let copied = self.back.advance(cx, &mut self.b, &mut self.a, &self.shared, carried);
             if self.ends_after(cx, copied) {
                 return Poll::Ready(());
             }
         }
-        if self.forth.ended || self.back.ended {
+        if self.forth.refused && self.back.refused {
+            return Poll::Ready(());
+        }
+        if [&self.forth, &self.back].iter().any(|direction| direction.ended || direction.refused) {
             let linger = self.linger.get_or_insert_with(|| self.shared.clock.sleep(LINGER));
             return Pin::new(linger).poll(cx);
         }
@@ -171,12 +200,12 @@ where
     }
 
     /// Returns whether the splice ends after this step. Otherwise, the task is woken for the next one.
-    fn ends_after(&mut self, cx: &mut Context<'_>, copied: io::Result<Step>) -> bool {
+    fn ends_after(&mut self, cx: &mut Context<'_>, copied: Step) -> bool {
         match copied {
-            Err(_) | Ok(Step::Ended) => return true,
-            Ok(Step::Waiting) => {}
-            Ok(Step::Yield) => cx.waker().wake_by_ref(),
-            Ok(Step::Limited) => {
+            Step::Ended => return true,
+            Step::Waiting => {}
+            Step::Yield => cx.waker().wake_by_ref(),
+            Step::Limited => {
                 let pause = self.pause.get_or_insert_with(|| self.shared.clock.sleep(PAUSE));
                 if Pin::new(pause).poll(cx).is_ready() {
                     cx.waker().wake_by_ref();
@@ -232,6 +261,19 @@ mod tests {
         assert_eq!(relay.join().unwrap(), 100_000);
         assert!(writer.join().unwrap().is_empty());
         assert!(block_on(b.write_all(b"too late")).is_err());
+    }
+
+    #[test]
+    fn the_last_bytes_arrive_although_their_sender_reads_no_more() {
+        let (mut a, left) = duplex(100);
+        let (right, mut b) = duplex(100);
+        block_on(a.write_all(b"one more request")).unwrap();
+        block_on(b.write_all(b"goodbye")).unwrap();
+        drop(b);
+        run(left, right, None);
+        let mut got = [0; 7];
+        block_on(a.read_exact(&mut got)).unwrap();
+        assert_eq!(&got, b"goodbye");
     }
 
     #[test]
