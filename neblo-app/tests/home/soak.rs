@@ -113,7 +113,7 @@ impl Soak {
 
     fn gather(&mut self) {
         (0..HOMES.len()).for_each(|number| fs::create_dir_all(self.locate(number, "data")).unwrap());
-        // By default, a change from an absence waits up to two hours (design D31). That is longer than this run.
+        // By default, edits made offline appear up to two hours after the owner returns (design D31). This run is shorter.
         fs::write(self.locate(OWNER, "data/neblo.toml"), "[paths]\nreturn_within = 0\n").unwrap();
         let mut founding = self.prepare(KEEPER, &["new", "soak", "--no-code"]);
         founding.stdout(Stdio::null());
