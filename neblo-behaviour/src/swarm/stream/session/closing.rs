@@ -78,7 +78,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
     /// Succeeds if the peer ended first and then disconnected. It has received everything that we sent before its FIN.
     fn finish(&mut self, error: io::Error) -> io::Result<()> {
         let fine = self.fin_acknowledged || (self.fin_received && !self.sent_after_fin);
-        let error = self.fail(error);
+        let error = self.fail_writing(error);
         if fine { Ok(()) } else { Err(error) }
     }
 }

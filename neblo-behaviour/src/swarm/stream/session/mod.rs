@@ -74,6 +74,8 @@ pub(crate) struct Session<S> {
     /// We sent data after the peer's FIN, so that FIN does not confirm it.
     sent_after_fin: bool,
     failed: Option<ErrorKind>,
+    /// The peer reads no more. Its last records may still arrive.
+    write_failed: Option<ErrorKind>,
     clock: Clock,
     close_by: Option<Sleep>,
     wakers: Arc<SessionWakers>,
@@ -107,6 +109,7 @@ impl<S> Session<S> {
             must_acknowledge: false,
             sent_after_fin: false,
             failed: None,
+            write_failed: None,
             clock,
             close_by: None,
             waker: wakers.clone().into(),
@@ -119,6 +122,21 @@ impl<S> Session<S> {
         self.failed = Some(error.kind());
         self.waker.wake_by_ref();
         error
+    }
+
+    /// Ends the session after a write has failed. If the peer has only stopped reading, reading goes on: it may have said why.
+    fn fail_writing(&mut self, error: io::Error) -> io::Error {
+        if !matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::WriteZero) {
+            return self.fail(error);
+        }
+        self.write_failed = Some(error.kind());
+        self.waker.wake_by_ref();
+        error
+    }
+
+    /// Returns the error that ended the session, or its writing.
+    fn check_writing(&self) -> io::Result<()> {
+        self.failed.or(self.write_failed).map_or(Ok(()), |kind| Err(kind.into()))
     }
 
     /// Returns the error that ended the session.

@@ -34,7 +34,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
             }
             if self.fin_received {
                 // The peer's data is complete. If our acknowledgement fails, only the peer notices.
-                if filled == 0 && self.failed.is_none() {
+                if filled == 0 && self.check_writing().is_ok() {
                     let _ = ready!(self.poll_acknowledge());
                 }
                 return Poll::Ready(Ok(filled));

@@ -64,6 +64,20 @@ fn a_stream_cut_without_its_end_is_an_error() {
 }
 
 #[test]
+fn the_last_bytes_arrive_although_their_sender_reads_no_more() {
+    for closes in [false, true] {
+        let (mut a, mut b) = sessions(1 << 20);
+        block_on(a.write_all(b"goodbye")).unwrap();
+        assert!(a.close().now_or_never().is_none());
+        drop(a);
+        block_on(b.write_all(b"one more request")).unwrap();
+        block_on(async { if closes { b.close().await } else { b.flush().await } }).unwrap_err();
+        assert_eq!(block_on(read_all(&mut b)).unwrap(), b"goodbye");
+        block_on(b.write_all(b"too late")).unwrap_err();
+    }
+}
+
+#[test]
 fn an_end_that_is_not_acknowledged_is_an_error() {
     let (mut a, b) = sessions(1 << 20);
     let (closed, ()) = block_on(join(

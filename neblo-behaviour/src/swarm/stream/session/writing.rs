@@ -14,7 +14,7 @@ const PUSH_AT: usize = 4 * LARGE;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Session<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        self.check()?;
+        self.check_writing()?;
         if self.fin_sent {
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
@@ -25,7 +25,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Session<S> {
             if self.staged_len == capacity(LARGE) {
                 match self.poll_room() {
                     Poll::Ready(Ok(())) => self.seal(DATA)?,
-                    Poll::Ready(Err(error)) => return Poll::Ready(Err(self.fail(error))),
+                    Poll::Ready(Err(error)) => return Poll::Ready(Err(self.fail_writing(error))),
                     Poll::Pending => break,
                 }
             }
@@ -38,7 +38,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Session<S> {
         if self.output.filled().len() >= PUSH_AT
             && let Poll::Ready(Err(error)) = self.poll_push()
         {
-            return Poll::Ready(Err(self.fail(error)));
+            return Poll::Ready(Err(self.fail_writing(error)));
         }
         if taken == 0 && !buf.is_empty() {
             return Poll::Pending;
@@ -47,16 +47,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Session<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.check()?;
+        self.check_writing()?;
         self.wakers.writer.register(cx.waker());
-        self.poll_send_staged().map_err(|error| self.fail(error))
+        self.poll_send_staged().map_err(|error| self.fail_writing(error))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.fin_acknowledged {
             return Poll::Ready(Ok(()));
         }
-        self.check()?;
+        self.check_writing()?;
         self.wakers.closer.register(cx.waker());
         self.poll_end(cx)
     }
