@@ -131,14 +131,20 @@ impl Search {
         let SearchOptions { order, looks_inside, preview, is_typing, .. } = *request;
         let (limit, today, window) = (clamp_limit(request), self.node.today(), clamp_window(request));
         let search = async || {
-            let query = query.clone();
-            catalogue.read(move |listing| listing.search(&query, order, limit, looks_inside, today)).await
+            let (query, leases, present) =
+                (query.clone(), catalogue.leases.clone(), self.node.keepers.borrow().present.clone());
+            // The listing's lock keeps the leases as they are, so both describe the same moment.
+            let searching = catalogue.read(move |listing| {
+                let findings = listing.search(&query, order, limit, looks_inside, today);
+                (findings, leases.read().list_kept(&present))
+            });
+            searching.await
         };
         let mut state = catalogue.wait_until_loaded(began + window.min(LOADS_WITHIN)).await;
         if !is_typing {
             catalogue.wait_until_calm().await;
         }
-        let mut findings = search().await?;
+        let (mut findings, mut kept) = search().await?;
         // The file may be on its way here.
         if findings.hits.is_empty()
             && !is_typing
@@ -146,11 +152,9 @@ impl Search {
         {
             state = catalogue.wait_until_loaded(began + window).await;
             catalogue.wait_until_calm().await;
-            findings = search().await?;
+            (findings, kept) = search().await?;
         }
         found.exceeds_limit = findings.is_cut;
-        let present = self.node.keepers.borrow().present.clone();
-        let kept = catalogue.leases.read().list_kept(&present);
         for finding in findings.hits {
             let (root, is_folder) =
                 (finding.metadata.root, finding.file.is_none() && finding.metadata.kind == Kind::Collection);
