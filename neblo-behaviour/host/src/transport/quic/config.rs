@@ -9,7 +9,10 @@ use libp2p::identity::Keypair;
 use neblo_behaviour::{Clock, swarm::QuicWindows};
 use noq::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use noq::rustls::client::Resumption;
-use noq::{ClientConfig, Endpoint, EndpointConfig, NoneTokenStore, ServerConfig, TokioRuntime, TransportConfig};
+use noq::{
+    ClientConfig, Endpoint, EndpointConfig, MtuDiscoveryConfig, NoneTokenStore, ServerConfig, TokioRuntime,
+    TransportConfig,
+};
 use socket2::{Domain, Socket, Type};
 
 use super::congestion::BbrFactory;
@@ -24,6 +27,8 @@ const SILENT: Duration = Duration::from_secs(40);
 /// Most handshakes that wait for the swarm, and the bytes that each may hold. Further ones are dropped, and their peers repeat them.
 const MAX_WAITING: usize = 256;
 const WAITING_BYTES: u64 = 16 * 1024;
+/// Largest packet within this machine, where the work for each packet limits the speed. An endpoint's receive buffer grows with it.
+const LOOPBACK_PACKET: u16 = 4_000;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -37,10 +42,13 @@ pub(crate) struct QuicConfig {
 
 impl QuicConfig {
     pub(crate) fn new(identity: &Keypair, windows: QuicWindows, clock: Clock) -> io::Result<Self> {
-        let (mut transport, loopback) = (configure_connections(windows)?, Arc::new(configure_connections(windows)?));
+        let (mut transport, mut loopback) = (configure_connections(windows)?, configure_connections(windows)?);
         // Packets keep the 1,200 bytes that every path carries. Larger ones save 1 % of a line, but stall for seconds if the MTU falls.
         transport.mtu_discovery_config(None);
-        let transport = Arc::new(transport);
+        let mut discovery = MtuDiscoveryConfig::default();
+        discovery.upper_bound(LOOPBACK_PACKET);
+        loopback.mtu_discovery_config(Some(discovery));
+        let (transport, loopback) = (Arc::new(transport), Arc::new(loopback));
 
         let mut tls = libp2p_tls::make_client_config(identity, None).map_err(io::Error::other)?;
         // All peers have one name in TLS. So one peer would get the tickets and tokens of another.
@@ -82,7 +90,7 @@ impl QuicConfig {
         }
         socket.bind(&at.into())?;
         let mut config = EndpointConfig::default();
-        config.supported_versions(vec![1]);
+        config.supported_versions(vec![1]).max_udp_payload_size(LOOPBACK_PACKET).map_err(io::Error::other)?;
         Endpoint::new(config, is_listener.then(|| self.server.clone()), socket.into(), Arc::new(TokioRuntime))
     }
 }
