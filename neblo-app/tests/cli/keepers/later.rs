@@ -68,15 +68,13 @@ fn versions_and_the_withdrawal_come_with_batches_while_the_publisher_is_off() {
     circle.set_batches(8);
     let photo = bytes(2 << 20, 1);
     let album = circle.write("album/1.raw", &photo).parent().unwrap().to_owned();
-    let list_hits =
-        |circle: &Circle| Vec::from_iter(circle.search("album").into_iter().filter(|hit| hit["name"] == "album"));
-    // The publisher may have been the leader. Until the next one sends its member list, a friend does not know that the keeper is here.
+    let list_links = |circle: &Circle| {
+        let hits = circle.search("album").into_iter().filter(|hit| hit["name"] == "album");
+        hits.inspect(|hit| assert_eq!(hit["kept"], true)).map(|hit| hit["link"].to_string()).collect::<Vec<_>>()
+    };
     let wait_for_links = |circle: &Circle, links: &[&str]| {
-        wait_until(SOON, &format!("friends find {links:?} at the keeper"), || {
-            let hits = list_hits(circle);
-            let is_found = hits.iter().map(|hit| &hit["link"]).eq(links) && hits.iter().all(|hit| hit["kept"] == true);
-            is_found.then_some(())
-        });
+        let expected: Vec<_> = links.iter().map(|link| Value::from(*link).to_string()).collect();
+        wait_until(SOON, &format!("friends find {links:?}"), || (list_links(circle) == expected).then_some(()));
     };
     let first = circle.nodes[PUBLISHER].publish(&album, &["--later"]);
     circle.stop(PUBLISHER);
@@ -87,8 +85,6 @@ fn versions_and_the_withdrawal_come_with_batches_while_the_publisher_is_off() {
     circle.wait_for_keeper(&[PUBLISHER]);
     circle.write("album/2.raw", b"more");
     let second = circle.nodes[PUBLISHER].publish(&album, &[]);
-    let shown = wait_until(SOON, "it appears", || list_hits(&circle).into_iter().find(|hit| hit["link"] == second));
-    assert_eq!(shown["kept"], true, "the publisher has shown it itself");
     wait_for_links(&circle, &[&second]);
     assert_eq!(fs::read(circle.get(&second, "second").join("2.raw")).unwrap(), b"more");
 
