@@ -4,6 +4,7 @@ pub mod content;
 pub(crate) mod disks;
 pub mod index;
 pub(crate) mod kept_files;
+mod locked_file;
 pub mod store;
 pub(crate) mod thumbnails;
 pub(crate) mod traces;

@@ -28,7 +28,7 @@ pub struct Folder {
     /// The state that the writer saves next.
     latest: Arc<Mutex<StateFile>>,
     writer: Option<(SyncSender<()>, JoinHandle<()>)>,
-    _lock: File,
+    lock: File,
 }
 
 impl Folder {
@@ -60,7 +60,7 @@ impl Folder {
             }
         };
         let thread = std::thread::Builder::new().name("neblo-folder".to_owned()).spawn(write)?;
-        Ok(Self { path, latest, writer: Some((changed, thread)), _lock: lock })
+        Ok(Self { path, latest, writer: Some((changed, thread)), lock })
     }
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Error> {
@@ -72,12 +72,14 @@ impl Folder {
 }
 
 impl Drop for Folder {
-    /// Waits until the last change is saved.
+    /// Waits until the last change is saved, and then unlocks the folder.
     fn drop(&mut self) {
         if let Some((changed, thread)) = self.writer.take() {
             drop(changed);
             let _panicked = thread.join();
         }
+        // Closing is not enough: a child process shares all open files until it has started its program.
+        let _closed_soon = self.lock.unlock();
     }
 }
 
@@ -186,6 +188,7 @@ mod tests {
         let first_relays = vec![(OverlayAddr(u128::MAX), identity.to_peer_id())];
         let state = SavedState { first_relays, circle: vec![1, 2], ..SavedState::default() };
         folder.save(&state);
+        let _copy_of_a_starting_child = folder.lock.try_clone().unwrap();
         drop(folder);
         let folder = Folder::open(dir.path()).unwrap();
         assert_eq!((folder.load(), folder.load_identity().unwrap().public()), (state, identity));

@@ -32,7 +32,7 @@ use super::{
     Attributes, MAX_CONTENT_LEN, Ranges, Root, Sink, empty_root, hash::hash_open, slice, small, sparse::write_sparse,
     verify_file,
 };
-use crate::formats::cbor;
+use crate::{formats::cbor, storage::locked_file::LockedFile};
 
 pub use error::PartError;
 pub(crate) use names::{is_partial, list_parts};
@@ -58,7 +58,7 @@ pub struct PartFile {
     /// Whether its path shows the same file. Some network drives give a file a new number each time that somebody looks.
     is_identified: bool,
     /// The only open file. On some network drives, a locked file cannot be read or written through another one.
-    file: File,
+    file: LockedFile,
     /// Held while writing.
     writing: Mutex<()>,
     state: Mutex<State>,
@@ -374,7 +374,7 @@ fn encode_progress(root: Root, len: u64, present: Ranges, path: &Path) -> Result
 }
 
 /// Opens the part file and locks it against other downloads.
-fn open_locked(part: &Path, create: bool) -> Result<File, PartError> {
+fn open_locked(part: &Path, create: bool) -> Result<LockedFile, PartError> {
     // Another download may have finished and renamed the file between opening and locking. The open file is then not the part file.
     for last in [false, false, true] {
         let file = try_open_locked(part, create)?;
@@ -390,13 +390,14 @@ fn open_locked(part: &Path, create: bool) -> Result<File, PartError> {
     Err(PartError::InUse { part: part.to_owned() })
 }
 
-fn try_open_locked(part: &Path, create: bool) -> Result<File, PartError> {
+fn try_open_locked(part: &Path, create: bool) -> Result<LockedFile, PartError> {
     let file = OpenOptions::new()
         .read(true)
         .write(true)
         .create(create)
         .truncate(false)
         .open(part)
+        .map(LockedFile)
         .map_err(|e| PartError::create(part, e))?;
     match file.try_lock() {
         Ok(()) => Ok(file),

@@ -10,6 +10,7 @@ use neblo_platform::{file_id::identify_open, rights::create_private_folder};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::is_in_place;
+use crate::storage::locked_file::LockedFile;
 
 const FILE_NAME: &str = "lock";
 
@@ -58,8 +59,7 @@ impl std::fmt::Display for Pid {
 #[derive(Debug)]
 pub struct DataDirLock {
     dir: PathBuf,
-    // Dropping it unlocks.
-    file: Mutex<File>,
+    file: Mutex<LockedFile>,
 }
 
 impl DataDirLock {
@@ -90,7 +90,7 @@ impl DataDirLock {
         true
     }
 
-    fn file(&self) -> MutexGuard<'_, File> {
+    fn file(&self) -> MutexGuard<'_, LockedFile> {
         self.file.lock()
     }
 }
@@ -104,32 +104,33 @@ fn unusable(dir: &Path, source: io::Error) -> LockError {
 
 /// Whether a node uses this data directory.
 pub(crate) fn is_locked(dir: &Path) -> bool {
-    File::open(dir.join(FILE_NAME)).is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
+    let file = File::open(dir.join(FILE_NAME)).map(LockedFile);
+    file.is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
 /// Opens and locks the lock's file, and writes the process id into it.
-fn open_locked(dir: &Path) -> Result<File, LockError> {
+fn open_locked(dir: &Path) -> Result<LockedFile, LockError> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).truncate(false);
-    let mut file = options.open(dir.join(FILE_NAME)).map_err(|source| unusable(dir, source))?;
+    let file = LockedFile(options.open(dir.join(FILE_NAME)).map_err(|source| unusable(dir, source))?);
     match file.try_lock() {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
-            return Err(LockError::DataDirInUse { dir: dir.to_owned(), pid: read_pid(&mut file) });
+            return Err(LockError::DataDirInUse { dir: dir.to_owned(), pid: read_pid(&file) });
         }
         Err(TryLockError::Error(source)) => return Err(unusable(dir, source)),
     }
-    write_pid(&mut file).map_err(|source| unusable(dir, source))?;
+    write_pid(&file).map_err(|source| unusable(dir, source))?;
     Ok(file)
 }
 
-fn read_pid(file: &mut File) -> Option<u32> {
+fn read_pid(file: &File) -> Option<u32> {
     let mut text = String::new();
     file.take(16).read_to_string(&mut text).ok()?;
     text.trim().parse().ok()
 }
 
-fn write_pid(file: &mut File) -> io::Result<()> {
+fn write_pid(mut file: &File) -> io::Result<()> {
     file.set_len(0)?;
     file.rewind()?;
     writeln!(file, "{}", std::process::id())?;
@@ -153,6 +154,16 @@ mod unit_tests {
         assert!(text.contains(&std::process::id().to_string()), "{text}");
         drop(first);
         assert_eq!(DataDirLock::acquire(&dir).unwrap().dir(), dir);
+    }
+
+    #[test]
+    fn a_starting_child_process_does_not_keep_the_directory_locked() {
+        let dir = tempfile::tempdir().unwrap();
+        let first = DataDirLock::acquire(dir.path()).unwrap();
+        let _copy_of_the_child = first.file().try_clone().unwrap();
+        assert!(is_locked(dir.path()));
+        drop(first);
+        assert!(!is_locked(dir.path()));
     }
 
     #[test]
