@@ -178,7 +178,8 @@ impl<P> Link<P> {
 
     /// Returns how much longer the link may be idle, or `None` if a probe is due.
     fn idle_time_left(&self, now: Time, probe_after: Duration) -> Option<Duration> {
-        if self.strikes > 0 || self.last_traffic == Time(0) || self.is_suspected(now) {
+        // A suspicion of any age needs its probe. After a stall, this node's timers may take longer than `SUSPECTED_FOR`.
+        if self.strikes > 0 || self.last_traffic == Time(0) || self.suspected.is_some() {
             return None;
         }
         let left = self.idle_limit(probe_after).saturating_sub(now.since(self.last_traffic));

@@ -136,3 +136,14 @@ fn a_suspicion_ends_after_some_time() {
     let first = timers(&mut links, 20);
     assert_eq!([timers(&mut links, 23), timers(&mut links, 24)], [first, first + 1]);
 }
+
+/// The probe dials again. Only then can a relay report the paths that it has ended during this node's stall.
+#[test]
+fn a_suspected_peer_is_probed_although_the_timer_comes_late() {
+    let (mut links, mut out) = quick();
+    at(&mut links, &mut out, Time(10 * SECOND), |links, ctx| links.watch(ctx, &Contact::bare(7), LinkUse::Seldom));
+    at(&mut links, &mut out, Time(11 * SECOND), |links, ctx| links.suspect(ctx, 7));
+    let (due, timer) = out.timers.pop().unwrap();
+    at(&mut links, &mut out, due + 2 * SUSPECTED_FOR, |links, ctx| links.on_timer(ctx, timer));
+    assert!(links.links[&7].probe.is_some());
+}
