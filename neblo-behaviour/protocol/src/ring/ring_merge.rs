@@ -54,6 +54,9 @@ impl<P: Peer> Ring<P> {
                 self.roster = self.roster.take().filter(|_| !answer.open);
             } else if self.outranks(&answer) {
                 ctx.out.send(&sender.contact, RingMessage::Notify(notify));
+            } else if self.is_alone() && !answer.open {
+                // The sender may have given this member up, while its founder still lists it.
+                self.rejoin_former(ctx, sender, &answer);
             } else {
                 self.dissolve(ctx, sender.contact);
             }
@@ -67,7 +70,7 @@ impl<P: Peer> Ring<P> {
         ctx.out.send(&sender.contact, RingMessage::Notify(notify));
     }
 
-    /// Rejoins the ring that this member has lost. The others there still count on it.
+    /// Rejoins the ring that this member has lost. The others there may still count on it.
     ///
     /// A laptop that moves loses them all at once, and they may not notice before it is back.
     fn rejoin_former(&mut self, ctx: &mut RingCtx<'_, P>, sender: Principal<P>, answer: &Neighbours<P>) {
