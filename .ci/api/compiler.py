@@ -13,6 +13,9 @@ from pathlib import Path
 # `--examples` selects no target. It unifies features as `--all-targets` does, so the dependencies that clippy has checked serve here too.
 CARGO_CHECK = ["cargo", "check", "--workspace", "--lib", "--examples", "--all-features"]
 
+# The statements for one call of rustc. The calls use all cores.
+BATCH_SIZE = 500
+
 
 class Failure(Exception):
     """A message for the user."""
@@ -73,6 +76,7 @@ class Build:
     def __init__(self, packages, artifacts, scratch):
         self.scratch = scratch
         self.libraries, self.dependencies, self.features, self.variants = {}, [], {}, {}
+        self.verdicts = {}
         for package_id, artifact in artifacts.items():
             name, file = artifact["target"]["name"], Path(artifact["filenames"][0])
             if package := packages.get(package_id):
@@ -124,11 +128,27 @@ class Build:
         run(command, cwd=call["cwd"], env=call["env"] | env)
 
     def find_errors(self, statements, crates):
-        """Compiles each of the statements on a line of its own. Returns rustc's first error for each that fails.
+        """Returns rustc's first error for each of the statements that does not compile.
+
+        Releases share most claims. So it compiles a statement only once for the same builds of the crates that it names.
+        """
+        keys = {
+            statement: (statement, *sorted(crate.metadata_file for crate in crates if crate.name in statement))
+            for statement in statements
+        }
+        new = [statement for statement, key in keys.items() if key not in self.verdicts]
+        batches = [new[start : start + BATCH_SIZE] for start in range(0, len(new), BATCH_SIZE)]
+        with ThreadPoolExecutor(os.cpu_count()) as pool:
+            for batch, errors in zip(batches, pool.map(lambda batch: self.compile_batch(batch, crates), batches)):
+                self.verdicts.update((keys[statement], errors.get(statement)) for statement in batch)
+        return {statement: self.verdicts[key] for statement, key in keys.items() if self.verdicts[key] is not None}
+
+    def compile_batch(self, statements, crates):
+        """Compiles each of the statements on a line of its own, and returns the errors.
 
         One kind of error hides another, so it tries again without the failed statements until the rest compiles.
         """
-        errors, source = {}, self.scratch / "witness.rs"
+        errors, source = {}, Path(tempfile.mkdtemp(dir=self.scratch), "witness.rs")
         command = [
             "rustc",
             "--edition=2024",
@@ -139,10 +159,10 @@ class Build:
         ]
         command += [f"--extern={crate.name}={crate.metadata_file}" for crate in crates]
         command += {f"-Ldependency={library.metadata_file.parent}" for library in self.libraries.values()}
-        while remaining := [statement for statement in dict.fromkeys(statements) if statement not in errors]:
+        while remaining := [statement for statement in statements if statement not in errors]:
             source.write_text("".join(f"const _: () = {{ {statement} }};\n" for statement in remaining), "utf-8")
             result = subprocess.run(
-                [*command, "--out-dir", self.scratch, source], capture_output=True, encoding="utf-8"
+                [*command, "--out-dir", source.parent, source], capture_output=True, encoding="utf-8"
             )
             if result.returncode == 0:
                 break
