@@ -18,7 +18,7 @@ use super::{
 };
 use crate::address::{AddrRange, OverlayAddr};
 use crate::codec::List;
-use crate::context::Peer;
+use crate::context::{Contact, Peer};
 
 /// Requests that a new member sends before the founder concludes that nobody can let it in. Tuned by hand: they take more than 15
 /// s.
@@ -234,6 +234,10 @@ impl<P: Peer> Ring<P> {
         if self.is_joining() {
             return self.on_admitted(ctx, roster);
         }
+        if self.is_listed_elsewhere(from, &roster) {
+            // This peer still answers probes, so that founder would list it for ever.
+            return ctx.out.send(&Contact::bare(from), RingMessage::Nudge(Nudge { leaving: true }));
+        }
         let Some(mine) = self.roster.as_ref().filter(|_| self.is_member()) else { return };
         // Accept the same version too. It brings back members that this one has declared dead.
         let newer = (roster.term, roster.version) >= (mine.term, mine.version) && roster != *mine;
@@ -246,6 +250,14 @@ impl<P: Peer> Ring<P> {
         self.epochs.observe(roster.epoch.unwrap_or(0));
         self.roster = Some(roster.clone());
         self.apply_roster(ctx, roster);
+    }
+
+    /// Returns whether the founder of another ring still lists an earlier membership of this member.
+    fn is_listed_elsewhere(&self, founder: P, roster: &Roster<P>) -> bool {
+        let Some(me) = self.me.as_ref().filter(|_| self.is_member()) else { return false };
+        let is_earlier = |member: &Principal<P>| member.contact.peer == me.contact.peer && !member.is(me);
+        let is_in_my_ring = self.successors.iter().any(|member| member.contact.peer == founder);
+        !is_in_my_ring && roster.members.iter().any(is_earlier)
     }
 
     /// Compares this member's founder with the first successor's.

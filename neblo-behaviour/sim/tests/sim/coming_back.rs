@@ -105,7 +105,8 @@ fn two_halves_with_a_ring_each_soon_merge() {
 /// A laptop moves to another network. For some seconds, it can reach nobody. It notices that sooner than the others do, or later.
 #[test]
 fn four_friends_are_together_again_soon_after_one_has_moved() {
-    for seed in all_seeds(2_400..2_440) {
+    // With the last two seeds, a member changes to the ring of the one that has moved, while its former founder still lists it.
+    for seed in all_seeds(2_400..2_440).chain([2_510, 2_906]) {
         let away = Duration::from_secs(3 + seed % 12);
         for (quiet, moved) in [3, 600].into_iter().flat_map(|quiet| (0..4).map(move |moved| (quiet, moved))) {
             let mut sim = start_young_network(seed, 4, Config::default());
