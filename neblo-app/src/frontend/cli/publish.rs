@@ -52,7 +52,7 @@ Examples:
   neblo publish letter.pdf --unlisted  only for those who get the link
   neblo publish film.mkv --wait-kept   until a keeper has a copy
   neblo publish photos/ --later        with the next batch, via a keeper
-  neblo publish --changed              share everything as it is now
+  neblo publish --changed              share what you have edited, once
   tar c notes | neblo publish - --name notes.tar
 
 The node leaves out keys, passwords, and folders where programs keep them. To
