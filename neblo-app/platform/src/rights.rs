@@ -43,6 +43,13 @@ pub fn make_folder_private(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Creates a folder inside one that others may be able to open, and keeps them out if the disk has rights.
+pub fn ensure_private_folder(path: &Path) -> io::Result<()> {
+    fs::create_dir_all(path)?;
+    let _has_no_rights = make_folder_private(path);
+    Ok(())
+}
+
 /// Replaces the access list of a folder by one that names only the owner.
 #[cfg(windows)]
 fn keep_others_out(folder: &Path) -> io::Result<()> {
@@ -63,6 +70,11 @@ pub fn create_private_options() -> OpenOptions {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     options
+}
+
+/// Writes a file. A new one is for its owner alone.
+pub fn write_private_file(path: &Path, text: &str) -> io::Result<()> {
+    io::Write::write_all(&mut create_private_options().write(true).truncate(true).open(path)?, text.as_bytes())
 }
 
 /// Gives temporary files the rights of any other new file of this user.

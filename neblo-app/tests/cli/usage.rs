@@ -227,3 +227,22 @@ fn a_node_joins_once_its_bootstrap_peer_is_back() {
         (node.status()["ring"]["successors"].as_u64() == Some(1)).then_some(())
     });
 }
+
+#[test]
+fn a_data_directory_that_the_user_has_made_shows_others_nothing() {
+    use std::os::unix::fs::PermissionsExt;
+    let dir = tempdir().unwrap();
+    // Release 0.2.2 has left this folder open.
+    fs::create_dir(dir.path().join("copies")).unwrap();
+    for folder in [dir.path(), &dir.path().join("copies")] {
+        fs::set_permissions(folder, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    let node = Node::start(dir.path(), &["--listen", "/ip4/127.0.0.1/tcp/0"]);
+    node.status();
+    let entries = fs::read_dir(dir.path()).unwrap().map(Result::unwrap);
+    // A temporary file may vanish meanwhile.
+    let open = entries.filter(|entry| entry.metadata().is_ok_and(|it| it.permissions().mode() & 0o077 != 0));
+    let names: Vec<_> = open.map(|entry| entry.file_name()).filter(|name| name != "lock").collect();
+    assert!(names.is_empty(), "{names:?}");
+    assert_eq!(fs::metadata(dir.path()).unwrap().permissions().mode() & 0o777, 0o755, "the folder is the user's");
+}

@@ -42,7 +42,11 @@ impl PostFiles {
     }
 
     fn try_save(&self, records: &[PostRecord]) -> io::Result<()> {
-        fs::create_dir_all(&self.0)?;
+        let mut folders = fs::DirBuilder::new();
+        // Other users of the computer must not see when posts have arrived.
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut folders, 0o700);
+        folders.recursive(true).create(&self.0)?;
         for (record, bytes) in records.iter().filter_map(|record| Some((record, record.bytes.as_ref()?))) {
             let mut file = tempfile::NamedTempFile::new_in(&self.0)?;
             file.write_all(bytes)?;

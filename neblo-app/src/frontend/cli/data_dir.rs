@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use neblo_platform::{desktop::find_data_folder, socket::is_listening};
+use neblo_platform::{desktop::find_data_folder, rights::write_private_file, socket::is_listening};
 
 use crate::{
     config::{CONFIG_FILE, Config, settings},
@@ -152,7 +152,7 @@ pub(super) fn claim(dir: &Path, network: &str) -> Result<(), Problem> {
     }
     // Creates the directory, readable only by its owner, and checks that no node uses it.
     let data = DataDir::open(dir)?;
-    std::fs::write(data.path().join(OWNERS_FILE), owners.join("\n") + "\n").map_err(|error| {
+    write_private_file(&data.path().join(OWNERS_FILE), &(owners.join("\n") + "\n")).map_err(|error| {
         Problem::failed(format!("cannot write to the data directory {}: {error}", dir.display()))
             .hint("check that you may write there and that the disk has room")
     })

@@ -3,6 +3,8 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
+use neblo_platform::rights::write_private_file;
+
 use super::data_dir::is_running;
 use crate::{config::Overrides, problem::Problem};
 
@@ -24,7 +26,7 @@ pub(super) fn save_reach_args(data_dir: &Path, args: &[String]) -> Result<(), Pr
         [] => std::fs::remove_file(&path)
             .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) }),
         args if args == read_reach_args(data_dir) => Ok(()),
-        args => std::fs::write(&path, args.join("\n")),
+        args => write_private_file(&path, &args.join("\n")),
     };
     saved.map_err(|error| Problem::failed(format!("cannot write {}: {error}", path.display())))
 }

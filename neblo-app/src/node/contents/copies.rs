@@ -7,7 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures::{Stream, StreamExt};
-use neblo_platform::{disks::has_windows_names, paths::allow_long, rights::create_private_options};
+use neblo_platform::{
+    disks::has_windows_names,
+    paths::allow_long,
+    rights::{create_private_folder, create_private_options, ensure_private_folder},
+};
 use parking_lot::Mutex;
 
 use crate::{
@@ -34,7 +38,7 @@ pub(in crate::node) struct Copies {
 impl Copies {
     pub(in crate::node) fn open(data_dir: &Path) -> Result<Self, NodeProblem> {
         let dir = data_dir.join("copies");
-        fs::create_dir_all(&dir).map_err(|error| failed(&dir, &error))?;
+        ensure_private_folder(&dir).map_err(|error| failed(&dir, &error))?;
         Ok(Self { has_windows_names: has_windows_names(&dir), dir, drafts: Mutex::default() })
     }
 
@@ -151,7 +155,7 @@ impl Copies {
     {
         let created = run_blocking(move || {
             // The user may have deleted the folder of copies.
-            let _exists = fs::create_dir_all(&dir);
+            let _exists = create_private_folder(&dir);
             tempfile::NamedTempFile::new_in(&dir).map_err(|error| failed(&dir, &error))
         });
         let (mut file, mut at) = (created.await?, 0u64);

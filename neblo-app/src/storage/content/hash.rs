@@ -9,7 +9,11 @@ use std::{
 };
 
 use bao_tree::io::sync::{ReadAt, outboard_post_order};
-use neblo_platform::{durable::sync, file_id::identify_open};
+use neblo_platform::{
+    durable::sync,
+    file_id::identify_open,
+    rights::{ensure_private_folder, make_folder_private},
+};
 use tempfile::NamedTempFile;
 
 use super::{
@@ -35,7 +39,7 @@ impl Outboards {
     /// Opens `outboards/` in the data directory and creates it if needed.
     pub fn open(data_dir: &Path) -> Result<Self, ContentError> {
         let dir = data_dir.join(FOLDER);
-        fs::create_dir_all(&dir).map_err(|e| ContentError::read("create", &dir, e))?;
+        ensure_private_folder(&dir).map_err(|e| ContentError::read("create", &dir, e))?;
         Ok(Self { dir })
     }
 
@@ -46,7 +50,7 @@ impl Outboards {
 
     /// Creates a temporary file, and the folder if the user deleted it.
     fn create_temporary(&self) -> io::Result<NamedTempFile> {
-        let _exists = fs::create_dir(&self.dir);
+        let _exists = fs::create_dir(&self.dir).and_then(|()| make_folder_private(&self.dir));
         tempfile::Builder::new().prefix(".tmp-").tempfile_in(&self.dir)
     }
 
