@@ -56,6 +56,8 @@ struct Soak {
     nodes: Vec<Node>,
     hosts: Vec<Host>,
     programs: Vec<PathBuf>,
+    /// The program of release 0.2.1.
+    earlier: PathBuf,
     /// Each absent member with the round of its return.
     away: BTreeMap<usize, (Absence, u32)>,
     shared: Vec<Shared>,
@@ -181,10 +183,31 @@ impl Soak {
         }
         if let Some(place) = self.shared.iter().position(|it| it.publisher == publisher) {
             let Shared { link, .. } = self.shared.remove(place);
-            self.run(publisher, &["unpublish", &link]).expect(0);
+            self.unpublish(publisher, &link);
             self.withdrawn.push((link, Instant::now()));
             self.count("withdrawals");
         }
+    }
+
+    /// Release 0.2.1 saves no withdrawal. So it must have announced the row since its start, and stay until the row is gone.
+    fn unpublish(&self, publisher: usize, link: &str) {
+        let is_earlier = self.programs[publisher] == self.earlier;
+        let is_offered = |it: &Value| it["link"] == link && it["state"] == "offered";
+        if is_earlier {
+            wait_until(SETTLES_WITHIN, "a leader holds the row of 0.2.1", || {
+                self.run(publisher, &["list"]).json().into_iter().find(is_offered)
+            });
+        }
+        self.run(publisher, &["unpublish", link]).expect(0);
+        if is_earlier {
+            wait_until(SETTLES_WITHIN, "0.2.1 has withdrawn its row", || {
+                self.list_catalogue().iter().all(|it| it["link"] != link).then_some(())
+            });
+        }
+    }
+
+    fn list_catalogue(&self) -> Vec<Value> {
+        self.run(SERVER, &["search", "*", "--limit", "1000"]).json()
     }
 
     /// Returns the bytes if they arrive. `timeout` is the time without data.
@@ -293,6 +316,7 @@ pub(crate) fn a_week_in_an_hour() {
         programs: (0..HOMES.len())
             .map(|number| if LATE.contains(&number) { &earlier } else { &program }.clone())
             .collect(),
+        earlier,
         away: BTreeMap::new(),
         shared: Vec::new(),
         withdrawn: Vec::new(),
@@ -371,8 +395,7 @@ pub(crate) fn a_week_in_an_hour() {
     });
     let is_withdrawn = |it: &Value| soak.withdrawn.iter().any(|(link, _)| it["link"] == *link);
     wait_until(SETTLES_WITHIN, "nothing withdrawn is kept or listed", || {
-        let (kept, listed) =
-            (soak.ask(KEEPER, &["keep"])?, soak.run(SERVER, &["search", "*", "--limit", "1000"]).json());
+        let (kept, listed) = (soak.ask(KEEPER, &["keep"])?, soak.list_catalogue());
         (!kept["copies"].as_array()?.iter().chain(&listed).any(is_withdrawn)).then_some(())
     });
 
