@@ -106,7 +106,7 @@ class Build:
             if feature in table and feature not in enabled:
                 enabled.add(feature)
                 wanted += table[feature]
-        if enabled == set(table):
+        if enabled | {"default"} >= set(table):
             return list(self.libraries.values())
         library, key = self.libraries[package], (package, frozenset(enabled - {"default"}))
         if key not in self.variants:
