@@ -101,7 +101,7 @@ fn measure(line: Line, transport: &str) -> String {
 fn connect(line: Line, [sender, router, receiver]: [&Space; 3]) -> Result<Wire, String> {
     let faults = Faults { delay: Duration::from_millis(line.round_trip / 2), loss: line.loss, burst: line.burst };
     let wire = Wire::lay([(router, "wan"), (receiver, "line")], faults)?;
-    router.set_links(&[
+    router.set_links::<&str>(&[
         &format!("link add lan type veth peer name line netns {}", sender.process_id()),
         "addr add 10.0.1.1/24 dev lan",
         "addr add 10.0.2.1/24 dev wan",
@@ -112,7 +112,7 @@ fn connect(line: Line, [sender, router, receiver]: [&Space; 3]) -> Result<Wire, 
     router.limit_rate("wan", line.megabits, Duration::from_millis(line.queue))?;
     for (space, address, gateway) in [(sender, SENDER, "10.0.1.1"), (receiver, RECEIVER, "10.0.2.1")] {
         let (address, route) = (format!("addr add {address}/24 dev line"), format!("route add default via {gateway}"));
-        space.set_links(&[&address, "link set line up", &route])?;
+        space.set_links(&[address.as_str(), "link set line up", &route])?;
     }
     Ok(wire)
 }
