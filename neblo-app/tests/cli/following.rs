@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::harness::{Download, Net, Node, Signal, bytes, neblo, wait_until};
 
@@ -73,11 +73,15 @@ fn one_link_leads_to_the_latest_version_also_after_a_restored_backup() {
     restart(&mut net, &|data| copy_database(data, &backup));
     assert_eq!(publish(&net, "a fourth"), link);
     assert_eq!(publish(&net, "and a fifth"), link);
+    let last_signed = Instant::now();
     arrives("and a fifth");
     drop(follower);
 
     net.nodes[1].run(&["unpublish", &link]).expect(0);
     assert_eq!(net.nodes[1].run(&["list", "--json"]).expect(0).stdout, "");
+
+    // A version's number grows by one each second, and with each version. So five quick ones can be ahead of the clock.
+    wait_until(SOON, "the clock passes the last number", || (last_signed.elapsed().as_secs() >= 5).then_some(()));
 
     // The publisher has forgotten its last two versions, and nobody lists them any more.
     restart(&mut net, &|data| copy_database(&backup, data));
