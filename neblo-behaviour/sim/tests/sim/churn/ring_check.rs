@@ -201,11 +201,19 @@ impl Places {
         if disjoint_and_whole {
             return (0.0, 0.0);
         }
+        let rings: Vec<_> = self.iter().map(|place| sim.node(place.me.2).ring()).collect();
         let (mut unowned, mut double) = (0.0, 0.0);
         for (at, to) in cuts.iter().enumerate() {
             let after = cuts[(at + cuts.len() - 1) % cuts.len()];
-            let owners = |what| self.iter().filter(|place| owns(sim, place, *to) == what).count();
-            match (owners(Ownership::Yes), owners(Ownership::Changing)) {
+            let (mut certain, mut changing) = (0_usize, 0_usize);
+            for ring in &rings {
+                match ring.ownership(*to) {
+                    Ownership::Yes => certain += 1,
+                    Ownership::Changing => changing += 1,
+                    Ownership::No => {}
+                }
+            }
+            match (certain, changing) {
                 (0, 0) => unowned += share(AddrRange { after, to: *to }),
                 (0 | 1, _) => {}
                 (more, _) => double += share(AddrRange { after, to: *to }) * (more - 1) as f64,
