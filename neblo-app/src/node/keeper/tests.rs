@@ -312,6 +312,35 @@ fn a_restored_database_with_less_room_deletes_nothing() {
     assert_eq!(films.map(|id| lab.find_state(id)), [Some(Kept); 2]);
 }
 
+#[test]
+fn what_only_a_restored_database_knows_pushes_out_no_copy() {
+    for is_unpublished in [false, true] {
+        let (mut lab, album, _) = keep_album(None);
+        let old = lab.publish(&[&File::random(3, 1_900_000)]);
+        lab.run_days(1);
+        let [database, backup] = [FILE_NAME, "backup"].map(|name| lab.data_dir().join(name));
+        lab.stop();
+        fs::copy(&database, &backup).unwrap();
+        lab.restart();
+        let film = File::random(4, 1_800_000);
+        let new = if is_unpublished {
+            lab.revoke(1, true);
+            lab.publish(&[&film])
+        } else {
+            lab.change(1, vec![film], &[])
+        };
+        lab.run_days(1);
+        let states = |lab: &Lab| [album, old, new].map(|id| lab.find_state(id));
+        assert_eq!(states(&lab), [Some(Kept), None, Some(Kept)]);
+        lab.set_offered(false);
+        lab.lose_database();
+        fs::copy(&backup, &database).unwrap();
+        lab.restart();
+        lab.run_days(1);
+        assert_eq!(states(&lab), [Some(Kept), None, Some(Kept)]);
+    }
+}
+
 /// Release 0.2.2 has its copies only in the database, and writes neither records nor a label.
 #[test]
 fn a_folder_of_release_0_2_2_opens_whole_and_outlasts_a_lost_database() {

@@ -11,7 +11,10 @@ use neblo_platform::{
 
 use super::{Copies, list_needed};
 use crate::{
-    formats::metadata::kept_copy::{CopyState, KeptCopy, Label, Standing},
+    formats::metadata::{
+        kept_copy::{CopyState, KeptCopy, Label, Standing},
+        lease::{LeaseId, LeaseKey},
+    },
     model::KeeperTrouble,
     storage::{kept_files::KeptFolder, store::is_locked},
 };
@@ -105,17 +108,23 @@ impl Copies {
         let is_exposed = make_folder_private(&folder.0).is_err();
         let (keys, is_clean) = (folder.list_keys()?, self.place().is_clean);
         let mut copies = BTreeMap::from_iter(self.ledger().copies.iter().map(|(id, it)| (*id, KeptCopy::clone(it))));
-        let (mut strays, mut unrestored) = (BTreeMap::new(), Vec::new());
+        let (mut strays, mut unrestored, mut recorded) = (BTreeMap::new(), Vec::new(), BTreeSet::new());
         for key in &keys {
             // One folder that cannot be read must not hide the others.
             for record in folder.find(key).read_records().unwrap_or_default() {
                 let known = copies.get(&record.id());
+                recorded.insert(record.id());
                 if record.id().key == *key && known != Some(&record) && record.is_signed() {
                     self.place().unlisted.extend(known.is_none().then_some(record.id()));
                     unrestored.extend(record.revocations.iter().cloned());
                     copies.insert(record.id(), merge(known, record));
                 }
             }
+        }
+        let label = folder.read_label();
+        let has_unknown = copies.len() > self.ledger().copies.len();
+        if has_unknown && label.as_ref().is_some_and(|label| self.is_owner(folder, label)) {
+            forget_deleted(folder, &keys, &recorded, &mut copies);
         }
         for copy in copies.values_mut().filter(|copy| copy.is_shared()) {
             if copy.state == CopyState::Whole && !seems_whole(folder, copy, is_clean) {
@@ -134,12 +143,12 @@ impl Copies {
         if !self.is_there(folder) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let (label, mut untidy) = (folder.read_label(), BTreeSet::from_iter(keys));
+        let mut untidy = BTreeSet::from_iter(keys);
         untidy.extend(copies.keys().map(|id| id.key));
         // The database may come from a backup, with less room than the copies have had since.
-        let is_outdated =
-            copies.len() > self.ledger().copies.len() && label.as_ref().is_some_and(|it| it.owner == self.owner);
-        let used = copies.values().map(|it| it.space).fold(0, u64::saturating_add);
+        let is_outdated = has_unknown && label.as_ref().is_some_and(|it| it.owner == self.owner);
+        let held = copies.values().filter(|it| it.standing != Standing::Removed);
+        let used = held.map(|it| it.space).fold(0, u64::saturating_add);
         let size =
             label.as_ref().map(|label| label.size).filter(|size| is_outdated && self.ledger().size < used.min(*size));
         if let (Some(size), Some(settings)) = (size, &mut self.place().settings) {
@@ -186,6 +195,26 @@ impl Copies {
     pub(in crate::node::keeper) fn close(&self) {
         if self.attached().is_some_and(|folder| self.is_there(&folder)) {
             let _is_checked_then = self.save_state_again(true);
+        }
+    }
+}
+
+/// Removes the versions that the keeper has deleted after its database was backed up. Their space would push out copies that it still has.
+///
+/// Such a version has neither a record nor a root. Its folder is gone, or has the record of another version.
+fn forget_deleted(
+    folder: &KeptFolder,
+    keys: &[LeaseKey],
+    recorded: &BTreeSet<LeaseId>,
+    copies: &mut BTreeMap<LeaseId, KeptCopy>,
+) {
+    let keys: BTreeSet<_> = keys.iter().collect();
+    let recorded_keys: BTreeSet<_> = recorded.iter().map(|id| id.key).collect();
+    for (id, copy) in copies.iter_mut().filter(|(id, _)| !recorded.contains(id)) {
+        // The keeper never deletes all of an adopted publication by itself. It waits for those files.
+        let has_made_way = recorded_keys.contains(&id.key) || !keys.contains(&id.key) && !copy.is_adopted;
+        if has_made_way && !folder.find(&id.key).exists(&copy.root()) {
+            copy.standing = Standing::Removed;
         }
     }
 }
