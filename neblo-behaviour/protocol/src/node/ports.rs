@@ -64,6 +64,7 @@ impl<P: Peer> Node<P> {
 
     /// Passes a neighbour's message to messaging.
     pub(super) fn on_messaging_message(&mut self, step: &mut Step<'_, P>, from: P, message: MessagingMessage) {
+        self.tell_left(step, from, &message);
         match message {
             // Refuse at once, so that a returning peer learns that this one has no ring yet.
             MessagingMessage::Request(request)
@@ -71,10 +72,7 @@ impl<P: Peer> Node<P> {
             {
                 part!(self, step, keyless | ctx | self.messaging.refuse(ctx, from, request));
             }
-            message => {
-                self.tell_left(step, from, &message);
-                self.messaging(step, |messaging, ctx, router| messaging.on_message(ctx, router, from, message));
-            }
+            message => self.messaging(step, |messaging, ctx, router| messaging.on_message(ctx, router, from, message)),
         }
     }
 

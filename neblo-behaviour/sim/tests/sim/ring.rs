@@ -87,6 +87,42 @@ fn a_member_that_leaves_hands_over_its_range() {
     }
 }
 
+/// Only its neighbours hear that a member leaves. The others learn it from the first frame that they send there.
+#[test]
+fn newcomers_join_through_a_member_whose_finger_has_left() {
+    for seed in seeds(54..58) {
+        let config = Config::default().with_subgroups(false);
+        let mut sim = start_network_with(seed, 40, config.clone());
+        // Older members rarely ask for fingers.
+        sim.run(Duration::from_secs(1_200));
+        let are_neighbours = |one: u32, other: u32| {
+            let lists = |one: u32, other| sim.node(one).ring().successors().iter().any(|it| it.contact.peer == other);
+            lists(one, other) || lists(other, one)
+        };
+        let list_fingers = |peer: u32| sim.node(peer).fingers().iter().map(move |finger| (peer, finger.clone()));
+        let (member, finger) = (sim.living().into_iter().flat_map(list_fingers))
+            .filter(|(peer, finger)| !are_neighbours(*peer, finger.contact.peer))
+            .max_by_key(|(_, finger)| finger.level)
+            .expect("a member has a distant finger");
+        let leaver = finger.contact.peer;
+        let has_finger = |sim: &Simulation| sim.node(member).fingers().iter().any(|it| it.contact.peer == leaver);
+        // It must be the only finger of its level, so that routes use it.
+        let others = sim.node(member).fingers().iter().filter(|it| it.level == finger.level);
+        for leaver in others.map(|it| it.contact.peer).collect::<Vec<_>>() {
+            sim.command(leaver, |token| Command::Leave { token });
+            assert!(sim.run_until(Duration::from_secs(10), |sim| sim.node(leaver).ring().me().is_none()));
+        }
+        assert!(has_finger(&sim), "seed {seed}");
+        for nth in 0..12 {
+            // A newcomer that asks the peer without a ring is told too. That does not end its search.
+            let newcomer = sim.join(config.clone(), &[member, leaver][..1 + nth % 2]);
+            let has_joined = |sim: &Simulation| sim.node(newcomer).ring().successors().len() > 1;
+            assert!(sim.run_until(Duration::from_secs(10), has_joined), "seed {seed}, newcomer {nth}");
+        }
+        assert!(!has_finger(&sim), "seed {seed}");
+    }
+}
+
 /// The route of a message at this moment, until it arrives or loops.
 fn find_route(sim: &Simulation, from: u32, target: OverlayAddr) -> (Vec<u32>, bool) {
     let mut passed = vec![from];
