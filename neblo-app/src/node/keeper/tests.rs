@@ -297,17 +297,12 @@ fn a_found_folder_is_neither_cut_down_nor_given_to_another_circle() {
 #[test]
 fn a_restored_database_with_less_room_deletes_nothing() {
     let (mut lab, ..) = keep_album(None);
-    let [database, backup] = [FILE_NAME, "backup"].map(|name| lab.data_dir().join(name));
-    lab.stop();
-    fs::copy(&database, &backup).unwrap();
-    lab.restart();
+    lab.back_up_database();
     lab.keep(2 * SIZE, None).unwrap();
     let films = [3, 4].map(|seed| lab.publish(&[&File::random(seed, 2_000_000)]));
     lab.run_days(1);
     lab.set_offered(false);
-    lab.lose_database();
-    fs::copy(&backup, &database).unwrap();
-    lab.restart();
+    lab.restore_database();
     lab.run_days(1);
     assert_eq!(films.map(|id| lab.find_state(id)), [Some(Kept); 2]);
 }
@@ -318,10 +313,7 @@ fn what_only_a_restored_database_knows_pushes_out_no_copy() {
         let (mut lab, album, _) = keep_album(None);
         let old = lab.publish(&[&File::random(3, 1_900_000)]);
         lab.run_days(1);
-        let [database, backup] = [FILE_NAME, "backup"].map(|name| lab.data_dir().join(name));
-        lab.stop();
-        fs::copy(&database, &backup).unwrap();
-        lab.restart();
+        lab.back_up_database();
         let film = File::random(4, 1_800_000);
         let new = if is_unpublished {
             lab.revoke(1, true);
@@ -333,11 +325,48 @@ fn what_only_a_restored_database_knows_pushes_out_no_copy() {
         let states = |lab: &Lab| [album, old, new].map(|id| lab.find_state(id));
         assert_eq!(states(&lab), [Some(Kept), None, Some(Kept)]);
         lab.set_offered(false);
-        lab.lose_database();
-        fs::copy(&backup, &database).unwrap();
-        lab.restart();
+        lab.restore_database();
         lab.run_days(1);
         assert_eq!(states(&lab), [Some(Kept), None, Some(Kept)]);
+    }
+}
+
+#[test]
+fn a_restored_database_forgets_a_deleted_copy_although_no_other_is_new() {
+    let (mut lab, album, _) = keep_album(None);
+    let old = lab.publish(&[&File::random(3, 1_800_000)]);
+    lab.run_days(1);
+    lab.back_up_database();
+    lab.revoke(1, true);
+    lab.run_days(1);
+    lab.restore_database();
+    // It is too large to replace the deleted copy.
+    let new = lab.publish(&[&File::random(4, 1_900_000)]);
+    lab.run_days(1);
+    assert_eq!([album, old, new].map(|id| lab.find_state(id)), [Some(Kept), None, Some(Kept)]);
+}
+
+#[test]
+fn a_keeper_waits_for_lost_files_unless_it_may_have_deleted_them() {
+    for (is_restored, is_adopted) in [(false, false), (true, true), (true, false)] {
+        let (mut lab, id, [photo, _]) = keep_album(None);
+        if is_adopted {
+            adopt_named(lab.copies(), "album 0", lab.today).unwrap();
+        }
+        lab.back_up_database();
+        lab.run_days(1);
+        fs::remove_dir_all(lab.locate(id, &photo).parent().unwrap()).unwrap();
+        if is_restored {
+            lab.restore_database()
+        } else {
+            lab.restart()
+        }
+        lab.run_days(1);
+        assert_eq!(lab.find_state(id).is_some(), !is_restored || is_adopted);
+        lab.set_offered(true);
+        lab.run_days(1);
+        assert!(lab.is_served(id, &photo));
+        assert_eq!(lab.copies().find(id).unwrap().is_adopted, is_adopted);
     }
 }
 

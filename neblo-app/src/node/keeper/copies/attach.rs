@@ -123,7 +123,9 @@ impl Copies {
         }
         let label = folder.read_label();
         let has_unknown = copies.len() > self.ledger().copies.len();
-        if has_unknown && label.as_ref().is_some_and(|label| self.is_owner(folder, label)) {
+        // The keeper saves a day on duty in its database first. So only a backup lacks one that the label has.
+        let is_newer = |label: &Label| has_unknown || !label.duty_days.is_subset(&self.ledger().duty.days);
+        if label.as_ref().is_some_and(|label| self.is_owner(folder, label) && is_newer(label)) {
             forget_deleted(folder, &keys, &recorded, &mut copies);
         }
         for copy in copies.values_mut().filter(|copy| copy.is_shared()) {

@@ -26,7 +26,7 @@ use crate::{
         content::{Content, GROUP, MAX_WINDOW, Manifest, ManifestEntry, MemoryContent, Root},
         index::{KeepingRow, Leases},
         kept_files::estimate_space,
-        store::Store,
+        store::{FILE_NAME, Store},
     },
 };
 
@@ -154,11 +154,26 @@ impl Lab {
         self.running = Some((Arc::new(copies.unwrap()), store));
     }
 
+    pub(super) fn locate_backup(&self) -> PathBuf {
+        self.data_dir().join("backup")
+    }
+
+    pub(super) fn back_up_database(&mut self) {
+        self.stop();
+        fs::copy(self.data_dir().join(FILE_NAME), self.locate_backup()).unwrap();
+        self.restart();
+    }
+
+    pub(super) fn restore_database(&mut self) {
+        self.lose_database();
+        fs::copy(self.locate_backup(), self.data_dir().join(FILE_NAME)).unwrap();
+        self.restart();
+    }
+
     pub(super) fn lose_database(&mut self) {
         self.kill();
         for ending in ["", "-wal", "-shm"] {
-            let _is_absent =
-                fs::remove_file(self.data_dir().join(format!("{}{ending}", crate::storage::store::FILE_NAME)));
+            let _is_absent = fs::remove_file(self.data_dir().join(format!("{FILE_NAME}{ending}")));
         }
     }
 

@@ -14,7 +14,6 @@ use crate::{
     storage::{
         content::{MAX_SMALL, Root},
         kept_files::{CAPACITY, estimate_space},
-        store::FILE_NAME,
     },
 };
 
@@ -181,13 +180,9 @@ impl Year {
             self.lab.run_round(3);
             fs::rename(&drawer, &old).unwrap();
         } else if self.happens("a backup", 6) {
-            self.lab.stop();
-            fs::copy(self.lab.data_dir().join(FILE_NAME), self.lab.data_dir().join("backup")).unwrap();
-            self.lab.restart();
-        } else if self.lab.data_dir().join("backup").exists() && self.happens("a restored backup", 6) {
-            self.lab.lose_database();
-            fs::copy(self.lab.data_dir().join("backup"), self.lab.data_dir().join(FILE_NAME)).unwrap();
-            self.lab.restart();
+            self.lab.back_up_database();
+        } else if self.lab.locate_backup().exists() && self.happens("a restored backup", 6) {
+            self.lab.restore_database();
             // The backup may know less room than the copies take now.
             self.lab.keep(1 << 30, Some(&self.disk)).unwrap();
             self.lab.run_round(0);
