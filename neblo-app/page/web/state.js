@@ -68,10 +68,12 @@ export async function poll(withLists = true) {
     // A later poll may have answered first, but it may not have asked for the lists.
     if (value && (isLatest || place >= ALWAYS.length)) state[names[place]] = value;
   });
+  // An older answer must not bring back a node that has ended since.
+  if (!isLatest) return redraw();
   const code = answers[0].reason?.code;
   if (state.cutOff && !code) state.ending = null;
   state.cutOff = code === 'locked' || code === 'not_running' ? code : null;
-  if (isLatest && !state.cutOff) listeners.poll.forEach(listener => listener());
+  if (!state.cutOff) listeners.poll.forEach(listener => listener());
   redraw();
 }
 
@@ -92,12 +94,14 @@ export function countOthers() {
 export const nameNetwork = () => state.status.circle?.title ?? state.status.network;
 
 const problems = new Map();
-const running = new Set();
+/** The action at each place. It looks busy until the page has the new state, but the user can act again as soon as it `isDone`. */
+const running = new Map();
 
 /** Does what the user asked for. A view shows a failure at its `place`, until the next try. */
 export async function act(place, work) {
-  if (running.has(place)) return;
-  running.add(place);
+  if (running.get(place)?.isDone === false) return;
+  const action = { isDone: false };
+  running.set(place, action);
   problems.delete(place);
   redraw();
   try {
@@ -105,8 +109,9 @@ export async function act(place, work) {
   } catch (problem) {
     if (problem.code !== 'interrupted') problems.set(place, problem);
   }
+  action.isDone = true;
   await poll();
-  running.delete(place);
+  if (running.get(place) === action) running.delete(place);
   redraw();
 }
 
