@@ -1,6 +1,10 @@
 //! Limits how many bytes a second this node relays.
+//!
+//! Streams take turns. Each reserves one small portion, and waits behind those that were reserved before it. So a busy stream cannot
+//! starve another one.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -9,8 +13,10 @@ use crate::protocol::rate::{Bucket, Limit};
 
 /// Stands for no limit.
 const UNLIMITED: u64 = u64::MAX;
-/// Fewest bytes that a stream takes at once, unless it wants fewer. Otherwise, a busy one would copy a few bytes at a time.
-const LEAST_TAKEN: u64 = 16 * 1024;
+/// Full portions in a second. A stream waits for one of each busy stream, so smaller portions mean less delay, but more timers.
+const PORTIONS_PER_SECOND: u64 = 64;
+/// Smallest full portion. Otherwise, a slow relay would mostly send headers.
+const MIN_PORTION: u64 = 1024;
 
 /// A token bucket for all bytes that the node relays. It holds a quarter of a second's worth.
 #[derive(Debug)]
@@ -43,22 +49,15 @@ impl RateLimiter {
         Some(self.rate.load(Ordering::Relaxed)).filter(|rate| *rate != UNLIMITED)
     }
 
-    /// Takes tokens for at most `wanted` bytes. Returns 0 if the bucket is nearly empty. Then wait a little and try again.
-    pub(crate) fn take(&self, wanted: usize, now: impl FnOnce() -> Time) -> usize {
-        let Some(limit) = self.rate().map(limit_to) else { return wanted };
-        let mut bucket = self.bucket.lock();
-        let taken = bucket.take_some(now(), limit, wanted as u64);
-        if taken < LEAST_TAKEN.min(wanted as u64).min(limit.burst / 4) {
-            bucket.give_back(taken);
-            return 0;
-        }
-        usize::try_from(taken).unwrap_or(0)
+    /// Returns how many of the `wanted` bytes a stream may reserve at once.
+    pub(crate) fn choose_portion(&self, wanted: usize) -> usize {
+        let portion = (self.rate.load(Ordering::Relaxed) / PORTIONS_PER_SECOND).max(MIN_PORTION);
+        usize::try_from(portion).map_or(wanted, |portion| portion.min(wanted))
     }
 
-    /// Returns unused tokens.
-    pub(crate) fn give_back(&self, bytes: usize) {
-        if self.rate().is_some() {
-            self.bucket.lock().give_back(bytes as u64);
-        }
+    /// Reserves tokens for these bytes. Returns how long they must wait, if they must.
+    pub(crate) fn reserve(&self, bytes: usize, now: impl FnOnce() -> Time) -> Option<Duration> {
+        let limit = limit_to(self.rate()?);
+        Some(self.bucket.lock().borrow(now(), limit, bytes as u64)).filter(|wait| !wait.is_zero())
     }
 }

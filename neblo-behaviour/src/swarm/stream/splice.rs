@@ -4,7 +4,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncWrite};
@@ -20,8 +20,6 @@ const FIRST_BUFFER: usize = 4 * 1024;
 const TURN: usize = 512 * 1024;
 /// How long the last bytes of an ended direction may take to be written.
 const LINGER: Duration = Duration::from_secs(10);
-/// How long a splice pauses when it reaches the rate limit.
-const PAUSE: Duration = Duration::from_millis(20);
 
 /// Copies bytes between two streams and **never half-closes** them.
 ///
@@ -37,7 +35,6 @@ pub(crate) struct Splice<A, B> {
     forth: Direction,
     back: Direction,
     linger: Option<Sleep>,
-    pause: Option<Sleep>,
     shared: Arc<Shared>,
 }
 
@@ -46,6 +43,8 @@ struct Direction {
     buffer: Vec<u8>,
     start: usize,
     end: usize,
+    /// Holds those bytes back until the rate limit lets them pass.
+    pause: Option<Sleep>,
     unflushed: bool,
     ended: bool,
     /// A write has failed, so it copies no more.
@@ -53,19 +52,17 @@ struct Direction {
 }
 
 enum Step {
-    /// Waits for one of the streams.
+    /// Waits for one of the streams, or for the rate limit.
     Waiting,
     /// Has copied enough for now.
     Yield,
-    /// Has reached the rate limit.
-    Limited,
     /// The reading side ended and all its bytes are written, or it failed.
     Ended,
 }
 
 impl Direction {
     fn new() -> Self {
-        Self { buffer: Vec::new(), start: 0, end: 0, unflushed: false, ended: false, refused: false }
+        Self { buffer: Vec::new(), start: 0, end: 0, pause: None, unflushed: false, ended: false, refused: false }
     }
 
     /// Copies bytes until a stream blocks, ends or fails.
@@ -105,6 +102,10 @@ impl Direction {
     {
         let mut moved = 0;
         loop {
+            if self.pause.as_mut().is_some_and(|pause| Pin::new(pause).poll(cx).is_pending()) {
+                return self.flush(cx, to);
+            }
+            self.pause = None;
             while self.start < self.end {
                 match Pin::new(&mut *to).poll_write(cx, &self.buffer[self.start..self.end]) {
                     Poll::Pending => return Ok(Step::Waiting),
@@ -130,34 +131,28 @@ impl Direction {
             } else if self.end == self.buffer.len() && self.end < BUFFER {
                 self.buffer.resize((self.end * 4).min(BUFFER), 0);
             }
-            let wanted = self.buffer.len();
-            let granted = shared.limiter.take(wanted, || shared.now());
-            if granted == 0 {
-                return Ok(Step::Limited);
-            }
-            let read = Pin::new(&mut *from).poll_read(cx, &mut self.buffer[..granted]);
-            let len = match &read {
-                Poll::Ready(Ok(len)) => *len,
-                _ => 0,
-            };
-            shared.limiter.give_back(granted - len);
-            match read {
+            let portion = shared.limiter.choose_portion(self.buffer.len());
+            match Pin::new(&mut *from).poll_read(cx, &mut self.buffer[..portion]) {
                 Poll::Ready(Err(_)) => return Ok(Step::Ended),
                 Poll::Ready(Ok(0)) => (self.start, self.end, self.ended) = (0, 0, true),
                 Poll::Ready(Ok(len)) => {
                     (self.start, self.end) = (0, len);
+                    self.pause = shared.limiter.reserve(len, || shared.now()).map(|wait| shared.clock.sleep(wait));
                     moved += len;
                     add(&shared.counters.relayed_bytes, len as u64);
                     add(carried, len as u64);
                 }
-                Poll::Pending => {
-                    if self.unflushed && Pin::new(&mut *to).poll_flush(cx)?.is_ready() {
-                        self.unflushed = false;
-                    }
-                    return Ok(Step::Waiting);
-                }
+                Poll::Pending => return self.flush(cx, to),
             }
         }
+    }
+
+    /// Sends on what is written, because this direction now waits.
+    fn flush(&mut self, cx: &mut Context<'_>, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<Step> {
+        if self.unflushed && Pin::new(to).poll_flush(cx)?.is_ready() {
+            self.unflushed = false;
+        }
+        Ok(Step::Waiting)
     }
 }
 
@@ -167,25 +162,21 @@ where
     B: AsyncRead + AsyncWrite + Unpin,
 {
     pub(crate) fn new(a: A, b: B, shared: Arc<Shared>) -> Self {
-        Self { a, b, forth: Direction::new(), back: Direction::new(), linger: None, pause: None, shared }
+        Self { a, b, forth: Direction::new(), back: Direction::new(), linger: None, shared }
     }
 
     /// Copies bytes until the splice ends. `carried` counts them.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, carried: &AtomicU64) -> Poll<()> {
-        if let Some(pause) = &mut self.pause {
-            ready!(Pin::new(pause).poll(cx));
-            self.pause = None;
-        }
         // When one direction has ended, stop reading the other.
         if !self.back.ended {
             let copied = self.forth.advance(cx, &mut self.a, &mut self.b, &self.shared, carried);
-            if self.ends_after(cx, copied) {
+            if ends_after(cx, copied) {
                 return Poll::Ready(());
             }
         }
         if !self.forth.ended {
             let copied = self.back.advance(cx, &mut self.b, &mut self.a, &self.shared, carried);
-            if self.ends_after(cx, copied) {
+            if ends_after(cx, copied) {
                 return Poll::Ready(());
             }
         }
@@ -198,22 +189,16 @@ where
         }
         Poll::Pending
     }
+}
 
-    /// Returns whether the splice ends after this step. Otherwise, the task is woken for the next one.
-    fn ends_after(&mut self, cx: &mut Context<'_>, copied: Step) -> bool {
-        match copied {
-            Step::Ended => return true,
-            Step::Waiting => {}
-            Step::Yield => cx.waker().wake_by_ref(),
-            Step::Limited => {
-                let pause = self.pause.get_or_insert_with(|| self.shared.clock.sleep(PAUSE));
-                if Pin::new(pause).poll(cx).is_ready() {
-                    cx.waker().wake_by_ref();
-                }
-            }
-        }
-        false
+/// Returns whether a splice ends after this step. Otherwise, the task is woken for the next one.
+fn ends_after(cx: &mut Context<'_>, copied: Step) -> bool {
+    match copied {
+        Step::Ended => return true,
+        Step::Waiting => {}
+        Step::Yield => cx.waker().wake_by_ref(),
     }
+    false
 }
 
 #[cfg(test)]
@@ -288,6 +273,23 @@ mod tests {
         let took = Clock::system().elapsed(start);
         assert!(took > Duration::from_millis(200), "{took:?}");
         drop(b);
+    }
+
+    #[test]
+    fn a_busy_stream_does_not_starve_a_later_one() {
+        let shared = Arc::new(Shared::new(&SwarmConfig::default().with_relay_rate(Some(1_000_000))));
+        let [(mut busy, _busy_ends), (mut later, _later_ends)] = [4_000_000, 64_000].map(|len| {
+            let ((mut a, left), (right, b)) = (duplex(len), duplex(len));
+            block_on(a.write_all(&vec![1; len])).unwrap();
+            a.end_writing();
+            (Splice::new(left, right, shared.clone()), (a, b))
+        });
+        let (carried_by_busy, carried_by_later) = (AtomicU64::new(0), AtomicU64::new(0));
+        block_on(poll_fn(|cx| {
+            assert!(busy.poll(cx, &carried_by_busy).is_pending(), "the later one has only {carried_by_later:?}");
+            later.poll(cx, &carried_by_later)
+        }));
+        assert_eq!(carried_by_later.into_inner(), 64_000);
     }
 
     #[test]
