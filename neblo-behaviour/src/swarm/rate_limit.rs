@@ -60,4 +60,9 @@ impl RateLimiter {
         let limit = limit_to(self.rate()?);
         Some(self.bucket.lock().borrow(now(), limit, bytes as u64)).filter(|wait| !wait.is_zero())
     }
+
+    /// Returns the tokens of bytes that will never pass.
+    pub(crate) fn give_back(&self, bytes: usize) {
+        self.bucket.lock().give_back(bytes as u64);
+    }
 }

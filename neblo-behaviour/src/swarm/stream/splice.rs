@@ -191,6 +191,15 @@ where
     }
 }
 
+impl<A, B> Drop for Splice<A, B> {
+    /// Cancels its reservations. Otherwise, streams that end at once could make all others wait for ever.
+    fn drop(&mut self) {
+        for direction in [&self.forth, &self.back].into_iter().filter(|direction| direction.pause.is_some()) {
+            self.shared.limiter.give_back(direction.end - direction.start);
+        }
+    }
+}
+
 /// Returns whether a splice ends after this step. Otherwise, the task is woken for the next one.
 fn ends_after(cx: &mut Context<'_>, copied: Step) -> bool {
     match copied {
@@ -290,6 +299,19 @@ mod tests {
             later.poll(cx, &carried_by_later)
         }));
         assert_eq!(carried_by_later.into_inner(), 64_000);
+    }
+
+    #[test]
+    fn streams_that_end_while_they_wait_delay_no_other() {
+        let shared = Arc::new(Shared::new(&SwarmConfig::default().with_relay_rate(Some(16_000))));
+        for _ in 0..100 {
+            let ((mut a, left), (right, _b)) = (duplex(8_000), duplex(8_000));
+            block_on(a.write_all(&[1; 8_000])).unwrap();
+            let (mut splice, carried) = (Splice::new(left, right, shared.clone()), AtomicU64::new(0));
+            assert!(block_on(poll_fn(|cx| Poll::Ready(splice.poll(cx, &carried)))).is_pending());
+        }
+        let wait = shared.limiter.reserve(1, || shared.now());
+        assert!(wait < Some(Duration::from_secs(1)), "{wait:?}");
     }
 
     #[test]
