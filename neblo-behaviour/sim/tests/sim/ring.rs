@@ -114,7 +114,7 @@ fn newcomers_join_through_a_member_whose_finger_has_left() {
         }
         assert!(has_finger(&sim), "seed {seed}");
         for nth in 0..12 {
-            // A newcomer that asks the peer without a ring is told too. That does not end its search.
+            // Every second newcomer also asks the leaver. It gets the same notice, and must still join.
             let newcomer = sim.join(config.clone(), &[member, leaver][..1 + nth % 2]);
             let has_joined = |sim: &Simulation| sim.node(newcomer).ring().successors().len() > 1;
             assert!(sim.run_until(Duration::from_secs(10), has_joined), "seed {seed}, newcomer {nth}");
