@@ -528,10 +528,11 @@ test('stopping and leaving say until when a keeper still serves something', asyn
   await click(page.getByRole('group', { name: 'Stop sharing' }), 'Stop sharing');
   await see(page, 'You no longer share “diary.txt”, but a keeper still serves it until');
 
-  // A busy node answers a poll late. That must neither swallow the next click, nor make the page forget why the node is gone.
+  // A busy node answers a poll late. That must not freeze the page, swallow a click, or make the page forget why the node is gone.
   const late = [];
   let isBusy = true;
   await page.route('**/v1/exposed', route => (isBusy ? late.push(route) : route.continue()));
+  await waitUntil('a regular poll is late', () => late.length > 0);
   await go(page, 'Settings');
   await click(page, 'Leave');
   const refusal = page.waitForEvent('requestfinished', request => request.url().endsWith('/v1/leave'));
@@ -543,7 +544,6 @@ test('stopping and leaving say until when a keeper still serves something', asyn
   isBusy = false;
   await click(page, 'Leave anyway');
   await see(page, 'You have left the circle');
-  assert.ok(late.length > 0);
   await Promise.all(late.map(route => route.abort()));
   for (let polls = 0; polls < 2; polls++) await page.waitForEvent('requestfailed', request => request.url().endsWith('/v1/status'));
   await see(page, 'You have left the circle');

@@ -77,10 +77,15 @@ export async function poll(withLists = true) {
   redraw();
 }
 
+/** A drive that wakes up delays the lists. The other polls go on meanwhile, so that the page stays alive. */
 export async function keepPolling() {
-  for (let round = 0; ; round++) {
-    if (round === 0 || !document.hidden) await poll(round % LIST_EVERY === 0);
+  let listing = null;
+  await poll();
+  for (let round = 1; ; round++) {
     await new Promise(resume => setTimeout(resume, POLL_EVERY));
+    if (document.hidden) continue;
+    if (round % LIST_EVERY === 0 && !listing) listing = poll().finally(() => (listing = null));
+    else await poll(false);
   }
 }
 
