@@ -147,7 +147,7 @@ pub enum Ownership {
     Yes,
     /// This peer does not own it.
     No,
-    /// Ownership is changing. The address is being handed over, its data is still arriving, or the heirs have not confirmed the new
-    /// epoch.
+    /// Ownership is changing. The address is being handed over, its data is still arriving, the heirs have not confirmed the new
+    /// epoch, or this peer is leaving.
     Changing,
 }

@@ -104,7 +104,8 @@ impl<P: Peer> OwnRange<P> {
 impl<P: Peer> Ring<P> {
     /// Returns whether this peer owns an address.
     ///
-    /// Both partners of a handover answer `Changing`. So does an owner whose successors do not know its epoch yet.
+    /// Both partners of a handover answer `Changing`. So does an owner whose successors do not know its epoch yet. A member that
+    /// leaves does so too, even after a refusal: it accepts no range, so its successor may keep one that overlaps its own.
     pub fn ownership(&self, address: OverlayAddr) -> Ownership {
         if self.outgoing.open().any(|outgoing| outgoing.range.contains(address)) {
             return Ownership::Changing;
@@ -114,7 +115,8 @@ impl<P: Peer> Ring<P> {
             return if self.is_pending(address) { Ownership::Changing } else { Ownership::No };
         }
         let lacks_data = self.incoming.open().any(|incoming| incoming.range.contains(address));
-        if lacks_data || !self.is_epoch_known() { Ownership::Changing } else { Ownership::Yes }
+        let is_sure = !lacks_data && self.is_epoch_known() && self.leaving.is_none();
+        if is_sure { Ownership::Yes } else { Ownership::Changing }
     }
 
     pub(super) fn start(&self) -> RangeStart<P> {

@@ -449,6 +449,16 @@ fn a_successor_that_forwards_no_epochs_cannot_block_an_heir_for_long() {
 }
 
 #[test]
+fn a_member_that_leaves_is_not_sure_of_a_range_that_its_successor_has_refused() {
+    let mut ring = member();
+    act(&mut ring, RingInput::Leave);
+    let step = HandoverStep { incarnation: principal(2, 200).incarnation, epoch: ring.epochs.own() };
+    act(&mut ring, RingInput::Received(2, RingMessage::Refused(step)));
+    assert_eq!(ring.changing_hands(), 0);
+    assert_eq!(ring.ownership(OverlayAddr(50)), Ownership::Changing);
+}
+
+#[test]
 fn a_member_forwards_few_epochs_at_once_and_only_its_predecessors() {
     let mut ring = member();
     ring.predecessor = Some(principal(3, 300));

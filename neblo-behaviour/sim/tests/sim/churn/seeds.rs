@@ -281,10 +281,11 @@ fn the_ring_holds_by_a_hundred_seeds() {
 /// - A joiner kept an uncertain range that its heir had given to another member.
 /// - A joiner's answer from before its admission arrived late, and the owner declared it dead.
 /// - Two halves of a ring asked only dead members of each other.
+/// - A member that was leaving and its successor refused each other's offers, and both were sure of the range.
 /// - A peer that had left refused the ring's requests without saying why, so a member kept it as a finger.
 #[test]
 fn the_ring_holds_by_seeds_that_failed_once() {
-    for seed in [2_357, 2_590, 5_636, 6_133, 10_477, 15_125, 16_996, 22_172, 76_734] {
+    for seed in [2_357, 2_590, 5_636, 6_133, 10_477, 15_125, 16_996, 22_172, 47_951, 76_734] {
         run(seed).unwrap_or_else(|wrong| panic!("{wrong}"));
     }
 }
