@@ -30,6 +30,8 @@ pub(super) struct Upkeep {
     waited: u32,
     /// Rounds until the ring asks its first successor.
     ring_due: u32,
+    /// Whether the predecessor has yet to ask for this member's new successors.
+    is_nudge_unanswered: bool,
 }
 
 impl Upkeep {
@@ -105,6 +107,10 @@ impl<P: Peer> Node<P> {
             let has_fingers = !self.fingers.are_due() || self.ring.successors().len() < MAX_SUCCESSORS;
             self.upkeep.ring_due = self.upkeep.rounds.next(self.ring.is_settled() && has_fingers);
             part!(self, step, keyless | ctx | self.ring.on_timer(ctx, RingTimer::Stabilise));
+            if self.upkeep.is_nudge_unanswered && self.upkeep.rounds.interval() > 1 {
+                // The nudge is lost, and the predecessor's own round may be minutes away.
+                self.send_nudge(step);
+            }
         }
         let mut next = self.upkeep.ring_due.min(self.other_rings.rounds_left());
         if self.ring.is_alone() {
@@ -123,6 +129,9 @@ impl<P: Peer> Node<P> {
         }
         if self.leads_to_latecomer(from, &message) {
             return self.count("rings run by a latecomer");
+        }
+        if matches!(message, RingMessage::Ask(_)) && self.ring.predecessor().is_some_and(|it| it.contact.peer == from) {
+            self.upkeep.is_nudge_unanswered = false;
         }
         if let RingMessage::Nudge(nudge) = &message {
             // A pending answer may be older than this message.
@@ -165,7 +174,12 @@ impl<P: Peer> Node<P> {
             let members: Vec<_> = self.ring.successors().iter().map(|member| member.contact.clone()).collect();
             members.into_iter().for_each(|member| self.remember_member(step, member));
         }
+        self.send_nudge(step);
+    }
+
+    fn send_nudge(&mut self, step: &mut Step<'_, P>) {
         if let Some(before) = self.ring.predecessor().filter(|_| !self.ring.is_leaving()) {
+            self.upkeep.is_nudge_unanswered = true;
             let frame = Frame::Ring(RingMessage::Nudge(Nudge { leaving: false }));
             step.out.push(Output::Send { to: before.contact.clone(), lane: frame.lane(), frame: Box::new(frame) });
         }

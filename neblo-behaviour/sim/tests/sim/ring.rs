@@ -1,7 +1,8 @@
 use super::*;
 use neblo_protocol::OverlayAddr;
 use neblo_protocol::interface::{Command, Ownership};
-use neblo_protocol::ring::Hop;
+use neblo_protocol::node::Frame;
+use neblo_protocol::ring::{Hop, RingMessage};
 
 #[test]
 fn a_ring_forms_and_every_address_has_one_owner() {
@@ -36,6 +37,20 @@ fn the_range_of_a_dead_peer_is_taken_over() {
             sim.run(Duration::from_millis(700));
         }
         assert!(sim.run_until(Duration::from_secs(60), is_ideal), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_quiet_ring_learns_of_a_newcomer_although_the_nudges_are_lost() {
+    for seed in seeds(26..30) {
+        let config = Config::default().with_subgroups(false);
+        let mut sim = start_network_with(seed, 24, config.clone());
+        // By then, the rounds are four minutes apart.
+        sim.run(Duration::from_secs(900));
+        let until = sim.now() + Duration::from_secs(5);
+        sim.filter_frames(move |sent| sent.at > until || !matches!(sent.frame, Frame::Ring(RingMessage::Nudge(_))));
+        sim.join(config, &[0]);
+        assert!(sim.run_until(Duration::from_secs(40), is_ideal), "seed {seed}");
     }
 }
 
