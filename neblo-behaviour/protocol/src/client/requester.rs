@@ -100,6 +100,8 @@ pub(super) struct PendingStream<P> {
     resolve: Resolve,
     /// An early stream is open, and nobody has refused it yet.
     early: bool,
+    /// A peer has refused this try's early stream as full.
+    is_early_full: bool,
     /// How often a peer has refused it.
     refused: u32,
     /// How often the leader did not know the publisher.
@@ -295,6 +297,7 @@ impl<P: Peer> Client<P> {
             sent_at: ctx.now,
             resolve,
             early: false,
+            is_early_full: false,
             refused: 0,
             gone: 0,
             until,
@@ -398,12 +401,15 @@ impl<P: Peer> Client<P> {
     /// Handles a refused stream. If a peer died or a path changed, the client asks the leader again. In the meantime, relays repair
     /// the path.
     pub fn on_stream_refused(&mut self, ctx: &mut ClientCtx<'_, P>, token: Token, reason: Refusal) {
-        let failure = Failure::StreamRefused(reason);
         let Some(stream) = self.streams.values_mut().find(|it| it.token == token) else {
-            return ctx.emit(ClientEvent::Answer(token, Answer::Failed(failure)));
+            return ctx.emit(ClientEvent::Answer(token, Answer::Failed(Failure::StreamRefused(reason))));
         };
         let (request, ticket, refused) = (stream.resolve.request, stream.resolve.ticket, stream.refused);
         let was_early = std::mem::take(&mut stream.early);
+        // If the full peer lies behind the last relay, the early stream has spent the ticket.
+        let reason = if stream.is_early_full && reason == Refusal::Unknown { Refusal::Full } else { reason };
+        stream.is_early_full = was_early && reason == Refusal::Full;
+        let failure = Failure::StreamRefused(reason);
         if stream.needs_leader() {
             // A usual stream follows the leader's answer.
             return;
@@ -435,7 +441,7 @@ impl<P: Peer> Client<P> {
         let request = ctx.rng.next_u64();
         (stream.resolve.request, stream.resolve.ticket) = (request, random_bytes(ctx.rng));
         stream.resolve.nonce = Some(random_bytes(ctx.rng));
-        (stream.stage, stream.early) = (Stage::Resting, false);
+        (stream.stage, stream.early, stream.is_early_full) = (Stage::Resting, false, false);
         ctx.arm(wait, ClientTimer::RetryStream(request));
         ctx.arm(stream.until.since(ctx.now), ClientTimer::EndRequest(request));
         self.streams.insert(request, stream);

@@ -137,6 +137,28 @@ fn a_full_relay_is_reported_within_seconds() {
 }
 
 #[test]
+fn a_full_relay_on_the_path_of_the_listener_is_reported_within_seconds() {
+    run(async |net| {
+        net.configure(|mut config| {
+            config.max_streams_per_neighbour = 8;
+            config
+        });
+        let nodes = net.start_nodes(12).await;
+        let listener = nodes[1].handle().listen("test").await.unwrap();
+        let mut callers = Vec::new();
+        let (failure, took) = loop {
+            // Each caller has its own path, so only the listener's fills up.
+            let began = net.elapsed();
+            match nodes[2 + callers.len()].handle().dial(listener.address()).await {
+                Ok(caller) => callers.push(caller),
+                Err(failure) => break (failure, net.elapsed() - began),
+            }
+        };
+        assert!(failure == FULL && took < 4 * SECOND && !callers.is_empty(), "{failure} after {took:?}");
+    });
+}
+
+#[test]
 fn a_link_keeps_only_32_streams_that_nobody_reads() {
     run(async |net| {
         let nodes = net.start_nodes(4).await;
