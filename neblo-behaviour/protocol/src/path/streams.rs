@@ -121,8 +121,9 @@ impl<P: Peer> Streams<P> {
         self.arrived.insert(stream, ticket);
     }
 
+    /// Counts the substreams with a neighbour. A stream that returns to the same neighbour takes two.
     fn count_with(&self, peer: P) -> usize {
-        self.open.values().filter(|neighbours| neighbours.contains(&Some(peer))).count()
+        self.neighbours().filter(|neighbour| *neighbour == peer).count()
     }
 
     /// Releases a dead peer, because its streams are about to end.

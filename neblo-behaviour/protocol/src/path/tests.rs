@@ -290,6 +290,20 @@ fn an_early_stream_over_another_path_is_not_forwarded() {
 }
 
 #[test]
+fn a_stream_that_returns_to_its_neighbour_counts_twice() {
+    let (mut relay, id) = last_relay();
+    for stream in 0..6 {
+        let header = early_header(stream as u8);
+        let bind = Bind { id, ticket: header.ticket, next: Contact::bare(7), next_ticket: [9; 16], early: true };
+        let out = at(&mut relay, 0, |relay, ctx| {
+            relay.on_message(ctx, &[0; 32], 0, PathMessage::Bind(bind));
+            relay.on_stream_request(ctx, stream, 7, &header);
+        });
+        assert_eq!(out.events.contains(&PathEvent::RefuseStream { stream, reason: Refusal::Full }), stream >= 4);
+    }
+}
+
+#[test]
 fn a_last_relay_holds_few_early_streams_and_only_briefly() {
     let (mut relay, _) = last_relay();
     for stream in 0..20 {
