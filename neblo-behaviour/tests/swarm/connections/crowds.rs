@@ -115,19 +115,19 @@ fn the_oldest_connections_wait_for_a_path_if_too_many_are_cut() {
     });
 }
 
-#[test]
-fn a_full_relay_is_reported_within_seconds() {
+/// Dials until a relay is full, and checks the refusal. `choose_caller` gets the number of connections, and names the node that dials.
+fn assert_full_is_reported(node_count: usize, max_streams: usize, choose_caller: fn(usize) -> usize) {
     run(async |net| {
         net.configure(|mut config| {
-            config.max_streams_per_neighbour = 4;
+            config.max_streams_per_neighbour = max_streams;
             config
         });
-        let nodes = net.start_nodes(8).await;
+        let nodes = net.start_nodes(node_count).await;
         let listener = nodes[1].handle().listen("test").await.unwrap();
         let mut callers = Vec::new();
         let (failure, took) = loop {
             let began = net.elapsed();
-            match nodes[2].handle().dial(listener.address()).await {
+            match nodes[choose_caller(callers.len())].handle().dial(listener.address()).await {
                 Ok(caller) => callers.push(caller),
                 Err(failure) => break (failure, net.elapsed() - began),
             }
@@ -137,25 +137,14 @@ fn a_full_relay_is_reported_within_seconds() {
 }
 
 #[test]
+fn a_full_relay_is_reported_within_seconds() {
+    assert_full_is_reported(8, 4, |_| 2);
+}
+
+/// Each caller has its own path, so only the listener's fills up.
+#[test]
 fn a_full_relay_on_the_path_of_the_listener_is_reported_within_seconds() {
-    run(async |net| {
-        net.configure(|mut config| {
-            config.max_streams_per_neighbour = 8;
-            config
-        });
-        let nodes = net.start_nodes(12).await;
-        let listener = nodes[1].handle().listen("test").await.unwrap();
-        let mut callers = Vec::new();
-        let (failure, took) = loop {
-            // Each caller has its own path, so only the listener's fills up.
-            let began = net.elapsed();
-            match nodes[2 + callers.len()].handle().dial(listener.address()).await {
-                Ok(caller) => callers.push(caller),
-                Err(failure) => break (failure, net.elapsed() - began),
-            }
-        };
-        assert!(failure == FULL && took < 4 * SECOND && !callers.is_empty(), "{failure} after {took:?}");
-    });
+    assert_full_is_reported(12, 8, |connections| 2 + connections);
 }
 
 #[test]
