@@ -102,6 +102,9 @@ pub(super) struct PendingStream<P> {
     early: bool,
     /// A peer has refused this try's early stream as full.
     is_early_full: bool,
+    /// False once the leader has named another ticket. Relays of release 0.1 let a slow early stream pass, so it would spend the ticket
+    /// of every try.
+    may_open_early: bool,
     /// How often a peer has refused it.
     refused: u32,
     /// How often the leader did not know the publisher.
@@ -298,6 +301,7 @@ impl<P: Peer> Client<P> {
             resolve,
             early: false,
             is_early_full: false,
+            may_open_early: true,
             refused: 0,
             gone: 0,
             until,
@@ -334,7 +338,8 @@ impl<P: Peer> Client<P> {
             let resolve = hide_row(ctx, self.visibility.find_curious_leader(ctx), &self.sealing, &stream.resolve);
             if self.visibility.send_request(ctx, Purpose::Downloading, resolve) {
                 let (after, timer) = stream.mark_sent(ctx.now);
-                stream.early = self.visibility.open_stream(ctx, stream.token, stream.resolve.ticket, true);
+                stream.early = stream.may_open_early
+                    && self.visibility.open_stream(ctx, stream.token, stream.resolve.ticket, true);
                 ctx.arm(after, timer);
             }
         }
@@ -356,8 +361,11 @@ impl<P: Peer> Client<P> {
         if resolved.found {
             let publisher_ticket = resolved.publisher_ticket;
             stream.stage = Stage::Opening { publisher_ticket };
-            // The publisher ends an early stream that names another ticket.
-            if !stream.early || publisher_ticket != stream.resolve.publisher_ticket() {
+            if publisher_ticket != stream.resolve.publisher_ticket() {
+                // The publisher ends an early stream that names another ticket, so a usual one replaces it.
+                (stream.early, stream.may_open_early) = (false, false);
+            }
+            if !stream.early {
                 let ticket = stream.resolve.ticket;
                 self.open_prepared_stream(ctx, token, ticket);
             }

@@ -8,8 +8,8 @@ use super::*;
 use crate::address::OverlayAddr;
 use crate::codec::{Blob, List};
 use crate::context::{Contact, Sink};
-use crate::interface::{Announcement, Hit, Search};
-use crate::leader_rpc::{Announced, Declined, Hits, LeaderRequest, Lookup, Renewed, Resolved};
+use crate::interface::{Announcement, Hit, Refusal, Search};
+use crate::leader_rpc::{Announced, Declined, Hits, LeaderRequest, Lookup, Renewed, Resolve, Resolved};
 use crate::path::{Open, Opened, PathConfig, PathEvent, PathMessage, PathTimer, Paths, Up, View};
 use crate::stand_in::StandInKeys;
 
@@ -341,9 +341,8 @@ fn twenty_thousand_publications_are_announced_and_renewed() {
     assert_eq!(client.publications(), all);
 }
 
-/// Leaders of release 0.1 draw the publisher's ticket. The early stream names another one, so the publisher ends it.
-#[test]
-fn a_requester_opens_a_usual_stream_if_the_publisher_expects_another_ticket() {
+/// Returns a client that has opened an early stream for command 1, and its request to the leader.
+fn request_stream() -> (Owner, Resolve) {
     let hit = Hit {
         key: [7; 32],
         expiry_day: 1,
@@ -352,11 +351,22 @@ fn a_requester_opens_a_usual_stream_if_the_publisher_expects_another_ticket() {
         registration: 5,
         reference: None,
     };
+    let mut client = Owner::new(Duration::from_secs(60), false);
+    let asked = at(&mut client, 0, |client, ctx| client.connect(ctx, LARGE_SET, 1, false, &hit).unwrap());
+    assert_eq!(asked.streams, [true]);
+    (client, find_resolve(&asked))
+}
+
+fn find_resolve(done: &Done) -> Resolve {
+    let [(_, LeaderRequest::Resolve(resolve))] = &done.requests[..] else { panic!("{done:?}") };
+    resolve.clone()
+}
+
+/// Leaders of release 0.1 draw the publisher's ticket. The early stream names another one, so the publisher ends it.
+#[test]
+fn a_requester_opens_a_usual_stream_if_the_publisher_expects_another_ticket() {
     for is_expected in [true, false] {
-        let mut client = Owner::new(Duration::from_secs(60), false);
-        let asked = at(&mut client, 0, |client, ctx| client.connect(ctx, LARGE_SET, 1, false, &hit).unwrap());
-        let [(_, LeaderRequest::Resolve(resolve))] = &asked.requests[..] else { panic!("{asked:?}") };
-        assert_eq!(asked.streams, [true]);
+        let (mut client, resolve) = request_stream();
         assert!(client.publisher_ticket(1).is_some());
 
         let publisher_ticket = if is_expected { resolve.publisher_ticket() } else { Some([4; 16]) };
@@ -365,6 +375,23 @@ fn a_requester_opens_a_usual_stream_if_the_publisher_expects_another_ticket() {
         assert_eq!(opened.streams, if is_expected { vec![] } else { vec![false] });
         assert_eq!(client.publisher_ticket(1), publisher_ticket);
     }
+}
+
+/// Relays of release 0.1 let a slow early stream pass as a usual one. It would spend the ticket of every try.
+#[test]
+fn a_requester_retries_without_an_early_stream_if_the_leader_named_another_ticket() {
+    let (mut client, first) = request_stream();
+    let answer = |client: &mut Owner, second, request| {
+        let resolved = Resolved { request, found: true, publisher_ticket: None };
+        at(client, second, |client, ctx| client.on_leader_reply(ctx, LeaderReply::Resolved(resolved))).streams
+    };
+    assert_eq!(answer(&mut client, 1, first.request), [false]);
+    let refused = at(&mut client, 1, |client, ctx| client.on_stream_refused(ctx, 1, Refusal::Unknown));
+    assert!(refused.streams.is_empty(), "the ticket is spent");
+
+    let retried = at(&mut client, 2, |client, ctx| client.on_path_ready(ctx, Purpose::Downloading, false));
+    assert!(retried.streams.is_empty(), "it waits for the leader");
+    assert_eq!(answer(&mut client, 3, find_resolve(&retried).request), [false]);
 }
 
 /// Returns the lookup in the request to the leader.
