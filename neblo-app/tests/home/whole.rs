@@ -144,14 +144,9 @@ fn cut_off_a_relay(net: &Net, faults: &mut Faults) {
 
 /// Kills a public node that relays a download between two home nodes.
 fn lose_a_relay(net: &mut Net, faults: &mut Faults) {
-    let mut download = match start_large_download(net, PUBLIC, NODES - 1) {
-        Ok(download) => download,
+    let (mut download, relay) = match start_download_through_public_node(net) {
+        Ok(found) => found,
         Err(why) => return faults.check(false, why),
-    };
-    let relays = |number: &usize| ask_status(net, *number)["relayed_streams"].as_u64() > Some(0);
-    // The first node is usually a leader, and leaders relay no content.
-    let Some(relay) = (1..PUBLIC).chain([0]).find(relays) else {
-        return faults.check(false, "a public node relays a large file".into());
     };
     let before = download.done;
     net.nodes[relay].kill();
@@ -162,6 +157,23 @@ fn lose_a_relay(net: &mut Net, faults: &mut Faults) {
             "a download goes on when public node {relay} dies after {before} bytes: no more for {silent:.1?}, {ended:?}"
         ),
     );
+}
+
+/// Returns a running download between two home nodes, and a public node that relays it.
+///
+/// Paths are random, and those of one pair may lead through homes only. Then the next pair tries.
+fn start_download_through_public_node(net: &Net) -> Result<(Download, usize), String> {
+    let is_relaying = |number: &usize| ask_status(net, *number)["relayed_streams"].as_u64() > Some(0);
+    for (requester, publisher) in (PUBLIC..NODES).zip((PUBLIC..NODES).rev()) {
+        let mut download = start_large_download(net, requester, publisher)?;
+        // The first node is usually a leader, and leaders relay no content.
+        if let Some(relay) = (1..PUBLIC).chain([0]).find(is_relaying) {
+            return Ok((download, relay));
+        }
+        println!("no public node relays from node {publisher} to node {requester}");
+        watch_to_end(&mut download, Instant::now()).ended?;
+    }
+    Err("a public node relays a large file".into())
 }
 
 /// Publishes a large file and starts to download it. Returns once the first bytes have arrived.
