@@ -37,6 +37,11 @@ fn restart(net: &mut Net, numbers: &[usize], requester: usize) {
     limit_downloads(&net.nodes[requester], Some(WATCHED_RATE));
 }
 
+/// Waits until the download runs at its watched rate again. A wait that began at the lower rate would count as the next failure's pause.
+fn wait_full_rate(download: &mut Download) {
+    download.wait_bytes(download.done + 4 * MIB, Duration::from_secs(40));
+}
+
 /// All nodes that relay the download.
 fn find_relays(net: &Net, except: &[usize]) -> Vec<usize> {
     (0..net.nodes.len())
@@ -111,6 +116,7 @@ fn a_download_survives_the_loss_of_relays_and_leaders() {
     restart(&mut net, &leaders, requester);
 
     // One relay leaves the network properly.
+    wait_full_rate(&mut download);
     let left = find_relay(&net, &ends);
     let since = Instant::now();
     net.nodes[left].signal(Signal::Terminate);
@@ -120,8 +126,7 @@ fn a_download_survives_the_loss_of_relays_and_leaders() {
     restart(&mut net, &[left], requester);
 
     // Kill all relays at once.
-    let reached = download.done + 2 * MIB;
-    download.wait_bytes(reached, Duration::from_secs(40));
+    wait_full_rate(&mut download);
     let all = find_relays(&net, &ends);
     assert!(all.len() >= 2, "{all:?}");
     let since = Instant::now();
