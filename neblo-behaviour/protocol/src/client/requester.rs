@@ -24,8 +24,8 @@ former_names!(requester);
 
 /// Most open lookups, and most requested streams.
 const MAX_OPEN_REQUESTS: usize = 1_024;
-/// Time for the paths, added to a lookup's window.
-const PATHS_NEED: Duration = Duration::from_secs(12);
+/// Extends a lookup's deadline, because its path may have to be built first.
+const PATH_SETUP_ALLOWANCE: Duration = Duration::from_secs(12);
 /// Shortest window of a lookup that is sent late. Tuned by hand: leaders answer within tenths of a second.
 const LEAST_WINDOW: Duration = Duration::from_secs(1);
 /// Time for a leader's last hits to arrive. Tuned by hand: a round trip over a path.
@@ -175,7 +175,7 @@ impl<P: Peer> Client<P> {
         // An application may ask for an endless window.
         let window = search.window.min(LONGEST_WINDOW);
         let lookup = Lookup { request, query, limit: search.limit, window: 0 };
-        let fails_at = ctx.now + window + PATHS_NEED;
+        let fails_at = ctx.now + window + PATH_SETUP_ALLOWANCE;
         let open = OpenLookup {
             token,
             sent_at: None,
@@ -191,7 +191,7 @@ impl<P: Peer> Client<P> {
             asked: 0,
         };
         self.lookups.insert(request, open);
-        ctx.arm(window + PATHS_NEED, ClientTimer::EndRequest(request));
+        ctx.arm(window + PATH_SETUP_ALLOWANCE, ClientTimer::EndRequest(request));
         self.visibility.open_path(ctx, Purpose::Searching);
         self.send_lookups(ctx);
         Ok(())
