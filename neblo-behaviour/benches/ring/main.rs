@@ -15,7 +15,8 @@
 //!
 //! `hops`: how many hops the requests of `kad` take.
 //!
-//! The benchmark fails if a figure at 256 nodes is worse than its limit.
+//! The benchmark fails if a figure at 256 nodes is worse than its limit. It also fails if the hops at any size are more than 5 % off
+//! the simulator's mean.
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 
 mod exchange;
