@@ -38,7 +38,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await?;
         println!("{answer}");
-        return Ok(neblo.leave().await?);
+        return Ok(neblo.shutdown().await?);
     }
     let mut listener = neblo.listen("shout").await?;
     println!("serving {}", listener.address());

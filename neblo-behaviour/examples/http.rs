@@ -38,7 +38,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let mut page = String::new();
         stream.read_to_string(&mut page).await?;
         println!("{page}");
-        return Ok(neblo.leave().await?);
+        return Ok(neblo.shutdown().await?);
     }
     let site = Router::new().route("/", get(async || "Nobody knows where this comes from.\n"));
     let listener = neblo.listen("site").await?;

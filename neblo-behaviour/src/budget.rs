@@ -5,7 +5,7 @@
 //!
 //! A node counts its [anonymous connections](crate::net) here. `neblo-host` adds its connections to peers, with the hidden items.
 
-mod frames;
+pub(crate) mod frames;
 mod multiplexer;
 mod revocable;
 
@@ -227,11 +227,6 @@ impl Account {
     /// Returns whether it has held too much. Its streams are gone then, and all else that it holds should go too.
     pub fn is_cut_off(&self) -> bool {
         self.0.is_cut.load(Relaxed)
-    }
-
-    /// Drops its streams. Their readers and writers get an error.
-    pub(crate) fn revoke_streams(&self) {
-        self.0.revoke_streams();
     }
 
     /// Enforces the limit, and fails if this account is cut off.

@@ -60,7 +60,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         };
         println!("{}", answer.unwrap_or_else(|error| error.to_string()).escape_debug());
     }
-    host.leave().await;
+    host.shutdown().await?;
     Ok(())
 }
 

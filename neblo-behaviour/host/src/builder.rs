@@ -15,6 +15,7 @@ use rand::{RngExt, SeedableRng};
 use crate::address::default_listen;
 use crate::code::network::{Network, NetworkSecret, is_network_name, is_title};
 use crate::membership::{Consent, Membership};
+use crate::udp_sockets::UdpSockets;
 use crate::{
     code::{AddressMessage, JoinCode, RecoveryText},
     error::Error,
@@ -49,6 +50,7 @@ pub struct Builder {
     /// Replaces the sockets. The lock only keeps the builder `Sync`.
     pub(crate) transport: Option<Mutex<OwnTransport>>,
     pub(crate) uses_sockets: bool,
+    pub(crate) udp_sockets: UdpSockets,
 }
 
 impl Builder {
@@ -73,6 +75,7 @@ impl Builder {
             seed: None,
             transport: None,
             uses_sockets: true,
+            udp_sockets: UdpSockets::default(),
         })
     }
 

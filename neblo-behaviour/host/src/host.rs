@@ -7,6 +7,7 @@
 //! | joins its network | `join` |
 //! | saves the posts of its circle | `posts` |
 //! | stays in reach of its circle | `circle_watch` |
+//! | frees its storage and ports | `stop` |
 
 mod circle_watch;
 mod events;
@@ -15,10 +16,12 @@ mod listen;
 mod posts;
 pub(crate) mod start;
 mod state;
+mod stop;
 mod task;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,6 +37,7 @@ pub use self::join::Joined;
 use self::listen::{is_any_v6, listen};
 pub use self::state::Peer;
 use self::state::{Shared, SwarmState};
+use self::stop::{HeldStorage, close_sockets_after, watch_stop};
 use self::task::{Request, run_swarm};
 use crate::address::find_dialable_peer;
 use crate::budget::PeerAccounts;
@@ -62,7 +66,7 @@ const PORTS_CLOSED_WITHIN: Duration = Duration::from_secs(2);
 
 /// A node with its swarm, which runs on a task of its own. Cheap to clone.
 ///
-/// Dropping the last clone stops it like a crash. [`leave`](Self::leave) says goodbye first.
+/// Dropping the last clone stops it like a crash. [`shutdown`](Self::shutdown) delivers its last bytes and says goodbye first.
 #[derive(Clone, Debug)]
 pub struct Host(Arc<Inner>);
 
@@ -80,6 +84,8 @@ struct Inner {
     task: AbortHandle,
     /// Ends the search for further members.
     leaving: CancellationToken,
+    /// Cancelled once storage and ports are free.
+    stopped: CancellationToken,
 }
 
 impl Drop for Inner {
@@ -123,6 +129,8 @@ impl Host {
             ..SwarmState::default()
         };
         let first_relays = saved.first_relays.clone();
+        let (guard, stopped) = watch_stop();
+        let storage = HeldStorage::new(storage, &guard);
         let shared = Arc::new(Shared::new(state, saved, Arc::downgrade(&storage), clock.clone()));
         let mut reach = AddressManager::new(builder.relays, router, meeting, clock);
         for (before, address) in builder.listen.iter().enumerate() {
@@ -142,11 +150,13 @@ impl Host {
         let (requests, received) = mpsc::channel(4);
         let running =
             run_swarm(swarm, shared.clone(), reach, PeerAccounts::new(budget.clone()), received, builder.uses_sockets);
-        let task = tokio::spawn(async move {
+        let swarm_task = tokio::spawn(async move {
             let _storage = storage;
             running.await;
         });
-        let (task, leaving) = (task.abort_handle(), CancellationToken::new());
+        let (task, leaving) = (swarm_task.abort_handle(), CancellationToken::new());
+        let sockets = builder.uses_sockets.then_some(builder.udp_sockets);
+        tokio::spawn(close_sockets_after(swarm_task, sockets, shared.clock.clone(), guard));
         let host = Self(Arc::new(Inner {
             peer_id,
             handle,
@@ -159,6 +169,7 @@ impl Host {
             requests,
             task,
             leaving,
+            stopped,
         }));
         // An error means that the node has stopped. Other calls report that.
         let _stopped = host.handle().prefer_relays(first_relays).await;
@@ -291,7 +302,22 @@ impl Host {
         state.networks.values().flatten().next().filter(|_| !is_right).cloned()
     }
 
-    /// Leaves the network and stops, within six seconds.
+    /// Ends a program: closes all [connections](neblo_behaviour::net), waits while their bytes move, and then [leaves](Self::leave).
+    ///
+    /// `Ok` means that all bytes that the program has written have arrived. Streams that are still open break.
+    ///
+    /// # Errors
+    ///
+    /// Bytes may be lost, as for [`Handle::shutdown`]. The host has stopped all the same.
+    pub async fn shutdown(&self) -> io::Result<()> {
+        let delivered = self.handle().drain_connections().await;
+        self.leave().await;
+        delivered
+    }
+
+    /// Leaves the network and stops, within six seconds and the storage's last write. Its folder and ports are free then.
+    ///
+    /// Connections get 2 s for their last bytes, and **the rest is lost.** So prefer [`shutdown`](Self::shutdown).
     pub async fn leave(&self) {
         self.unsubscribe().await;
         self.close().await;
@@ -312,6 +338,7 @@ impl Host {
     pub async fn close(&self) {
         let _late = self.clock().timeout(DISCONNECT_WITHIN, self.request(Request::Disconnect)).await;
         self.kill();
+        self.wait_until_stopped().await;
     }
 
     /// Stops at once, like a crash: all sockets close and no peer is told.
@@ -320,9 +347,9 @@ impl Host {
         self.0.task.abort();
     }
 
-    /// Waits until the host has stopped, because it was told to or because a behaviour has panicked.
+    /// Waits until the host has stopped, because it was told to or because a behaviour has panicked. Its folder and ports are free then.
     pub async fn wait_until_stopped(&self) {
-        self.0.requests.closed().await;
+        self.0.stopped.cancelled().await;
     }
 
     /// Sends a request to the swarm's task, and waits until that has done it or has stopped.

@@ -25,6 +25,7 @@ mod storage;
 mod swarm;
 mod tcp_congestion;
 mod transport;
+mod udp_sockets;
 
 pub use budget::{Account, Charge, MemoryBudget, MultiplexedStream, Multiplexer};
 pub use builder::Builder;

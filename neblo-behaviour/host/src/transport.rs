@@ -34,7 +34,8 @@ pub(crate) fn build_transport(
         return Ok(join(circuits, own));
     }
     let tcp = tcp::Config::default().nodelay(true);
-    let quic = QuicConfig::new(&builder.identity, QuicWindows::of(&builder.protocol), builder.clock.clone())?;
+    let windows = QuicWindows::of(&builder.protocol);
+    let quic = QuicConfig::new(&builder.identity, windows, builder.clock.clone(), builder.udp_sockets.clone())?;
     let by_name = join(build_tcp(tcp::tokio::Transport::new(tcp.clone()), builder)?, build_quic(builder, quic.clone()));
     let by_name = HostNames::new(by_name, builder.is_local(), builder.clock.clone()).boxed();
     let by_number = join(build_quic(builder, quic), build_tcp(SharedPort::new(tcp), builder)?);

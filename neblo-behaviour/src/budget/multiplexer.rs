@@ -10,7 +10,7 @@ use futures::{AsyncRead, AsyncWrite};
 use parking_lot::Mutex;
 use yamux::{Config, ConnectionError, Mode};
 
-use super::frames::{FrameCursor, Header};
+use super::frames::{FrameCursor, Header, SYN};
 use super::revocable::Revocable;
 use super::{Account, CONNECTION, COPY_BUFFER, Charge, STREAM};
 
@@ -58,8 +58,9 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Multiplexer<C> {
     }
 
     fn count(&self, stream: yamux::Stream) -> MultiplexedStream {
-        self.meter.lock().open(stream.id().val());
-        MultiplexedStream(Revocable::new(Stream { stream, meter: self.meter.clone() }, &self.account))
+        let id = stream.id().val();
+        self.meter.lock().open(id);
+        MultiplexedStream(Revocable::new(Stream { stream, meter: self.meter.clone() }, &self.account), id)
     }
 }
 
@@ -125,11 +126,12 @@ impl Meter {
         true
     }
 
-    fn receive(&mut self, Header { stream, opens, body }: Header) {
-        if opens {
+    fn receive(&mut self, header: Header) {
+        let stream = header.stream;
+        if header.has_stream_flag(SYN) {
             self.open(stream);
         }
-        let body = body.min(MAX_BODY);
+        let body = header.count_body().min(MAX_BODY);
         let add = |unread: &mut Unread| {
             unread.frames.push_back(body as u32);
             unread.bytes += body;
@@ -177,7 +179,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Socket<C> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let Self { io, writing, written, meter, .. } = self.get_mut();
         let taken = ready!(Pin::new(io).poll_write(cx, bytes))?;
-        writing.advance(&bytes[..taken], |header| meter.lock().replace(header.body, 0));
+        writing.advance(&bytes[..taken], |header| meter.lock().replace(header.count_body(), 0));
         *written += taken;
         if *written >= FREED_AFTER {
             *written = 0;
@@ -240,7 +242,14 @@ impl AsyncWrite for Stream {
 
 /// A stream of a [`Multiplexer`].
 #[derive(Debug)]
-pub struct MultiplexedStream(Revocable<Stream>);
+pub struct MultiplexedStream(Revocable<Stream>, u32);
+
+impl MultiplexedStream {
+    /// Returns its number in Yamux's frames.
+    pub(crate) fn id(&self) -> u32 {
+        self.1
+    }
+}
 
 impl AsyncRead for MultiplexedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {

@@ -9,18 +9,30 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc, watch};
 
 use super::control::Control;
 use super::resumable::{Status, StreamState};
-use super::stream::{Command, RawStream, Stream};
+use super::stream::{OpenRequest, Stream, StreamGuard};
+use crate::swarm::open_connections::{Close, CloseOrder};
 
 /// How a connection has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// This end has closed it, and the other one has confirmed that.
-    Local,
-    /// The other end has closed it.
-    Remote,
+    /// An end has closed it, and the other one knows.
+    Closed,
     /// It has held too much of the node's memory.
     OverBudget,
     Broken,
+}
+
+/// The reason why accepted bytes may not have arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    Unconfirmed,
+    Refused,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Outcome {
+    pub(super) end: End,
+    pub(super) loss: Option<Loss>,
 }
 
 /// An encrypted connection between two programs that do not know each other. Cheap to clone.
@@ -28,30 +40,32 @@ pub(super) enum End {
 /// [`Handle::dial`](crate::Handle::dial) and [`Listener::accept`](super::Listener::accept) return it. Either end opens streams.
 ///
 /// If a relay leaves, the caller's node finds another path, and the streams only pause. After 15 minutes without a path, the connection
-/// ends. It also ends if the other program has restarted. It closes by itself once all its clones and streams are dropped.
+/// ends. It also ends if the other program has restarted. It closes by itself once all its clones and streams are dropped. The
+/// [contract](super#the-contract) says what each call promises.
 #[derive(Clone, Debug)]
 pub struct Connection {
     pub(super) control: Arc<Control>,
-    driver: mpsc::Sender<Command>,
-    incoming: Arc<Mutex<mpsc::Receiver<RawStream>>>,
+    driver: mpsc::Sender<OpenRequest>,
+    incoming: Arc<Mutex<mpsc::Receiver<StreamGuard>>>,
     status: watch::Receiver<Status>,
-    end: watch::Receiver<Option<End>>,
+    outcome: watch::Receiver<Option<Outcome>>,
 }
 
 impl Connection {
     pub(super) fn new(
         control: Arc<Control>,
-        driver: mpsc::Sender<Command>,
-        incoming: mpsc::Receiver<RawStream>,
+        driver: mpsc::Sender<OpenRequest>,
+        incoming: mpsc::Receiver<StreamGuard>,
         status: watch::Receiver<Status>,
-        end: watch::Receiver<Option<End>>,
+        outcome: watch::Receiver<Option<Outcome>>,
     ) -> Self {
-        Self { control, driver, incoming: Arc::new(incoming.into()), status, end }
+        Self { control, driver, incoming: Arc::new(incoming.into()), status, outcome }
     }
 
     /// Opens a stream. That takes no round trip, so you can write at once.
     ///
-    /// Each end has at most 256 streams open. A further call waits until one is dropped.
+    /// Each end has at most 256 streams open. A further call waits until one is dropped. It also waits while the other end
+    /// holds 384 of your streams, accepted or not.
     ///
     /// # Errors
     ///
@@ -69,8 +83,8 @@ impl Connection {
 
     async fn open_with(&self, permit: OwnedSemaphorePermit) -> Option<Stream> {
         let (reply, opened) = oneshot::channel();
-        self.driver.send(Command::Open(permit, reply)).await.ok()?;
-        Some(Stream::new(opened.await.ok()?, self.driver.clone()))
+        self.driver.send((permit, reply)).await.ok()?;
+        Stream::claim(opened.await.ok()?, &self.driver)
     }
 
     /// Waits for the next stream that the other end opens. Dropping the future loses none.
@@ -79,11 +93,15 @@ impl Connection {
     ///
     /// The connection has ended.
     pub async fn accept_stream(&self) -> io::Result<Stream> {
-        let raw = self.incoming.lock().await.recv().await.ok_or_else(explain_end)?;
-        Ok(Stream::new(raw, self.driver.clone()))
+        loop {
+            let guard = self.incoming.lock().await.recv().await.ok_or_else(explain_end)?;
+            if let Some(stream) = Stream::claim(guard, &self.driver) {
+                return Ok(stream);
+            }
+        }
     }
 
-    /// Resets all streams that the other end opens from now on. Call it if you never accept any, because they would take memory.
+    /// Refuses all streams that the other end opens from now on. Call it if you never accept any, because they would take memory.
     pub fn refuse_streams(&self) {
         self.control.inbound.close();
     }
@@ -105,40 +123,55 @@ impl Connection {
 
     /// Returns whether it has ended, or is closing.
     pub fn is_closed(&self) -> bool {
-        self.control.outbound.is_closed() || self.driver.is_closed()
+        self.control.is_closed()
     }
 
     /// Returns the state of its anonymous stream.
     #[doc(hidden)]
     pub fn stream_state(&self) -> StreamState {
-        let end = *self.end.borrow();
-        if end == Some(End::Remote) { StreamState::Ended } else { self.status.borrow().state }
+        // The driver holds this lock until it knows why a stream has broken.
+        let _outcome = self.outcome.borrow();
+        if self.control.is_closed_by_peer() { StreamState::Ended } else { self.status.borrow().state }
     }
 
     /// Returns whether it has ended because it held too much memory. Free your own buffers for it then.
     #[doc(hidden)]
     pub fn is_over_budget(&self) -> bool {
-        *self.end.borrow() == Some(End::OverBudget)
+        self.outcome.borrow().is_some_and(|outcome| outcome.end == End::OverBudget)
     }
 
     /// Closes the connection, and waits until the other end has all bytes that you wrote. Open streams break.
     ///
+    /// It waits for as long as bytes move. You can also call it after the other end has closed, to learn whether yours have arrived.
+    ///
     /// # Errors
     ///
-    /// The other end has not confirmed it within 30 s.
+    /// - [`ConnectionAborted`](ErrorKind::ConnectionAborted): the connection broke, or nothing was confirmed for 30 s.
+    /// - [`ConnectionRefused`](ErrorKind::ConnectionRefused): the other end has refused a stream that you wrote to.
     pub async fn close(&self) -> io::Result<()> {
-        self.control.close();
-        self.wait_until_closed().await
+        self.control.close(CloseOrder::Close);
+        let mut outcome = self.outcome.clone();
+        while outcome.changed().await.is_ok() {}
+        let Some(loss) = outcome.borrow().and_then(|outcome| outcome.loss) else {
+            return self.wait_until_closed().await;
+        };
+        self.control.mark_loss_reported();
+        Err(match loss {
+            Loss::Refused => io::Error::new(ErrorKind::ConnectionRefused, "the other end has refused a stream"),
+            Loss::Unconfirmed => {
+                io::Error::new(ErrorKind::ConnectionAborted, "the connection ended before all bytes were confirmed")
+            }
+        })
     }
 
     /// Waits until the connection has ended.
     ///
     /// # Errors
     ///
-    /// Neither end has closed it: it found no path, or it held too much of the node's memory, or the node has shut down.
+    /// Neither end has closed it: it found no path, or it held too much of the node's memory, or a node has stopped or restarted.
     pub async fn wait_until_closed(&self) -> io::Result<()> {
-        match self.end.clone().wait_for(Option::is_some).await.as_deref() {
-            Ok(Some(End::Local | End::Remote)) => Ok(()),
+        match self.outcome.clone().wait_for(Option::is_some).await.as_deref() {
+            Ok(Some(Outcome { end: End::Closed, .. })) => Ok(()),
             _ => Err(io::Error::new(ErrorKind::ConnectionAborted, "the anonymous connection broke")),
         }
     }

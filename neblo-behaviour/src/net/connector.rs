@@ -37,6 +37,10 @@ type Dial = Shared<BoxFuture<'static, Result<Connection, Failure>>>;
 /// ```
 ///
 /// A connector and its clones keep one connection to each listener, which can thus link their requests. A new connector shares nothing.
+/// The connection closes two to four minutes after its last request.
+///
+/// If it loses its path, a new request dials again. Running requests wait for the handle's [deadline](Handle::with_deadline), or for its
+/// [resume timeout](Handle::with_resume_timeout) if it has one.
 #[derive(Clone, Debug)]
 pub struct Connector {
     handle: Handle,
@@ -46,13 +50,16 @@ pub struct Connector {
 impl Connector {
     /// Creates a connector that dials through this handle.
     pub fn new(neblo: &Handle) -> Self {
-        Self { handle: neblo.clone(), dials: Arc::default() }
+        let handle = neblo.clone().with_resume_timeout(neblo.resume_timeout.unwrap_or(neblo.deadline));
+        Self { handle, dials: Arc::default() }
     }
 
     /// Returns the connection to a listener. It may have to be opened first.
     fn dial(&self, address: Address) -> Result<Dial, Failure> {
         let is_useful = |dial: &Dial| match dial.peek() {
-            Some(dialled) => dialled.as_ref().is_ok_and(|connection| !connection.is_closed()),
+            Some(dialled) => {
+                dialled.as_ref().is_ok_and(|connection| !connection.is_closed() && !connection.is_resuming())
+            }
             // A request waits for it.
             None => dial.strong_count() > Some(1),
         };
@@ -99,6 +106,10 @@ impl tower_service::Service<Uri> for Connector {
 
 impl connect::Connection for Stream {
     fn connected(&self) -> Connected {
-        Connected::new()
+        // This keeps the stream out of hyper's pool. A new one costs no round trip. An idle one would hold a place at the listener, and
+        // would get requests while its connection is cut.
+        let connected = Connected::new();
+        connected.poison();
+        connected
     }
 }

@@ -1,45 +1,74 @@
 //! The state that a connection's users share with its driver.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::task::Waker;
 use std::time::Duration;
 
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-/// Most streams that one end has opened at once.
+use crate::budget::Account;
+use crate::swarm::open_connections::{Close, CloseOrder, OpenConnections};
+
+/// Most streams that one end has opened, and still holds.
 pub const MAX_STREAMS: usize = 256;
-/// Most streams that an end accepts. The other one opens fewer, but notices earlier that one has ended.
+/// Most streams of one end that the other one holds. Released nodes drop further ones.
 pub(super) const MAX_ACCEPTED: usize = MAX_STREAMS + MAX_STREAMS / 2;
+/// Room for those, and for the one that shows that the other end has exceeded the limit.
+pub(super) const MAX_INBOUND: usize = MAX_ACCEPTED + 1;
 
 /// The requests of a connection's users to its driver.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Orders {
-    pub(super) closes: bool,
+    pub(super) close: Option<CloseOrder>,
     pub(super) idle_timeout: Option<Duration>,
+    pub(super) resume_timeout: Option<Duration>,
 }
 
 /// Counts the streams of a connection, and passes orders to its driver. It does not keep the connection open.
 #[derive(Debug)]
 pub(super) struct Control {
-    /// One permit for each stream that this end may open.
+    /// One permit for each stream that this end may open. It is closed once the connection takes no more bytes.
     pub(super) outbound: Arc<Semaphore>,
     /// One permit for each stream that the other end may open.
     pub(super) inbound: Arc<Semaphore>,
+    pub(super) account: Account,
+    is_closed_by_peer: AtomicBool,
     orders: Mutex<Orders>,
+    /// The streams that have work for the driver.
+    changed: Mutex<BTreeSet<u32>>,
     driver: AtomicWaker,
-}
-
-impl Default for Control {
-    fn default() -> Self {
-        let (outbound, inbound) = (Semaphore::new(MAX_STREAMS).into(), Semaphore::new(MAX_ACCEPTED).into());
-        Self { outbound, inbound, orders: Mutex::default(), driver: AtomicWaker::new() }
-    }
+    /// Counts a loss of this connection, until its program has learned of that.
+    node: Mutex<Option<OpenConnections>>,
 }
 
 impl Control {
+    pub(super) fn new(account: Account) -> Self {
+        let (outbound, inbound) = (Semaphore::new(MAX_STREAMS).into(), Semaphore::new(MAX_INBOUND).into());
+        let (is_closed_by_peer, orders, changed, driver, node) = Default::default();
+        Self { outbound, inbound, account, is_closed_by_peer, orders, changed, driver, node }
+    }
+
     pub(super) fn count_streams(&self) -> usize {
-        MAX_STREAMS + MAX_ACCEPTED - self.outbound.available_permits() - self.inbound.available_permits()
+        MAX_STREAMS + MAX_INBOUND - self.outbound.available_permits() - self.inbound.available_permits()
+    }
+
+    /// Returns whether the connection has ended, or is closing.
+    pub(super) fn is_closed(&self) -> bool {
+        self.outbound.is_closed()
+    }
+
+    pub(super) fn is_closed_by_peer(&self) -> bool {
+        self.is_closed_by_peer.load(SeqCst)
+    }
+
+    /// Records that the other end closes the connection, unless this one was first.
+    pub(super) fn mark_closed_by_peer(&self) {
+        self.is_closed_by_peer.fetch_or(!self.is_closed(), SeqCst);
+        self.outbound.close();
     }
 
     pub(super) fn order(&self, change: impl FnOnce(&mut Orders)) {
@@ -47,15 +76,38 @@ impl Control {
         self.driver.wake();
     }
 
-    /// Begins to close the connection.
-    pub(super) fn close(&self) {
-        self.outbound.close();
-        self.order(|orders| orders.closes = true);
-    }
-
-    /// Returns the orders, and wakes this task when they change.
-    pub(super) fn watch_orders(&self, waker: &std::task::Waker) -> Orders {
+    /// Returns the orders, and wakes this task when they or a stream change.
+    pub(super) fn watch_orders(&self, waker: &Waker) -> Orders {
         self.driver.register(waker);
         *self.orders.lock()
+    }
+
+    pub(super) fn mark_changed(&self, stream: u32) {
+        if self.changed.lock().insert(stream) {
+            self.driver.wake();
+        }
+    }
+
+    pub(super) fn take_changed(&self) -> BTreeSet<u32> {
+        std::mem::take(&mut self.changed.lock())
+    }
+
+    pub(super) fn count_loss_in(&self, node: OpenConnections) {
+        *self.node.lock() = Some(node);
+    }
+
+    pub(super) fn record_loss(&self) {
+        self.node.lock().iter().for_each(|node| node.change_losses(1));
+    }
+
+    pub(super) fn mark_loss_reported(&self) {
+        self.node.lock().take().iter().for_each(|node| node.change_losses(-1));
+    }
+}
+
+impl Close for Control {
+    fn close(&self, order: CloseOrder) {
+        self.outbound.close();
+        self.order(|orders| orders.close = orders.close.max(Some(order)));
     }
 }

@@ -13,7 +13,7 @@ use yamux::Mode;
 use super::address::Address;
 use super::connection::Connection;
 use super::greeting::{EARLY, Message, Password, ResumeToken, derive_proof, send_password, send_token};
-use super::resumable::{RESUME_TIMEOUT, StreamSupply};
+use super::resumable::StreamSupply;
 use super::start::{start_plain, start_resumable};
 use crate::protocol::backoff::Backoff;
 use crate::protocol::interface::{Failure, Hit, Refusal};
@@ -133,7 +133,7 @@ impl Dialer {
         let clock = (self.handle)().clock().clone();
         while supply.wait_for_cut().await {
             let began = clock.now();
-            let Ok(Some(stream)) = clock.timeout(RESUME_TIMEOUT, self.resume(&token, &mut hit)).await else { return };
+            let Some(stream) = self.resume(&token, &mut hit).await else { return };
             tracing::debug!(target: "neblo", after = ?clock.elapsed(began), "a connection goes on over another stream");
             supply.replace(stream).await;
         }

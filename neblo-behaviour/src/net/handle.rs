@@ -1,6 +1,7 @@
 //! Listens for anonymous connections, and dials them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{Address, Connection, Dialer, ListenOptions, Listener};
 use crate::protocol::interface::{Announcement, Failure};
@@ -54,7 +55,7 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// - [`NotFound`](Failure::NotFound): nobody listens there.
+    /// - [`NotFound`](Failure::NotFound): nobody listens there, or that node is off. A ready node says so within 30 s.
     /// - [`StreamRefused`](Failure::StreamRefused) with [`Full`](crate::swarm::Refusal::Full): the listener or a relay has no room.
     /// - All failures of [`open`](Self::open).
     pub async fn dial(&self, address: &Address) -> Result<Connection, Failure> {
@@ -68,6 +69,16 @@ impl Handle {
     /// The same as for [`dial`](Self::dial).
     pub async fn dial_name(&self, name: &str) -> Result<Connection, Failure> {
         Dialer::for_name(self.provide(), name).dial().await
+    }
+
+    /// Returns a handle whose connections wait this long for another path when theirs is cut. The default is 15 minutes.
+    ///
+    /// It holds for the connections that the handle dials, and for those of its listeners, transports and connectors. A short time shows a
+    /// crashed end sooner. A long one outlasts a sleeping laptop, if both ends choose it. A new path can take ten seconds.
+    #[must_use]
+    pub fn with_resume_timeout(mut self, timeout: Duration) -> Self {
+        self.resume_timeout = Some(timeout);
+        self
     }
 
     fn provide(&self) -> Arc<dyn Fn() -> Self + Send + Sync> {

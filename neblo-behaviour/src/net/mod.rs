@@ -29,6 +29,8 @@
 //! | `axum::serve` | [`Listener`] | `axum` |
 //! | hyper's client | `Connector` | `hyper` |
 //!
+#![doc = include_str!("CONTRACT.md")]
+//!
 //! # What the other end can link
 //!
 //! All streams of one connection belong to one caller, and the listener knows that. Two connections share no key or id. But those of one
@@ -39,7 +41,7 @@
 //!
 //! ```text
 //! stream       chunks, with an end that a reset cannot imitate
-//! driver       Yamux: many streams, each with its own window
+//! driver       Yamux: many streams, each with its own window. It knows what has arrived, and paces the sender
 //! resumable    keeps bytes until the other end reports them, and goes on over the next anonymous stream
 //! greeting     proves that the caller has the address, and names the connection
 //! ```
@@ -59,10 +61,8 @@ mod greeting;
 mod handle;
 mod listener;
 mod port;
-mod read_ahead;
 mod resumable;
 mod segments;
-mod socket;
 mod start;
 mod stream;
 #[cfg(feature = "tokio")]

@@ -21,9 +21,10 @@ use super::address::Address;
 use super::connection::Connection;
 use super::control::Control;
 use super::greeting::{Message, Password, ResumeToken, check_password, read_token, send_token};
-use super::resumable::{RESUME_TIMEOUT, StreamSupply};
+use super::resumable::StreamSupply;
 use super::start::{start_plain, start_resumable};
 use crate::protocol::interface::{Announcement, Failure};
+use crate::swarm::open_connections::{Close, CloseOrder};
 use crate::swarm::{AnonymousStream, Handle};
 use crate::swarm::{Incoming, IncomingStream, Offer};
 
@@ -37,6 +38,8 @@ const BUSY_GREETING_TIMEOUT: Duration = Duration::from_secs(4);
 const MAX_GREETINGS: usize = 128;
 /// Time for which a connection without a path keeps its slot in a full listener. A caller that is still there returns sooner.
 const RESUME_GRACE: Duration = Duration::from_secs(30);
+/// Time for a caller to confirm that it has got its token. A cancelled dial never does. It allows for one new path.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Serves one publication. It outlives its listener while it has connections, because those resume through it.
 pub(super) struct Port {
@@ -65,20 +68,31 @@ struct Slot {
     control: Option<Arc<Control>>,
     supply: Option<StreamSupply<AnonymousStream>>,
     cut_since: Option<Instant>,
+    /// The connection, until its caller has confirmed it. Only then does the listener get it.
+    unconfirmed: Option<Connection>,
 }
 
 impl State {
-    /// Frees the slot of a connection that has long been without a path.
+    /// Frees the slot of a connection that has long been without a path, or that was cut before its caller confirmed it.
     ///
     /// Nobody can tell callers apart. If one keeps opening connections and cutting them, it loses its own, and not those of others.
     fn evict(&mut self, now: Instant) {
         let is_stale = |slot: &Slot| slot.cut_since.is_some_and(|since| now.duration_since(since) >= RESUME_GRACE);
         let is_idle = |slot: &Slot| slot.control.as_ref().is_some_and(|control| control.count_streams() == 0);
-        let stale = self.slots.iter().filter(|(_, slot)| is_stale(slot));
-        let victim = stale.max_by_key(|(_, slot)| (is_idle(slot), slot.opened)).map(|(token, _)| token.clone());
+        let is_cancelled =
+            |slot: &Slot| slot.unconfirmed.is_some() && slot.supply.as_ref().is_some_and(StreamSupply::is_cut);
+        let stale = self.slots.iter().filter(|(_, slot)| is_stale(slot) || is_cancelled(slot));
+        let victim = stale.max_by_key(|(_, slot)| (is_cancelled(slot), is_idle(slot), slot.opened));
+        let victim = victim.map(|(token, _)| token.clone());
         if let Some(control) = victim.and_then(|token| self.slots.remove(&token)?.control) {
-            control.close();
+            control.close(CloseOrder::Abort);
         }
+    }
+
+    /// Returns whether another connection has a slot, and later a place in the backlog. One that has ended may still wait there.
+    fn has_room(&self, backlog: &mpsc::Sender<Connection>) -> bool {
+        let coming = self.slots.values().filter(|slot| slot.control.is_none() || slot.unconfirmed.is_some()).count();
+        self.slots.len() < backlog.max_capacity() && coming < backlog.capacity()
     }
 }
 
@@ -132,18 +146,22 @@ impl Port {
     }
 
     /// Takes a slot for a new connection, or returns the refusal.
-    fn reserve(self: &Arc<Self>) -> Result<(Reservation, mpsc::OwnedPermit<Connection>), Message> {
+    fn reserve(self: &Arc<Self>) -> Result<Reservation, Message> {
         let (state, now) = (&mut *self.state.lock(), self.handle.clock().now());
-        let backlog = state.backlog.clone().filter(|backlog| !backlog.is_closed()).ok_or_else(Message::default)?;
-        if state.slots.len() >= backlog.max_capacity() {
+        let is_leaving = self.handle.shared.connections.is_closing();
+        let backlog = state.backlog.clone().filter(|it| !it.is_closed() && !is_leaving).ok_or_else(Message::default)?;
+        if !state.has_room(&backlog) {
             state.evict(now);
         }
-        let has_room = state.slots.len() < backlog.max_capacity();
-        let permit =
-            backlog.try_reserve_owned().ok().filter(|_| has_room).ok_or(Message { token: None, is_full: true })?;
+        if !state.has_room(&backlog) {
+            return Err(Message { token: None, is_full: true });
+        }
         let token = ResumeToken(self.handle.shared.rng.lock().random());
-        state.slots.insert(token.clone(), Slot { opened: now, control: None, supply: None, cut_since: None });
-        Ok((Reservation { port: self.clone(), token }, permit))
+        state.slots.insert(
+            token.clone(),
+            Slot { opened: now, control: None, supply: None, cut_since: None, unconfirmed: None },
+        );
+        Ok(Reservation { port: self.clone(), token })
     }
 
     fn change_place(&self, token: &ResumeToken, change: impl FnOnce(&mut Slot)) {
@@ -152,7 +170,7 @@ impl Port {
 
     /// Begins a connection, or refuses it.
     async fn admit(self: Arc<Self>, mut stream: AnonymousStream, can_resume: bool) -> io::Result<()> {
-        let (reservation, backlog) = match self.reserve() {
+        let reservation = match self.reserve() {
             Ok(reserved) => reserved,
             Err(refusal) if can_resume => {
                 drop(self);
@@ -171,9 +189,23 @@ impl Port {
         } else {
             start_plain(&self.handle, key, Mode::Server, stream, reservation)
         };
-        self.change_place(&token, |slot| slot.control = Some(connection.control.clone()));
-        backlog.send(connection);
+        self.change_place(&token, |slot| {
+            (slot.control, slot.unconfirmed) = (Some(connection.control.clone()), Some(connection))
+        });
+        if !can_resume {
+            self.pass_to_listener(&token);
+        }
         Ok(())
+    }
+
+    fn pass_to_listener(&self, token: &ResumeToken) {
+        let State { slots, backlog, .. } = &mut *self.state.lock();
+        if let (Some(connection), Some(backlog)) =
+            (slots.get_mut(token).and_then(|slot| slot.unconfirmed.take()), backlog)
+        {
+            // Without a listener, the connection closes, and refuses its streams.
+            let _listener_gone = backlog.try_send(connection);
+        }
     }
 }
 
@@ -184,14 +216,16 @@ struct Reservation {
 }
 
 impl Reservation {
-    /// Holds the slot until the connection has been without a stream for too long.
+    /// Holds the slot until the connection ends.
     async fn hold(self, mut supply: StreamSupply<AnonymousStream>) {
         let clock = self.port.handle.clock();
+        if clock.timeout(CONFIRM_TIMEOUT, supply.wait_until_confirmed()).await != Ok(true) {
+            return;
+        }
+        self.port.pass_to_listener(&self.token);
         while supply.wait_for_cut().await {
             self.port.change_place(&self.token, |slot| slot.cut_since = Some(clock.now()));
-            if clock.timeout(RESUME_TIMEOUT, supply.wait_until_open()).await.is_err() {
-                return;
-            }
+            supply.wait_until_open().await;
             self.port.change_place(&self.token, |slot| slot.cut_since = None);
         }
     }
@@ -199,6 +233,11 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
+        // A short connection can end in the same turn in which it is confirmed.
+        let has_streams = |slot: &Slot| slot.unconfirmed.as_ref().is_some_and(|it| it.count_streams() > 0);
+        if self.port.state.lock().slots.get(&self.token).is_some_and(has_streams) {
+            self.port.pass_to_listener(&self.token);
+        }
         self.port.state.lock().slots.remove(&self.token);
     }
 }

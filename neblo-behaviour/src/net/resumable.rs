@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, watch};
 use super::segments::Segments;
 use crate::budget::{Account, Charge};
 
-/// Time for which both ends of a connection wait for another stream.
+/// Time for which both ends of a connection wait for another stream, unless their programs choose otherwise.
 ///
 /// Linux repeats unanswered TCP data for about as long (`tcp_retries2`). So a connection lasts like one in a home network.
 pub const RESUME_TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -39,10 +39,13 @@ pub enum StreamState {
 pub(super) struct Status {
     pub(super) state: StreamState,
     cuts: u64,
+    /// The streams on which the other side has reported so far.
+    pub(super) paths: u64,
 }
 
 impl Status {
-    pub(super) const OPEN: Self = Self { state: StreamState::Open, cuts: 0 };
+    /// The status of a stream that cannot be replaced.
+    pub(super) const PLAIN: Self = Self { state: StreamState::Open, cuts: 0, paths: 1 };
 }
 
 /// A stream between both ends of a connection. When an anonymous stream is cut, it goes on over the next one, and no byte is lost.
@@ -109,6 +112,15 @@ impl<S> StreamSupply<S> {
         self.status.wait_for(|now| now.state == StreamState::Open).await.is_ok()
     }
 
+    /// Waits until the other side has reported for the first time. Returns false if the connection has ended before.
+    pub(super) async fn wait_until_confirmed(&mut self) -> bool {
+        self.status.wait_for(|now| now.paths > 0).await.is_ok()
+    }
+
+    pub(super) fn is_cut(&self) -> bool {
+        self.status.borrow().state == StreamState::Cut
+    }
+
     /// Lets the connection go on over another stream.
     pub async fn replace(&self, stream: S) {
         // If the connection has ended, the stream ends too.
@@ -134,7 +146,7 @@ impl<S> ResumableStream<S> {
     /// The same for a [`Driver`](super::driver::Driver), which flushes by itself. The memory counts in this account.
     pub(super) fn with_account(stream: S, account: &Account) -> (Self, StreamSupply<S>) {
         let (sender, next) = mpsc::channel(1);
-        let (status, statuses) = watch::channel(Status::OPEN);
+        let (status, statuses) = watch::channel(Status { paths: 0, ..Status::PLAIN });
         let mut this = Self {
             stream: None,
             next,
@@ -247,7 +259,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for ResumableStream<S> {
                 return Poll::Ready(ended.map(|()| 0).map_err(io::Error::from));
             }
             let mut arrived = this.input.get(this.arrived.clone()).unwrap_or_default();
-            let read = this.segments.read(&mut arrived, buffer);
+            let (was_agreed, read) = (this.segments.is_agreed(), this.segments.read(&mut arrived, buffer));
+            if !was_agreed && this.segments.is_agreed() {
+                this.status.send_modify(|now| now.paths = now.paths.saturating_add(1));
+            }
             this.arrived.start = this.arrived.end.saturating_sub(arrived.len());
             this.charge.set(this.segments.count_memory());
             if this.segments.has_room() {

@@ -108,6 +108,11 @@ impl Segments {
         }
     }
 
+    /// Returns whether the other side has reported on this stream.
+    pub(super) fn is_agreed(&self) -> bool {
+        self.outgoing.is_agreed
+    }
+
     /// Returns whether the stream has taken everything that was written.
     pub(super) fn is_sent(&self) -> bool {
         let Outgoing { kept, sent, is_agreed, .. } = &self.outgoing;

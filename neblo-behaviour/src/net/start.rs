@@ -1,10 +1,8 @@
 //! Starts a connection's task in the node.
 
 use std::future::pending;
-use std::pin::pin;
-use std::sync::Arc;
 
-use futures::future::{BoxFuture, select};
+use futures::future::BoxFuture;
 use futures::{AsyncRead, AsyncWrite, FutureExt};
 use yamux::Mode;
 
@@ -55,17 +53,12 @@ fn spawn<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let (mut node, control) = (handle.shared.connections.subscribe(), Arc::clone(&connection.control));
-    let mut charge = account.open_charge();
+    let (node, control) = (&handle.shared.connections, &connection.control);
+    control.count_loss_in(node.clone());
+    control.order(|orders| orders.resume_timeout = handle.resume_timeout);
+    let (registration, mut charge) = (node.add(control.clone()), account.open_charge());
     charge.set(STREAM_MEMORY);
-    handle.shared.spawn(Box::pin(async move {
-        let _charge = charge;
-        let closing = async {
-            let _leaves = node.changed().await;
-            control.close();
-            pending::<()>().await;
-        };
-        select(pin!(driver.run_beside(supplier)), pin!(closing)).await;
-    }));
+    // A dropped task drops the driver first. So the node knows of a loss before its list is empty.
+    handle.shared.spawn(driver.run_beside(supplier).map(move |()| drop((registration, charge))).boxed());
     connection
 }

@@ -22,7 +22,7 @@
 //! | `stream` | encrypts, relays and decrypts the bytes of streams |
 //! | `address` | says what a transport address is |
 //! | `clock` | is the only source of time and timers |
-//! | `tasks` | runs the background work of [connections](crate::net) |
+//! | `tasks`, `open_connections` | run the background work of [connections](crate::net), and close them when the node leaves |
 //! | `multicast` | connects leaders by gossipsub |
 //!
 //! Code that cannot wait, such as `drop`, leaves a note for the behaviour in `shared`.
@@ -40,6 +40,7 @@ pub(crate) mod handle;
 pub mod keys;
 mod multicast;
 mod offers;
+pub(crate) mod open_connections;
 pub(crate) mod posts;
 mod proof_of_work;
 mod quic;
@@ -68,4 +69,5 @@ pub use handle::{
 };
 pub use offers::OfferState;
 pub use quic::QuicWindows;
+pub(crate) use stream::session::count_padding;
 pub use stream::{AnonymousStream, MAX_EARLY_DATA};

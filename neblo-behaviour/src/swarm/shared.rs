@@ -10,7 +10,6 @@ use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use tokio::sync::watch;
 
 use crate::address::OverlayAddr;
 use crate::budget::MemoryBudget;
@@ -19,6 +18,7 @@ use crate::protocol::interface::{Failure, Passage, PublicationId, Refusal, Shelf
 use crate::swarm::catalogue::CatalogueCopy;
 use crate::swarm::counters::Counters;
 use crate::swarm::offers::Offers;
+use crate::swarm::open_connections::OpenConnections;
 use crate::swarm::posts::{PostIndex, UnsavedPosts};
 use crate::swarm::rate_limit::RateLimiter;
 use crate::swarm::stream::OpenStream;
@@ -67,8 +67,7 @@ pub(crate) struct Shared {
     pub(crate) budget: MemoryBudget,
     /// The ports of the module `net`. Each lives as long as its listener or one of its connections.
     pub(crate) ports: Mutex<BTreeMap<PublicationId, Weak<dyn Any + Send + Sync>>>,
-    /// Each anonymous connection has a receiver. A change closes them.
-    pub(crate) connections: watch::Sender<()>,
+    pub(crate) connections: OpenConnections,
     /// When the node's time was 0.
     start: Instant,
     /// Makes the random choices of handles.
@@ -103,7 +102,7 @@ impl Shared {
             clock: config.clock.clone(),
             budget: config.budget.clone().unwrap_or_default(),
             ports: Mutex::default(),
-            connections: watch::Sender::default(),
+            connections: OpenConnections::default(),
             start: config.clock.now(),
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),

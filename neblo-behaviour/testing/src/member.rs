@@ -116,7 +116,6 @@ impl<T> Member<T> {
     /// Leaves the network in order, and ends the host. It stays a member of the circle.
     pub async fn stop(&self) {
         self.host.leave().await;
-        self.host.wait_until_stopped().await;
     }
 
     /// Ends the host at once, like a crash. Its peers see its connections close. To hide that too, [`isolate`](Testnet::isolate) it first.

@@ -1,6 +1,7 @@
 //! Listeners, connections and their streams.
 
 mod addresses;
+mod contract;
 mod crowds;
 mod losses;
 mod streams;

@@ -92,13 +92,8 @@ impl Tunnels {
         local: Box<dyn LocalStream>,
     ) -> Result<io::Result<()>, NodeProblem> {
         let _counted = Counted::new(&self.open.connections);
-        let (tunnel, connection) = match self.open_connection(link, allow_weak).await {
-            Ok(opened) => opened,
-            Err(problem) => {
-                local.reset();
-                return Err(problem);
-            }
-        };
+        local.set_reset_on_close(true);
+        let (tunnel, connection) = self.open_connection(link, allow_weak).await?;
         let has_answered = Arc::<AtomicBool>::default();
         let answered = has_answered.clone();
         let local = InspectWriter::new(local, move |_: &[u8]| answered.store(true, Ordering::Relaxed));
@@ -117,6 +112,10 @@ impl Tunnels {
 impl<F: FnMut(&[u8]) + Send> LocalStream for InspectWriter<Box<dyn LocalStream>, F> {
     fn reset(&self) {
         self.get_ref().reset();
+    }
+
+    fn set_reset_on_close(&self, resets: bool) {
+        self.get_ref().set_reset_on_close(resets);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::{fmt, fs, io, str::FromStr};
+use std::{fmt, fs, io, str::FromStr, time::Duration};
 
 use neblo_platform::socket;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -70,12 +70,19 @@ impl FromStr for Endpoint {
 pub trait LocalStream: AsyncRead + AsyncWrite + Send + Unpin {
     /// Makes the next close look like a broken connection to the other side, if the system can show that.
     fn reset(&self);
+
+    /// Sets whether a close resets the connection. The system does that even if this process is killed.
+    fn set_reset_on_close(&self, _resets: bool) {}
 }
 
 impl LocalStream for TcpStream {
     fn reset(&self) {
+        self.set_reset_on_close(true);
+    }
+
+    fn set_reset_on_close(&self, resets: bool) {
         // This fails only if the connection is closed already.
-        let _gone = self.set_zero_linger();
+        let _gone = socket2::SockRef::from(self).set_linger(resets.then_some(Duration::ZERO));
     }
 }
 

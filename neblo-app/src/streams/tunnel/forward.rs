@@ -16,20 +16,12 @@ const BUFFER: usize = 16 * 1024 - 2;
 #[derive(Debug)]
 pub struct Connection {
     stream: Stream,
-    is_done: bool,
 }
 
 impl Connection {
-    pub(crate) fn new(stream: Stream) -> Self {
-        Self { stream, is_done: false }
-    }
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        if !self.is_done {
-            self.stream.reset();
-        }
+    pub(crate) fn new(mut stream: Stream) -> Self {
+        stream.reset_on_drop();
+        Self { stream }
     }
 }
 
@@ -46,6 +38,7 @@ pub struct Rates {
 ///
 /// After a failed write, that side may still send. So the error follows once the other direction has ended, too.
 pub async fn forward(mut connection: Connection, local: Box<dyn LocalStream>, rates: &Rates) -> io::Result<()> {
+    local.set_reset_on_close(true);
     let mut local = Unfinished { stream: local, is_done: false };
     let ended = {
         let (mut from_tunnel, mut to_tunnel) = split(&mut connection.stream);
@@ -59,7 +52,7 @@ pub async fn forward(mut connection: Connection, local: Box<dyn LocalStream>, ra
             copy(&mut from_tunnel, &mut to_local, &rates.download).map_err(|_| ErrorKind::UnexpectedEof.into());
         tokio::try_join!(upload, download).and_then(|(upload, download)| upload.and(download))
     };
-    (local.is_done, connection.is_done) = (ended.is_ok(), ended.is_ok());
+    local.is_done = ended.is_ok();
     ended
 }
 
@@ -71,8 +64,9 @@ struct Unfinished {
 
 impl Drop for Unfinished {
     fn drop(&mut self) {
-        if !self.is_done {
-            self.stream.reset();
+        match self.is_done {
+            true => self.stream.set_reset_on_close(false),
+            false => self.stream.reset(),
         }
     }
 }

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use neblo_behaviour::Handle;
 use tokio::task::spawn_blocking;
 
-use crate::{error::Error, storage::Storage};
+use super::stop::HeldStorage;
+use crate::error::Error;
 
 /// Passes the saved posts to the node, and saves its changes from now on.
-pub(super) async fn attach_storage(handle: &Handle, storage: &Arc<dyn Storage>) {
+pub(super) async fn attach_storage(handle: &Handle, storage: &Arc<HeldStorage>) {
     let loading = storage.clone();
     let Ok(Some(saved)) = spawn_blocking(move || loading.load_posts()).await else { return };
     // A host that has stopped must hold no lock on its folder.

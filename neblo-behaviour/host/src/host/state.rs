@@ -11,12 +11,12 @@ use neblo_behaviour::swarm::address::{ip, is_at, is_link_local, is_loopback};
 use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
+use super::stop::HeldStorage;
 use crate::reachability::Reachability;
 use crate::{
     error::{DialFailure, Error},
     membership::Membership,
     saved_state::SavedState,
-    storage::Storage,
 };
 
 /// Most addresses from the user: those of two messages. The oldest make way.
@@ -111,12 +111,12 @@ pub(super) struct Shared {
     state: Mutex<SwarmState>,
     saved: Mutex<SavedState>,
     /// The swarm's task owns it. So a host that has stopped holds no lock on a folder.
-    storage: Weak<dyn Storage>,
+    storage: Weak<HeldStorage>,
     pub(super) clock: Clock,
 }
 
 impl Shared {
-    pub(super) fn new(state: SwarmState, saved: SavedState, storage: Weak<dyn Storage>, clock: Clock) -> Self {
+    pub(super) fn new(state: SwarmState, saved: SavedState, storage: Weak<HeldStorage>, clock: Clock) -> Self {
         Self { state: state.into(), saved: saved.into(), storage, clock }
     }
 

@@ -1,5 +1,7 @@
 //! Answers to commands.
 
+use std::io::ErrorKind;
+
 use super::{Details, Hit, Ownership, PublicationId, Refusal, Status};
 use crate::address::OverlayAddr;
 use crate::circle::CircleStatus;
@@ -65,7 +67,7 @@ pub enum Failure {
          more peers, or allow weak anonymity, which lets the others tell what you do"
     )]
     LeadsAlone,
-    /// No leader knows a service of this name.
+    /// No leader knows a service of this name, or its node is off.
     #[error("nobody serves this")]
     NotFound,
     /// The behaviour does not answer.
@@ -105,10 +107,47 @@ pub enum Failure {
     ClocksDiffer,
 }
 
-/// Lets `?` pass a failure on in a function that returns `io::Result`.
+impl Failure {
+    /// Returns whether the same call can succeed later, because the cause lies with the network or with another node that comes and goes.
+    ///
+    /// Pause before you try again. If it is false, the program or a user must change something first.
+    pub fn is_retryable(&self) -> bool {
+        self.classify().1
+    }
+
+    /// Returns its kind as an I/O error, and whether it is retryable.
+    fn classify(&self) -> (ErrorKind, bool) {
+        match self {
+            Self::NotFound | Self::Gone | Self::StreamRefused(Refusal::Withdrawn) => (ErrorKind::NotFound, true),
+            Self::TimedOut => (ErrorKind::TimedOut, true),
+            Self::Overloaded => (ErrorKind::ResourceBusy, true),
+            Self::StreamRefused(Refusal::Full) => (ErrorKind::ConnectionRefused, true),
+            Self::NoRoom => (ErrorKind::QuotaExceeded, true),
+            Self::NextHopDied | Self::NoHolder | Self::StreamRefused(Refusal::Unknown | Refusal::Unreachable) => {
+                (ErrorKind::HostUnreachable, true)
+            }
+            // A node that has not joined may be joining in another task.
+            Self::NotSubscribed
+            | Self::NoRoute
+            | Self::NoPath
+            | Self::NoBootstrap
+            | Self::TooWeak { .. }
+            | Self::TooFew { .. }
+            | Self::LeadsAlone => (ErrorKind::NetworkUnreachable, true),
+            Self::Refused | Self::Suppressed | Self::ServerIsFirstRelay => (ErrorKind::PermissionDenied, false),
+            Self::NoReceiver | Self::NoCircle | Self::OldLeader => (ErrorKind::Unsupported, false),
+            Self::Invalid(_) => (ErrorKind::InvalidInput, false),
+            Self::StreamRefused(Refusal::Protocol) | Self::ClocksDiffer => (ErrorKind::InvalidData, false),
+            Self::AlreadySubscribed => (ErrorKind::AlreadyExists, false),
+            Self::Left | Self::Closed | Self::NotPolled => (ErrorKind::NetworkDown, false),
+        }
+    }
+}
+
+/// Lets `?` pass a failure on in a function that returns `io::Result`. The error has the fitting kind, and `downcast` returns the failure.
 impl From<Failure> for std::io::Error {
     fn from(failure: Failure) -> Self {
-        Self::other(failure)
+        Self::new(failure.classify().0, failure)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Reads and writes the chunks of one direction.
 
+use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -8,8 +9,10 @@ use futures::{AsyncRead, AsyncWrite};
 
 /// Bytes of a length.
 const LENGTH: usize = 2;
-/// Most data in a chunk that this side sends. With its length, it fills one frame of Yamux. Released nodes refuse more than 16 KiB.
-const MAX_DATA: usize = 16 * 1024 - LENGTH;
+/// Longest chunk that this side sends, with its length. It fills one record, and leaves room for the headers and signals around it.
+pub(in crate::net) const MAX_CHUNK: usize = 16 * 1024 - 96;
+/// Most chunks that wait in a stream. A further write waits. They fit into half of Yamux's least window, which closing relies on.
+const MAX_WAITING: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct ChunkReader {
@@ -56,66 +59,72 @@ impl ChunkReader {
 
 #[derive(Debug, Default)]
 pub(super) struct ChunkWriter {
-    /// Chunks that the stream has not taken whole.
-    unsent: Vec<u8>,
-    /// Bytes of `unsent` that it has taken.
+    /// Chunks that Yamux has not taken whole, each with its length.
+    unsent: VecDeque<Vec<u8>>,
+    /// Bytes of the first one that it has taken.
     sent: usize,
     has_ended: bool,
 }
 
 impl ChunkWriter {
-    /// Writes one chunk. If the stream takes only a part, the rest waits for [`poll_send`](Self::poll_send).
-    pub(super) fn poll_write(
-        &mut self,
-        io: &mut (impl AsyncWrite + Unpin),
-        cx: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        if self.has_ended {
-            return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
+    /// Takes bytes, as far as there is room. Returns their number.
+    pub(super) fn write(&mut self, bytes: &[u8]) -> usize {
+        let mut rest = bytes;
+        while !rest.is_empty() {
+            let (count, has_begun) = (self.unsent.len(), self.sent > 0);
+            match self.unsent.back_mut().filter(|last| last.len() < MAX_CHUNK && (count > 1 || !has_begun)) {
+                Some(chunk) => {
+                    let data;
+                    (data, rest) = rest.split_at(rest.len().min(MAX_CHUNK - chunk.len()));
+                    chunk.extend_from_slice(data);
+                    let length = (chunk.len() - LENGTH) as u16;
+                    chunk[..LENGTH].copy_from_slice(&length.to_be_bytes());
+                }
+                None if count < MAX_WAITING => self.unsent.push_back(vec![0; LENGTH]),
+                None => break,
+            }
         }
-        ready!(self.poll_send(io, cx))?;
-        let data = &bytes[..bytes.len().min(MAX_DATA)];
-        if !data.is_empty() {
-            self.push(data);
-        }
-        if self.poll_send(io, cx)?.is_pending() && self.sent == 0 {
-            self.unsent.clear();
-            return Poll::Pending;
-        }
-        Poll::Ready(Ok(data.len()))
+        bytes.len() - rest.len()
     }
 
-    fn push(&mut self, data: &[u8]) {
-        self.unsent.extend((data.len() as u16).to_be_bytes());
-        self.unsent.extend(data);
-    }
-
-    /// Adds the empty chunk, once.
+    /// Adds the empty chunk. Nothing may be written afterwards.
     pub(super) fn end(&mut self) {
-        if !std::mem::replace(&mut self.has_ended, true) {
-            self.push(&[]);
-        }
+        self.has_ended = true;
+        self.unsent.push_back(vec![0; LENGTH]);
+    }
+
+    /// Returns whether the empty chunk is sent, or waits.
+    pub(super) fn has_ended(&self) -> bool {
+        self.has_ended
     }
 
     pub(super) fn is_sent(&self) -> bool {
         self.unsent.is_empty()
     }
 
+    pub(super) fn count_memory(&self) -> usize {
+        self.unsent.iter().map(Vec::capacity).sum()
+    }
+
+    /// Drops all chunks that wait. Returns whether they had any data.
+    pub(super) fn discard(&mut self) -> bool {
+        self.has_ended &= self.is_sent();
+        self.unsent.drain(..).any(|chunk| chunk.len() > LENGTH)
+    }
+
+    /// Sends the first chunk, or a part of it. Returns the number of bytes.
     pub(super) fn poll_send(
         &mut self,
         io: &mut (impl AsyncWrite + Unpin),
         cx: &mut Context<'_>,
-    ) -> Poll<io::Result<()>> {
-        while self.sent < self.unsent.len() {
-            match ready!(Pin::new(&mut *io).poll_write(cx, &self.unsent[self.sent..])) {
-                Ok(sent @ 1..) => self.sent += sent,
-                _ => return Poll::Ready(Err(ErrorKind::BrokenPipe.into())),
-            }
+    ) -> Poll<io::Result<usize>> {
+        let Some(chunk) = self.unsent.front() else { return Poll::Ready(Ok(0)) };
+        let sent = ready!(Pin::new(io).poll_write(cx, &chunk[self.sent..]))?;
+        self.sent = (self.sent + sent) % chunk.len();
+        if self.sent == 0 && sent > 0 {
+            self.unsent.pop_front();
         }
-        self.unsent.clear();
-        self.sent = 0;
-        Poll::Ready(Ok(()))
+        Poll::Ready(Ok(sent))
     }
 }
 
@@ -129,11 +138,13 @@ mod tests {
 
     fn encode(mut data: &[u8]) -> Vec<u8> {
         let (mut writer, mut wire, cx) = (ChunkWriter::default(), Vec::new(), &mut Context::from_waker(Waker::noop()));
-        while let Poll::Ready(Ok(taken @ 1..)) = writer.poll_write(&mut wire, cx, data) {
-            data = &data[taken..];
+        while !writer.has_ended() {
+            match writer.write(data) {
+                0 => writer.end(),
+                taken => data = &data[taken..],
+            }
+            while let Poll::Ready(Ok(1..)) = writer.poll_send(&mut wire, cx) {}
         }
-        writer.end();
-        assert!(writer.poll_send(&mut wire, cx).is_ready());
         wire
     }
 
@@ -156,7 +167,7 @@ mod tests {
     }
 
     fn fuzz(run: Run) {
-        run.fuzz("chunks of a stream", &[encode(b"hello"), encode(&[7; MAX_DATA + 1])], |wire| {
+        run.fuzz("chunks of a stream", &[encode(b"hello"), encode(&[7; MAX_CHUNK])], |wire| {
             let Some(data) = decode(wire) else { return false };
             assert_eq!(decode(&encode(&data)), Some(data));
             true

@@ -1,159 +1,287 @@
-//! The state of a stream. Its user shares it with the driver, which sends the bytes that had to wait.
+//! The state of a stream. Its user reads, and writes into a buffer. The driver sends from there.
 
-use std::fmt;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker, ready};
 
-use futures::AsyncRead;
+use futures::AsyncWrite;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::OwnedSemaphorePermit;
 
-use super::chunks::{ChunkReader, ChunkWriter};
-use super::{Command, RawStream};
+use super::chunks::ChunkWriter;
+use super::input::Input;
+use crate::budget::{Charge, MultiplexedStream};
+use crate::net::control::Control;
 
-/// Bytes that a dropped stream discards in one step.
-const DISCARD: usize = 16 * 1024;
+/// The state of a stream's outgoing direction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::net) enum Progress {
+    Idle,
+    Sending,
+    /// The program has given it up, and all its bytes are sent.
+    Done,
+}
 
-/// Wakes all who wait for a stream. Yamux keeps one waker for its queue of frames, which reader and writer both use.
-#[derive(Default)]
-struct Wakers {
+/// Tells the driver that one stream has changed.
+struct DriverWaker(Arc<Control>, u32);
+
+impl Wake for DriverWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.mark_changed(self.1);
+    }
+}
+
+pub(in crate::net) struct SharedStream {
+    pub(in crate::net) id: u32,
+    state: Mutex<State>,
+    control: Arc<Control>,
     reader: AtomicWaker,
     writer: AtomicWaker,
-    driver: AtomicWaker,
-}
-
-impl Wake for Wakers {
-    fn wake(self: Arc<Self>) {
-        self.wake_by_ref();
-    }
-
-    fn wake_by_ref(self: &Arc<Self>) {
-        [&self.reader, &self.writer, &self.driver].into_iter().for_each(AtomicWaker::wake);
-    }
-}
-
-pub(super) struct SharedStream {
-    state: Mutex<State>,
-    wakers: Arc<Wakers>,
-    /// Wakes all of `wakers`.
-    waker: Waker,
-    driver: mpsc::Sender<Command>,
+    driver: Waker,
 }
 
 struct State {
-    /// `None` after a reset. Dropping a Yamux stream resets it.
-    raw: Option<RawStream>,
-    reader: ChunkReader,
-    writer: ChunkWriter,
-    /// The driver has a [`Flush`] for it.
-    is_queued: bool,
-    is_abandoned: bool,
+    /// `None` once the driver has freed it.
+    raw: Option<MultiplexedStream>,
+    /// Its place in the connection. `None` once the program has given it up.
+    permit: Option<OwnedSemaphorePermit>,
+    input: Input,
+    output: ChunkWriter,
+    /// The memory of `output`.
+    charge: Charge,
+    /// A program has got it.
+    is_claimed: bool,
+    /// The last write has not succeeded, so the program had more to say.
+    is_unfinished: bool,
+    /// The program has reset it, so its bytes do not wait for the reader.
+    is_reset: bool,
+    /// The other end has dropped or refused it.
+    is_released: bool,
+    /// Accepted bytes will never leave.
+    has_lost_output: bool,
 }
 
 impl State {
-    fn poll_send(&mut self, waker: &Waker) -> Poll<io::Result<()>> {
-        let (io, _) = self.raw.as_mut().ok_or(ErrorKind::BrokenPipe)?;
-        self.writer.poll_send(io, &mut Context::from_waker(waker))
+    /// Returns whether there was any output.
+    fn discard_output(&mut self) -> bool {
+        let had_output = !self.output.is_sent();
+        self.has_lost_output |= self.output.discard();
+        self.charge.set(0);
+        had_output
     }
 }
 
+/// # For the program
 impl SharedStream {
-    pub(super) fn new(raw: RawStream, driver: mpsc::Sender<Command>) -> Arc<Self> {
-        let (reader, writer, wakers) = <(_, _, Arc<Wakers>)>::default();
-        let state = State { raw: Some(raw), reader, writer, is_queued: false, is_abandoned: false };
-        Arc::new(Self { state: state.into(), waker: wakers.clone().into(), wakers, driver })
+    /// Gives the stream to a program. Returns false if it was refused before.
+    pub(super) fn claim(&self) -> bool {
+        let mut state = self.state.lock();
+        state.is_claimed = state.permit.is_some();
+        state.is_claimed
     }
 
-    pub(super) fn poll_read(&self, cx: &Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        self.wakers.reader.register(cx.waker());
-        let State { raw, reader, .. } = &mut *self.state.lock();
-        let (io, _) = raw.as_mut().ok_or(ErrorKind::ConnectionReset)?;
-        reader.poll_read(io, &mut Context::from_waker(&self.waker), buffer)
+    pub(super) fn poll_read(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
+        self.reader.register(cx.waker());
+        match &mut *self.state.lock() {
+            State { raw: Some(raw), permit: Some(_), input, .. } => input.poll_read(raw, cx, buffer),
+            _ => Poll::Ready(Err(ErrorKind::ConnectionReset.into())),
+        }
     }
 
-    pub(super) fn poll_write(self: &Arc<Self>, cx: &Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.wakers.writer.register(cx.waker());
+    fn is_writable(&self, state: &State) -> bool {
+        state.permit.is_some() && !state.is_released && !state.output.has_ended() && !self.control.is_closed()
+    }
+
+    pub(super) fn poll_write(&self, cx: &Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let state = &mut *self.state.lock();
-        let (io, _) = state.raw.as_mut().ok_or(ErrorKind::BrokenPipe)?;
-        let taken = ready!(state.writer.poll_write(io, &mut Context::from_waker(&self.waker), bytes))?;
-        self.queue_rest(state);
+        if !self.is_writable(state) {
+            return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
+        }
+        let (was_sent, taken) = (state.output.is_sent(), state.output.write(bytes));
+        state.is_unfinished = taken == 0 && !bytes.is_empty();
+        if state.is_unfinished {
+            self.writer.register(cx.waker());
+            return Poll::Pending;
+        }
+        state.charge.set(state.output.count_memory());
+        if was_sent {
+            self.driver.wake_by_ref();
+        }
         Poll::Ready(Ok(taken))
     }
 
     pub(super) fn poll_flush(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
-        self.wakers.writer.register(cx.waker());
-        self.state.lock().poll_send(&self.waker)
+        let state = self.state.lock();
+        if state.has_lost_output || state.permit.is_none() {
+            return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
+        }
+        if !state.output.is_sent() {
+            self.writer.register(cx.waker());
+            return Poll::Pending;
+        }
+        Poll::Ready(Ok(()))
     }
 
-    pub(super) fn poll_close(self: &Arc<Self>, cx: &Context<'_>) -> Poll<io::Result<()>> {
+    pub(super) fn poll_close(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
+        self.write_end(&mut self.state.lock());
         ready!(self.poll_flush(cx))?;
-        let state = &mut *self.state.lock();
-        state.writer.end();
-        match state.poll_send(&self.waker) {
-            // The other end has dropped the stream, so it waits for no end.
-            Poll::Ready(Err(_)) if state.reader.has_ended || !self.driver.is_closed() => Poll::Ready(Ok(())),
-            sent => {
-                self.queue_rest(state);
-                sent
+        let State { raw, input, output, is_released, .. } = &mut *self.state.lock();
+        if output.has_ended() {
+            return Poll::Ready(Ok(()));
+        }
+        // An end that has finished and gone waits for nothing more. But it may have reset the stream.
+        if let Some(raw) = raw.as_mut().filter(|_| *is_released || self.control.is_closed_by_peer()) {
+            input.prefetch(raw, &self.control.account);
+            self.reader.wake();
+            if input.has_regular_end() {
+                return Poll::Ready(Ok(()));
             }
         }
+        Poll::Ready(Err(ErrorKind::BrokenPipe.into()))
+    }
+
+    fn write_end(&self, state: &mut State) {
+        if self.is_writable(state) {
+            state.output.end();
+            self.driver.wake_by_ref();
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.state.lock().output.has_ended()
     }
 
     pub(super) fn reset(&self) {
-        self.state.lock().raw = None;
-        self.waker.wake_by_ref();
+        let state = &mut *self.state.lock();
+        (state.is_reset, state.permit) = (true, None);
+        self.wake_user();
+        self.driver.wake_by_ref();
     }
 
     /// Ends the stream for a user that has dropped it.
-    pub(super) fn abandon(self: &Arc<Self>) {
+    pub(super) fn abandon(&self) {
         let state = &mut *self.state.lock();
-        state.writer.end();
-        state.is_abandoned = true;
-        if state.poll_send(&self.waker).is_pending() {
-            self.queue_rest(state);
+        if state.is_claimed && !state.is_unfinished && !std::thread::panicking() {
+            self.write_end(state);
         }
-        self.wakers.driver.wake();
-    }
-
-    /// Lets the driver send what Yamux has not taken yet. So a writer need not flush.
-    fn queue_rest(self: &Arc<Self>, state: &mut State) {
-        if !state.writer.is_sent() && !std::mem::replace(&mut state.is_queued, true) {
-            // The queue has room for all streams. So this fails only if the connection has ended.
-            let _ended = self.driver.try_send(Command::Flush(Flush(self.clone())));
-        }
+        state.permit = None;
+        self.driver.wake_by_ref();
     }
 }
 
-/// Sends the bytes of a stream that had to wait for its window. The driver polls it.
-pub(in crate::net) struct Flush(Arc<SharedStream>);
-
-impl fmt::Debug for Flush {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Flush").finish_non_exhaustive()
+/// # For the driver
+impl SharedStream {
+    pub(in crate::net) fn new(
+        raw: MultiplexedStream,
+        permit: OwnedSemaphorePermit,
+        control: Arc<Control>,
+    ) -> Arc<Self> {
+        let id = raw.id();
+        let state = State {
+            raw: Some(raw),
+            permit: Some(permit),
+            input: Input::default(),
+            output: ChunkWriter::default(),
+            charge: control.account.open_charge(),
+            is_claimed: false,
+            is_unfinished: false,
+            is_reset: false,
+            is_released: false,
+            has_lost_output: false,
+        };
+        let (driver, (reader, writer)) = (Arc::new(DriverWaker(control.clone(), id)).into(), Default::default());
+        Arc::new(Self { id, state: state.into(), control, reader, writer, driver })
     }
-}
 
-impl Future for Flush {
-    type Output = ();
+    pub(in crate::net) fn wake_user(&self) {
+        self.reader.wake();
+        self.writer.wake();
+    }
 
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let stream = &self.0;
-        stream.wakers.driver.register(cx.waker());
-        let state = &mut *stream.state.lock();
-        if state.poll_send(&stream.waker).is_ready() {
-            state.is_queued = false;
-            return Poll::Ready(());
+    pub(in crate::net) fn check_progress(&self) -> Progress {
+        let state = self.state.lock();
+        match (state.output.is_sent(), &state.permit) {
+            (false, _) => Progress::Sending,
+            (true, Some(_)) => Progress::Idle,
+            (true, None) => Progress::Done,
         }
-        // The other end may have dropped the stream too, and wait for its own window.
-        if let (Some((io, _)), true) = (&mut state.raw, state.is_abandoned)
-            && let Poll::Ready(Ok(1..)) =
-                Pin::new(io).poll_read(&mut Context::from_waker(&stream.waker), &mut [0; DISCARD])
-        {
-            cx.waker().wake_by_ref();
+    }
+
+    /// Passes up to one chunk to Yamux. Returns the number of bytes.
+    pub(in crate::net) fn send_chunk(&self) -> usize {
+        let (state, cx) = (&mut *self.state.lock(), &mut Context::from_waker(&self.driver));
+        let Some(raw) = &mut state.raw else { return 0 };
+        match state.output.poll_send(raw, cx) {
+            Poll::Ready(Ok(sent)) => {
+                state.charge.set(state.output.count_memory());
+                self.writer.wake();
+                return sent;
+            }
+            Poll::Pending if state.is_reset => {
+                state.discard_output();
+                self.driver.wake_by_ref();
+            }
+            // The other end may have dropped the stream too, and wait for its own window.
+            Poll::Pending if state.permit.is_none() => _ = state.input.discard(raw, cx),
+            // After an error, the driver learns that the stream is released, or that the connection has ended.
+            _ => {}
         }
-        Poll::Pending
+        0
+    }
+
+    /// Tells the other end that the program has dropped the stream. Returns false if that has to wait.
+    pub(in crate::net) fn send_fin(&self) -> bool {
+        let cx = &mut Context::from_waker(&self.driver);
+        self.state.lock().raw.as_mut().is_none_or(|raw| Pin::new(raw).poll_close(cx).is_ready())
+    }
+
+    /// Returns whether there was any input.
+    pub(in crate::net) fn discard_input(&self) -> bool {
+        let State { raw, input, .. } = &mut *self.state.lock();
+        raw.as_mut().is_some_and(|raw| input.discard(raw, &mut Context::from_waker(&self.driver)))
+    }
+
+    /// Drops the Yamux stream, which tells the other end.
+    pub(in crate::net) fn free(&self) {
+        let mut state = self.state.lock();
+        if let Some(mut raw) = state.raw.take().filter(|_| state.is_claimed) {
+            // Yamux acknowledges a stream with its first frame. Without any, the stream would look refused.
+            let _acknowledged_before = Pin::new(&mut raw).poll_write(&mut Context::from_waker(Waker::noop()), &[]);
+        }
+    }
+
+    pub(in crate::net) fn refuse_unclaimed(&self) {
+        let mut state = self.state.lock();
+        if !state.is_claimed {
+            state.permit = None;
+            self.driver.wake_by_ref();
+        }
+    }
+
+    /// Records that the other end has dropped or refused the stream. Returns whether bytes were still waiting.
+    pub(in crate::net) fn on_released(&self) -> bool {
+        let mut state = self.state.lock();
+        state.is_released = true;
+        self.writer.wake();
+        state.discard_output()
+    }
+
+    pub(in crate::net) fn prefetch(&self) {
+        if let State { raw: Some(raw), permit: Some(_), is_released: false, input, .. } = &mut *self.state.lock() {
+            input.prefetch(raw, &self.control.account);
+            self.reader.wake();
+        }
+    }
+
+    pub(in crate::net) fn end_input(&self) {
+        self.state.lock().input.is_complete = true;
+        self.reader.wake();
+    }
+
+    pub(in crate::net) fn end_output(&self) {
+        self.state.lock().discard_output();
+        self.writer.wake();
     }
 }

@@ -16,6 +16,8 @@ type Call<T> = Option<BoxFuture<'static, io::Result<T>>>;
 pub(super) struct Muxer {
     connection: Connection,
     accepting: Call<Stream>,
+    /// A stream that was still waiting when the connection ended.
+    last: Option<Stream>,
     opening: Call<Stream>,
     closing: Call<()>,
     watching: Call<()>,
@@ -23,7 +25,7 @@ pub(super) struct Muxer {
 
 impl Muxer {
     pub(super) fn new(connection: Connection) -> Self {
-        Self { connection, accepting: None, opening: None, closing: None, watching: None }
+        Self { connection, accepting: None, last: None, opening: None, closing: None, watching: None }
     }
 }
 
@@ -44,7 +46,10 @@ impl StreamMuxer for Muxer {
     type Error = io::Error;
 
     fn poll_inbound(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
-        let Self { accepting, connection, .. } = self.get_mut();
+        let Self { accepting, connection, last, .. } = self.get_mut();
+        if let Some(stream) = last.take() {
+            return Poll::Ready(Ok(stream));
+        }
         poll_call(accepting, connection, cx, async |connection| connection.accept_stream().await)
     }
 
@@ -58,9 +63,16 @@ impl StreamMuxer for Muxer {
         poll_call(closing, connection, cx, async |connection| connection.close().await)
     }
 
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<StreamMuxerEvent>> {
-        let Self { watching, connection, .. } = self.get_mut();
-        ready!(poll_call(watching, connection, cx, async |connection| connection.wait_until_closed().await))?;
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<StreamMuxerEvent>> {
+        let Self { watching, connection, .. } = &mut *self;
+        let ended =
+            ready!(poll_call(watching, connection, cx, async |connection| connection.wait_until_closed().await));
+        // The other end counts its streams as arrived. So the swarm gets them all before it learns of the end.
+        if let Ok(stream) = ready!(self.as_mut().poll_inbound(cx)) {
+            self.last = Some(stream);
+            return Poll::Pending;
+        }
+        ended?;
         Poll::Ready(Err(io::Error::new(io::ErrorKind::NotConnected, "the other end has closed the connection")))
     }
 }

@@ -1,5 +1,6 @@
 //! Joins and leaves a network.
 
+use std::io;
 use std::time::Duration;
 
 use libp2p_core::Multiaddr;
@@ -10,6 +11,7 @@ use super::Handle;
 use crate::address::OverlayAddr;
 use crate::protocol::context::Contact;
 use crate::protocol::interface::{Answer, Command, Failure, Token};
+use crate::swarm::open_connections::CloseOrder;
 
 /// Time for the last word with a connection's other end. It is a round trip over two paths. An end that does not read must not delay the close.
 pub(crate) const FAREWELL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -76,17 +78,50 @@ impl Handle {
         }
     }
 
+    /// Ends a program: closes all [connections](crate::net), waits while their bytes move, and then [leaves](Self::leave) the network.
+    ///
+    /// `Ok` means that all bytes that the program has written have arrived. Streams that are still open break.
+    ///
+    /// # Errors
+    ///
+    /// - [`ConnectionAborted`](io::ErrorKind::ConnectionAborted): bytes may be lost. That includes connections that have ended earlier,
+    ///   unless their [`close`](crate::net::Connection::close) has told you. The node has left all the same.
+    /// - All failures of [`leave`](Self::leave).
+    pub async fn shutdown(&self) -> io::Result<()> {
+        let delivered = self.drain_connections().await;
+        delivered.and(self.leave().await.map_err(io::Error::from))
+    }
+
+    /// Does the first half of [`shutdown`](Self::shutdown). A host leaves in its own way.
+    #[doc(hidden)]
+    pub async fn drain_connections(&self) -> io::Result<()> {
+        let connections = &self.shared.connections;
+        let _closing = connections.close_all(CloseOrder::Close);
+        while self.clock().timeout(self.polled_within, connections.wait_until_empty()).await.is_err() {
+            // Their timers run only while a task polls the swarm.
+            self.status().await?;
+        }
+        match connections.count_losses() {
+            0 => Ok(()),
+            count => {
+                let text = format!("bytes may not have arrived on {count} of the program's connections");
+                Err(io::Error::new(io::ErrorKind::ConnectionAborted, text))
+            }
+        }
+    }
+
     /// Leaves the network. Returns once another node owns this node's addresses and the migration handler has sent their data, after a
     /// minute at the latest.
     ///
-    /// It first closes all [connections](crate::net), and waits up to 2 s until their other ends know. The program may drop the swarm
-    /// when the call returns.
+    /// It first closes all [connections](crate::net), and waits up to 2 s until their other ends know. **Bytes that need longer
+    /// are lost,** so prefer [`shutdown`](Self::shutdown). The program may drop the swarm when the call returns.
     ///
     /// # Errors
     ///
     /// - [`Overloaded`](Failure::Overloaded): too many calls of this method wait.
     /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
     pub async fn leave(&self) -> Result<(), Failure> {
+        let _no_new_connections = self.shared.connections.close_all(CloseOrder::Leave);
         self.close_connections().await;
         self.run_long(|token| Command::Leave { token }).await.map(drop)
     }
@@ -94,8 +129,8 @@ impl Handle {
     /// Closes all connections, and waits a moment until their other ends know. [`leave`](Self::leave) does that first.
     #[doc(hidden)]
     pub async fn close_connections(&self) {
-        self.shared.connections.send_replace(());
-        let _late = self.clock().timeout(FAREWELL_TIMEOUT, self.shared.connections.closed()).await;
+        let _closing = self.shared.connections.close_all(CloseOrder::Leave);
+        let _late = self.clock().timeout(FAREWELL_TIMEOUT, self.shared.connections.wait_until_empty()).await;
     }
 }
 

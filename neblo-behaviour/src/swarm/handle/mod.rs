@@ -108,7 +108,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 ///
 /// | to | call |
 /// |---|---|
-/// | join a network, and leave it | [`subscribe`](Self::subscribe), [`leave`](Self::leave) |
+/// | join a network, and leave it | [`subscribe`](Self::subscribe), [`shutdown`](Self::shutdown) |
 /// | accept connections, or open one | [`listen`](Self::listen), [`dial`](Self::dial) |
 /// | post to a whole circle, and read | [`topic`](Self::topic) |
 /// | publish for a search of your own, and find | [`offer`](Self::offer), [`catalogue`](Self::catalogue) |
@@ -134,6 +134,8 @@ pub struct Handle {
     is_open: bool,
     /// Time limit of calls that wait for the network.
     pub(crate) deadline: Duration,
+    /// Time for which a connection waits for another path, if the program has chosen one.
+    pub(crate) resume_timeout: Option<Duration>,
     /// Time after which a swarm without an answer counts as not polled.
     pub(crate) polled_within: Duration,
     /// Time limit for joining a network.
@@ -165,6 +167,7 @@ impl Handle {
             allow_weak: false,
             is_open: false,
             deadline: DEADLINE,
+            resume_timeout: None,
             polled_within: DEADLINE,
             joined_within: JOINED_WITHIN,
         }

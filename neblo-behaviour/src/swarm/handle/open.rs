@@ -1,6 +1,9 @@
 //! Opens services by name or link.
 
+use std::pin::pin;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::service_link::{Target, check_name};
 use super::{Finder, Handle, RETRY_AFTER};
@@ -15,6 +18,10 @@ const LIMIT: u16 = 64;
 const LIMIT_FOR_A_LINK: u16 = 256;
 /// Attempts that are refused as full before a call fails. A relay also says so for a moment, when many streams open at once.
 const MAX_FULL_REFUSALS: u32 = 6;
+/// Time after which a listed service counts as off, because no attempt has reached it. Its row outlasts its node (design D31).
+///
+/// It allows for a new leader, and then for new paths at both ends.
+const OFFLINE_AFTER: Duration = Duration::from_secs(25);
 
 impl Handle {
     /// Opens an encrypted stream to a service. `service` is its name or its [link](super::Service::link).
@@ -24,7 +31,7 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// - [`NotFound`](Failure::NotFound): nobody serves this.
+    /// - [`NotFound`](Failure::NotFound): nobody serves this, or that node is off. A ready node says so within 30 s.
     /// - [`Invalid`](Failure::Invalid): the link is damaged.
     /// - [`StreamRefused`](Failure::StreamRefused) with [`Full`](Refusal::Full): the service or a relay has no room.
     /// - All failures of [`ready`](Self::ready) and [`connect`](Self::connect), if no attempt succeeds before the deadline.
@@ -71,13 +78,19 @@ impl Handle {
     }
 
     async fn open_target(&self, target: &Target, early: &[u8]) -> Result<(AnonymousStream, bool, Hit), Failure> {
-        let mut last = None;
-        match self.clock().timeout(self.deadline, self.keep_opening(target, early, &mut last)).await {
-            Ok(opened) => opened,
-            Err(_) => Err(match last {
-                Some(failure) if failure != Failure::TimedOut => failure,
-                _ => self.explain_timeout(self.allow_weak).await,
-            }),
+        let (clock, last) = (self.clock(), Mutex::new(None));
+        let began = clock.now();
+        self.ready().await?;
+        let mut opening = pin!(self.keep_opening(target, early, &last));
+        loop {
+            let left = self.deadline.saturating_sub(clock.elapsed(began));
+            if let Ok(opened) = clock.timeout(left.min(OFFLINE_AFTER), &mut opening).await {
+                return opened;
+            }
+            let failure = explain_attempts(self.explain_timeout(self.allow_weak).await, last.lock().clone());
+            if failure == Failure::NotFound || left <= OFFLINE_AFTER {
+                return Err(failure);
+            }
         }
     }
 
@@ -85,9 +98,8 @@ impl Handle {
         &self,
         target: &Target,
         early: &[u8],
-        last: &mut Option<Failure>,
+        last: &Mutex<Option<Failure>>,
     ) -> Result<(AnonymousStream, bool, Hit), Failure> {
-        self.ready().await?;
         let (mut finder, mut full_refusals) = (self.find_service(target), 0);
         loop {
             if !finder.has_next() {
@@ -95,11 +107,11 @@ impl Handle {
                     Ok(()) if finder.is_unknown() => return Err(Failure::NotFound),
                     // Anybody may answer for a name, so the first leader must not decide alone. Forged hits for a link fail, and only
                     // then does `open` wait for the other leaders.
-                    Ok(()) if target.key.is_none() || last.is_some() => finder.collect().await,
+                    Ok(()) if target.key.is_none() || last.lock().is_some() => finder.collect().await,
                     Ok(()) => {}
                     Err(Failure::Closed) => return Err(Failure::Closed),
                     // A path may still be in setup.
-                    Err(failure) => *last = Some(failure),
+                    Err(failure) => *last.lock() = Some(failure),
                 }
             }
             match finder.connect(early).await {
@@ -110,12 +122,12 @@ impl Handle {
                     if full_refusals >= MAX_FULL_REFUSALS && !finder.has_next() {
                         return Err(failure);
                     }
-                    *last = Some(failure);
+                    *last.lock() = Some(failure);
                 }
-                Some((_, Err(failure))) => *last = Some(failure),
+                Some((_, Err(failure))) => *last.lock() = Some(failure),
                 None => {}
             }
-            if !finder.has_next() || matches!(last, Some(Failure::NoPath | Failure::NoRoute)) {
+            if !finder.has_next() || matches!(*last.lock(), Some(Failure::NoPath | Failure::NoRoute)) {
                 self.clock().sleep(RETRY_AFTER).await;
             }
         }
@@ -136,5 +148,20 @@ impl Handle {
             }
             None => self.find(query.clone(), LIMIT, fits).with_catalogue(move |row| row.payload == query),
         }
+    }
+}
+
+/// Says why no attempt has succeeded. `own` is what this node lacks, or `TimedOut` if it is ready. `last` is the failure of the last attempt.
+fn explain_attempts(own: Failure, last: Option<Failure>) -> Failure {
+    use Refusal::{Unknown, Unreachable, Withdrawn};
+    match last {
+        None => own,
+        Some(Failure::TimedOut | Failure::Gone | Failure::StreamRefused(Unknown | Unreachable | Withdrawn)) => {
+            match own {
+                Failure::TimedOut => Failure::NotFound,
+                own => own,
+            }
+        }
+        Some(failure) => failure,
     }
 }

@@ -9,14 +9,12 @@ use libp2p::identity::Keypair;
 use neblo_behaviour::{Clock, swarm::QuicWindows};
 use noq::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use noq::rustls::client::Resumption;
-use noq::{
-    ClientConfig, Endpoint, EndpointConfig, MtuDiscoveryConfig, NoneTokenStore, ServerConfig, TokioRuntime,
-    TransportConfig,
-};
+use noq::{ClientConfig, Endpoint, EndpointConfig, MtuDiscoveryConfig, NoneTokenStore, ServerConfig, TransportConfig};
 use socket2::{Domain, Socket, Type};
 
 use super::congestion::BbrFactory;
 use crate::budget::QuicMuxer;
+use crate::udp_sockets::UdpSockets;
 
 /// Streams a peer may open on one connection. Two control, 448 data and 64 circuit streams fit, with those of identify and ping.
 const STREAMS: u32 = 640;
@@ -38,10 +36,11 @@ pub(crate) struct QuicConfig {
     /// Replaces their settings for connections within this machine.
     loopback: Arc<TransportConfig>,
     pub(super) clock: Clock,
+    sockets: UdpSockets,
 }
 
 impl QuicConfig {
-    pub(crate) fn new(identity: &Keypair, windows: QuicWindows, clock: Clock) -> io::Result<Self> {
+    pub(crate) fn new(identity: &Keypair, windows: QuicWindows, clock: Clock, sockets: UdpSockets) -> io::Result<Self> {
         let (mut transport, mut loopback) = (configure_connections(windows)?, configure_connections(windows)?);
         // Packets keep the 1,200 bytes that every path carries. Larger ones save 1 % of a line, but stall for seconds if the MTU falls.
         transport.mtu_discovery_config(None);
@@ -62,7 +61,7 @@ impl QuicConfig {
         server.transport_config(transport).max_incoming(MAX_WAITING).incoming_buffer_size(WAITING_BYTES);
         // A router that has forgotten a connection gives it another port.
         server.migration(true);
-        Ok(Self { client, server, loopback, clock })
+        Ok(Self { client, server, loopback, clock, sockets })
     }
 
     pub(super) fn choose_client(&self, to: IpAddr) -> ClientConfig {
@@ -91,7 +90,7 @@ impl QuicConfig {
         socket.bind(&at.into())?;
         let mut config = EndpointConfig::default();
         config.supported_versions(vec![1]).max_udp_payload_size(LOOPBACK_PACKET).map_err(io::Error::other)?;
-        Endpoint::new(config, is_listener.then(|| self.server.clone()), socket.into(), Arc::new(TokioRuntime))
+        Endpoint::new(config, is_listener.then(|| self.server.clone()), socket.into(), Arc::new(self.sockets.clone()))
     }
 }
 

@@ -36,7 +36,8 @@ impl Node {
         let count = move |(peer, connection), _| {
             (peer, StreamMuxerBox::new(QuicMuxer::new(connection, windows, shared.open_for(peer), Clock::system())))
         };
-        let transport = QuicTransport::new(QuicConfig::new(&identity, windows, Clock::system()).unwrap());
+        let transport =
+            QuicTransport::new(QuicConfig::new(&identity, windows, Clock::system(), Default::default()).unwrap());
         Self::listen(&identity, transport.map(count).boxed(), budget).await
     }
 

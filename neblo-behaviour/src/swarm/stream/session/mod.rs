@@ -34,6 +34,7 @@ use crate::swarm::clock::{Clock, Sleep};
 
 pub use self::handshake::MAX_EARLY_DATA;
 pub(crate) use self::handshake::{Initiator, Ticket, respond};
+pub(crate) use self::record::count_padding;
 
 /// Time limit of a handshake.
 pub(crate) const HANDSHAKE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);

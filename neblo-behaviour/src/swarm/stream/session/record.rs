@@ -21,6 +21,15 @@ pub(super) const fn capacity(total: usize) -> usize {
     total - 1 - TAG - HEAD
 }
 
+/// Returns the padding that a flush adds to this many bytes.
+pub(crate) fn count_padding(bytes: usize) -> usize {
+    match bytes % capacity(LARGE) {
+        0 => 0,
+        rest if rest <= capacity(SMALL) => capacity(SMALL) - rest,
+        rest => capacity(LARGE) - rest,
+    }
+}
+
 /// A record with data.
 pub(super) const DATA: u8 = 0;
 /// The sender has written everything.

@@ -1,0 +1,75 @@
+//! The steps in which both ends close a connection.
+//!
+//! Each end says `Closing`, sends its last bytes, pings, and says `Finished`. It is done once it has the pong and the other's `Finished`.
+//! A released end says nothing, so its pong is enough.
+
+use std::time::{Duration, Instant};
+
+use super::delivery::Delivery;
+use super::signal::Notice;
+use crate::swarm::open_connections::CloseOrder;
+
+/// Time without progress after which closing fails. It allows for one new path.
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for closing when the node leaves. That waits for 2 s, and the end of the anonymous stream must leave before.
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+#[derive(Debug, Default)]
+pub(super) struct Closing {
+    order: Option<CloseOrder>,
+    /// When closing began, got another order, or last made progress. `None` while the connection is open.
+    since: Option<Instant>,
+    /// The position whose pong confirms everything.
+    barrier: Option<u64>,
+    pub(super) is_peer_closing: bool,
+    pub(super) is_peer_leaving: bool,
+    pub(super) has_peer_finished: bool,
+}
+
+impl Closing {
+    pub(super) fn has_begun(&self) -> bool {
+        self.since.is_some()
+    }
+
+    pub(super) fn is_leaving(&self) -> bool {
+        self.order == Some(CloseOrder::Leave)
+    }
+
+    /// Begins to close, or takes a more urgent order. Returns the notice for the other end, unless nothing has changed.
+    pub(super) fn begin(&mut self, order: Option<CloseOrder>, now: Instant) -> Option<Notice> {
+        if self.has_begun() && order == self.order {
+            return None;
+        }
+        (self.order, self.since) = (order, Some(now));
+        Some(if self.is_leaving() { Notice::Leaving } else { Notice::Closing })
+    }
+
+    pub(super) fn record_progress(&mut self, now: Instant) {
+        if self.has_begun() && !self.is_leaving() {
+            self.since = Some(now);
+        }
+    }
+
+    /// Returns whether it closes, and has not said `Finished` yet.
+    pub(super) fn is_draining(&self) -> bool {
+        self.has_begun() && self.barrier.is_none()
+    }
+
+    pub(super) fn finish(&mut self, delivery: &mut Delivery) {
+        self.barrier = Some(delivery.request_barrier());
+    }
+
+    pub(super) fn is_confirmed(&self, delivery: &Delivery) -> bool {
+        self.barrier.is_some_and(|barrier| delivery.is_confirmed(barrier))
+    }
+
+    /// Returns when it gives up. If no call waits, the last bytes of both ends have `patience`.
+    pub(super) fn find_deadline(&self, has_unconfirmed: bool, patience: Duration) -> Option<Instant> {
+        self.since?.checked_add(match self.order {
+            None if has_unconfirmed || self.is_peer_closing && !self.has_peer_finished => patience,
+            None | Some(CloseOrder::Close) => CLOSE_TIMEOUT,
+            Some(CloseOrder::Leave) => LEAVE_TIMEOUT,
+            Some(CloseOrder::Abort) => Duration::ZERO,
+        })
+    }
+}

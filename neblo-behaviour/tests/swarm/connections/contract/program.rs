@@ -1,0 +1,193 @@
+//! A random program at one end of a connection. It sends requests, and answers those of the other end.
+//!
+//! A message begins with its number in four bytes. All further bytes follow from that number.
+
+use std::pin::pin;
+use std::sync::LazyLock;
+
+use futures::future::{Either, select};
+use neblo_testing::neblo_host::Host;
+use tokio::task::JoinSet;
+
+use super::endpoint::{AnyStream, Endpoint};
+use super::history::Action;
+use super::*;
+
+const NUMBER: usize = 4;
+/// Sizes of messages. Some end just behind a stream's first window of 256 KiB.
+const SIZES: [usize; 9] = [4, 10, 10, 1_500, 1_500, 20_000, 100_000, 265_000, 500_000];
+/// More streams than an end holds at once.
+const FLOOD: usize = 450;
+
+static CONTENT: LazyLock<Vec<u8>> = LazyLock::new(|| create_bytes(600_000, 0));
+
+fn create_message(number: u32, size: usize) -> Vec<u8> {
+    [&number.to_be_bytes(), &CONTENT[number as usize..][..size - NUMBER]].concat()
+}
+
+#[derive(Clone)]
+pub(super) struct Program {
+    pub(super) side: Side,
+    pub(super) recorder: Recorder,
+}
+
+impl Program {
+    pub(super) async fn run(self, endpoint: Endpoint, host: Host, mut rng: StdRng) {
+        if let (Endpoint::Direct(connection), true) = (&endpoint, rng.random_ratio(1, 15)) {
+            self.note(Action::RefuseStreams, None);
+            connection.refuse_streams();
+        }
+        let (mut requests, mut answers) = (JoinSet::new(), JoinSet::new());
+        {
+            let accepting = pin!(self.accept_requests(&endpoint, &mut answers, StdRng::from_rng(&mut rng)));
+            let sending = pin!(async {
+                self.send_requests(&endpoint, &mut requests, &mut rng).await;
+                self.end(&endpoint, &host, &mut rng).await
+            });
+            match select(sending, accepting).await {
+                Either::Left((Action::DropConnection, _)) => {}
+                Either::Left((_, accepting)) => accepting.await,
+                Either::Right(((), sending)) => _ = sending.await,
+            }
+        }
+        drop(endpoint);
+        wait_for_tasks(&mut requests).await;
+        wait_for_tasks(&mut answers).await;
+    }
+
+    async fn send_requests(&self, endpoint: &Endpoint, tasks: &mut JoinSet<()>, rng: &mut StdRng) {
+        let count = choose(rng, &[0, 1, 1, 2, 3, 5, 8, FLOOD]);
+        for _ in 0..count {
+            let opening = self.record(Action::Open, None, endpoint.open_stream());
+            let opened = if rng.random_ratio(1, 20) { opening.now_or_never().flatten() } else { opening.await };
+            let Some(mut stream) = opened else { continue };
+            let (this, mut own_rng, number) = (self.clone(), StdRng::from_rng(rng), self.recorder.number_request());
+            let size = if count == FLOOD { NUMBER } else { choose(rng, &SIZES[1..]) };
+            tasks.spawn(async move {
+                let rng = &mut own_rng;
+                if this.write(&mut stream, number, size, rng).await && count != FLOOD && rng.random() {
+                    this.read(&mut stream, Some(number + 1), rng).await;
+                }
+                this.note(Action::DropStream, Some(number));
+            });
+            if count != FLOOD {
+                self.pause(rng, &[0, 0, 3_000]).await;
+            }
+        }
+        let _still_running = self.recorder.clock.timeout(draw_time(rng, &[1_000, 90_000]), wait_for_tasks(tasks)).await;
+    }
+
+    async fn accept_requests(&self, endpoint: &Endpoint, tasks: &mut JoinSet<()>, mut rng: StdRng) {
+        self.pause(&mut rng, &[0, 0, 10_000, 50_000]).await;
+        while let Some(mut stream) = self.record(Action::Accept, None, endpoint.accept_stream()).await {
+            let (this, mut rng) = (self.clone(), StdRng::from_rng(&mut rng));
+            tasks.spawn(async move {
+                let Some((request, size)) = this.read(&mut stream, None, &mut rng).await else { return };
+                if size > NUMBER && rng.random() {
+                    this.write(&mut stream, request + 1, choose(&mut rng, &SIZES), &mut rng).await;
+                }
+                this.note(Action::DropStream, Some(request + 1));
+            });
+        }
+    }
+
+    /// Ends the connection, and returns how.
+    async fn end(&self, endpoint: &Endpoint, host: &Host, rng: &mut StdRng) -> Action {
+        use Action::{CloseConnection, DropConnection, Leave, Shutdown};
+        self.pause(rng, &[0, 0, 20_000, 90_000]).await;
+        let action = choose(rng, &[CloseConnection, CloseConnection, CloseConnection, DropConnection, Shutdown, Leave]);
+        let patience = if action == CloseConnection && rng.random_ratio(1, 8) { SECOND / 10 } else { Duration::MAX };
+        let ending = async {
+            match action {
+                CloseConnection => endpoint.close().await,
+                Shutdown => host.shutdown().await,
+                Leave => host.leave().map(Ok).await,
+                _ => Ok(()),
+            }
+        };
+        let _cancelled = self.recorder.clock.timeout(patience, self.record(action, None, ending)).await;
+        action
+    }
+
+    /// Writes a message, and ends it in some way. Returns whether it has closed the stream.
+    async fn write(&self, stream: &mut AnyStream, number: u32, size: usize, rng: &mut StdRng) -> bool {
+        let (message, piece) = (create_message(number, size), choose(rng, &[5_000, 70_000, usize::MAX]));
+        let patience = if rng.random_ratio(1, 4) { draw_time(rng, &[100, 3_000]) } else { Duration::MAX };
+        let call = self.recorder.begin(self.side, Action::Write, Some(number));
+        let writing = async {
+            let mut rest = &message[..];
+            while !rest.is_empty() {
+                rest = &rest[stream.write(&rest[..piece.min(rest.len())]).await?..];
+                call.update(|call| call.bytes = size - rest.len());
+            }
+            Ok(())
+        };
+        if self.recorder.clock.timeout(patience, writing).await.ok().and_then(|written| call.end(written)).is_none() {
+            return false;
+        }
+        match (rng.random_range(0..12), stream) {
+            (0, _) => {
+                self.note(Action::Panic, Some(number));
+                std::panic::resume_unwind(Box::new(Action::Panic));
+            }
+            (way @ (1 | 2), Either::Left(stream)) => {
+                self.note(Action::Reset, Some(number));
+                if way == 1 { stream.reset() } else { stream.reset_on_drop() }
+            }
+            (..6, _) => {}
+            (_, stream) => {
+                let closing = self.record(Action::CloseStream, Some(number), stream.close());
+                return self.recorder.clock.timeout(patience, closing).await.is_ok_and(|closed| closed.is_some());
+            }
+        }
+        false
+    }
+
+    /// Reads a message, perhaps late, slowly, or only in part. Returns its number and the bytes read, unless no number has come.
+    async fn read(&self, stream: &mut AnyStream, mut number: Option<u32>, rng: &mut StdRng) -> Option<(u32, usize)> {
+        self.pause(rng, &[0, 0, 0, 10_000, 50_000]).await;
+        let enough = if rng.random_ratio(1, 10) { choose(rng, &SIZES) } else { usize::MAX };
+        let (mut message, mut buffer) = (Vec::new(), vec![0; choose(rng, &[3_000, 65_536])]);
+        let (call, patience) =
+            (self.recorder.begin(self.side, Action::Read, number), choose(rng, &[SECOND, Duration::MAX]));
+        while message.len() < enough {
+            match self.recorder.clock.timeout(patience, stream.read(&mut buffer)).await {
+                Ok(Ok(read @ 1..)) => message.extend_from_slice(&buffer[..read]),
+                Ok(ended) => {
+                    call.end(ended);
+                    break;
+                }
+                Err(_cancelled) => continue,
+            }
+            number = number.or(message.first_chunk().copied().map(u32::from_be_bytes));
+            call.update(|call| (call.message, call.bytes) = (number, message.len()));
+        }
+        assert!(create_message(number?, message.len().max(NUMBER)).starts_with(&message), "the bytes have changed");
+        Some((number?, message.len()))
+    }
+
+    async fn record<T>(
+        &self,
+        action: Action,
+        message: Option<u32>,
+        call: impl Future<Output = io::Result<T>>,
+    ) -> Option<T> {
+        self.recorder.begin(self.side, action, message).end(call.await)
+    }
+
+    /// Records an action that cannot fail.
+    fn note(&self, action: Action, message: Option<u32>) {
+        self.recorder.begin(self.side, action, message).end(Ok(()));
+    }
+
+    async fn pause(&self, rng: &mut StdRng, longest: &[u64]) {
+        self.recorder.clock.sleep(draw_time(rng, longest)).await;
+    }
+}
+
+/// Waits for tasks, and passes on each panic that was not planned.
+async fn wait_for_tasks(tasks: &mut JoinSet<()>) {
+    while let Some(ended) = tasks.join_next().await {
+        assert!(ended.err().is_none_or(|error| error.into_panic().is::<Action>()), "a task has panicked");
+    }
+}
