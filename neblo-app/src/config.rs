@@ -155,7 +155,7 @@ impl Default for LimitSettings {
         Self {
             relay: true,
             connections: 256,
-            relayed_streams: 1_024,
+            relayed_streams: 2_048,
             relayed_rate: Cap::Unlimited,
             upload_rate: Cap::Unlimited,
             download_rate: Cap::Unlimited,

@@ -21,6 +21,9 @@ use crate::tcp_congestion as congestion;
 /// Time limit for a dial or an incoming handshake, as in libp2p's builder.
 const CONNECTS_WITHIN: Duration = Duration::from_secs(10);
 
+/// Most streams with one neighbour over these transports. Each of a listener's 200 connections may cross one link five times.
+pub(crate) const MAX_STREAMS_PER_NEIGHBOUR: usize = 1_088;
+
 pub(crate) type BoxedTransport = Boxed<(PeerId, StreamMuxerBox)>;
 
 /// Adds circuits to the program's `own` transport, or to sockets.

@@ -48,11 +48,14 @@ pub struct Config {
     pub path_policy: PathPolicy,
     /// Resources that this node claims. Default: none.
     pub resources: Resources,
-    /// Most streams that this node relays at once. Default 1,024 (design D22).
+    /// Most streams that this node relays at once. Default 2,048 (design D22).
     pub max_streams: usize,
     /// Most streams that it relays at once for one neighbour. Default 448 (design D22).
     ///
     /// Keep it below the multiplexer's limit. libp2p's Yamux ends a connection that has more than 512 streams.
+    ///
+    /// In a small network, a stream can cross one link five times. So 200 callers need 1,000. The transports of `neblo-host` and of the
+    /// test kit have room for that, so both raise the default to 1,088.
     pub max_streams_per_neighbour: usize,
     /// When posts for later appear. A node hands them only to holders with the same schedule. Default: every third day, at 04:00 UTC.
     pub batch_schedule: BatchSchedule,
@@ -98,7 +101,7 @@ impl Default for Config {
             probe_after: Duration::from_secs(6),
             path_policy: PathPolicy::hardened(),
             resources: Resources::default(),
-            max_streams: 1_024,
+            max_streams: 2_048,
             max_streams_per_neighbour: 448,
             batch_schedule: BatchSchedule::default(),
         }

@@ -19,7 +19,7 @@ use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::Handle;
 use crate::swarm::Offer;
 
-/// The default limit on connections. A relay carries twice as many with one neighbour, because it is often on the callers' paths too.
+/// The default limit on connections. Relays have room for all, even if each crosses one link five times.
 const MAX_CONNECTIONS: u16 = 200;
 /// Time after which [`Listener::accept_stream`] closes a connection without streams. Callers close theirs sooner.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -61,8 +61,8 @@ impl ListenOptions {
 
     /// Sets the most connections at once. Default: 200. The least is one. Further callers are refused at once.
     ///
-    /// Relays carry 448 streams with one neighbour, and those of release 0.2.2 and earlier only 32. In a small network, a connection can
-    /// cross one link three times. So a relay may be full from about 150 callers on.
+    /// Hosts of this release relay 200 connections in any network. Other relays may be full sooner: see
+    /// [`Config::max_streams_per_neighbour`](crate::Config::max_streams_per_neighbour). Release 0.2.3 has 448 there, and earlier ones 32.
     #[must_use]
     pub fn with_max_connections(self, max_connections: u16) -> Self {
         Self { max_connections: max_connections.max(1), ..self }

@@ -24,6 +24,8 @@ const CONDITION_INTERVAL: Duration = Duration::from_millis(100);
 const FIRST_MACHINE: u16 = 4001;
 /// Successors that a member of a large ring knows.
 const SUCCESSORS: usize = 8;
+/// Most streams with one neighbour, as for a host on sockets.
+const MAX_STREAMS_PER_NEIGHBOUR: usize = 1_088;
 
 /// The virtual network of one test. [`run`](crate::run()) creates it. Clones share it.
 ///
@@ -46,11 +48,12 @@ struct Inner {
 /// # Settings and machines
 impl Testnet {
     pub(crate) fn new(seed: u64) -> Self {
-        let start = Instant::now();
+        let (start, mut config) = (Instant::now(), Config::default().with_join_cost(0));
+        config.max_streams_per_neighbour = MAX_STREAMS_PER_NEIGHBOUR;
         Self(Rc::new(Inner {
             seed,
             rng: StdRng::seed_from_u64(seed).into(),
-            config: Config::default().with_join_cost(0).into(),
+            config: config.into(),
             wire: Arc::new(Wire::new()),
             next_machine: FIRST_MACHINE.into(),
             clock: Clock::new(MachineClock::new(tokio::runtime::Handle::current(), start)),
@@ -66,7 +69,7 @@ impl Testnet {
 
     /// Changes the protocol's options for the nodes and members that are added from now on.
     ///
-    /// At first they are the defaults, but joining costs no proof of work.
+    /// At first they are the defaults of a host, but joining costs no proof of work.
     pub fn configure(&self, change: impl FnOnce(Config) -> Config) {
         let changed = change(self.0.config.borrow().clone());
         self.0.config.replace(changed);

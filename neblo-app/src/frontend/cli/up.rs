@@ -72,7 +72,7 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
   bootstrap = [\"...\"]            # hosts that lead into IPFS; public ones
   [limits]
   connections = 256
-  relayed_streams = 1024
+  relayed_streams = 2048
   relay = true                   # help others to reach home nodes
   relayed_rate = \"unlimited\"     # number of bytes per second, or \"10 MiB/s\"
   upload_rate = \"unlimited\"

@@ -5,11 +5,12 @@ use std::time::Duration;
 use libp2p::Swarm;
 use libp2p::core::upgrade::Version;
 use libp2p::swarm::NetworkBehaviour;
+use neblo_behaviour::Config;
 
 use super::Host;
 use crate::behaviour::{Behaviour, build_behaviour};
 use crate::own_behaviour::{Both, OwnBehaviour};
-use crate::transport::{BoxedTransport, build_transport};
+use crate::transport::{BoxedTransport, MAX_STREAMS_PER_NEIGHBOUR, build_transport};
 use crate::{builder::Builder, error::Error};
 
 /// An idle connection closes after this time.
@@ -53,6 +54,11 @@ pub(crate) struct Parts {
 }
 
 pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
+    // The default fits libp2p's transports.
+    if builder.uses_sockets && builder.protocol.max_streams_per_neighbour == Config::default().max_streams_per_neighbour
+    {
+        builder.protocol.max_streams_per_neighbour = MAX_STREAMS_PER_NEIGHBOUR;
+    }
     let own = builder.transport.take().map(parking_lot::Mutex::into_inner);
     let (own_transport, own_config) = own.map(|own| (own.transport, own.config)).unzip();
     let (behaviour, circuits) = build_behaviour(builder)?;

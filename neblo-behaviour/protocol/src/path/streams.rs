@@ -312,8 +312,24 @@ impl<P: Peer> Paths<P> {
         if self.is_publishing_path(from, id) {
             return Ok(StreamRoute::Here(header.ticket));
         }
+        if self.is_only_member(from) && self.ends.contains(&PathEnd { last_relay: from, id }) {
+            return Ok(StreamRoute::next(Contact::bare(from), None, header.ticket, false));
+        }
         let entry = self.relay_table.by_next_hop(from, id).ok_or(Refusal::Unknown)?;
         Ok(StreamRoute::next(Contact::bare(entry.previous), Some(entry.previous_id), header.ticket, false))
+    }
+
+    /// Returns whether this peer leads a subgroup with just this other member.
+    fn is_only_member(&self, peer: P) -> bool {
+        self.views.iter().any(|view| view.leader.peer == self.me && view.relays.iter().map(|it| it.peer).eq([peer]))
+    }
+
+    /// Returns the route of a stream from this peer to itself, while it is its own relay. A stream needs a link, so the leader returns it.
+    fn find_loop(&self, from: PathKey<P>, ticket: [u8; 16]) -> Option<StreamRoute<P>> {
+        let Ticket::Expect { path: to } = self.streams.tickets.get(&ticket)?.ticket else { return None };
+        let path =
+            self.relay_table.by_previous(self.me, from.id).filter(|_| [from.previous, to.previous] == [self.me; 2])?;
+        Some(StreamRoute::next(path.next.clone(), Some(path.next_id), ticket, false))
     }
 
     /// Returns whether this peer publishes over the path on this link, or did so lately.
@@ -333,7 +349,7 @@ impl<P: Peer> Paths<P> {
         }
         self.streams.tickets.remove(&header.ticket);
         if next.peer == self.me {
-            return self.enter_publisher_path(next_ticket);
+            return self.find_loop(from, next_ticket).map_or_else(|| self.enter_publisher_path(next_ticket), Ok);
         }
         Ok(StreamRoute::next(next, None, next_ticket, false))
     }

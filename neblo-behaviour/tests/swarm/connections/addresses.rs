@@ -95,3 +95,32 @@ fn a_listener_resumes_only_connections_that_it_knows() {
         assert_works(&caller, &callee).await;
     });
 }
+
+#[test]
+fn a_service_whose_node_is_off_is_not_found_within_30_s() {
+    for count in [4, 5] {
+        run(async |net| {
+            let members = net.start_circle(count).await;
+            let listener = members[1].handle().listen("test").await.unwrap();
+            net.isolate(&members[1]);
+            let (caller, began) = (members[2].handle().clone().with_weak_anonymity(count == 4), net.elapsed());
+            let failure = caller.dial(listener.address()).await.unwrap_err();
+            assert_eq!(failure, Failure::NotFound);
+            assert!(failure.is_retryable() && net.elapsed() - began < 30 * SECOND);
+            assert_eq!(io::Error::from(failure).kind(), ErrorKind::NotFound);
+            members[2].stop().await;
+            assert!(!caller.dial(listener.address()).await.unwrap_err().is_retryable());
+        });
+    }
+}
+
+#[test]
+fn each_of_two_members_can_dial_itself() {
+    run(async |net| {
+        for member in &net.start_circle(2).await {
+            let handle = member.handle().clone().with_weak_anonymity(true);
+            let (_listener, caller, callee) = connect(&handle, &handle).await;
+            assert_works(&caller, &callee).await;
+        }
+    });
+}

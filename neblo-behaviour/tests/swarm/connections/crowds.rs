@@ -44,6 +44,44 @@ fn a_listener_holds_200_connections_through_a_dead_relay_and_refuses_the_next_at
 }
 
 #[test]
+fn four_members_hold_200_connections_also_after_a_relay_restarts() {
+    // With this seed, the paths cross one link three or four times.
+    neblo_testing::run_seeds([6100], async |net| {
+        net.set_delay(Duration::from_millis(20));
+        let mut members = net.start_circle(4).await;
+        net.advance(60 * SECOND).await;
+        let mut listener = members[0].handle().listen("echo").await.unwrap();
+        let dials = (0..200).map(|caller| members[1 + caller % 2].handle().dial(listener.address()));
+        let callers: Vec<_> = join_all(dials).await.into_iter().map(Result::unwrap).collect();
+        members[3].restart().await;
+        tokio::spawn(async move { while listener.accept_stream().await.is_ok() {} });
+        let ask = async |caller: &Connection| read_all(&mut caller.open_stream().await.unwrap()).await.unwrap();
+        net.clock().timeout(60 * SECOND, join_all(callers.iter().map(ask))).await.unwrap();
+    });
+}
+
+#[test]
+fn cancelled_dials_give_their_places_back_and_never_reach_the_program() {
+    run(async |net| {
+        let nodes = net.start_nodes(5).await;
+        let options = ListenOptions::default().with_max_connections(2);
+        let mut listener = nodes[1].handle().listen_with("test", options).await.unwrap();
+        for places in [1, 2] {
+            let mut dial = nodes[2].handle().dial(listener.address()).boxed();
+            while listener.count_connections() < places {
+                assert!(net.clock().timeout(Duration::from_millis(1), &mut dial).await.is_err());
+            }
+        }
+        net.advance(SECOND).await;
+        assert!(listener.accept().now_or_never().is_none());
+        let caller = nodes[3].handle().dial(listener.address()).await.unwrap();
+        let callee = listener.accept().await.unwrap();
+        assert_works(&caller, &callee).await;
+        assert!(net.wait_until(async || listener.count_connections() == 1).await < 15 * SECOND);
+    });
+}
+
+#[test]
 fn a_caller_with_many_streams_takes_one_place_and_waits_its_turn() {
     run(async |net| {
         let nodes = net.start_nodes(5).await;

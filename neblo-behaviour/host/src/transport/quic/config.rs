@@ -14,10 +14,11 @@ use socket2::{Domain, Socket, Type};
 
 use super::congestion::BbrFactory;
 use crate::budget::QuicMuxer;
+use crate::transport::MAX_STREAMS_PER_NEIGHBOUR;
 use crate::udp_sockets::UdpSockets;
 
-/// Streams a peer may open on one connection. Two control, 448 data and 64 circuit streams fit, with those of identify and ping.
-const STREAMS: u32 = 640;
+/// Streams a peer may open on one connection. Beside the data streams, two control and 64 circuit streams fit, with those of identify and ping.
+const STREAMS: u32 = MAX_STREAMS_PER_NEIGHBOUR as u32 + 192;
 /// Idle time before a connection sends a packet, so that home routers do not forget it. Many forget UDP after 30 s.
 const KEEP_ALIVE: Duration = Duration::from_secs(25);
 /// Time after which a silent connection ends. A lost packet of those above is repeated several times.
