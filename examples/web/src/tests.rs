@@ -1,4 +1,5 @@
 use std::convert::Infallible;
+use std::time::Duration;
 
 use axum::extract::ws::{WebSocket, WebSocketUpgrade};
 use axum::http::Request;
@@ -74,4 +75,35 @@ fn a_connector_reaches_only_listeners_and_shares_one_connection() {
         }
         assert_eq!(listener.count_connections(), 1);
     });
+}
+
+#[test]
+fn an_idle_visitor_gives_its_place_back() {
+    run(async |net| {
+        let nodes = net.start_nodes(4).await;
+        let options = neblo_testing::net::ListenOptions::default().with_max_connections(1);
+        let listener = nodes[1].handle().listen_with("site", options).await.unwrap();
+        let url = format!("http://{}/", listener.address());
+        tokio::spawn(axum::serve(listener, create_site()).into_future());
+        let [first, second] = [2, 3].map(|node| create_client(nodes[node].handle()));
+        assert!(fetch(&first, &url).await.is_ok() && fetch(&second, &url).await.is_err());
+        net.advance(Duration::from_secs(245)).await;
+        assert_eq!(fetch(&second, &url).await.unwrap(), "hello");
+    });
+}
+
+#[test]
+fn a_request_to_a_crashed_server_fails_by_the_deadline() {
+    // At first, the visitor does not know that its connection is cut.
+    for (pause, within) in [(0, 41), (10, 30)] {
+        run(async |net| {
+            let nodes = net.start_nodes(5).await;
+            let url = format!("http://{}/", serve(nodes[1].handle(), create_site()).await.unwrap());
+            let client = create_client(&nodes[2].handle().clone().with_deadline(Duration::from_secs(40)));
+            fetch(&client, &url).await.unwrap();
+            nodes[1].kill();
+            net.advance(Duration::from_secs(pause)).await;
+            assert!(net.clock().timeout(Duration::from_secs(within), fetch(&client, &url)).await.unwrap().is_err());
+        });
+    }
 }

@@ -82,3 +82,22 @@ fn a_session_survives_relays_that_leave_and_die_and_a_node_that_sleeps() {
     let ended = (&session).read(&mut [0]);
     assert!(!matches!(&ended, Err(error) if error.kind() == std::io::ErrorKind::WouldBlock), "it ends at once");
 }
+
+#[test]
+fn a_killed_node_resets_its_local_connections() {
+    let net = Net::with_config(4, 20, CONFIG);
+    net.wait_ready(WITHIN);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port().to_string();
+    let exposed = net.nodes[1].run(&["expose", &port, "--allow-weak", "--json"]).expect(0).json();
+    let connected = Connected::start(&net.nodes[2], exposed[0]["link"].as_str().unwrap());
+    let program = TcpStream::connect(&connected.at).unwrap();
+    let (service, _) = listener.accept().unwrap();
+    (&service).write_all(b"half").unwrap();
+    (&program).read_exact(&mut [0; 4]).unwrap();
+    for (node, mut local) in [(2, program), (1, service)] {
+        local.set_read_timeout(Some(choose_timeout(WITHIN))).unwrap();
+        net.nodes[node].signal(Signal::Kill);
+        assert_eq!(local.read(&mut [0]).unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
+    }
+}

@@ -36,9 +36,9 @@ async fn start(builder: Builder) -> (Host, Joined) {
     (host, joined)
 }
 
-async fn stop(net: &Testnet, host: Host, (_, dir): &Home) {
+async fn stop(host: Host, (_, dir): &Home) {
     host.leave().await;
-    net.wait_until(async || Folder::open(dir).is_ok()).await;
+    assert!(Folder::open(dir).is_ok());
 }
 
 fn invite(host: &Host) -> JoinCode {
@@ -87,7 +87,7 @@ fn a_host_returns_to_its_friends_without_an_address() {
         let (second, _) = start(configure(&two).with_open_network(name_network(), first.addresses())).await;
         let _third = start(configure(&three).with_open_network(name_network(), first.addresses())).await;
         net.wait_until(async || second.was_member()).await;
-        stop(&net, second, &two).await;
+        stop(second, &two).await;
         assert_eq!(start(configure(&two).with_open_network(name_network(), [])).await.1, Joined::Others);
     });
 }
@@ -102,7 +102,7 @@ fn a_friend_joins_a_circle_resumes_and_is_removed() {
         let code = invite(&founder);
         let (friend, joined) = start(configure(&two).accept(&code).unwrap()).await;
         assert_eq!((joined, &*friend.describe_circle().await.unwrap().title), (Joined::Others, "Chess club"));
-        stop(&net, friend, &two).await;
+        stop(friend, &two).await;
 
         let (stranger, _) = start(configure(&three).found_as(name_network(), "Chess club").unwrap()).await;
         assert_eq!(configure(&two).accept(&invite(&stranger)).unwrap_err(), Error::OtherNetwork);
@@ -131,7 +131,7 @@ fn a_new_computer_becomes_the_founder_and_the_old_one_may_return() {
         assert!(old.describe_circle().await.unwrap().needs_recovery_text);
         let text = old.write_recovery_text().unwrap().to_string().to_lowercase();
         assert!(!old.describe_circle().await.unwrap().needs_recovery_text);
-        stop(&net, old, &old_home).await;
+        stop(old, &old_home).await;
 
         let (new, _) = start(configure(&new_home).recover(&text.parse().unwrap()).unwrap()).await;
         wait_for_circle(&net, &new, |circle| circle.people_here == 3 && circle.is_founder).await;
@@ -161,8 +161,8 @@ fn a_friend_finds_a_node_that_has_moved_through_its_message() {
         let knows_address = || serde_json::to_string(&founder.membership().circle).unwrap().contains("/tcp/");
         net.wait_until(async || knows_address()).await;
         net.advance(SAVED_WITHIN).await;
-        stop(&net, friend, &two).await;
-        stop(&net, founder, &one).await;
+        stop(friend, &two).await;
+        stop(founder, &one).await;
         let [one, two] = [one, two].map(|(_, dir)| (net.add_machine(), dir));
         let (founder, friend) = (start(configure(&one)).await.0, configure(&two).start().await.unwrap());
         let send_message = async {
@@ -177,4 +177,24 @@ fn a_friend_finds_a_node_that_has_moved_through_its_message() {
         wait_for_circle(&net, &founder, |circle| circle.people_here == 2 && !circle.has_moved).await;
         assert!(net.elapsed() < MINUTE);
     });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn folder_and_ports_are_free_after_a_leave() {
+    let dirs = [(); 2].map(|()| tempdir().unwrap());
+    let listen = ["/ip4/127.0.0.1/udp/0/quic-v1", "/ip4/127.0.0.1/tcp/0"].map(|address| address.parse().unwrap());
+    let open =
+        |dir, ports| Host::builder(Folder::open(dir).unwrap()).unwrap().with_listen(listen.iter().take(ports).cloned());
+    let (founder, _) = start(open(&dirs[0], 1).found_as(name_network(), "Chess").unwrap()).await;
+    let (member, _) = start(open(&dirs[1], 2).accept(&invite(&founder)).unwrap()).await;
+    let [server, caller] = [&founder, &member].map(|host| host.handle().clone().with_weak_anonymity(true));
+    tokio::spawn(
+        server.serve("wait", async |_stream| std::future::pending::<std::io::Result<()>>().await).await.unwrap(),
+    );
+    // The program still holds a stream of the QUIC connection.
+    let _stream = caller.open("wait").await.unwrap();
+    let before = member.addresses();
+    member.leave().await;
+    let after = open(&dirs[1], 2).start().await.unwrap().addresses();
+    assert!(after.len() == 2 && after.iter().all(|address| before.contains(address)), "{before:?}, {after:?}");
 }

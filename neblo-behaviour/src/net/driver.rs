@@ -7,9 +7,11 @@
 //! | knows which streams each end holds, and which sends next | `stream_table`, `scheduler` |
 //! | knows what has arrived, and how much may be under way | `delivery`, `window` |
 //! | speaks with the other driver, between Yamux's frames | `signal`, `socket` |
+//! | collects small frames | `cork` |
 //! | ends the connection | `closing`, `timers` |
 
 mod closing;
+mod cork;
 mod delivery;
 mod scheduler;
 mod signal;
@@ -33,6 +35,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 use yamux::{ConnectionError, Mode};
 
 use self::closing::{CLOSE_TIMEOUT, Closing};
+use self::cork::Cork;
 use self::delivery::{Delivery, is_lazy};
 use self::signal::{Notice, Signal};
 use self::socket::{SharedSocket, Socket};
@@ -41,7 +44,7 @@ use self::timers::{Deadline, IdleTimer, Stopwatch};
 use super::connection::{Connection, End, Loss, Outcome};
 use super::control::{Control, MAX_INBOUND, MAX_STREAMS, Orders};
 use super::resumable::{RESUME_TIMEOUT, ResumableStream, Status, StreamState};
-use super::stream::{OpenRequest, SharedStream, StreamGuard};
+use super::stream::{MAX_CHUNK, OpenRequest, SharedStream, StreamGuard};
 use crate::budget::{Account, MultiplexedStream, Multiplexer};
 use crate::swarm::clock::Clock;
 use crate::swarm::count_padding;
@@ -71,6 +74,7 @@ pub struct Driver<S> {
     /// The pongs that it owes. Each also answers all pings before its own.
     urgent_pong: Option<u32>,
     lazy_pong: Option<u32>,
+    cork: (Cork, Deadline),
     closing: Closing,
     status: watch::Receiver<Status>,
     /// The number of paths so far.
@@ -131,6 +135,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             delivery: Delivery::default(),
             urgent_pong: None,
             lazy_pong: None,
+            cork: Default::default(),
             closing: Closing::default(),
             status,
             paths: 0,
@@ -296,19 +301,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
     /// Sends as much as the window allows, and then the signals that are due.
     fn send(&mut self, cx: &mut Context<'_>, now: Instant) -> Result<(), ConnectionError> {
-        let payload = self.streams.payload;
         self.control.take_changed().into_iter().for_each(|stream| self.streams.update(stream, &mut self.delivery));
-        self.send_urgent_ping(now);
+        if self.delivery.min_rtt().is_none() {
+            // This ping measures the empty path, so it goes first.
+            self.send_urgent_ping(now);
+        }
         while self.socket.lock().has_room() && self.streams.send_next(&mut self.delivery, self.closing.is_leaving()) {
             self.run_yamux(cx)?;
-            self.send_urgent_ping(now);
+            if self.socket.lock().count_output() >= MAX_CHUNK {
+                self.send_urgent_ping(now);
+            }
         }
         self.open_streams(cx)?;
         self.run_yamux(cx)?;
-        if self.streams.payload > payload {
-            self.delivery.record_padding(count_padding(self.socket.lock().count_output()));
-        }
-        if self.is_written() {
+        let ((cork, timer), output) = (&mut self.cork, self.socket.lock().count_output());
+        let may_wait = (1..MAX_CHUNK).contains(&output) && !self.closing.has_begun();
+        let until = may_wait.then(|| cork.reserve(now, self.delivery.min_rtt())).flatten();
+        if until.is_some() && timer.poll(cx, &self.clock, until).is_pending() {
+            self.socket.lock().is_corked = true;
+        } else if self.is_written() {
+            self.delivery.record_padding(count_padding(output));
             self.send_signals(now);
         }
         Ok(())
@@ -417,3 +429,6 @@ impl<S> Drop for Driver<S> {
         self.outcome.clone().send_modify(|outcome| _ = outcome.get_or_insert_with(|| self.conclude()));
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -47,6 +47,8 @@ pub(crate) struct Notes {
     pub(crate) search_results: Vec<(u64, Vec<u64>)>,
     /// Registrations of dropped receivers.
     pub(crate) unregistered: Vec<u64>,
+    /// The streams with some neighbour carry more than before.
+    pub(crate) has_stream_load_risen: bool,
     /// A new listener needs all rows of the directory.
     pub(crate) replay_rows: bool,
     /// The program wants the catalogue, and has these shards of an earlier run.

@@ -3,7 +3,9 @@
 mod addresses;
 mod contract;
 mod crowds;
+mod endings;
 mod losses;
+mod sharing;
 mod streams;
 
 use std::io::{self, ErrorKind};

@@ -7,6 +7,7 @@ use neblo_behaviour::Clock;
 use neblo_behaviour::protocol::context::Time;
 use neblo_behaviour::protocol::rate::{Bucket, Limit};
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
 /// Lowest rate. Below it every window would time out.
 const MIN_RATE: u64 = 4 * 1024;
@@ -24,6 +25,8 @@ struct State {
     /// Bytes a second.
     rate: Option<u64>,
     bucket: Bucket,
+    /// Cancelled and replaced when the rate changes.
+    changed: CancellationToken,
 }
 
 /// Allows a quarter of a second's bytes at once after a pause.
@@ -40,7 +43,8 @@ impl RateLimiter {
     /// Does the same on this clock. The transfers that it limits take their time from it too, because their released options have no
     /// field for one.
     pub(crate) fn with_clock(rate: Option<u64>, clock: Clock) -> Self {
-        let state = State { rate: None, bucket: Bucket::new(limit_to(0), Time::default()) };
+        let state =
+            State { rate: None, bucket: Bucket::new(limit_to(0), Time::default()), changed: CancellationToken::new() };
         let limiter = Self { state: Arc::new(Mutex::new(state)), start: clock.now(), clock };
         limiter.set_rate(rate);
         limiter
@@ -60,17 +64,36 @@ impl RateLimiter {
         self.state.lock().rate
     }
 
-    /// Changes the limit for all clones. It applies to later calls.
+    /// Changes the limit for all clones. It also applies to the calls that wait.
     pub fn set_rate(&self, rate: Option<u64>) {
-        self.state.lock().rate = rate.map(|rate| rate.max(MIN_RATE));
+        // The time so far counts at the old rate.
+        self.reserve(0, self.clock.now());
+        let mut state = self.state.lock();
+        state.rate = rate.map(|rate| rate.max(MIN_RATE));
+        if rate.is_none() {
+            state.bucket = Bucket::new(limit_to(0), Time::default());
+        }
+        std::mem::take(&mut state.changed).cancel();
     }
 
     /// Waits until `bytes` more may pass.
     pub async fn acquire(&self, bytes: u64) {
-        let wait = self.reserve(bytes, self.clock.now());
-        if !wait.is_zero() {
-            self.clock.sleep(wait).await;
+        let (mut rate, mut changed) = self.watch_rate();
+        let mut wait = self.reserve(bytes, self.clock.now());
+        while let Some(old) = rate.filter(|_| !wait.is_zero()) {
+            let began = self.clock.now();
+            if self.clock.timeout(wait, changed.cancelled()).await.is_err() {
+                return;
+            }
+            (rate, changed) = self.watch_rate();
+            let left = wait.saturating_sub(self.clock.elapsed(began)).as_secs_f64();
+            wait = Duration::try_from_secs_f64(left * old as f64 / rate.unwrap_or(old) as f64).unwrap_or(Duration::MAX);
         }
+    }
+
+    fn watch_rate(&self) -> (Option<u64>, CancellationToken) {
+        let state = self.state.lock();
+        (state.rate, state.changed.clone())
     }
 
     /// Gives back `bytes` that were taken but did not pass.
@@ -80,7 +103,7 @@ impl RateLimiter {
 
     /// Takes `bytes` at time `now`. Returns how long to wait.
     fn reserve(&self, bytes: u64, now: Instant) -> Duration {
-        let State { rate, bucket } = &mut *self.state.lock();
+        let State { rate, bucket, .. } = &mut *self.state.lock();
         let now = Time::default() + now.saturating_duration_since(self.start);
         rate.map_or(Duration::ZERO, |rate| bucket.borrow(now, limit_to(rate), bytes))
     }
@@ -103,6 +126,21 @@ mod unit_tests {
         let took = now - begun;
         assert!(took >= Duration::from_millis(29_749), "{took:?}");
         assert!(took <= Duration::from_millis(30_001), "{took:?}");
+    }
+
+    #[test]
+    fn a_new_limit_applies_to_a_wait_that_has_begun() {
+        for (new, seconds) in [(None, 1.0), (Some(900_000), 2.0), (Some(50_000), 19.0)] {
+            neblo_testing::run(async |net| {
+                let limiter = RateLimiter::with_clock(Some(100_000), net.clock().clone());
+                let changing = async {
+                    net.advance(Duration::from_secs(1)).await;
+                    limiter.set_rate(new);
+                };
+                tokio::join!(limiter.acquire(1_000_000), changing);
+                assert!((net.elapsed().as_secs_f64() - seconds).abs() < 0.01, "{:?}", net.elapsed());
+            });
+        }
     }
 
     #[test]

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use super::{Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, ShelfRow, Token, TopicEntry};
+use super::{
+    Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, ShelfRow, StreamLoad, Token,
+    TopicEntry,
+};
 use crate::address::OverlayAddr;
 use crate::circle::{Closing, CodeKey, Removal};
 use crate::context::Contact;
@@ -240,4 +243,6 @@ pub enum Command<P> {
         /// Post even with fewer than four subgroup members (design D18).
         allow_weak: bool,
     },
+    /// Record how much the streams with a peer carry. It is `Heavy` at first. Send that again for a peer that has gone. No answer follows.
+    RecordStreamLoad { peer: P, load: StreamLoad },
 }

@@ -24,7 +24,7 @@ pub use handlers::{
 pub use publication::{Announcement, Hit, PublicationId, in_turn, key_query, publication_id};
 pub(crate) use publication::{day_at, read_key_query};
 pub(crate) use stream::OWN_STREAMS;
-pub use stream::{Refusal, StreamHeader};
+pub use stream::{Refusal, StreamHeader, StreamLoad};
 pub(crate) use topics::Entry;
 pub use topics::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord, TopicEntry};
 

@@ -36,6 +36,18 @@ impl StreamHeader {
     }
 }
 
+/// How much the streams with one neighbour carry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum StreamLoad {
+    /// Nothing. The node probes the link like one without streams.
+    Quiet,
+    /// Too little to fill a line.
+    Light,
+    /// So much that the node also watches its line.
+    Heavy,
+}
+
 /// Why a peer refused a stream. It is one byte on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]

@@ -8,6 +8,7 @@ use super::log::log_death;
 use super::{Node, Output, Step, Timer, arm, part};
 use crate::address::OverlayAddr;
 use crate::context::{Contact, Peer, Time};
+use crate::interface::StreamLoad;
 use crate::link::{DialFailure, LinkMessage, LinkTimer, LinkUse};
 
 /// Delay before checking connections, so that many changes need one check.
@@ -222,6 +223,19 @@ impl<P: Peer> Node<P> {
     /// Returns the place of a peer among the connections, or where it would be.
     pub(super) fn find_connection(&self, peer: P) -> Result<usize, usize> {
         self.connections.held.binary_search_by_key(&peer, |held| held.contact.peer)
+    }
+
+    pub(super) fn record_stream_load(&mut self, step: &mut Step<'_, P>, peer: P, load: StreamLoad) {
+        if !self.paths.set_stream_load(peer, load) {
+            return;
+        }
+        // The link's timer may be due, so this cannot wait.
+        if let Some(changes) = self.compare_connections() {
+            self.change_connections(step, changes);
+        }
+        if load == StreamLoad::Heavy && self.line.is_unwatched() {
+            self.watch_line(step);
+        }
     }
 
     pub(super) fn set_circuit_relays(&mut self, step: &mut Step<'_, P>, relays: Vec<P>) {

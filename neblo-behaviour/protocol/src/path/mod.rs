@@ -476,7 +476,7 @@ impl<P: Peer> Paths<P> {
             [(entry.previous, None, false), (entry.next.peer, Some(&entry.next), entry.is_in_setup())]
         });
         let last_relays = self.ends.iter().map(|end| (end.last_relay, None, false));
-        let streams = self.streams.neighbours().map(|peer| (peer, None, true));
+        let streams = self.streams.neighbours().map(|peer| (peer, None, !self.streams.is_quiet(peer)));
         contacts.chain(relayed).chain(last_relays).chain(streams)
     }
 

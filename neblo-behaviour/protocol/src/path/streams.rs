@@ -10,7 +10,7 @@ use super::own_paths::OwnPath;
 use super::relay_table::PathKey;
 use super::{Bind, Expect, Expecting, PathCtx, PathEvent, PathMessage, PathTimer, Paths, send_broken_to_leader};
 use crate::context::{Contact, Peer, Time};
-use crate::interface::{OWN_STREAMS, Purpose, Refusal, StreamHeader, Token};
+use crate::interface::{OWN_STREAMS, Purpose, Refusal, StreamHeader, StreamLoad, Token};
 use crate::leader_rpc::PathEnd;
 
 /// How long a ticket waits for its stream.
@@ -92,6 +92,8 @@ pub(super) struct Streams<P> {
     arrived: BTreeMap<u64, [u8; 16]>,
     /// Open streams with their two neighbours.
     open: BTreeMap<u64, [Option<P>; 2]>,
+    /// The loads of neighbours, except heavy ones.
+    loads: BTreeMap<P, StreamLoad>,
 }
 
 impl<P: Peer> Streams<P> {
@@ -111,9 +113,14 @@ impl<P: Peer> Streams<P> {
         self.open.values().flatten().flatten().copied()
     }
 
-    /// Returns the neighbours on the streams that pass through this peer.
+    pub(super) fn is_quiet(&self, neighbour: P) -> bool {
+        self.loads.get(&neighbour) == Some(&StreamLoad::Quiet)
+    }
+
+    /// Returns the neighbours on the streams that pass through this peer, and that may have a heavy load.
     pub(super) fn list_relayed_neighbours(&self) -> Vec<P> {
-        self.open.values().filter_map(|[one, other]| Some([(*one)?, (*other)?])).flatten().collect()
+        let pairs = self.open.values().filter_map(|[one, other]| Some([(*one)?, (*other)?]));
+        pairs.filter(|pair| pair.iter().any(|peer| !self.loads.contains_key(peer))).flatten().collect()
     }
 
     fn add_arrived(&mut self, stream: u64, from: P, ticket: [u8; 16]) {
@@ -148,6 +155,15 @@ impl<P: Peer> Streams<P> {
 }
 
 impl<P: Peer> Paths<P> {
+    /// Records the load of a neighbour. Returns whether it has any streams.
+    pub(crate) fn set_stream_load(&mut self, peer: P, load: StreamLoad) -> bool {
+        match load {
+            StreamLoad::Heavy => self.streams.loads.remove(&peer),
+            _ => self.streams.loads.insert(peer, load),
+        };
+        self.streams.count_with(peer) > 0
+    }
+
     pub(super) fn keep_ticket(&mut self, ctx: &mut PathCtx<'_, P>, name: [u8; 16], ticket: Ticket<P>) {
         self.streams.expire(ctx.now);
         let tickets = &mut self.streams.tickets;

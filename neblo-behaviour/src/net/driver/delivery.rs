@@ -15,6 +15,8 @@ use crate::net::stream::MAX_CHUNK;
 const LAZY: u32 = 1;
 /// Each pong takes a record of 1 KiB. With fewer, the sender's bursts would be long.
 const PINGS_PER_WINDOW: u64 = 8;
+/// Most urgent pings without a pong. A further one waits.
+const MAX_URGENT_PINGS: usize = 256;
 /// Bytes by which small streams may exceed the window.
 const SMALL_STREAM_ALLOWANCE: u64 = 4 * MAX_CHUNK as u64;
 
@@ -22,7 +24,7 @@ pub(super) fn is_lazy(ping: u32) -> bool {
     ping & LAZY != 0
 }
 
-/// A ping whose pong comes at once. Each follows new bytes, so the window limits their number.
+/// A ping whose pong comes at once.
 #[derive(Debug)]
 struct UrgentPing {
     position: u64,
@@ -53,6 +55,10 @@ impl Delivery {
         position <= self.confirmed
     }
 
+    pub(super) fn min_rtt(&self) -> Option<Duration> {
+        self.window.min_rtt
+    }
+
     pub(super) fn target_rtt(&self) -> Option<Duration> {
         self.window.target()
     }
@@ -78,8 +84,11 @@ impl Delivery {
         self.position
     }
 
+    /// Counts the padding of a flush, if that ends with data. Padding behind a pong would call for another pong.
     pub(super) fn record_padding(&mut self, bytes: usize) {
-        self.position += bytes as u64;
+        if self.pinged < self.position {
+            self.position += bytes as u64;
+        }
     }
 
     /// Asks the other end to confirm this position at once.
@@ -113,7 +122,7 @@ impl Delivery {
         let (covered, in_flight) = (self.position - last, self.position - self.confirmed);
         let interval = (self.window.limit() / PINGS_PER_WINDOW).max(MAX_CHUNK as u64);
         let is_blocked = self.urgent.is_empty() && !self.has_room(false);
-        if covered < interval && self.wanted <= last && !is_blocked {
+        if covered < interval && self.wanted <= last && !is_blocked || self.urgent.len() >= MAX_URGENT_PINGS {
             return None;
         }
         self.urgent.push_back(UrgentPing { position: self.position, sent: Some(now), in_flight, covered });
@@ -144,3 +153,6 @@ impl Delivery {
         answered > 0
     }
 }
+
+#[cfg(test)]
+mod tests;

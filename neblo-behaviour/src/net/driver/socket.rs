@@ -32,6 +32,8 @@ pub(super) struct Socket<S> {
     signals: Vec<Signal>,
     writing: FrameCursor,
     output: VecDeque<u8>,
+    /// The output of this turn waits for more.
+    pub(super) is_corked: bool,
     /// Bytes of streams that Yamux has written.
     pub(super) payload: u64,
     /// A ping of Yamux. It stays here, because the driver knows the round trip.
@@ -52,6 +54,7 @@ impl<S: AsyncWrite + Unpin> Socket<S> {
             signals: Vec::new(),
             writing: FrameCursor::default(),
             output: VecDeque::new(),
+            is_corked: false,
             payload: 0,
             yamux_ping: None,
             yamux_pong: None,
@@ -92,7 +95,7 @@ impl<S: AsyncWrite + Unpin> Socket<S> {
     /// Sends what was written in this turn. Each flush pads a record, so there is only this one.
     pub(super) fn end_turn(&mut self, cx: &mut Context<'_>) {
         let before = self.output.len();
-        let sent = self.poll_send(cx);
+        let sent = if std::mem::take(&mut self.is_corked) { Poll::Pending } else { self.poll_send(cx) };
         if let (Poll::Ready(Err(error)), _) | (_, Poll::Ready(Err(error))) =
             (sent, Pin::new(&mut self.stream).poll_flush(cx))
         {

@@ -50,7 +50,7 @@ pub(super) struct Window {
     size: f64,
     phase: Phase,
     /// The shortest round trip on this path.
-    min_rtt: Option<Duration>,
+    pub(super) min_rtt: Option<Duration>,
     /// The shortest one since the last probe.
     recent_rtt: Duration,
 }

@@ -114,6 +114,9 @@ impl Behaviour {
         if let Some(saved) = notes.follow_catalogue {
             self.push_command(Command::FollowCatalogue { saved });
         }
+        if notes.has_stream_load_risen {
+            self.report_stream_loads();
+        }
         if notes.replay_rows {
             self.push_command(Command::ReplayRows);
         }

@@ -335,6 +335,7 @@ impl Behaviour {
 
     /// Opens a stream to a peer and dials it first if necessary.
     pub(super) fn request_stream(&mut self, contact: &Contact<PeerId>, request: StreamRequest) {
+        self.expect_stream_traffic(contact.peer);
         if self.ensure_connected(contact) {
             self.route_stream_request(contact.peer, request);
         } else {
@@ -370,7 +371,7 @@ impl Behaviour {
 
     /// Returns when a peer last showed on a stream that it is alive.
     pub(super) fn last_stream_activity(&self, peer: PeerId) -> Option<Time> {
-        self.peers.get(&peer)?.links.values().filter_map(|link| link.mailbox.last_activity()).max()
+        self.list_stream_activity(peer).filter_map(|activity| activity.last_heard()).max()
     }
 
     /// Returns any connection to a peer.

@@ -26,6 +26,7 @@ mod network_time;
 mod outputs;
 mod peer;
 mod sleep_detector;
+mod stream_loads;
 mod streams;
 mod timers;
 mod unsteady_links;
@@ -65,7 +66,7 @@ use super::shared::Shared;
 use super::stream::header::ANSWER_TIMEOUT;
 use super::tasks::Tasks;
 use crate::protocol::cost::{JoinCost, week_at};
-use crate::protocol::interface::{Command, MAX_FRAME, Token};
+use crate::protocol::interface::{Command, MAX_FRAME, StreamLoad, Token};
 use crate::protocol::node::{Hello, Input, Output};
 use crate::protocol::seal::Keys;
 use crate::protocol::{Config, Node};
@@ -149,6 +150,8 @@ pub struct Behaviour {
     /// Peers with a dial, a waiting stream, a probe or a move of frames that has a deadline.
     with_deadlines: BTreeSet<PeerId>,
     streams: Streams,
+    /// The loads that the node knows, except heavy ones.
+    stream_loads: BTreeMap<PeerId, StreamLoad>,
     addresses: OwnAddresses,
     pub(super) multicast: Option<Multicast>,
     callbacks: Callbacks,
@@ -241,6 +244,7 @@ impl Behaviour {
             indirect: BTreeSet::new(),
             with_deadlines: BTreeSet::new(),
             streams,
+            stream_loads: BTreeMap::new(),
             addresses: OwnAddresses::default(),
             multicast,
             callbacks,

@@ -185,6 +185,7 @@ impl Behaviour {
                 if let Some(at) = self.last_stream_activity(peer) {
                     self.inputs.push_back(Input::Heard { from: peer, at });
                 }
+                self.report_stream_load(peer, now);
                 // A closed connection is no stall.
                 let is_connected = self.peers.get(&peer).is_some_and(|state| state.is_connected());
                 if let Some(after) =

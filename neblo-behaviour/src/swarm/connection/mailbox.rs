@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::lane_queues::LaneQueues;
 use crate::protocol::context::Time;
 use crate::protocol::interface::Refusal;
-use crate::swarm::stream::{LastActivity, StreamRequest, Substream};
+use crate::swarm::stream::{StreamActivity, StreamRequest, Substream};
 
 /// Jobs that may wait in a mailbox. Further ones are refused.
 const MAX_JOBS: usize = 64;
@@ -40,7 +40,7 @@ pub struct Mailbox {
     /// The handler waits until it can send the next batch.
     has_next_batch: AtomicBool,
     /// When streams last showed that the connection is alive.
-    pub(super) activity: Arc<LastActivity>,
+    pub(crate) activity: Arc<StreamActivity>,
 }
 
 #[derive(Debug, Default)]
@@ -84,7 +84,7 @@ impl Mailbox {
 
     /// When a stream last showed that the connection is alive.
     pub(crate) fn last_activity(&self) -> Option<Time> {
-        self.activity.get()
+        self.activity.last_heard()
     }
 
     /// Starts a batch of frames. While the behaviour handles the last one, this returns `None`, and the handler is woken afterwards.

@@ -11,6 +11,7 @@
 //! Before that, each node on the way sends the stream's `header` to the next one, in a `StreamRequest`. The requester's handshake follows
 //! its header at once. The publisher grants the stream, and the relays pass its answer back.
 
+mod activity;
 mod anonymous_stream;
 mod connect;
 pub(crate) mod header;
@@ -25,7 +26,8 @@ pub use anonymous_stream::AnonymousStream;
 pub(crate) use connect::{ConnectCall, OpenStream};
 pub use session::MAX_EARLY_DATA;
 
+pub(crate) use activity::StreamActivity;
 pub(crate) use own_stream::{EndGuard, OwnStream};
 pub(crate) use pauses::MAX_PAUSED;
 pub(crate) use request::{StreamPurpose, StreamRequest};
-pub(crate) use substream::{LastActivity, Substream, Substreams};
+pub(crate) use substream::{Substream, Substreams};

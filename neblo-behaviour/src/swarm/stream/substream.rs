@@ -7,7 +7,6 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
 use futures::channel::oneshot;
@@ -15,26 +14,10 @@ use futures::{AsyncRead, AsyncWrite};
 use libp2p_swarm::Stream;
 use void::Void;
 
+use super::activity::StreamActivity;
 use super::pauses::{PauseWatch, Pauses};
-use crate::protocol::context::Time;
 use crate::swarm::clock::Clock;
 use crate::swarm::shared::Shared;
-
-/// When a stream last showed that its connection is alive, in microseconds of the node's time; 0: never.
-///
-/// Streams share this value and not the mailbox, because a stream that waits in the mailbox would keep it alive.
-#[derive(Debug, Default)]
-pub(crate) struct LastActivity(AtomicU64);
-
-impl LastActivity {
-    fn record(&self, now: Time) {
-        self.0.store(now.0.max(1), Ordering::Relaxed);
-    }
-
-    pub(crate) fn get(&self) -> Option<Time> {
-        Some(Time(self.0.load(Ordering::Relaxed))).filter(|at| at.0 > 0)
-    }
-}
 
 /// A substream that ends with its connection's handler. It records when its bytes show that the connection is alive.
 #[derive(Debug)]
@@ -44,7 +27,7 @@ pub struct Substream<S = Stream> {
     /// The last write blocked, because the peer must read first.
     full: bool,
     pause: Box<PauseWatch>,
-    activity: Arc<LastActivity>,
+    activity: Arc<StreamActivity>,
     shared: Arc<Shared>,
 }
 
@@ -75,10 +58,20 @@ fn end_with_handler<T>(
     polled
 }
 
+fn record_traffic(activity: &StreamActivity, shared: &Shared, bytes: usize, is_peer_alive: bool) {
+    let now = shared.now();
+    if is_peer_alive {
+        activity.record_heard(now);
+    }
+    if activity.record_traffic(now, bytes) {
+        shared.note(|notes| notes.has_stream_load_risen = true);
+    }
+}
+
 /// The handler's side of its substreams. Dropping it ends them all.
 #[derive(Debug)]
 pub(crate) struct Substreams {
-    activity: Arc<LastActivity>,
+    activity: Arc<StreamActivity>,
     shared: Arc<Shared>,
     pauses: Pauses,
     /// Dropping such a pair ends the substream's reader and writer.
@@ -86,7 +79,7 @@ pub(crate) struct Substreams {
 }
 
 impl Substreams {
-    pub(crate) fn new(activity: Arc<LastActivity>, shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(activity: Arc<StreamActivity>, shared: Arc<Shared>) -> Self {
         Self { activity, shared, pauses: Pauses::default(), open: Vec::new() }
     }
 
@@ -112,9 +105,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Substream<S> {
         let Self { io, end, activity, shared, .. } = &mut *self;
         // Read the data that has already arrived before reporting the end.
         let read = Pin::new(io).poll_read(cx, buf);
-        if matches!(read, Poll::Ready(Ok(1..))) {
+        if let Poll::Ready(Ok(bytes @ 1..)) = read {
             // On a slow link, answers to our probes wait behind this data.
-            activity.record(shared.now());
+            record_traffic(activity, shared, bytes, true);
         }
         end_with_handler(read, &mut end.reader, cx)
     }
@@ -124,9 +117,10 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Substream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let Self { io, end, full, pause, activity, shared } = &mut *self;
         let written = Pin::new(io).poll_write(cx, buf);
-        if std::mem::replace(full, written.is_pending()) && matches!(written, Poll::Ready(Ok(1..))) {
+        let was_full = std::mem::replace(full, written.is_pending());
+        if let Poll::Ready(Ok(bytes @ 1..)) = written {
             // On a slow uplink, our probes wait behind this data, and the peer may send nothing else.
-            activity.record(shared.now());
+            record_traffic(activity, shared, bytes, was_full);
         }
         if written.is_ready() {
             pause.record_progress();
@@ -154,16 +148,16 @@ mod tests {
 
     #[test]
     fn a_peer_that_reads_after_a_blocked_write_is_alive() {
-        let activity = Arc::<LastActivity>::default();
+        let activity = Arc::<StreamActivity>::default();
         let (here, mut there) = duplex(100);
         let mut substreams = Substreams::new(activity.clone(), Arc::default());
         let mut stream = substreams.add(here);
         // These bytes may still be in our own buffers.
         assert!(matches!(stream.write(&[7; 100]).now_or_never(), Some(Ok(100))));
         assert!(stream.write(&[7]).now_or_never().is_none());
-        assert_eq!(activity.get(), None);
+        assert_eq!(activity.last_heard(), None);
         there.read_exact(&mut [0; 50]).now_or_never().unwrap().unwrap();
         assert!(matches!(stream.write(&[7]).now_or_never(), Some(Ok(1))));
-        assert!(activity.get().is_some());
+        assert!(activity.last_heard().is_some());
     }
 }

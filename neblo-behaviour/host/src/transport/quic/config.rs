@@ -28,6 +28,8 @@ const MAX_WAITING: usize = 256;
 const WAITING_BYTES: u64 = 16 * 1024;
 /// Largest packet within this machine, where the work for each packet limits the speed. An endpoint's receive buffer grows with it.
 const LOOPBACK_PACKET: u16 = 4_000;
+/// The receive buffer of a socket. With Linux's usual 208 KiB, a fast download overflows it hundreds of times.
+const RECEIVE_BUFFER: usize = 2 << 20;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -87,6 +89,10 @@ impl QuicConfig {
         if at.is_ipv6() {
             // Another listener may have the same port over IPv4.
             socket.set_only_v6(true)?;
+        }
+        if socket.recv_buffer_size().is_ok_and(|size| size < RECEIVE_BUFFER) {
+            // A system may grant less, or refuse. QUIC repeats what is lost then.
+            let _refused = socket.set_recv_buffer_size(RECEIVE_BUFFER);
         }
         socket.bind(&at.into())?;
         let mut config = EndpointConfig::default();

@@ -1,0 +1,137 @@
+//! A sender on a model of a path: one queue before a line, and a delay with jitter.
+
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+
+use super::*;
+use crate::swarm::Clock;
+
+const MBIT: f64 = 125_000.0;
+
+struct Path {
+    /// Bytes a second.
+    rate: f64,
+    rtt: Duration,
+    now: Instant,
+    /// When the queue is empty.
+    drained: Instant,
+    /// The pongs on their way. `None` confirms a chunk of another sender, whose window is fixed.
+    pongs: VecDeque<(Instant, Option<u32>)>,
+    sender: Delivery,
+    rng: StdRng,
+}
+
+impl Path {
+    fn new(seed: u64, megabits: f64, rtt: u64) -> Self {
+        let (now, mut sender, rng) = (Clock::system().now(), Delivery::default(), StdRng::seed_from_u64(seed));
+        sender.begin_path();
+        let (rate, rtt) = (megabits * MBIT, Duration::from_millis(rtt));
+        Self { rate, rtt, now, drained: now, pongs: VecDeque::new(), sender, rng }
+    }
+
+    fn queue_chunk(&mut self) {
+        self.drained = self.drained.max(self.now) + Duration::from_secs_f64(MAX_CHUNK as f64 / self.rate);
+    }
+
+    fn queue_pong(&mut self, value: Option<u32>) {
+        let arrival = self.drained.max(self.now) + self.rtt.mul_f64(self.rng.random_range(1.0..1.05));
+        self.pongs.push_back((arrival, value));
+    }
+
+    fn send_competing_chunk(&mut self) {
+        self.queue_chunk();
+        self.queue_pong(None);
+    }
+
+    /// Sends for this many seconds. Returns the sender's share of the line, and the median wait in the queue.
+    fn run(&mut self, seconds: u64) -> (f64, Duration) {
+        let (end, before, mut waits) = (self.now + Duration::from_secs(seconds), self.sender.confirmed, Vec::new());
+        while self.now < end {
+            if let Some(ping) = self.sender.take_urgent_ping(self.now) {
+                self.queue_pong(Some(ping));
+            }
+            if self.sender.has_room(false) {
+                waits.push(self.drained.saturating_duration_since(self.now));
+                self.sender.record_sent(MAX_CHUNK, false);
+                self.queue_chunk();
+                continue;
+            }
+            assert!(self.sender.has_room(true), "a small stream need not wait");
+            let (arrival, pong) = self.pongs.pop_front().expect("a blocked sender waits for a pong");
+            self.now = self.now.max(arrival);
+            match pong {
+                Some(value) => _ = self.sender.on_pong(value, self.now),
+                None => self.send_competing_chunk(),
+            }
+        }
+        waits.sort();
+        ((self.sender.confirmed - before) as f64 / self.rate / seconds as f64, waits[waits.len() / 2])
+    }
+
+    #[track_caller]
+    fn assert_full_and_quick_after(&mut self, seconds: u64) {
+        self.run(seconds);
+        let (share, wait) = self.run(30);
+        // Two chunks are the least window.
+        let allowed = (self.rtt / 2).max(Duration::from_secs_f64(MAX_CHUNK as f64 / self.rate));
+        assert!(share > 0.93 && wait <= allowed, "{} Mbit/s, {:?}: {share}, {wait:?}", self.rate / MBIT, self.rtt);
+    }
+}
+
+#[test]
+fn the_window_fills_slow_and_fast_lines_and_keeps_their_queues_short() {
+    for seed in 0..10 {
+        for (megabits, rtt) in [(2.0, 70), (2.0, 280), (8.0, 280), (8.0, 700), (30.0, 140), (100.0, 70), (100.0, 250)] {
+            Path::new(seed, megabits, rtt).assert_full_and_quick_after(5);
+        }
+    }
+}
+
+#[test]
+fn the_window_follows_a_line_that_changes_or_stalls() {
+    for seed in 0..10 {
+        let mut path = Path::new(seed, 8.0, 280);
+        for megabits in [8.0, 40.0, 20.0, 4.0, 8.0] {
+            path.rate = megabits * MBIT;
+            path.assert_full_and_quick_after(15);
+        }
+        path.drained += Duration::from_secs(3);
+        path.assert_full_and_quick_after(8);
+    }
+}
+
+#[test]
+fn the_window_starts_again_on_a_new_path() {
+    let mut path = Path::new(1, 40.0, 70);
+    for (megabits, rtt) in [(8.0, 500), (2.0, 140), (100.0, 200)] {
+        path.run(5);
+        (path.rate, path.rtt) = (megabits * MBIT, Duration::from_millis(rtt));
+        path.sender.begin_path();
+        path.assert_full_and_quick_after(5);
+    }
+}
+
+#[test]
+fn a_sender_keeps_a_share_of_a_queue_that_another_one_fills() {
+    for seed in 0..10 {
+        let mut path = Path::new(seed, 8.0, 280);
+        path.run(10);
+        (0..64).for_each(|_| path.send_competing_chunk());
+        path.run(30);
+        let (share, _) = path.run(60);
+        assert!((0.3..0.6).contains(&share), "{share}");
+    }
+}
+
+#[test]
+fn only_a_pong_for_sent_bytes_confirms_them_also_past_4_gib() {
+    let (mut sender, now) = (Delivery::default(), Clock::system().now());
+    for _ in 0..5_000 {
+        let position = sender.record_sent(1 << 20, false);
+        let ping = sender.take_lazy_ping().unwrap();
+        sender.on_pong(ping.wrapping_add(2), now);
+        sender.on_pong(ping.wrapping_sub(4 << 20), now);
+        assert!(!sender.is_confirmed(position));
+        sender.on_pong(ping, now);
+        assert!(sender.is_confirmed(position) && !sender.is_confirmed(position + 1));
+    }
+}
