@@ -26,6 +26,7 @@
 //! ```
 //!
 //! `connection` in place of `tor` compares a connection of the library with a raw stream, and fails below 0.9 of its speed.
+//! `answers --released PROGRAM` times small requests beside large transfers on home lines.
 //!
 //! The benchmark fails if the bytes differ or NEBLO reaches less than 0.6 of the chain's speed without delay. It also
 //! fails if any NEBLO process ever needs 64 MiB or more.
@@ -134,6 +135,9 @@ enum Role {
     Tor(tor::Options),
     /// Compare a connection with a raw anonymous stream
     Connection(connection::Options),
+    /// Time small requests beside large transfers on home lines, in turns with an earlier release
+    #[cfg(target_os = "linux")]
+    Answers(network::answers::Options),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -143,6 +147,8 @@ fn main() -> anyhow::Result<()> {
         Some(Role::Chain(link)) => runtime.block_on(link.run()),
         Some(Role::Tor(options)) => runtime.block_on(tor::run(&options)),
         Some(Role::Connection(options)) => runtime.block_on(connection::run(&options)),
+        #[cfg(target_os = "linux")]
+        Some(Role::Answers(options)) => runtime.block_on(network::answers::run(&options)),
         None => match options.lines {
             Lines::Loopback => runtime.block_on(compare::run(&options)),
             #[cfg(target_os = "linux")]

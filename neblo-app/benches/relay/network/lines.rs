@@ -1,23 +1,12 @@
 //! Downloads over home lines, beside a direct connection over the same line.
-//!
-//! Each node has a network namespace. Its line delays packets and loses some, and `tc` limits its upload. The namespaces lead nowhere else.
-
-#[expect(dead_code, reason = "the tests with home routers use more of it")]
-#[path = "../../../tests/home/space.rs"]
-mod space;
-#[expect(dead_code, reason = "the tests with home routers use more of it")]
-#[path = "../../../tests/home/wire.rs"]
-mod wire;
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use anyhow::{anyhow, ensure};
-use tokio::process::Command;
+use anyhow::ensure;
 
-use self::space::Space;
-use self::wire::{Faults, Wire};
+use super::homes::{Faults, Host, Internet, describe_faults, wait_until_ready};
 use super::node::Node;
 use crate::files::{check_file, write_file};
 
@@ -27,30 +16,11 @@ const LINES: [u8; 14] = [20, 50, 10, 40, 5, 10, 40, 20, 10, 50, 5, 20, 40, 10];
 const FAST: u8 = 40;
 /// Its line uploads 40 Mbit/s.
 const KEEPER: usize = 3;
-const READY_WITHIN: Duration = Duration::from_secs(90);
-/// The longest wait of a packet in a line's queue.
-const QUEUE: Duration = Duration::from_millis(60);
 /// Small requests between two hosts, and the bytes of each and of its answer.
 const REQUESTS: usize = 21;
 const REQUEST_SIZE: usize = 100;
 
-/// A computer with its line.
-struct Host {
-    space: Space,
-    address: Ipv4Addr,
-}
-
 impl Host {
-    /// Connects a host to the bridge. Each has a /24 of its own, because NEBLO limits the members from one network.
-    fn connect(internet: &Space, number: u8, line: u8, faults: Faults) -> Result<Self, String> {
-        let (space, address, plug) = (Space::new()?, Ipv4Addr::new(198, 18, number, 2), format!("host{number}"));
-        Wire::lay([(internet, &plug), (&space, "wan")], faults)?;
-        internet.set_links(&[format!("link set {plug} master internet up")])?;
-        space.set_links(&[format!("addr add {address}/15 dev wan"), "link set wan up".to_owned()])?;
-        space.limit_rate("wan", line, QUEUE)?;
-        Ok(Self { space, address })
-    }
-
     /// Starts a server that answers each byte with itself. Returns its port.
     fn start_echo(&self) -> io::Result<u16> {
         let listener = self.space.inside(|| TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)))?;
@@ -105,9 +75,7 @@ fn find_median(values: &mut [f64]) -> f64 {
 
 /// Measures so many new networks, and prints the spread of their medians. Packets between two homes have this round trip and loss.
 pub(crate) async fn run(size: u64, runs: u16, round_trip: Duration, loss: f64) -> anyhow::Result<()> {
-    ensure!((0.0..1.0).contains(&loss), "the loss is a share, such as 0.01");
-    // A packet crosses two lines on each way.
-    let (faults, mut networks) = (Faults { delay: round_trip / 4, loss: loss / 2.0, burst: 1 }, Vec::new());
+    let (faults, mut networks) = (describe_faults(round_trip, loss)?, Vec::new());
     for _ in 0..runs {
         networks.push(measure(size, faults).await?);
     }
@@ -124,11 +92,7 @@ pub(crate) async fn run(size: u64, runs: u16, round_trip: Duration, loss: f64) -
 async fn measure(size: u64, faults: Faults) -> anyhow::Result<[f64; FIGURES.len()]> {
     let [mut shares, mut direct, mut kept, mut kept_direct, mut requests, mut direct_requests] =
         [const { Vec::new() }; 6];
-    let internet =
-        Space::new().map_err(|why| anyhow!("home lines need root, unshare, setpriv, nsenter, ip and tc: {why}"))?;
-    internet.set_links(&["link add internet type bridge", "link set internet up"]).map_err(|why| anyhow!(why))?;
-    let hosts = (1..).zip(LINES).map(|(number, line)| Host::connect(&internet, number, line, faults));
-    let hosts = hosts.collect::<Result<Vec<_>, _>>().map_err(|why| anyhow!(why))?;
+    let (_internet, hosts) = Internet::connect(&LINES, faults)?;
     let dir = tempfile::tempdir()?;
     let nodes = start_nodes(&hosts, dir.path()).await?;
     let (source, target) = (dir.path().join("source"), dir.path().join("target"));
@@ -183,20 +147,10 @@ async fn measure(size: u64, faults: Faults) -> anyhow::Result<[f64; FIGURES.len(
 async fn start_nodes(hosts: &[Host], dir: &std::path::Path) -> anyhow::Result<Vec<Node>> {
     let mut nodes = Vec::<Node>::new();
     for (number, host) in hosts.iter().enumerate() {
-        let mut command = Command::new("nsenter");
-        command.args(["--net", "--target", &host.space.process_id().to_string(), env!("CARGO_BIN_EXE_neblo"), "up"]);
-        for transport in ["tcp/0", "udp/0/quic-v1"] {
-            command.args(["--listen", &format!("/ip4/{}/{transport}", host.address)]);
-        }
+        let command = host.prepare_node(env!("CARGO_BIN_EXE_neblo").as_ref(), &["up"]);
         let bootstrap = nodes.first().map(|node| node.bootstrap.clone());
         nodes.push(Node::spawn(command, &dir.join(format!("node-{number}")), None, bootstrap.as_deref()).await?);
     }
-    let by = Instant::now() + READY_WITHIN;
-    for node in &nodes {
-        while !node.status().await?.ready {
-            ensure!(Instant::now() < by, "the network is not ready in time");
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    }
+    wait_until_ready(&nodes).await?;
     Ok(nodes)
 }

@@ -1,6 +1,10 @@
 //! NEBLO's side: `neblo up` processes, and a pair of them with the given number of relays between them.
 
+#[cfg(target_os = "linux")]
+pub(crate) mod answers;
 mod folder;
+#[cfg(target_os = "linux")]
+mod homes;
 #[cfg(target_os = "linux")]
 pub(crate) mod lines;
 mod node;

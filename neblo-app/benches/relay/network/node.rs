@@ -62,7 +62,7 @@ impl Node {
         round_trip: Option<Duration>,
         bootstrap: Option<&str>,
     ) -> anyhow::Result<Self> {
-        fs::create_dir(dir)?;
+        fs::create_dir_all(dir)?;
         command.env_remove("NEBLO_DATA_DIR").args(["--json", "--network", "bench", "--data-dir"]).arg(dir);
         if let Some(bootstrap) = bootstrap {
             command.args(["--bootstrap", bootstrap]);
