@@ -15,6 +15,8 @@ use crate::net::stream::MAX_CHUNK;
 const LAZY: u32 = 1;
 /// Each pong takes a record of 1 KiB. With fewer, the sender's bursts would be long.
 const PINGS_PER_WINDOW: u64 = 8;
+/// A short path gets only one ping in each such time, because pongs also cost processor time at every relay.
+const MIN_PING_INTERVAL: Duration = Duration::from_millis(8);
 /// Most urgent pings without a pong. A further one waits.
 const MAX_URGENT_PINGS: usize = 256;
 /// Bytes by which small streams may exceed the window.
@@ -31,6 +33,7 @@ struct UrgentPing {
     /// `None` if it left on an earlier path.
     sent: Option<Instant>,
     in_flight: u64,
+    limit: u64,
     covered: u64,
 }
 
@@ -120,12 +123,19 @@ impl Delivery {
     pub(super) fn take_urgent_ping(&mut self, now: Instant) -> Option<u32> {
         let last = self.urgent.back().map_or(self.confirmed, |ping| ping.position);
         let (covered, in_flight) = (self.position - last, self.position - self.confirmed);
-        let interval = (self.window.limit() / PINGS_PER_WINDOW).max(MAX_CHUNK as u64);
+        let pings = self.target_rtt().map_or(PINGS_PER_WINDOW, |rtt| rtt.div_duration_f64(MIN_PING_INTERVAL) as u64);
+        let interval = (self.window.limit() / pings.clamp(1, PINGS_PER_WINDOW)).max(MAX_CHUNK as u64);
         let is_blocked = self.urgent.is_empty() && !self.has_room(false);
         if covered < interval && self.wanted <= last && !is_blocked || self.urgent.len() >= MAX_URGENT_PINGS {
             return None;
         }
-        self.urgent.push_back(UrgentPing { position: self.position, sent: Some(now), in_flight, covered });
+        self.urgent.push_back(UrgentPing {
+            position: self.position,
+            sent: Some(now),
+            in_flight,
+            limit: self.window.limit(),
+            covered,
+        });
         self.pinged = self.position;
         Some((self.position as u32) << 1)
     }
@@ -144,9 +154,9 @@ impl Delivery {
         }
         self.confirmed = position;
         let answered = self.urgent.partition_point(|ping| ping.position <= position);
-        for UrgentPing { sent, in_flight, covered, .. } in self.urgent.drain(..answered) {
+        for UrgentPing { sent, in_flight, limit, covered, .. } in self.urgent.drain(..answered) {
             if let Some(sent) = sent {
-                self.window.update(Sample { sent, answered: now, in_flight, covered });
+                self.window.update(Sample { sent, answered: now, in_flight, limit, covered });
             }
         }
         self.measure_empty_path();

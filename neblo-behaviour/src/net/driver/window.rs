@@ -5,23 +5,30 @@
 
 use std::time::{Duration, Instant};
 
-/// The windows have at least two records, so that one can travel while the other is confirmed.
+/// A window has at least two records, so that one can travel while the other is confirmed.
 const MIN_WINDOW: f64 = 32.0 * 1024.0;
 /// Half a second of a line of 2 Mbit/s.
 const INITIAL_WINDOW: f64 = 128.0 * 1024.0;
 /// The most that a connection keeps for sending again.
 const MAX_WINDOW: f64 = crate::net::segments::MAX_KEPT as f64;
 /// The target, in round trips of the empty path.
-const TARGET_GAIN: f64 = 1.4;
-/// The target, in round trips with half the window. This one counts where others keep a queue. Above 4/3, two connections in one queue
-/// would drive each other up.
-const SHARED_TARGET_GAIN: f64 = 1.25;
+const TARGET_GAIN: f64 = 1.35;
+/// Where others keep a queue, the target counts that this many times. Above 4/3, two connections in one queue would drive each other up.
+const SHARED_QUEUE_GAIN: f64 = 1.32;
+/// It then counts the empty path only this many times, because jitter looks like a short queue of others.
+const SHARED_TARGET_GAIN: f64 = 1.17;
 /// The target allows at least this queue. Busy computers delay bytes that long without any.
 const MIN_QUEUE: Duration = Duration::from_millis(25);
-/// Late round trips in a row that end the slow start. A lost packet makes one or two late.
-const SLOW_START_EXIT: u32 = 3;
+/// Late pongs in a row that end the slow start: those of three round trips. Links that were idle delay the first bytes without being full.
+const SLOW_START_EXIT: u32 = 24;
+/// A pong that exceeds the target by half counts as so many.
+const VERY_LATE: u32 = 8;
+/// If the round trip is this factor below the target, the path has no queue. The window then grows three times as fast.
+const EMPTY_PATH_HEADROOM: f64 = 1.2;
 /// Interval at which it halves the window for one round trip, to learn how much of the queue is its own. BBR has the same.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// If half the window keeps this part of the rate, nobody else takes the room.
+const KEPT_RATE: f64 = 0.85;
 
 /// The answer to one ping.
 #[derive(Clone, Copy, Debug)]
@@ -30,18 +37,20 @@ pub(super) struct Sample {
     pub(super) answered: Instant,
     /// Bytes that were under way when the ping left. They have all arrived since.
     pub(super) in_flight: u64,
+    /// The limit at that time.
+    pub(super) limit: u64,
     /// Bytes since the ping before.
     pub(super) covered: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Phase {
-    /// The window doubles in each round trip. This counts the late ones in a row.
+    /// The window doubles in each round trip. This counts the late pongs in a row.
     SlowStart(u32),
     /// It follows the rate. `peak` is its largest size since the last probe.
     Steady { since: Instant, peak: f64 },
-    /// Only half of it is used.
-    Probing { since: Instant },
+    /// Only half of it is used. `rate` is the bytes a second that all of it has carried.
+    Probing { since: Instant, rate: f64 },
 }
 
 /// The window of one path.
@@ -61,6 +70,11 @@ impl Default for Window {
     }
 }
 
+fn find_target(min_rtt: Duration, recent_rtt: Duration) -> Duration {
+    let shared = min_rtt.mul_f64(SHARED_TARGET_GAIN) + recent_rtt.saturating_sub(min_rtt).mul_f64(SHARED_QUEUE_GAIN);
+    min_rtt.mul_f64(TARGET_GAIN).max(min_rtt + MIN_QUEUE).max(shared)
+}
+
 impl Window {
     /// Returns the bytes that may be under way now.
     pub(super) fn limit(&self) -> u64 {
@@ -69,43 +83,57 @@ impl Window {
 
     /// Returns the round trip that it aims at, once it has measured one.
     pub(super) fn target(&self) -> Option<Duration> {
-        let alone = self.min_rtt?.mul_f64(TARGET_GAIN).max(self.min_rtt? + MIN_QUEUE);
-        Some(alone.max(self.recent_rtt.mul_f64(SHARED_TARGET_GAIN)))
+        Some(find_target(self.min_rtt?, self.recent_rtt))
     }
 
     pub(super) fn update(&mut self, sample: Sample) {
         let (now, in_flight) = (sample.answered, sample.in_flight as f64);
         let rtt = now.saturating_duration_since(sample.sent).max(Duration::from_micros(1));
-        self.min_rtt = Some(self.min_rtt.unwrap_or(rtt).min(rtt));
+        let min_rtt = *self.min_rtt.insert(self.min_rtt.unwrap_or(rtt).min(rtt));
         self.recent_rtt = self.recent_rtt.min(rtt);
-        let target = self.target().unwrap_or(rtt);
-        let (is_late, fitting) = (rtt > target, in_flight * target.div_duration_f64(rtt).min(2.0));
+        let target = find_target(min_rtt, self.recent_rtt);
+        let has_queue = find_target(min_rtt, rtt) > find_target(min_rtt, min_rtt);
+        let headroom = target.div_duration_f64(rtt).min(2.0);
+        // Bytes leave in bursts, so a sender that fills its window has a little less under way at most pings.
+        let used =
+            if 4 * sample.in_flight >= 3 * sample.limit { in_flight.max(sample.limit as f64) } else { in_flight };
+        let (is_late, fitting, rate) = (rtt > target, used * headroom, in_flight / rtt.as_secs_f64());
         self.phase = match self.phase {
+            // So few bytes say nothing about the path's rate.
+            Phase::SlowStart(_) if in_flight < MIN_WINDOW => self.phase,
             Phase::SlowStart(_) if !is_late => {
                 self.resize(self.size.max(2.0 * in_flight));
                 Phase::SlowStart(0)
             }
-            // So few bytes say nothing about the path's rate.
-            Phase::SlowStart(_) if in_flight < MIN_WINDOW => self.phase,
-            Phase::SlowStart(late) if late + 1 < SLOW_START_EXIT => Phase::SlowStart(late + 1),
+            Phase::SlowStart(late @ ..SLOW_START_EXIT) => {
+                self.resize(self.size.max(2.0 * fitting));
+                Phase::SlowStart(late + if rtt > target + target / 2 { VERY_LATE } else { 1 })
+            }
             Phase::SlowStart(_) => {
-                self.resize(fitting.max(self.size / 2.0));
+                self.resize(fitting.max(self.size / 4.0));
                 Phase::Steady { since: now, peak: self.size }
             }
             Phase::Steady { since, peak } => {
                 // A sender that has little to send keeps its window, and one stall does not take all of it.
                 let goal = if is_late { fitting.clamp(self.size / 2.0, self.size) } else { fitting.max(self.size) };
-                self.resize(self.size + (goal - self.size) * (sample.covered as f64 / self.size).min(1.0));
-                match is_late && (self.size < peak / 2.0 || now >= since + PROBE_INTERVAL) {
-                    true => Phase::Probing { since: now },
+                let weight = sample.covered as f64 / self.size * if headroom > EMPTY_PATH_HEADROOM { 3.0 } else { 1.0 };
+                self.resize(self.size + (goal - self.size) * weight.min(1.0));
+                match has_queue && (self.size < peak / 2.0 || now >= since + PROBE_INTERVAL) {
+                    true => Phase::Probing { since: now, rate },
                     false => Phase::Steady { since, peak: peak.max(self.size) },
                 }
             }
-            Phase::Probing { since } if sample.sent >= since && in_flight <= (self.size + MIN_WINDOW) / 2.0 => {
+            Phase::Probing { since, .. } if sample.sent < since => Phase::Probing { since, rate },
+            Phase::Probing { .. } if in_flight > (self.size + MIN_WINDOW) / 2.0 => self.phase,
+            // Half of it still keeps a queue, and that is its own.
+            Phase::Probing { rate: before, .. } if has_queue && rate > before * KEPT_RATE && self.size > MIN_WINDOW => {
+                self.resize(self.size / 2.0);
+                Phase::Probing { since: now, rate }
+            }
+            Phase::Probing { .. } => {
                 self.recent_rtt = rtt;
                 Phase::Steady { since: now, peak: self.size }
             }
-            Phase::Probing { .. } => self.phase,
         };
     }
 

@@ -24,6 +24,15 @@ pub(in crate::net) enum Progress {
     Done,
 }
 
+/// The state of a flush that has not returned.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Flush {
+    /// The driver has not run since. Some programs never poll a flush again, and have not cancelled anything.
+    Requested,
+    /// It waits like a write. A program that flushes after each write waits only here.
+    Blocked,
+}
+
 /// Tells the driver that one stream has changed.
 struct DriverWaker(Arc<Control>, u32);
 
@@ -55,6 +64,7 @@ struct State {
     is_claimed: bool,
     /// The last write has not succeeded, so the program had more to say.
     is_unfinished: bool,
+    flush: Option<Flush>,
     /// The program has reset it, so its bytes do not wait for the reader.
     is_reset: bool,
     /// The other end has dropped or refused it.
@@ -100,7 +110,7 @@ impl SharedStream {
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
         let (was_sent, taken) = (state.output.is_sent(), state.output.write(bytes));
-        state.is_unfinished = taken == 0 && !bytes.is_empty();
+        (state.is_unfinished, state.flush) = (taken == 0 && !bytes.is_empty(), None);
         if state.is_unfinished {
             self.writer.register(cx.waker());
             return Poll::Pending;
@@ -113,11 +123,14 @@ impl SharedStream {
     }
 
     pub(super) fn poll_flush(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
         if state.has_lost_output || state.permit.is_none() {
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
         if !state.output.is_sent() {
+            if *state.flush.get_or_insert(Flush::Requested) == Flush::Requested {
+                self.driver.wake_by_ref();
+            }
             self.writer.register(cx.waker());
             return Poll::Pending;
         }
@@ -163,7 +176,8 @@ impl SharedStream {
     /// Ends the stream for a user that has dropped it.
     pub(super) fn abandon(&self) {
         let state = &mut *self.state.lock();
-        if state.is_claimed && !state.is_unfinished && !std::thread::panicking() {
+        let is_cancelled = state.is_unfinished || state.flush == Some(Flush::Blocked);
+        if state.is_claimed && !is_cancelled && !std::thread::panicking() {
             self.write_end(state);
         }
         state.permit = None;
@@ -187,6 +201,7 @@ impl SharedStream {
             charge: control.account.open_charge(),
             is_claimed: false,
             is_unfinished: false,
+            flush: None,
             is_reset: false,
             is_released: false,
             has_lost_output: false,
@@ -201,7 +216,8 @@ impl SharedStream {
     }
 
     pub(in crate::net) fn check_progress(&self) -> Progress {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
+        state.flush = state.flush.filter(|_| !state.output.is_sent()).and(Some(Flush::Blocked));
         match (state.output.is_sent(), &state.permit) {
             (false, _) => Progress::Sending,
             (true, Some(_)) => Progress::Idle,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use super::publications::CONNECT_TIMEOUT;
 use super::service_link::{Target, check_name};
 use super::{Finder, Handle, RETRY_AFTER};
 use crate::protocol::interface::{Failure, Hit, Refusal, key_query};
@@ -82,13 +83,15 @@ impl Handle {
         let began = clock.now();
         self.ready().await?;
         let mut opening = pin!(self.keep_opening(target, early, &last));
+        // A service that was the leader has also kept this node waiting.
+        let patience = OFFLINE_AFTER.saturating_sub(clock.elapsed(began)).max(CONNECT_TIMEOUT);
         loop {
             let left = self.deadline.saturating_sub(clock.elapsed(began));
-            if let Ok(opened) = clock.timeout(left.min(OFFLINE_AFTER), &mut opening).await {
+            if let Ok(opened) = clock.timeout(left.min(patience), &mut opening).await {
                 return opened;
             }
             let failure = explain_attempts(self.explain_timeout(self.allow_weak).await, last.lock().clone());
-            if failure == Failure::NotFound || left <= OFFLINE_AFTER {
+            if failure == Failure::NotFound || left <= patience {
                 return Err(failure);
             }
         }

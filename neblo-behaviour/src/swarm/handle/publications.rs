@@ -11,7 +11,7 @@ use crate::protocol::interface::{Announcement, Answer, Command, Failure, Hit, Pu
 use crate::swarm::stream::{AnonymousStream, ConnectCall, MAX_EARLY_DATA};
 
 /// Time limit for a stream, from the command to the end of the handshake.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// # Your own search
 ///

@@ -51,3 +51,15 @@ fn close_fails_if_the_other_end_has_restarted_or_is_silent_for_30_s() {
         });
     }
 }
+
+#[test]
+fn a_writer_that_is_cancelled_in_a_flush_has_not_finished() {
+    run(async |net| {
+        let nodes = net.start_nodes(4).await;
+        let (_listener, caller, callee) = connect(nodes[1].handle(), nodes[2].handle()).await;
+        let (mut near, mut far) = open(&caller, &callee).await;
+        let writing = async move { while near.write_all(&[7; 5_000]).await.and(near.flush().await).is_ok() {} };
+        assert!(net.clock().timeout(SECOND, writing).await.is_err());
+        assert_eq!(read_all(&mut far).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    });
+}
