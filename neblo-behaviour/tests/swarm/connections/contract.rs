@@ -24,6 +24,8 @@ use super::*;
 const RESUME_TIMEOUT: Duration = Duration::from_secs(200);
 /// Time after which a call that still waits counts as hanging. It allows for the programs' pauses, and for slow relays.
 const HANG_TIMEOUT: Duration = RESUME_TIMEOUT.saturating_add(Duration::from_secs(600));
+/// Bytes a second that each relay carries on the slowest lines.
+const SLOWEST_RELAYS: u64 = 125_000;
 
 fn choose<T: Copy>(rng: &mut StdRng, options: &[T]) -> T {
     options[rng.random_range(0..options.len())]
@@ -35,20 +37,20 @@ fn draw_time(rng: &mut StdRng, longest: &[u64]) -> Duration {
     Duration::from_millis(rng.random_range(0..=longest))
 }
 
-async fn start_circle(net: &Testnet, rng: &mut StdRng) -> Vec<Member> {
+async fn start_circle(net: &Testnet, rng: &mut StdRng) -> (Vec<Member>, Recorder) {
     net.set_delay(Duration::from_millis(choose(rng, &[1, 20, 20, 60])));
-    let (count, rate) = (rng.random_range(4..=8), choose(rng, &[None, None, Some(500_000), Some(125_000)]));
+    let (count, rate) = (rng.random_range(4..=8), choose(rng, &[None, None, Some(500_000), Some(SLOWEST_RELAYS)]));
     let start =
         async move |builder: neblo_testing::neblo_host::Builder| Ok((builder.with_relay_rate(rate).start().await?, ()));
     let mut members = net.start_circle_with(count, start).await;
     // The founder leads, and may so get any role.
     members.rotate_left(rng.random_range(0..count));
-    members
+    (members, Recorder::new(net.clock(), rate == Some(SLOWEST_RELAYS)))
 }
 
 async fn record_history(net: &Testnet) -> History {
     let rng = &mut StdRng::seed_from_u64(net.seed());
-    let (mut members, recorder) = (start_circle(net, rng).await, Recorder::new(net.clock()));
+    let (mut members, recorder) = start_circle(net, rng).await;
     let (mut programs, mut listeners) = (Vec::new(), Vec::new());
     for connection in 0..rng.random_range(1..=2) {
         let ends = [0, rng.random_range(1..=2)];

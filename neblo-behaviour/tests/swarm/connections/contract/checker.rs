@@ -81,11 +81,10 @@ impl<'a> Checker<'a> {
 
     /// Returns whether the other end may have refused a stream by then.
     fn may_be_refused(&self, side: Side, by: Duration) -> bool {
-        self.has_called(
-            self.find_opposite(side),
-            &[RefuseStreams, CloseConnection, DropConnection, Shutdown, Leave],
-            by,
-        )
+        let (other, actions) =
+            (self.find_opposite(side), [RefuseStreams, CloseConnection, DropConnection, Shutdown, Leave]);
+        // Some fatal accidents are a leave.
+        self.has_called(other, &actions, by) || self.has_died(other, by)
     }
 
     /// Returns when the writer has finished a message, unless it has broken it off.
@@ -107,13 +106,22 @@ impl<'a> Checker<'a> {
         read.outcome == Outcome::Cancelled || read.bytes == write.bytes && (read.outcome == Outcome::Ok || !needs_end)
     }
 
+    fn has_lost_bytes(&self, side: Side) -> bool {
+        self.history.calls.iter().any(|call| call.side == side && call.action == Write && !self.has_arrived(call))
+    }
+
     fn check_read(&self, read: &Call) -> Verdicts {
         let accepted = self.find(read.message, Write).map_or(0, |write| write.bytes);
         let is_whole = read.bytes == accepted && self.find_finish(read.message).is_some();
         let writer = self.find_opposite(read.side);
         let is_told = self.list_endings(writer, &[Shutdown, Leave]).all(|leave| {
             let due = leave.time.end.max(read.time.start).saturating_add(LEAVE_NOTICE);
-            read.time.end <= due || !self.is_calm(due, Some(writer.member))
+            // `leave` does not wait for the first window of a path, which takes the slowest relays several seconds.
+            let is_behind_bytes = leave.action == Leave
+                && self.history.has_slowest_relays
+                && leave.time.start < LEAVE_NOTICE
+                && self.has_lost_bytes(writer);
+            read.time.end <= due || is_behind_bytes || !self.is_calm(due, Some(writer.member))
         });
         vec![
             ("only accepted bytes are read", read.bytes <= accepted),

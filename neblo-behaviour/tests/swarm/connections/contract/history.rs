@@ -73,6 +73,7 @@ pub(super) struct Accident {
 pub(super) struct History {
     pub(super) calls: Vec<Call>,
     pub(super) accidents: Vec<Accident>,
+    pub(super) has_slowest_relays: bool,
     messages: u32,
 }
 
@@ -85,8 +86,9 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    pub(super) fn new(clock: &Clock) -> Self {
-        Self { history: Arc::default(), clock: clock.clone(), start: clock.now() }
+    pub(super) fn new(clock: &Clock, has_slowest_relays: bool) -> Self {
+        let history = History { has_slowest_relays, ..History::default() };
+        Self { history: Arc::new(history.into()), clock: clock.clone(), start: clock.now() }
     }
 
     /// Returns the number of a new request. Its answer has the next one.
