@@ -81,7 +81,7 @@ fn a_connector_reaches_only_listeners_and_shares_one_connection() {
 fn an_idle_visitor_gives_its_place_back() {
     run(async |net| {
         let nodes = net.start_nodes(4).await;
-        let options = neblo_testing::net::ListenOptions::default().with_max_connections(1);
+        let options = neblo_behaviour::net::ListenOptions::default().with_max_connections(1);
         let listener = nodes[1].handle().listen_with("site", options).await.unwrap();
         let url = format!("http://{}/", listener.address());
         tokio::spawn(axum::serve(listener, create_site()).into_future());

@@ -45,6 +45,9 @@ pub(crate) struct Options {
     /// The share of the packets that is lost between two homes
     #[arg(long, default_value_t = 0.002)]
     loss: f64,
+    /// Tell each node the speed of its line. Its own measurement varies by a fifth, and so does the rate that it relays
+    #[arg(long)]
+    known_lines: bool,
     /// Measure the traffic of a quiet connection instead
     #[arg(long)]
     quiet: bool,
@@ -86,7 +89,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
 
 async fn measure_circle(options: &Options, program: &Path, number: usize, figures: &mut Figures) -> anyhow::Result<()> {
     let faults = describe_faults(Duration::from_millis(options.delay), options.loss)?;
-    let circle = Circle::start(program, &options.uploads, faults).await?;
+    let circle = Circle::start(program, &options.uploads, faults, options.known_lines).await?;
     for pair in number * options.pairs..(number + 1) * options.pairs {
         let ends = [0, 3].map(|offset| 1 + (2 * pair + offset) % (options.uploads.len() - 1));
         let service = Service::start(&circle.hosts[ends[0]])?;

@@ -11,6 +11,8 @@ use crate::network::node::Node;
 
 /// Time for the members to measure their lines, and to move their paths to the fast ones.
 const SETTLING: Duration = Duration::from_secs(20);
+/// Kilobytes that a line carries in each megabit, without the headers of packets.
+const PAYLOAD_PER_MEGABIT: u32 = 117;
 
 pub(super) struct Circle {
     pub(super) nodes: Vec<Node>,
@@ -21,11 +23,21 @@ pub(super) struct Circle {
 }
 
 impl Circle {
-    pub(super) async fn start(program: &Path, uploads: &[u8], faults: Faults) -> anyhow::Result<Self> {
+    pub(super) async fn start(
+        program: &Path,
+        uploads: &[u8],
+        faults: Faults,
+        known_lines: bool,
+    ) -> anyhow::Result<Self> {
         let ((internet, hosts), dir) = (Internet::connect(uploads, faults)?, tempfile::tempdir()?);
         let mut nodes = Vec::<Node>::new();
         for (number, host) in hosts.iter().enumerate() {
             let data_dir = dir.path().join(format!("node-{number}"));
+            if known_lines {
+                let rate = u32::from(uploads[number]) * PAYLOAD_PER_MEGABIT;
+                std::fs::create_dir(&data_dir)?;
+                std::fs::write(data_dir.join("neblo.toml"), format!("[limits]\nrelayed_rate = \"{rate} kB/s\"\n"))?;
+            }
             let run = async |args: &[&str], data_dir: &Path| {
                 let output = host.prepare(program, args).arg("--data-dir").arg(data_dir).output().await?;
                 anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
