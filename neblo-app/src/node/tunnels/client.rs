@@ -162,7 +162,7 @@ fn explain_failure(failure: &Failure) -> NodeProblem {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncReadExt, duplex};
+    use tokio::io::duplex;
     use tokio::time::timeout;
     use tokio_util::compat::TokioAsyncReadCompatExt;
 
@@ -181,7 +181,7 @@ mod tests {
         for key in (0..).take(CLOSE_IDLE_AT) {
             let (stream, service) = duplex(1024);
             tunnels.for_key([key; 32]).unwrap().lock().await.tunnel = Some(Tunnel::new(stream.compat()));
-            services.push(service);
+            services.push(crate::tasks::spawn(crate::streams::tunnel::accept(service.compat(), drop)));
         }
         let busy = tunnels.for_key([0; 32]).unwrap().lock().await.tunnel.clone().unwrap();
         let _connection = busy.open().await.unwrap();
@@ -189,9 +189,7 @@ mod tests {
         let left: Vec<_> = tunnels.by_key.lock().keys().map(|key| key[0]).collect();
         assert_eq!(left, [0, 99]);
         for service in services.iter_mut().skip(1) {
-            let mut last_bytes = Vec::new();
-            let closed = timeout(Duration::from_secs(20), service.read_to_end(&mut last_bytes)).await;
-            closed.expect("in time").unwrap();
+            timeout(Duration::from_secs(20), service).await.expect("in time").unwrap();
         }
         assert!(busy.is_open());
     }

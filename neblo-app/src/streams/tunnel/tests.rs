@@ -247,7 +247,17 @@ async fn a_tunnel_that_is_full_in_both_directions_goes_on() {
     let frames = [&ping[..], &[0; 4], &data[4..8], &16_384u32.to_be_bytes(), &[0; 16_384]].concat();
     in_time(there.write_all(&frames)).await.unwrap();
     in_time(there.read_exact(&mut vec![0; length])).await.unwrap();
-    assert_eq!(read_header(&mut there).await, [0, 2, 0, 2, 0, 0, 0, 0, 0, 0, 0, 9]);
+    // The other frames of that turn come before the pong.
+    let pong = loop {
+        match read_header(&mut there).await {
+            [_, 0, .., high, low] => {
+                _ = in_time(there.read_exact(&mut vec![0; u16::from_be_bytes([high, low]).into()])).await.unwrap()
+            }
+            [_, 2, _, 1, ..] => {}
+            header => break header,
+        }
+    };
+    assert_eq!(pong, [0, 2, 0, 2, 0, 0, 0, 0, 0, 0, 0, 9]);
 }
 
 #[tokio::test]

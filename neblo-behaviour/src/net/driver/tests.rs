@@ -69,9 +69,9 @@ async fn a_released_receiver_gets_no_more_streams_than_it_holds() {
 
 #[tokio::test]
 async fn a_stream_that_a_released_end_refuses_fails_the_close() {
-    let (connection, _) = connect_to_released();
-    let written = connection.open_stream().await.unwrap().write_all(b"hi").await;
-    assert!(written.is_ok());
+    let (connection, mut accepted) = connect_to_released();
+    connection.open_stream().await.unwrap().write_all(b"hi").await.unwrap();
+    drop(in_time(accepted.recv()).await);
     assert_eq!(in_time(connection.close()).await.unwrap_err().kind(), ErrorKind::ConnectionRefused);
 }
 
@@ -105,13 +105,17 @@ fn fuzz(run: Run) {
         let ((here, there), cx) = (duplex(1 << 20), &mut Context::from_waker(Waker::noop()));
         let (driver, connection) = Driver::new(here.compat(), Mode::Server, Account::default(), Clock::system());
         let (mut running, mut there) = (Box::pin(driver.run().fuse()), there.compat());
+        let mut has_accepted = false;
         for part in bytes.chunks(7) {
             let _ended = (there.write_all(part).now_or_never(), running.poll_unpin(cx));
-            let accepted = connection.accept_stream().now_or_never();
-            let _broken = accepted.and_then(Result::ok).map(|mut stream| stream.write_all(b"hi").now_or_never());
+            if let Some(Ok(mut stream)) = connection.accept_stream().now_or_never() {
+                let _broken = stream.write_all(b"hi").now_or_never();
+                has_accepted = true;
+            }
         }
         drop(running);
-        connection.close().now_or_never().expect("it has ended").is_ok()
+        assert!(connection.close().now_or_never().is_some(), "it has ended");
+        has_accepted
     });
 }
 

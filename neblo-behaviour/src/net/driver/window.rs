@@ -19,7 +19,7 @@ const SHARED_QUEUE_GAIN: f64 = 1.32;
 const SHARED_TARGET_GAIN: f64 = 1.17;
 /// The target allows at least this queue. Busy computers delay bytes that long without any.
 const MIN_QUEUE: Duration = Duration::from_millis(25);
-/// Late pongs in a row that end the slow start: those of three round trips. Links that were idle delay the first bytes without being full.
+/// Late pongs that end the slow start: those of three round trips. Links that were idle delay the first bytes without being full.
 const SLOW_START_EXIT: u32 = 24;
 /// A pong that exceeds the target by half counts as so many.
 const VERY_LATE: u32 = 8;
@@ -45,7 +45,7 @@ pub(super) struct Sample {
 
 #[derive(Clone, Copy, Debug)]
 enum Phase {
-    /// The window doubles in each round trip. This counts the late pongs in a row.
+    /// The window doubles in each round trip. This counts the late pongs since it last did.
     SlowStart(u32),
     /// It follows the rate. `peak` is its largest size since the last probe.
     Steady { since: Instant, peak: f64 },
@@ -101,8 +101,12 @@ impl Window {
         self.phase = match self.phase {
             // So few bytes say nothing about the path's rate.
             Phase::SlowStart(_) if in_flight < MIN_WINDOW => self.phase,
+            // The start of a burst is in time even if its end fills a queue.
+            Phase::SlowStart(late) if !is_late && 2.0 * in_flight < self.size => {
+                Phase::SlowStart(late.saturating_sub(1))
+            }
             Phase::SlowStart(_) if !is_late => {
-                self.resize(self.size.max(2.0 * in_flight));
+                self.resize(2.0 * in_flight);
                 Phase::SlowStart(0)
             }
             Phase::SlowStart(late @ ..SLOW_START_EXIT) => {
