@@ -49,7 +49,7 @@ impl Simulation {
         self.trace.add(u64::from(peer));
         self.touched.push(peer);
         let mut out = self.spare_outputs.pop().unwrap_or_default();
-        host.node.process(self.now, unix, &mut host.rng, input, &mut out);
+        host.node.process(self.now, unix.saturating_add_signed(host.clock_offset), &mut host.rng, input, &mut out);
         for output in out.drain(..) {
             self.carry_out(peer, output);
         }

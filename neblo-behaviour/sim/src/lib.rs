@@ -88,6 +88,8 @@ struct Host {
     frozen: bool,
     /// When it was last suspended.
     frozen_at: Time,
+    /// Seconds by which its date is ahead.
+    clock_offset: i64,
     /// Connected peers that died and restarted, and do not know this connection.
     stale: BTreeSet<u32>,
     multicast: MulticastState,
@@ -233,6 +235,7 @@ impl Simulation {
             alive: true,
             frozen: false,
             frozen_at: Time(0),
+            clock_offset: 0,
             stale: BTreeSet::new(),
             multicast: MulticastState::default(),
             missed: Vec::new(),
@@ -294,6 +297,11 @@ impl Simulation {
     /// Returns the simulated date, in seconds since 1970.
     pub fn unix(&self) -> u64 {
         self.start + self.now.0 / 1_000_000
+    }
+
+    /// Sets a host's date ahead by so many seconds. Unlike a real node, it does not correct that by the clocks of its peers.
+    pub fn set_clock_offset(&mut self, peer: u32, seconds: i64) {
+        self.hosts[peer as usize].clock_offset = seconds;
     }
 
     /// Replaces the simulator's own application on all hosts.

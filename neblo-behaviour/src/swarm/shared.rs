@@ -19,7 +19,7 @@ use crate::swarm::catalogue::CatalogueCopy;
 use crate::swarm::counters::Counters;
 use crate::swarm::offers::Offers;
 use crate::swarm::open_connections::OpenConnections;
-use crate::swarm::posts::{PostIndex, UnsavedPosts};
+use crate::swarm::posts::{Drafts, PostIndex, UnsavedPosts};
 use crate::swarm::rate_limit::RateLimiter;
 use crate::swarm::stream::OpenStream;
 use crate::swarm::tasks::Task;
@@ -64,6 +64,7 @@ pub(crate) struct Shared {
     pub(crate) limiter: RateLimiter,
     pub(crate) catalogue: Mutex<CatalogueCopy>,
     pub(crate) posts: Mutex<PostIndex>,
+    pub(crate) drafts: Mutex<Drafts>,
     pub(crate) unsaved_posts: Mutex<UnsavedPosts>,
     pub(crate) clock: Clock,
     pub(crate) budget: MemoryBudget,
@@ -100,6 +101,7 @@ impl Shared {
             limiter: RateLimiter::new(config.relay_rate),
             catalogue: Mutex::default(),
             posts: Mutex::default(),
+            drafts: Mutex::default(),
             unsaved_posts: Mutex::default(),
             clock: config.clock.clone(),
             budget: config.budget.clone().unwrap_or_default(),
@@ -156,6 +158,7 @@ impl Shared {
         self.offers.lock().close();
         self.catalogue.lock().close();
         self.posts.lock().close();
+        self.unsaved_posts.lock().close();
     }
 }
 

@@ -1,4 +1,4 @@
-//! Topics: post to everybody in a circle, and nobody learns who posts or reads.
+//! Topics: post to everybody in a circle, without your name or address on the post.
 //!
 //! ```
 //! use futures::StreamExt;
@@ -21,44 +21,35 @@
 //! - **Every member gets every post,** whether its program reads the topic or not. So any member can read any topic. Encrypt what is
 //!   only for some.
 //! - **Each post takes a path of its own.** Only your first relay can tell that two posts have one author.
-//! - **A post has at most 8 KiB, and stays for 30 days.** It outlasts its author's visit and a change of leader. `neblo-host` saves
-//!   posts across restarts. With your own swarm, call [`Handle::attach_post_storage`].
-//! - **A circle has room for 4 MiB of posts a day,** and takes 20 posts a second. Each counts with 160 bytes more than its topic and
-//!   payload. A flood can use up the day, but pushes out no post.
+//! - **Every member sees who is online when a post appears,** and one of those wrote it. [`Topic::post_later`] hands the post to a
+//!   *holder* instead. It appears with all others of its batch, by default every third day at 04:00 UTC. Let a computer that is always on
+//!   call [`Handle::hold_posts`].
 //! - **An open network has no topics,** because strangers could fill them.
 //!
-//! # Posting later
-//!
-//! Every member sees who is online when a post appears. [`Topic::post_later`] hides you among all who were here since the last batch.
-//! It hands the post to a *holder*, and you may go offline. The post appears with all others of its batch, by default every third day
-//! at 04:00 UTC.
-//!
-//! Let a computer that is always on call [`Handle::hold_posts`]. A holder that is off at the time of a batch waits for the next one.
-//! **The holder still sees the moment of each handover.** Relays and leader do not, because all members send cover traffic.
+#![doc = include_str!("CONTRACT.md")]
 
+mod cursor;
 mod reader;
 mod receipt;
 
 use std::time::{Duration, SystemTime};
 
-use rand::RngExt;
-
+pub use self::cursor::{Cursor, InvalidCursor};
 pub use self::reader::{Posts, TopicEvent};
 pub use self::receipt::{InvalidToken, Receipt, WithdrawalToken};
 pub use crate::protocol::interface::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord};
 use crate::protocol::interface::{Failure, TopicEntry};
 use crate::swarm::Handle;
+use crate::swarm::posts::{Draft, to_day, to_system_time};
 pub use crate::swarm::posts::{Post, PostId};
-use crate::swarm::posts::{SECONDS_PER_DAY, to_system_time};
 
+const TOO_LONG: Failure = Failure::Invalid("a post has at most 8 KiB");
 /// Pause before another attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Attempts after a refusal that may not last: a new leader has yet to hear of its holders, or a batch has just passed.
 const MAX_REFUSED_ATTEMPTS: u32 = 6;
-
-fn to_day(unix: u64) -> u32 {
-    u32::try_from(unix / SECONDS_PER_DAY).unwrap_or(u32::MAX)
-}
+/// Days after its own on which a post can still be there, if its author has tried it again a week later.
+const LONGEST_STAY_DAYS: u32 = POST_LIFETIME_DAYS + 8;
 
 /// # Topics
 ///
@@ -94,31 +85,39 @@ impl Topic {
 
     /// Reads the topic: first what this node has, in the order of its appearance, and then what comes.
     ///
-    /// A stream yields each post once. A later stream starts over, so remember the [ids](Post::id) that you have handled. Reading sends
-    /// nothing, and a slow reader loses nothing. The stream ends with the node.
+    /// A stream yields each post once. Reading sends nothing, and a slow reader loses nothing. The stream ends with the node.
     pub fn read(&self) -> Posts {
-        Posts::new(self.handle.shared.clone(), self.name.as_bytes())
+        Posts::new(self.handle.shared.clone(), self.name.as_bytes(), None)
     }
 
-    /// Posts to the topic, and returns once the leader has the post. All members that are online get it at once.
+    /// Reads on from the [cursor](Posts::cursor) of an earlier stream, also after a restart. It also yields [`TopicEvent::CaughtUp`].
+    pub fn read_from(&self, cursor: Cursor) -> Posts {
+        Posts::new(self.handle.shared.clone(), self.name.as_bytes(), Some(cursor))
+    }
+
+    /// Posts to the topic, and returns once the leader and another member have the post. All members that are online get it at once.
+    ///
+    /// After a failure, the post may still appear. Call again with the same payload: it does not double, and you get its receipt.
     ///
     /// # Errors
     ///
     /// - [`Invalid`](Failure::Invalid): the payload has more than [`MAX_POST`] bytes.
-    /// - [`NoRoom`](Failure::NoRoom): the circle's room for today is used up.
-    /// - [`Overloaded`](Failure::Overloaded): the circle gets too many posts a second, or 64 of this node's are under way.
+    /// - [`NoRoom`](Failure::NoRoom): the topic's room for today is used up.
+    /// - [`Overloaded`](Failure::Overloaded): the topic gets too many posts a second, or 64 of this node's are under way.
     /// - [`OldLeader`](Failure::OldLeader), [`ClocksDiffer`](Failure::ClocksDiffer): the leader cannot take it.
-    /// - All failures of [`Handle::ready`], at the deadline. The post may still appear after [`TimedOut`](Failure::TimedOut).
+    /// - All failures of [`Handle::ready`], at the deadline.
     pub async fn post(&self, payload: impl AsRef<[u8]>) -> Result<Receipt, Failure> {
         self.send_post(payload.as_ref(), false).await
     }
 
-    /// Hands a post to a holder, and returns once that has saved it. It appears with the next batch, and never sooner.
+    /// Hands a post to a holder, and returns once that and this node have saved it. It appears with the next batch, and never sooner.
+    ///
+    /// It needs four people online now, or your consent to weak anonymity. **The holder sees who is online at this moment.**
     ///
     /// # Errors
     ///
     /// - [`NoHolder`](Failure::NoHolder): no member that is online [holds posts](Handle::hold_posts).
-    /// - [`NoRoom`](Failure::NoRoom): the holder has 2 MiB of posts already, or cannot save this one.
+    /// - [`NoRoom`](Failure::NoRoom): the topic's room at the holder is used up, or a disk has failed.
     /// - [`ServerIsFirstRelay`](Failure::ServerIsFirstRelay): so few are online that the holder would learn whose post it is.
     /// - The others of [`post`](Self::post).
     pub async fn post_later(&self, payload: impl AsRef<[u8]>) -> Result<Receipt, Failure> {
@@ -131,27 +130,54 @@ impl Topic {
     ///
     /// # Errors
     ///
-    /// [`Invalid`](Failure::Invalid) if the token is for another topic, and those of [`post`](Self::post).
+    /// - [`Unconfirmed`](Failure::Unconfirmed): a holder that may have the post is away. The node goes on trying.
+    /// - [`Invalid`](Failure::Invalid): the token is for another topic.
+    /// - Those of [`post`](Self::post).
     pub async fn withdraw(&self, token: &WithdrawalToken) -> Result<(), Failure> {
         self.send_withdrawal(token, false).await.map(drop)
     }
 
-    /// Withdraws a post with the next batch, and returns the time of that.
+    /// Withdraws a post with the next batch, and returns the time of that. A post that still waits for its batch never appears.
     ///
     /// # Errors
     ///
-    /// [`Invalid`](Failure::Invalid) if the token is for another topic, and those of [`post_later`](Self::post_later).
+    /// Those of [`withdraw`](Self::withdraw) and of [`post_later`](Self::post_later).
     pub async fn withdraw_later(&self, token: &WithdrawalToken) -> Result<SystemTime, Failure> {
         self.send_withdrawal(token, true).await.map(to_system_time)
     }
 
     async fn send_post(&self, payload: &[u8], is_for_batch: bool) -> Result<Receipt, Failure> {
-        // All attempts have one secret, so that a lost receipt does not double the post.
-        let secret = self.handle.shared.rng.lock().random();
-        let create = |time| TopicEntry::create(self.name.as_bytes(), payload, to_day(time), secret);
-        let too_long = Failure::Invalid("a post has at most 8 KiB");
-        let time = self.send(is_for_batch, |time| create(time).map(|(post, _)| post).ok_or(too_long.clone())).await?;
-        create(time).map(|(_, withdrawal)| Receipt::new(withdrawal, time)).ok_or(too_long)
+        if payload.len() > MAX_POST {
+            return Err(TOO_LONG);
+        }
+        let mut content = blake3::Hasher::new();
+        content.update(&[is_for_batch.into(), self.name.len() as u8]).update(self.name.as_bytes()).update(payload);
+        let today = to_day(self.handle.read_network_time());
+        let mut draft = Draft::take(self.handle.shared.clone(), content.finalize().into(), today);
+        let receipt = self.limit_time(self.keep_posting(&mut draft, payload, is_for_batch)).await?;
+        draft.finish(self.handle.clock()).await;
+        Ok(receipt)
+    }
+
+    async fn keep_posting(&self, draft: &mut Draft, payload: &[u8], is_for_batch: bool) -> Result<Receipt, Failure> {
+        let mut refused = 0;
+        loop {
+            let time = self.choose_time(is_for_batch);
+            let (secret, day) = draft.prepare(self.handle.clock(), to_day(time)).await;
+            let (post, withdrawal) = TopicEntry::create(self.name.as_bytes(), payload, day, secret).ok_or(TOO_LONG)?;
+            let was_unclear = std::mem::replace(&mut draft.may_have_arrived, true);
+            let failure = match self.handle.send_entry(post, is_for_batch.then_some(time)).await {
+                Ok(submitted) => return Ok(Receipt::new(withdrawal, submitted.batch().unwrap_or(time), &submitted)),
+                Err(failure) => failure,
+            };
+            draft.may_have_arrived = match failure {
+                Failure::TimedOut | Failure::Closed | Failure::Left => true,
+                // Release 0.2.3 refuses a post of an earlier day, unless it has that already.
+                Failure::ClocksDiffer if refused > MAX_REFUSED_ATTEMPTS / 2 && day != to_day(time) => false,
+                _ => was_unclear,
+            };
+            self.pause_after(failure, &mut refused).await?;
+        }
     }
 
     async fn send_withdrawal(&self, token: &WithdrawalToken, is_for_batch: bool) -> Result<u64, Failure> {
@@ -159,41 +185,55 @@ impl Topic {
         if entry.topic() != self.name.as_bytes() {
             return Err(Failure::Invalid("the token is for another topic"));
         }
-        if entry.day().saturating_add(POST_LIFETIME_DAYS) < to_day(now) {
+        if !entry.may_be_held() && entry.day().saturating_add(LONGEST_STAY_DAYS) < to_day(now) {
             return Ok(now);
         }
-        self.send(is_for_batch, |_| Ok(entry.clone())).await
-    }
-
-    /// Hands over the entry that `create` makes for the time of its appearance. Returns that time, in seconds since 1970.
-    async fn send(
-        &self,
-        is_for_batch: bool,
-        create: impl Fn(u64) -> Result<TopicEntry, Failure>,
-    ) -> Result<u64, Failure> {
-        let handle = &self.handle;
-        let choose_time = || {
-            let now = handle.read_network_time();
-            if is_for_batch { self.schedule.find_next(now) } else { now }
-        };
         let attempts = async {
-            let (mut time, mut refused) = (choose_time(), 0);
+            let mut refused = 0;
             loop {
-                match handle.send_entry(create(time)?, is_for_batch.then_some(time)).await {
-                    Err(Failure::NoPath | Failure::TimedOut | Failure::TooWeak { .. }) => {}
-                    Err(Failure::NoHolder | Failure::ClocksDiffer | Failure::ServerIsFirstRelay)
-                        if refused < MAX_REFUSED_ATTEMPTS =>
+                let time = self.choose_time(is_for_batch);
+                match self.handle.send_entry(entry.clone(), is_for_batch.then_some(time)).await {
+                    Ok(submitted) => return Ok(submitted.batch().unwrap_or(time)),
+                    // A leader of release 0.2.3 refuses to withdraw what has expired.
+                    Err(Failure::ClocksDiffer)
+                        if entry.day().saturating_add(POST_LIFETIME_DAYS) < to_day(now)
+                            && !entry.may_be_held()
+                            && !is_for_batch =>
                     {
-                        (time, refused) = (choose_time(), refused + 1);
+                        return Ok(now);
                     }
-                    sent => return sent.map(|()| time),
+                    Err(failure) => self.pause_after(failure, &mut refused).await?,
                 }
-                handle.clock().sleep(RETRY_PAUSE).await;
             }
         };
-        match handle.clock().timeout(handle.deadline, attempts).await {
-            Ok(sent) => sent,
-            Err(_) => Err(handle.explain_timeout(handle.allow_weak).await),
+        self.limit_time(attempts).await
+    }
+
+    /// Returns when an entry of this moment appears, in seconds since 1970.
+    fn choose_time(&self, is_for_batch: bool) -> u64 {
+        let now = self.handle.read_network_time();
+        if is_for_batch { self.schedule.find_next(now) } else { now }
+    }
+
+    /// Waits before another attempt, or returns a failure that will last.
+    async fn pause_after(&self, failure: Failure, refused: &mut u32) -> Result<(), Failure> {
+        match failure {
+            Failure::NoPath | Failure::TimedOut | Failure::TooWeak { .. } => {}
+            Failure::NoHolder | Failure::ClocksDiffer | Failure::ServerIsFirstRelay
+                if *refused < MAX_REFUSED_ATTEMPTS =>
+            {
+                *refused += 1
+            }
+            failure => return Err(failure),
+        }
+        self.handle.clock().sleep(RETRY_PAUSE).await;
+        Ok(())
+    }
+
+    async fn limit_time<T>(&self, attempts: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        match self.handle.clock().timeout(self.handle.deadline, attempts).await {
+            Ok(result) => result,
+            Err(_) => Err(self.handle.explain_timeout(self.handle.allow_weak).await),
         }
     }
 }

@@ -6,10 +6,10 @@ use std::time::SystemTime;
 
 use data_encoding::BASE64URL_NOPAD;
 
-use crate::protocol::interface::TopicEntry;
+use crate::protocol::interface::{Submitted, TopicEntry};
 use crate::swarm::posts::{PostId, find_expiry, to_system_time};
 
-/// Longest text of a token. A real one has at most 200 characters.
+/// Longest text of a token. A real one has at most 430 characters.
 const MAX_TOKEN_TEXT: usize = 512;
 
 /// Says that the circle has a post. Dropping it changes nothing.
@@ -17,11 +17,13 @@ const MAX_TOKEN_TEXT: usize = 512;
 pub struct Receipt {
     token: WithdrawalToken,
     time: u64,
+    has_second_copy: bool,
 }
 
 impl Receipt {
-    pub(super) fn new(withdrawal: TopicEntry, time: u64) -> Self {
-        Self { token: WithdrawalToken(withdrawal), time }
+    pub(super) fn new(withdrawal: TopicEntry, time: u64, submitted: &Submitted) -> Self {
+        let token = WithdrawalToken(submitted.complete_withdrawal(withdrawal));
+        Self { token, time, has_second_copy: submitted.has_second_copy() }
     }
 
     /// Returns the id of the post.
@@ -29,14 +31,21 @@ impl Receipt {
         PostId(self.token.0.compute_id())
     }
 
-    /// Returns when the post appears, by the network's clock. If its holder is off then, it appears with a later batch.
+    /// Returns when the post appears, by the network's clock. If its holder is off then, it appears later.
     pub fn appears_at(&self) -> SystemTime {
         to_system_time(self.time)
     }
 
-    /// Returns when members delete it.
+    /// Returns when members delete it. A post that appears late stays so much longer.
     pub fn expires_at(&self) -> SystemTime {
         find_expiry(self.token.0.day())
+    }
+
+    /// Returns whether two computers have the post. That is false only if the only holder online posts for later itself.
+    ///
+    /// Any other member who got a copy of such a post would know its author.
+    pub fn has_second_copy(&self) -> bool {
+        self.has_second_copy
     }
 
     /// Returns the token that withdraws it. The node keeps no copy.

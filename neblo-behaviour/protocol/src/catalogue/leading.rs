@@ -186,6 +186,14 @@ impl<P: Peer> Catalogue<P> {
         self.on_shard_changed(ctx, subgroup, difference);
     }
 
+    /// Publishes a new key for sealed requests.
+    pub(crate) fn set_sealing_key(&mut self, ctx: &mut CatalogueCtx<'_, P>, key: [u8; 32]) {
+        self.sealing = key;
+        if self.find_own_head().is_some_and(|head| head.leader.peer == self.me) {
+            self.sign_head(ctx, None);
+        }
+    }
+
     pub(super) fn repeat_head(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
         if let Some(head) = self.find_own_head().cloned() {
             self.send_head(ctx, head, None, REPEAT_AFTER[1]);

@@ -155,6 +155,8 @@ pub struct Directory<P> {
     guests: BTreeSet<P>,
 
     // While this peer leads:
+    /// Its secret key for requests before the last rotation, while that still works.
+    pub(crate) former_secret: Option<[u8; 32]>,
     leads: Option<Leadership>,
     leads_since: Time,
     rows: Rows<P>,
@@ -206,6 +208,7 @@ impl<P: Peer> Directory<P> {
         Self {
             me,
             row_lifetime: lasts,
+            former_secret: None,
             leads: None,
             leads_since: Time(0),
             members: Vec::new(),
@@ -262,9 +265,9 @@ impl<P: Peer> Directory<P> {
         let from = ReturnPath { end, reply: envelope.reply };
         match envelope.request {
             LeaderRequest::Announce(announce) => {
-                let is_owned = announce
-                    .proof
-                    .is_some_and(|proof| prove_ownership(ctx.keys, sealing, &announce.key) == Some(proof));
+                let is_proven = |secret| prove_ownership(ctx.keys, secret, &announce.key) == announce.proof;
+                let is_owned =
+                    announce.proof.is_some() && [sealing].into_iter().chain(&self.former_secret).any(is_proven);
                 self.on_announce(ctx, from, announce, is_owned);
             }
             LeaderRequest::Renew(renew) => self.on_renew(ctx, from, &renew),

@@ -223,7 +223,8 @@ impl<P: Peer> Directory<P> {
             return;
         }
         let asker = |requester_nonce| AskingLeader { peer: Some(from), nonce: ask.nonce, requester_nonce };
-        match open_target(ctx.keys, sealing, &ask.target) {
+        let open = |secret| open_target(ctx.keys, secret, &ask.target);
+        match open(sealing).or_else(|| open(self.former_secret.as_ref()?)) {
             Some((row, nonce)) if self.streams.admit_row(ctx.now, Party::Node(from), row) => {
                 self.prepare(ctx, asker(nonce), row, 0)
             }

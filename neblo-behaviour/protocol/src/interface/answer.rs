@@ -105,6 +105,9 @@ pub enum Failure {
     /// The leader or holder has another date, or expects another batch.
     #[error("the member that takes the post has another time: check the clocks")]
     ClocksDiffer,
+    /// A holder may have the post, and has not confirmed its withdrawal.
+    #[error("the post may still appear: a member that may hold it has not confirmed the withdrawal")]
+    Unconfirmed,
 }
 
 impl Failure {
@@ -123,9 +126,10 @@ impl Failure {
             Self::Overloaded => (ErrorKind::ResourceBusy, true),
             Self::StreamRefused(Refusal::Full) => (ErrorKind::ConnectionRefused, true),
             Self::NoRoom => (ErrorKind::QuotaExceeded, true),
-            Self::NextHopDied | Self::NoHolder | Self::StreamRefused(Refusal::Unknown | Refusal::Unreachable) => {
-                (ErrorKind::HostUnreachable, true)
-            }
+            Self::NextHopDied
+            | Self::NoHolder
+            | Self::Unconfirmed
+            | Self::StreamRefused(Refusal::Unknown | Refusal::Unreachable) => (ErrorKind::HostUnreachable, true),
             // A node that has not joined may be joining in another task.
             Self::NotSubscribed
             | Self::NoRoute
@@ -192,4 +196,6 @@ pub enum Answer {
     Circle(Option<CircleStatus>),
     /// More facts about the node.
     Details(Box<Details>),
+    /// The circle has an entry of a topic.
+    Submitted(super::Submitted),
 }

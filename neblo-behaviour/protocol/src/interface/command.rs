@@ -245,4 +245,13 @@ pub enum Command<P> {
     },
     /// Record how much the streams with a peer carry. It is `Heavy` at first. Send that again for a peer that has gone. No answer follows.
     RecordStreamLoad { peer: P, load: StreamLoad },
+    /// Do the same as `SendPost`, but end with `Submitted` or `Failed`. Of the failures, only `TimedOut` can leave a post with the circle.
+    SubmitEntry {
+        token: Token,
+        entry: TopicEntry,
+        batch: Option<u64>,
+        allow_weak: bool,
+        /// How long a handover to a holder may wait for the moment of a cover handover. It adds to the ten seconds.
+        max_wait: Duration,
+    },
 }

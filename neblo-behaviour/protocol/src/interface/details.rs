@@ -21,4 +21,6 @@ pub struct Details {
     pub first_relay_nodes: Vec<Vec<u8>>,
     /// Those that hold posts for the batches of this node's schedule.
     pub holders: Vec<Vec<u8>>,
+    /// Batches in a row at whose time this holder was off. It has lost nothing, but its posts appear late.
+    pub missed_batches: u64,
 }

@@ -163,12 +163,26 @@ pub enum Event<P> {
         /// Its place in the topic: about the milliseconds since 1970 at which it appeared. A member can forge it.
         order: u64,
     },
-    /// The posts of all days before this one are gone.
+    /// The posts whose [first day](TopicEntry::find_first_day) lies before this one are gone.
     PostsExpired { oldest_day: u32 },
     /// Write these records, and then do the deletions. Answer with [`Command::PostsSaved`](super::Command::PostsSaved).
     SavePosts { number: u64, records: Vec<PostRecord> },
     /// This holder has released the batch of this time, in seconds since 1970, with all earlier ones.
     BatchReleased(u64),
+    /// The next `PostAdded` has this position. Positions grow in the order of arrival, and a saved post keeps its own.
+    PostPosition(u64),
+    /// Names each run of this node, with the first position that it has given out. The present run is the last.
+    PostRuns {
+        runs: Vec<(u64, u64)>,
+        /// Whether it follows the posts of [`Command::RestorePosts`](super::Command::RestorePosts).
+        is_restored: bool,
+    },
+    /// The post or withdrawal with this id has expired.
+    PostExpired([u8; 16]),
+    /// Whether this node has loaded the posts that the other members had when it met them.
+    PostsCaughtUp(bool),
+    /// This holder was off at so many batches in a row.
+    BatchesMissed(u64),
 }
 
 /// A snapshot of a node for people and monitoring.

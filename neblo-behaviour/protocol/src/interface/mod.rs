@@ -25,8 +25,8 @@ pub use publication::{Announcement, Hit, PublicationId, in_turn, key_query, publ
 pub(crate) use publication::{day_at, read_key_query};
 pub(crate) use stream::OWN_STREAMS;
 pub use stream::{Refusal, StreamHeader, StreamLoad};
-pub(crate) use topics::Entry;
-pub use topics::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord, TopicEntry};
+pub use topics::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord, Submitted, TopicEntry};
+pub(crate) use topics::{Custody, Entry, HolderTag, MAX_HOLDERS, MIDNIGHT_TOLERANCE, Post, Withdrawal};
 
 former_names!(interface);
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::codec::{Blob, WireError, choice, from_bytes, record, to_bytes};
+use super::day_at;
+use crate::codec::{Blob, List, WireError, choice, from_bytes, record, to_bytes};
 use crate::hashing::{finish, hasher};
 
 /// Largest payload of a post, in bytes.
@@ -12,13 +13,21 @@ pub const MAX_TOPIC: usize = 64;
 /// Days for which a post stays after the day on which it appears. All posts have the same, so it links none of them.
 pub const POST_LIFETIME_DAYS: u32 = 30;
 
+/// Most holders that a leader names, and most that get one post.
+pub(crate) const MAX_HOLDERS: usize = 16;
+/// Seconds by which clocks may differ around midnight.
+pub(crate) const MIDNIGHT_TOLERANCE: u64 = 3_600;
+
 const DAY: u64 = 86_400;
+
+/// The start of the hash of a holder's id.
+pub(crate) type HolderTag = [u8; 8];
 
 record! {
     /// A post.
     pub(crate) struct Post {
         1 => topic: Blob<MAX_TOPIC>,
-        /// The day on which it appears, counted from 1970.
+        /// The day on which it is due, counted from 1970.
         2 => day: u32,
         /// The hash of the secret that withdraws it.
         3 => lock: [u8; 32],
@@ -34,7 +43,14 @@ record! {
         3 => secret: [u8; 32],
         /// The hash of the payload.
         4 => digest: [u8; 32],
+        /// Only tokens have it, except those of release 0.2.3.
+        5 => custody: Option<Box<Custody>>,
     }
+}
+
+record! {
+    /// The holders that may have a post until its batch. A post that has appeared at once has none.
+    pub(crate) struct Custody { 1 => batch: u64, 2 => holders: List<HolderTag, MAX_HOLDERS> }
 }
 
 choice! {
@@ -55,12 +71,40 @@ fn hash_payload(payload: &[u8]) -> [u8; 32] {
 
 impl Entry {
     pub(crate) fn compute_id(&self) -> [u8; 16] {
-        let (lock, digest) = match self {
-            Self::Post(post) => (post.lock, hash_payload(&post.payload)),
-            Self::Withdrawal(withdrawal) => (hash_secret(&withdrawal.secret), withdrawal.digest),
-        };
+        let (lock, digest) = (self.compute_lock(), self.compute_digest());
         let mut hasher = hasher!("neblo 1 post id");
         finish(hasher.update(&lock).update(&digest).update(&self.day().to_be_bytes()).update(self.topic()))
+    }
+
+    pub(crate) fn compute_lock(&self) -> [u8; 32] {
+        match self {
+            Self::Post(post) => post.lock,
+            Self::Withdrawal(withdrawal) => hash_secret(&withdrawal.secret),
+        }
+    }
+
+    fn compute_digest(&self) -> [u8; 32] {
+        match self {
+            Self::Post(post) => hash_payload(&post.payload),
+            Self::Withdrawal(withdrawal) => withdrawal.digest,
+        }
+    }
+
+    pub(crate) fn create_withdrawal(&self, secret: [u8; 32]) -> Self {
+        let (Self::Post(Post { topic, day, .. }) | Self::Withdrawal(Withdrawal { topic, day, .. })) = self.clone();
+        Self::Withdrawal(Withdrawal { topic, day, secret, digest: self.compute_digest(), custody: None })
+    }
+
+    pub(crate) fn secret(&self) -> Option<[u8; 32]> {
+        if let Self::Withdrawal(withdrawal) = self { Some(withdrawal.secret) } else { None }
+    }
+
+    pub(crate) fn take_custody(&mut self) -> Option<Custody> {
+        if let Self::Withdrawal(withdrawal) = self { withdrawal.custody.take().map(|it| *it) } else { None }
+    }
+
+    pub(crate) fn find_first_day(&self, order: u64) -> u32 {
+        self.day().max(day_at((order / 1_000).saturating_sub(MIDNIGHT_TOLERANCE)))
     }
 
     pub(crate) fn topic(&self) -> &[u8] {
@@ -95,9 +139,9 @@ impl TopicEntry {
             return None;
         }
         let topic = Blob::new(topic.to_vec())?;
-        let withdrawal = Withdrawal { topic: topic.clone(), day, secret, digest: hash_payload(payload) };
-        let post = Post { topic, day, lock: hash_secret(&secret), payload: Blob::new(payload.to_vec())? };
-        Some((Self(Entry::Post(post)), Self(Entry::Withdrawal(withdrawal))))
+        let post = Entry::Post(Post { topic, day, lock: hash_secret(&secret), payload: Blob::new(payload.to_vec())? });
+        let withdrawal = post.create_withdrawal(secret);
+        Some((Self(post), Self(withdrawal)))
     }
 
     /// Computes the id that a post and its withdrawal share.
@@ -113,6 +157,16 @@ impl TopicEntry {
     /// Returns the day on which the post appears, counted from 1970.
     pub fn day(&self) -> u32 {
         self.0.day()
+    }
+
+    /// Returns the day from which its lifetime counts, if it has appeared with this `order`. A late post has a whole lifetime too.
+    pub fn find_first_day(&self, order: u64) -> u32 {
+        self.0.find_first_day(order)
+    }
+
+    /// Returns false if this withdrawal says that its post has appeared at once.
+    pub fn may_be_held(&self) -> bool {
+        self.0.clone().take_custody().is_none_or(|custody| !custody.holders.is_empty())
     }
 
     /// Returns the payload, or `None` for a withdrawal.
@@ -138,6 +192,33 @@ impl std::fmt::Debug for TopicEntry {
     }
 }
 
+/// Says who has taken an entry.
+#[derive(Clone, Debug)]
+pub struct Submitted {
+    pub(crate) custody: Custody,
+    pub(crate) has_second_copy: bool,
+}
+
+impl Submitted {
+    /// Returns the time of its batch, in seconds since 1970, if a holder has taken it.
+    pub fn batch(&self) -> Option<u64> {
+        (self.custody.batch > 0).then_some(self.custody.batch)
+    }
+
+    /// Returns false if this node is its holder, so that no other computer has it.
+    pub fn has_second_copy(&self) -> bool {
+        self.has_second_copy
+    }
+
+    /// Adds the post's holders to its withdrawal. Any member can then make sure that it reaches them.
+    pub fn complete_withdrawal(&self, mut withdrawal: TopicEntry) -> TopicEntry {
+        if let Entry::Withdrawal(withdrawal) = &mut withdrawal.0 {
+            withdrawal.custody = Some(Box::new(self.custody.clone()));
+        }
+        withdrawal
+    }
+}
+
 /// A change in the storage of posts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -148,6 +229,13 @@ pub struct PostRecord {
     pub bytes: Option<Vec<u8>>,
     /// Whether it may be the only copy. It must then survive a crash before the storage reports success.
     pub needs_sync: bool,
+}
+
+impl PostRecord {
+    /// Creates a record that is no only copy. A node skips those that it has not written, so a binding can save its own beside them.
+    pub fn new(name: String, bytes: Option<Vec<u8>>) -> Self {
+        Self { name, bytes, needs_sync: false }
+    }
 }
 
 /// The times at which batches appear. The default is every third day, at 04:00 UTC.

@@ -20,7 +20,7 @@ pub(super) trait Anonymity<P: Peer>: Sync {
         match frame {
             Frame::Path(message) => {
                 let changes_paths = !matches!(message, PathMessage::Up(_) | PathMessage::Down(_));
-                part!(node, step, |ctx| node.paths.on_message(ctx, &node.leader_secret, from, message));
+                part!(node, step, |ctx| node.paths.on_message(ctx, &node.sealing.secret, from, message));
                 if changes_paths {
                     node.refresh_after_setup(step);
                 }
@@ -37,7 +37,7 @@ pub(super) trait Anonymity<P: Peer>: Sync {
                 part!(node, step, over_paths | ctx | node.directory.on_resolve_ask(ctx, from, leads, &ask));
             }
             Frame::Directory(DirectoryMessage::SealedAsk(ask)) => {
-                let (leads, secret) = (node.knows_leader(from), &node.leader_secret);
+                let (leads, secret) = (node.knows_leader(from), &node.sealing.secret);
                 part!(node, step, over_paths | ctx | node.directory.on_sealed_ask(ctx, secret, from, leads, &ask));
             }
             Frame::Directory(message) => {

@@ -1,10 +1,13 @@
 //! Passes the application's commands to the parts.
 
+use std::time::Duration;
+
 use super::log::log_answer;
 use super::{Node, Output, ReplyTo, Step, check_port, part};
 use crate::context::Peer;
 use crate::interface::{Answer, Command, Failure, Token};
 use crate::messaging::OutgoingRequest;
+use crate::topics::Caller;
 
 fn answer_end_of_code(is_kept: bool) -> Answer {
     match is_kept {
@@ -114,7 +117,13 @@ impl<P: Peer> Node<P> {
                 Self::answer(step, token, set.map_or_else(Answer::Failed, |()| Answer::Ok));
             }
             Command::SendPost { token, entry, batch, allow_weak } => {
-                let sent = self.send_post(step, token, (entry, batch), allow_weak);
+                let caller = Caller { token, wants_details: false, max_wait: Duration::ZERO };
+                let sent = self.submit_entry(step, caller, (entry, batch), allow_weak);
+                Self::answer_failure(step, token, sent);
+            }
+            Command::SubmitEntry { token, entry, batch, allow_weak, max_wait } => {
+                let caller = Caller { token, wants_details: true, max_wait };
+                let sent = self.submit_entry(step, caller, (entry, batch), allow_weak);
                 Self::answer_failure(step, token, sent);
             }
             #[allow(deprecated)]
@@ -136,6 +145,7 @@ impl<P: Peer> Node<P> {
         if self.subscription.token == Some(token) {
             self.stop_joining(step);
         }
+        part!(self, step, |ctx| self.topics.cancel_call(ctx, token));
         self.mechanism.on_command(self, step, Command::Cancel { token });
     }
 

@@ -143,7 +143,7 @@ impl<P: Peer> Node<P> {
             PathEvent::RequestArrived { end, envelope } => {
                 let now = step.now;
                 let others = || other_leaders(&self.subgroups, now);
-                let secret = &self.leader_secret;
+                let secret = &self.sealing.secret;
                 part!(self, step, over_paths | ctx | self.directory.on_request(ctx, secret, &others, end, *envelope));
             }
             PathEvent::EndLost(end) => part!(self, step, over_paths | ctx | self.directory.on_end_lost(ctx, end)),

@@ -30,6 +30,7 @@
 //! | serves and fetches without hiding | `open` |
 //! | keeps the catalogue | `catalogue` |
 //! | spreads posts | `topics` |
+//! | rotates its key for sealed messages | `sealing_keys` |
 //! | measures its line | `line` |
 //! | learns which members it reaches directly | `connectivity` |
 //! | holds connections, and handles lost ones | `connections` |
@@ -56,6 +57,7 @@ mod paper;
 mod ports;
 mod ranges;
 mod ring_port;
+mod sealing_keys;
 mod sink;
 mod status;
 mod subscription;
@@ -215,8 +217,7 @@ pub struct Node<P: Peer> {
     config: Config,
     me: Contact<P>,
     keys: Box<dyn Keys<P>>,
-    /// The X25519 secret that opens requests to this node, if it leads a subgroup.
-    leader_secret: [u8; 32],
+    sealing: sealing_keys::SealingKeys,
     /// All nodes of a network hide their users in the same way.
     mechanism: &'static dyn Anonymity<P>,
 
@@ -305,7 +306,7 @@ impl<P: Peer> Node<P> {
         paths.set_people(subgroups.people());
         Self {
             keys,
-            leader_secret: secret,
+            sealing: sealing_keys::SealingKeys::new(secret),
             mechanism: if config.path_policy.is_paper() { &PaperPaths } else { &HardenedPaths },
 
             links: Links::new(config.probe_after),
@@ -481,6 +482,7 @@ impl<P: Peer> Node<P> {
         }
         if late > SUSPENDED_AFTER {
             self.subgroups.on_resumed(step.now);
+            part!(self, step, |ctx| self.topics.on_resumed(ctx));
             self.hurry_upkeep(step);
         }
     }

@@ -133,6 +133,7 @@ impl<P: Peer> Node<P> {
             leader_nodes: encode(&self.paths.list_leader_nodes()),
             first_relay_nodes: encode(&self.paths.list_first_relay_nodes()),
             holders: encode(&self.topics.list_holders()),
+            missed_batches: self.topics.count_missed_batches(),
         }
     }
 

@@ -3,9 +3,9 @@
 use super::{Node, Step, part};
 use crate::client::AnonymitySet;
 use crate::context::Peer;
-use crate::interface::{Answer, Failure, Token, TopicEntry};
+use crate::interface::{Failure, TopicEntry};
 use crate::path::OneShotEvent;
-use crate::topics::{Member, TopicEvent};
+use crate::topics::{Caller, Member, OneShot, TopicEvent};
 
 impl<P: Peer> Node<P> {
     /// Starts topics, if this node is in a circle.
@@ -35,20 +35,28 @@ impl<P: Peer> Node<P> {
         part!(self, step, |ctx| self.topics.set_members(ctx, leader, members, people));
     }
 
-    pub(super) fn send_post(
+    pub(super) fn submit_entry(
         &mut self,
         step: &mut Step<'_, P>,
-        token: Token,
+        caller: Caller,
         (entry, batch): (TopicEntry, Option<u64>),
         allow_weak: bool,
     ) -> Result<(), Failure> {
         self.start_topics(step)?;
-        let set = self.anonymity_set();
-        if !set.check(allow_weak)? {
-            return Err(Failure::NoPath);
-        }
-        let trusts_holder = allow_weak || self.is_small_and_trusted(set);
-        part!(self, step, |ctx| self.topics.hand_over(ctx, token, entry.0, batch, trusts_holder))
+        self.check_anonymity(allow_weak)?;
+        part!(self, step, |ctx| self.topics.submit(ctx, caller, entry.0, batch, allow_weak))
+    }
+
+    fn check_anonymity(&self, allow_weak: bool) -> Result<(), Failure> {
+        if self.anonymity_set().check(allow_weak)? { Ok(()) } else { Err(Failure::NoPath) }
+    }
+
+    fn send_one_shot(&mut self, step: &mut Step<'_, P>, one_shot: OneShot<P>) -> Result<(), Failure> {
+        let OneShot { number, delivery, holder, allow_weak } = one_shot;
+        // Members may have left while it waited.
+        self.check_anonymity(allow_weak)?;
+        let hidden_from = holder.filter(|_| !allow_weak && !self.is_small_and_trusted(self.anonymity_set()));
+        part!(self, step, |ctx| self.paths.send_one_shot(ctx, number, delivery, hidden_from))
     }
 
     /// Returns whether the subgroup is too small, and the user has agreed to that. This standing consent covers nothing else.
@@ -68,10 +76,10 @@ impl<P: Peer> Node<P> {
 
     pub(super) fn on_topic_event(&mut self, step: &mut Step<'_, P>, event: TopicEvent<P>) {
         match event {
-            TopicEvent::SendOneShot { number, delivery, hidden_from } => {
-                let sent = part!(self, step, |ctx| self.paths.send_one_shot(ctx, number, delivery, hidden_from));
-                if let Err(failure) = sent {
-                    part!(self, step, |ctx| self.topics.end_attempt(ctx, number, Err(failure)));
+            TopicEvent::SendOneShot(one_shot) => {
+                let number = one_shot.number;
+                if let Err(failure) = self.send_one_shot(step, one_shot) {
+                    part!(self, step, |ctx| self.topics.on_unsent(ctx, number, failure));
                 }
             }
             TopicEvent::CloseOneShot(number) => {
@@ -82,9 +90,7 @@ impl<P: Peer> Node<P> {
                 part!(self, step, |ctx| self.paths.answer_one_shot(ctx, end, reply));
             }
             TopicEvent::HoldersChanged => self.avoid_first_relays(step),
-            TopicEvent::Answer(token, result) => {
-                Self::answer(step, token, result.map_or_else(Answer::Failed, |()| Answer::Ok))
-            }
+            TopicEvent::Answer(token, answer) => Self::answer(step, token, *answer),
             TopicEvent::Application(event) => Self::emit(step, event),
         }
     }
@@ -92,7 +98,7 @@ impl<P: Peer> Node<P> {
     pub(super) fn on_one_shot_event(&mut self, step: &mut Step<'_, P>, event: OneShotEvent<P>) {
         match event {
             OneShotEvent::Ended { number, reply } => {
-                part!(self, step, |ctx| self.topics.end_attempt(ctx, number, reply.as_deref().ok_or(Failure::NoPath)));
+                part!(self, step, |ctx| self.topics.end_attempt(ctx, number, reply.as_deref()));
                 self.refresh_soon(step);
             }
             OneShotEvent::Arrived { end, delivery } if self.topics.is_started() => {

@@ -92,6 +92,7 @@ impl<P: Peer> Node<P> {
         if generation != self.upkeep.generation || !self.subscription.wanted {
             return;
         }
+        self.rotate_sealing_key(step);
         let waited = self.upkeep.waited;
         let is_search_due = self.upkeep.count_isolated(waited);
         if !self.ring.is_alone() {

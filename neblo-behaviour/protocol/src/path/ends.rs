@@ -30,10 +30,12 @@ const REQUESTS_SEEN_FOR: Duration = Duration::from_secs(3_600);
 /// Most requests that it remembers. Tuned by hand: 18 a second for an hour.
 const MAX_SEEN_REQUESTS: usize = 65_536;
 
-/// A request that the leader has opened.
+/// A request that the leader has tried to open.
 enum Request {
     Usual(Box<Envelope>),
     OneShot(Delivery),
+    /// No key opens it. Earlier releases keep a path's key after the leader has rotated it, so they need a new path.
+    WrongKey,
 }
 
 fn decode_request(bytes: &[u8]) -> Option<Request> {
@@ -43,6 +45,9 @@ fn decode_request(bytes: &[u8]) -> Option<Request> {
 
 pub(super) struct Ends<P> {
     ends: BTreeSet<PathEnd<P>>,
+    /// The leader's secret before its last rotation, while that still works.
+    former_secret: Option<[u8; 32]>,
+    has_rotated: bool,
     /// Requests that the leader has opened. It ignores repeated ones.
     seen_requests: Seen,
     /// Limits the requests that the leader cannot open.
@@ -54,6 +59,8 @@ impl<P: Peer> Ends<P> {
     pub(super) fn new() -> Self {
         Self {
             ends: BTreeSet::new(),
+            former_secret: None,
+            has_rotated: false,
             seen_requests: Seen::new(MAX_SEEN_REQUESTS, REQUESTS_SEEN_FOR),
             bad_requests_by_path: Rates::new(BAD_REQUESTS_PER_PATH),
             bad_requests_by_relay: Rates::new(BAD_REQUESTS_PER_RELAY),
@@ -95,14 +102,15 @@ impl<P: Peer> Ends<P> {
         if self.seen_requests.contains(&request) {
             return None;
         }
-        let envelope = open_bytes(keys, leader_secret, sealed).and_then(|bytes| decode_request(&bytes));
+        let bytes = [leader_secret].into_iter().chain(&self.former_secret).find_map(|it| open_bytes(keys, it, sealed));
+        let envelope = bytes.as_deref().and_then(decode_request);
         if envelope.is_some() {
             self.seen_requests.insert(now, request);
         } else {
             self.bad_requests_by_path.take(now, end, 1);
             self.bad_requests_by_relay.take(now, end.last_relay, 1);
         }
-        envelope
+        if bytes.is_none() && self.has_rotated { Some(Request::WrongKey) } else { envelope }
     }
 }
 
@@ -131,8 +139,14 @@ impl<P: Peer> Paths<P> {
             Some(Request::OneShot(delivery)) => {
                 self.one_shots.events.push_back(OneShotEvent::Arrived { end, delivery })
             }
+            Some(Request::WrongKey) => self.close_end(ctx, end),
             None => {}
         }
+    }
+
+    pub(crate) fn set_former_secret(&mut self, secret: Option<[u8; 32]>) {
+        self.ends.has_rotated |= secret.is_some();
+        self.ends.former_secret = secret;
     }
 
     /// Sends a reply from this leader down a path.

@@ -90,6 +90,9 @@ impl<P: Peer> OpenPath<P> {
             self.close(ctx);
             self.next_setup = ctx.now;
         }
+        if let Some((link, view)) = self.link.as_mut().zip(view) {
+            link.leader_key = view.leader_key;
+        }
     }
 
     pub(super) fn record_unanswered(&mut self, ctx: &mut PathCtx<'_, P>) {

@@ -466,6 +466,10 @@ impl<P: Peer> Paths<P> {
 
     /// Rebuilds paths to a former leader, now or at random times. Replaces outdated ones.
     pub fn check_own(&mut self, ctx: &mut PathCtx<'_, P>) {
+        // The leader may have rotated its key.
+        if let Some(view) = &self.own_view {
+            self.own.0.iter_mut().filter(|path| path.fits(view)).for_each(|path| path.leader_key = view.leader_key);
+        }
         for purpose in self.wanted.clone() {
             let fits = match (self.own.get(purpose), &self.own_view) {
                 (Some(path), Some(view)) => path.fits(view),

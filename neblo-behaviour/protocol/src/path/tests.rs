@@ -94,6 +94,24 @@ fn a_leader_pauses_a_path_that_sends_bad_records() {
 }
 
 #[test]
+fn a_leader_opens_requests_to_its_former_key_for_a_while_and_then_closes_their_path() {
+    let (keys, mut rng): (&dyn Keys<u32>, _) = (&StandInKeys::new(0), StdRng::seed_from_u64(1));
+    let ((former, public), (secret, _)) = (keys.generate(&mut rng), keys.generate(&mut rng));
+    let (mut leader, subgroup) = (paths(0), OverlayAddr(1));
+    at(&mut leader, 0, |leader, ctx| leader.set_views(ctx, vec![view(1, 0, &[7])], None, Some(subgroup)));
+    let open = PathMessage::Open(Open { id: 1, subgroup, resume: [0; 16], left: None });
+    at(&mut leader, 0, |leader, ctx| leader.on_message(ctx, &former, 7, open));
+    let [during, after] = [Some(former), None].map(|former| {
+        leader.set_former_secret(former);
+        let request = LeaderRequest::Withdraw(Withdraw { registration: [0; 16] });
+        let sealed = forwarding::seal::<u32, _>(keys, &mut rng, &public, &Envelope { reply: [0; 32], request });
+        let up = PathMessage::Up(Up { id: 1, sealed: sealed.unwrap(), ticket: None });
+        at(&mut leader, 0, |leader, ctx| leader.on_message(ctx, &secret, 7, up)).events
+    });
+    assert!(matches!((&during[..], &after[..]), ([PathEvent::RequestArrived { .. }], [PathEvent::EndLost(_)])));
+}
+
+#[test]
 fn a_member_that_keeps_moving_keeps_few_paths() {
     const MOVES: u32 = 5;
     let mut member = paths(1);

@@ -240,7 +240,10 @@ impl<P: Peer> Subgroups<P> {
             let own = membership.list.member(self.me);
             let is_right = |own: &Statement<P>| {
                 let has_new_speed = self.config.resources.bandwidth.is_some_and(|speed| own.bandwidth != Some(speed));
-                own.guest == (place == Place::Guest) && !has_new_addresses(ctx.me, own) && !has_new_speed
+                own.guest == (place == Place::Guest)
+                    && !has_new_addresses(ctx.me, own)
+                    && !has_new_speed
+                    && own.sealing == self.sealing
             };
             if own.is_none_or(|own| own.expires > due && is_right(own)) {
                 continue;
@@ -255,6 +258,12 @@ impl<P: Peer> Subgroups<P> {
                 ctx.out.send(&leader.contact, SubgroupMessage::Join(JoinSubgroup { statement }));
             }
         }
+    }
+
+    /// Publishes a new key for sealed messages.
+    pub(crate) fn set_sealing_key(&mut self, ctx: &mut SubgroupCtx<'_, P>, key: [u8; 32]) {
+        self.sealing = key;
+        self.renew_statements(ctx);
     }
 
     /// Sends the list to a present or former member. Any member may do so.

@@ -8,41 +8,44 @@
 //!
 //! | a member | in |
 //! |---|---|
-//! | hands a post over, or sends cover traffic | `author` |
+//! | hands a post over, repeats or recalls it, and sends cover traffic | `author` |
 //! | takes one as leader or holder | `recipient` |
 //! | lets held posts appear at the time of their batch | `batches` |
 //! | copies the entries that it lacks | `replication` |
-//! | keeps them within limits | `log` |
+//! | keeps them within limits | `log`, `room` |
+//! | remembers what has become of held posts | `markers` |
 //! | has the application save them | `storage` |
 
 mod author;
 mod batches;
 mod log;
+mod markers;
 mod message;
 mod recipient;
 mod replication;
+mod room;
 pub mod sealed_records;
 mod storage;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use self::author::Attempt;
+use self::author::Author;
+pub(crate) use self::author::{Caller, OneShot};
 use self::batches::Batches;
 use self::log::{Log, find_oldest_day};
 pub(crate) use self::message::TopicMessage;
-use self::message::{Id, Stamped};
 use self::recipient::Inbox;
 use self::replication::Replication;
 use self::storage::Storage;
 use crate::circle::People;
 use crate::context::{Contact, Part, Peer, Time};
-use crate::interface::{BatchSchedule, Event, Failure, Token, TopicEntry};
-use crate::leader_rpc::{Delivery, PathEnd, SEALED_SIZES};
+use crate::interface::{Answer, BatchSchedule, Event, Token};
+use crate::leader_rpc::{PathEnd, SEALED_SIZES};
 use crate::seal::KeyCtx;
 use crate::timers::TimerTable;
 
-/// Interval at which a member looks at its clock, and may send cover traffic.
+/// Interval at which a member looks at its clock and its outbox.
 const TICK: Duration = Duration::from_secs(60);
 /// The network's time has jumped if it differs by more seconds from the time that has passed.
 const MAX_DRIFT: u64 = 30;
@@ -59,7 +62,14 @@ pub(crate) enum TopicTimer<P> {
     Notify,
     /// Ask this partner again.
     Resend(P),
-    SendCover,
+    /// Stop waiting for the greetings of members.
+    CatchUp,
+    /// Send a holder a handover, real or not.
+    Slot,
+    /// End this call of an author.
+    EndCall(u64),
+    /// Ask members for the entry of this receipt.
+    CheckCopies(u64),
     /// End this attempt of an author.
     EndAttempt(u64),
     /// Send this receipt, if its entry is saved.
@@ -69,12 +79,7 @@ pub(crate) enum TopicTimer<P> {
 /// Events of topics.
 #[derive(Debug)]
 pub(crate) enum TopicEvent<P> {
-    /// Send this over a one-shot path, whose first relay must not belong to the user of `hidden_from`.
-    SendOneShot {
-        number: u64,
-        delivery: Delivery,
-        hidden_from: Option<P>,
-    },
+    SendOneShot(OneShot<P>),
     CloseOneShot(u64),
     /// Send this sealed reply down a path that ends at this leader. Without one, close the path.
     AnswerOneShot {
@@ -82,7 +87,7 @@ pub(crate) enum TopicEvent<P> {
         reply: Option<crate::codec::Blob<{ SEALED_SIZES[1] }>>,
     },
     HoldersChanged,
-    Answer(Token, Result<(), Failure>),
+    Answer(Token, Box<Answer>),
     Application(Event<P>),
 }
 
@@ -98,8 +103,8 @@ pub(crate) struct Member<P> {
 #[derive(Debug)]
 pub(crate) struct Topics<P> {
     me: P,
-    /// The secret of this node's sealing key.
-    secret: [u8; 32],
+    /// The secrets of this node's sealing key, and of the one before while that still works.
+    pub(crate) secrets: [Option<[u8; 32]>; 2],
     schedule: BatchSchedule,
     /// Both clocks at the last tick. `None` until the application starts topics.
     last_tick: Option<(Time, u64)>,
@@ -112,8 +117,7 @@ pub(crate) struct Topics<P> {
 
     log: Log,
     replication: Replication<P>,
-    /// This node's handovers that wait for a receipt.
-    attempts: BTreeMap<u64, Attempt>,
+    author: Author<P>,
     inbox: Inbox<P>,
     batches: Batches,
     storage: Storage,
@@ -131,7 +135,7 @@ impl<P: Peer> Topics<P> {
     pub(crate) fn new(me: P, secret: [u8; 32], schedule: BatchSchedule) -> Self {
         Self {
             me,
-            secret,
+            secrets: [Some(secret), None],
             schedule,
             last_tick: None,
             timers: TimerTable::default(),
@@ -141,9 +145,9 @@ impl<P: Peer> Topics<P> {
             people: People::default(),
             log: Log::default(),
             replication: Replication::new(),
-            attempts: BTreeMap::new(),
+            author: Author::default(),
             inbox: Inbox::new(),
-            batches: Batches::default(),
+            batches: Batches::new(),
             storage: Storage::default(),
         }
     }
@@ -155,6 +159,8 @@ impl<P: Peer> Topics<P> {
     pub(crate) fn start(&mut self, ctx: &mut TopicCtx<'_, P>) {
         if !self.is_started() {
             self.replication.run = ctx.rng.next_u64();
+            let runs = vec![(self.replication.run, 1)];
+            ctx.out.emit(TopicEvent::Application(Event::PostRuns { runs, is_restored: false }));
             self.schedule_tick(ctx);
         }
     }
@@ -192,13 +198,22 @@ impl<P: Peer> Topics<P> {
         match timer {
             TopicTimer::EndAttempt(number) => self.time_out_attempt(ctx, number),
             TopicTimer::SendReceipt(number) => self.on_receipt_due(ctx, number),
-            TopicTimer::SendCover => self.send_cover(ctx),
+            TopicTimer::EndCall(number) => self.time_out_call(ctx, number),
+            TopicTimer::CheckCopies(number) => self.check_copies(ctx, number),
             _ if !self.timers.expire(ctx.now, timer) => {}
             TopicTimer::Tick => self.tick(ctx),
+            TopicTimer::Slot => self.on_slot(ctx),
+            TopicTimer::CatchUp => self.update_caught_up(ctx),
             TopicTimer::Greet => self.greet(ctx),
             TopicTimer::Notify => self.notify_partners(ctx),
             TopicTimer::Resend(partner) => self.send_request(ctx, partner),
         }
+    }
+
+    /// Handles the end of a sleep.
+    pub(crate) fn on_resumed(&mut self, ctx: &mut TopicCtx<'_, P>) {
+        self.restart_replication(ctx);
+        self.postpone_repeats(ctx);
     }
 
     fn schedule_tick(&mut self, ctx: &mut TopicCtx<'_, P>) {
@@ -212,13 +227,16 @@ impl<P: Peer> Topics<P> {
         let elapsed = ctx.now.since(then);
         let has_jumped = ctx.unix.abs_diff(unix_then.saturating_add(elapsed.as_secs())) > MAX_DRIFT;
         if has_jumped || elapsed > SUSPENDED_AFTER {
-            self.restart_replication(ctx);
+            self.on_resumed(ctx);
+            self.restart_cover(ctx);
         } else {
             self.record_running_since(ctx, unix_then);
         }
+        self.update_missed_batches(ctx);
+        self.update_caught_up(ctx);
         self.release_batch(ctx);
         self.expire(ctx);
-        self.plan_cover(ctx, elapsed);
+        self.plan_repeats(ctx);
         self.schedule_tick(ctx);
     }
 
@@ -226,19 +244,13 @@ impl<P: Peer> Topics<P> {
     fn expire(&mut self, ctx: &mut TopicCtx<'_, P>) {
         let Some(latest) = self.list_partner_clocks(ctx.now).max() else { return };
         let oldest_day = find_oldest_day(latest.min(ctx.unix));
+        self.expire_outbox(ctx, oldest_day);
         let expired = self.log.expire(oldest_day);
         if !expired.is_empty() {
             self.delete_posts(ctx, &expired);
+            expired.into_iter().for_each(|id| ctx.out.emit(TopicEvent::Application(Event::PostExpired(id))));
             ctx.out.emit(TopicEvent::Application(Event::PostsExpired { oldest_day }));
         }
-    }
-
-    /// Adds a new entry to the log, and tells the application and the partners.
-    fn add_entry(&mut self, ctx: &mut TopicCtx<'_, P>, id: Id, stamped: Stamped, source: Option<u64>) {
-        let (entry, order) = (TopicEntry(stamped.entry.clone()), stamped.order);
-        ctx.out.emit(TopicEvent::Application(Event::PostAdded { entry, order }));
-        self.log.insert(id, stamped, source);
-        self.plan_notification(ctx, source);
     }
 
     fn leads(&self) -> bool {

@@ -1,25 +1,33 @@
 //! Takes handovers as the leader or a holder, and answers each with a receipt. A leader passes those for other holders on, unread.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::author::ATTEMPT_TIMEOUT;
-use super::log::{MIDNIGHT_TOLERANCE, Origin};
-use super::message::{Forward, Forwarded, Handover, Id, RECEIPT_SIZE, Receipt, Refusal, Stamped, TopicMessage};
-use super::storage::record_post;
+use super::log::Origin;
+use super::message::{
+    AskEntries, Entries, Forward, Forwarded, Handover, Id, PostState, RECEIPT_SIZE, Receipt, Refusal, Stamped,
+    TopicMessage,
+};
 use super::{TopicCtx, TopicEvent, TopicTimer, Topics};
 use crate::circle::Party;
-use crate::codec::Blob;
-use crate::context::{Peer, Time};
-use crate::interface::{Entry, day_at};
+use crate::codec::{Blob, List};
+use crate::context::{Peer, Time, shuffle};
+use crate::interface::{Entry, MIDNIGHT_TOLERANCE, day_at};
 use crate::leader_rpc::{Delivery, HANDOVER_SIZE, PathEnd};
 use crate::rate::{Bucket, Limit, Rates};
 use crate::seal::{open_padded, seal_padded};
 
 /// Handovers that a node opens or passes on for one last relay, or for its leader. Each costs a key exchange. Further ones get no receipt.
 const HANDOVERS_PER_NEIGHBOUR: Limit = Limit { per_second: 100, burst: 400 };
-/// Entries that a leader or holder takes from all authors together. It cannot tell them apart.
-const ENTRIES: Limit = Limit { per_second: 20, burst: 200 };
+/// Posts that a leader or holder takes for one topic, from all authors together. The topic's withdrawals have as many again.
+const ENTRIES_PER_TOPIC: Limit = Limit { per_second: 20, burst: 200 };
+const ENTRIES: Limit = Limit { per_second: 100, burst: 1_000 };
+/// Days by which a post may be older than today. One that its author tries again keeps its day, and so its id.
+const MAX_RETRY_DAYS: u32 = 8;
+/// Members whom a leader asks at once for their copy of a new entry, and the interval at which it asks others.
+const COPY_CHECKS: usize = 3;
+const COPY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Most handovers that wait for the disk, and most that wait for a holder. Further ones get no receipt.
 const MAX_WAITING: usize = 1_024;
 /// A holder sends no receipt sooner. Otherwise, the time for its disk would tell a relay which handovers are real.
@@ -34,22 +42,36 @@ enum ReplyTo<P> {
     Leader(P, u64),
 }
 
-/// A receipt that waits for the disk, or for its time.
+/// A leader's check that members have copied a new entry. It asks them for it, which those of release 0.2.3 answer too.
+#[derive(Debug)]
+struct CopyCheck<P> {
+    id: Id,
+    is_withdrawal: bool,
+    asked: usize,
+    copies: BTreeSet<P>,
+    deadline: Time,
+}
+
+/// A receipt that waits for the disk, for its time, or for copies.
 #[derive(Debug)]
 struct PendingReceipt<P> {
     to: ReplyTo<P>,
     key: [u8; 32],
     refusal: Option<Refusal>,
+    state: PostState,
     is_due: bool,
+    /// Only an entry that appears at once has it.
+    check: Option<CopyCheck<P>>,
     /// The request that saves its entry.
     save: Option<u64>,
-    /// The entry to give up if saving fails.
+    /// The post to give up if saving fails.
     newly_held: Option<Id>,
 }
 
 #[derive(Debug)]
 pub(super) struct Inbox<P> {
     handover_rates: Rates<Party<P>>,
+    topic_rates: Rates<([u8; 32], bool)>,
     entry_rate: Bucket,
     /// The order of the last entry that this leader has stamped.
     last_order: u64,
@@ -62,6 +84,7 @@ impl<P: Peer> Inbox<P> {
     pub(super) fn new() -> Self {
         Self {
             handover_rates: Rates::new(HANDOVERS_PER_NEIGHBOUR),
+            topic_rates: Rates::new(ENTRIES_PER_TOPIC),
             entry_rate: Bucket::new(ENTRIES, Time(0)),
             last_order: 0,
             receipts: BTreeMap::new(),
@@ -93,7 +116,8 @@ impl<P: Peer> Topics<P> {
         while forwarded.first_key_value().is_some_and(|(_, (.., deadline))| *deadline < ctx.now) {
             forwarded.pop_first();
         }
-        if forwarded.len() >= MAX_WAITING || !self.is_holder(holder) {
+        // A member that has stopped holding may still have posts to recall.
+        if forwarded.len() >= MAX_WAITING || !self.list_partners().contains(&holder) {
             return false;
         }
         let request = self.next_number();
@@ -127,20 +151,20 @@ impl<P: Peer> Topics<P> {
         if self.inbox.receipts.len() >= MAX_WAITING {
             return false;
         }
-        let Some(Handover { reply: key, entry, batch }) = open_padded(ctx.keys, &self.secret, sealed) else {
-            return false;
-        };
-        let is_due = entry.is_some() && batch.is_none();
-        let mut receipt = PendingReceipt { to, key, refusal: None, is_due, save: None, newly_held: None };
+        let opened = self.secrets.iter().flatten().find_map(|secret| open_padded(ctx.keys, secret, sealed));
+        let Some(Handover { reply: key, entry, batch, is_recall }) = opened else { return false };
+        let (number, state, appears_now) = (self.next_number(), PostState::Unknown, entry.is_some() && batch.is_none());
+        let mut receipt =
+            PendingReceipt { to, key, refusal: None, state, is_due: false, check: None, save: None, newly_held: None };
         if let Some(entry) = entry {
-            receipt.refusal = self.take_entry(ctx, entry, batch, &mut receipt).err();
+            receipt.refusal = self.take_entry(ctx, entry, (batch, is_recall), &mut receipt).err();
         }
-        let number = self.next_number();
+        let is_refused = receipt.refusal.is_some();
         self.inbox.receipts.insert(number, receipt);
-        if is_due {
-            self.send_receipt(ctx, number);
-        } else {
-            ctx.out.arm(RECEIPT_DELAY, TopicTimer::SendReceipt(number));
+        match (appears_now, is_refused) {
+            (true, true) => self.on_receipt_due(ctx, number),
+            (true, false) => ctx.out.arm(COPY_CHECK_INTERVAL, TopicTimer::CheckCopies(number)),
+            (false, _) => ctx.out.arm(RECEIPT_DELAY, TopicTimer::SendReceipt(number)),
         }
         true
     }
@@ -148,47 +172,98 @@ impl<P: Peer> Topics<P> {
     fn take_entry(
         &mut self,
         ctx: &mut TopicCtx<'_, P>,
-        entry: Entry,
-        batch: Option<u64>,
+        mut entry: Entry,
+        (batch, is_recall): (Option<u64>, bool),
         receipt: &mut PendingReceipt<P>,
     ) -> Result<(), Refusal> {
-        let id = entry.compute_id();
-        if self.log.covers(&id, entry.is_withdrawal()) {
+        entry.take_custody();
+        let (id, is_withdrawal, deadline) = (entry.compute_id(), entry.is_withdrawal(), ctx.now + ATTEMPT_TIMEOUT);
+        receipt.state = self.find_post_state(&id);
+        receipt.check =
+            batch.is_none().then(|| CopyCheck { id, is_withdrawal, asked: 0, copies: BTreeSet::new(), deadline });
+        if self.log.covers(&id, is_withdrawal) {
             return Ok(());
         }
-        if !self.inbox.entry_rate.take(ctx.now, ENTRIES, 1) {
+        let topic = (blake3::hash(entry.topic()).into(), is_withdrawal);
+        if !self.inbox.topic_rates.take(ctx.now, topic, 1) || !self.inbox.entry_rate.take(ctx.now, ENTRIES, 1) {
             return Err(Refusal::TooFast);
         }
         if let Some(batch) = batch {
-            let (save, is_new) = self.hold(ctx, id, entry, batch)?;
-            (receipt.save, receipt.newly_held) = (save, is_new.then_some(id));
+            receipt.save = self.hold(ctx, (id, entry), batch, is_recall && is_withdrawal)?;
+            receipt.newly_held = (receipt.state == PostState::Unknown).then_some(id);
             return Ok(());
         }
-        if !entry.is_withdrawal() && entry.day() < day_at(ctx.unix.saturating_sub(MIDNIGHT_TOLERANCE)) {
+        if !is_withdrawal && entry.day().saturating_add(MAX_RETRY_DAYS) < day_at(ctx.unix) {
             return Err(Refusal::WrongTime);
         }
-        self.log.check(&id, &entry, Origin::Anybody, ctx.unix)?;
-        self.inbox.last_order = self.inbox.last_order.saturating_add(1).max(ctx.unix.saturating_mul(1_000));
-        let stamped = Stamped { entry, order: self.inbox.last_order };
-        receipt.save = self.save(ctx, vec![record_post(&id, &stamped, true)]);
-        self.add_entry(ctx, id, stamped, None);
+        let [now, latest] = [0, MIDNIGHT_TOLERANCE].map(|ahead| ctx.unix.saturating_add(ahead).saturating_mul(1_000));
+        let order =
+            Some(self.inbox.last_order.saturating_add(1)).filter(|it| (now..latest).contains(it)).unwrap_or(now);
+        let stamped = Stamped { entry, order };
+        self.log.check(&id, &stamped, Origin::Author, ctx.unix)?;
+        self.inbox.last_order = order;
+        let records = self.offer_entry(ctx, stamped, Origin::Author, None);
+        receipt.save = self.save(ctx, records);
         Ok(())
     }
 
-    /// Handles the end of all requests to save, up to this number.
-    pub(crate) fn on_saved(&mut self, ctx: &mut TopicCtx<'_, P>, number: u64, is_saved: bool) {
-        let mut ready = Vec::new();
+    /// Asks a member for those of these entries whose receipts wait. This leader has just sent them.
+    pub(super) fn check_served_copies(&mut self, ctx: &mut TopicCtx<'_, P>, member: P, served: &[Id]) {
+        let mut requests = Vec::new();
+        for (number, receipt) in &mut self.inbox.receipts {
+            if let Some(check) = receipt.check.as_mut().filter(|it| it.asked < COPY_CHECKS && served.contains(&it.id)) {
+                check.asked += 1;
+                requests.push((*number, check.id));
+            }
+        }
+        requests.into_iter().for_each(|(number, id)| self.ask_for_copy(ctx, member, number, id));
+    }
+
+    /// Asks random members for the entry of a receipt, until its author has given up.
+    pub(super) fn check_copies(&mut self, ctx: &mut TopicCtx<'_, P>, number: u64) {
+        let Some(check) = self.inbox.receipts.get(&number).and_then(|receipt| receipt.check.as_ref()) else { return };
+        if ctx.now >= check.deadline {
+            self.inbox.receipts.remove(&number);
+            return;
+        }
+        let mut members = self.list_partners();
+        shuffle(ctx.rng, &mut members);
+        members.into_iter().take(COPY_CHECKS).for_each(|member| self.ask_for_copy(ctx, member, number, check.id));
+        ctx.out.arm(COPY_CHECK_INTERVAL, TopicTimer::CheckCopies(number));
+    }
+
+    fn ask_for_copy(&self, ctx: &mut TopicCtx<'_, P>, member: P, request: u64, id: Id) {
+        self.send(ctx, member, TopicMessage::AskEntries(AskEntries { request, ids: List::chop(vec![id]) }));
+    }
+
+    pub(super) fn on_copy(&mut self, ctx: &mut TopicCtx<'_, P>, from: P, answer: &Entries) {
+        // One copy may be the author's. If only she could bring it back, that would name her.
+        let needed = if self.list_partners().len() > 2 { 2 } else { 1 };
+        let check = self.inbox.receipts.get_mut(&answer.request).and_then(|receipt| receipt.check.as_mut());
+        let Some((check, Stamped { entry, .. })) = check.zip(answer.entries.first()) else { return };
+        if entry.compute_id() == check.id && (entry.is_withdrawal() || !check.is_withdrawal) {
+            check.copies.insert(from);
+        }
+        if check.copies.len() >= needed {
+            self.on_receipt_due(ctx, answer.request);
+        }
+    }
+
+    /// Sends the receipts that have waited for the requests to save, up to this number.
+    pub(super) fn send_saved_receipts(&mut self, ctx: &mut TopicCtx<'_, P>, number: u64, is_saved: bool) {
+        let (mut ready, mut deletions) = (Vec::new(), Vec::new());
         for (receipt_number, receipt) in &mut self.inbox.receipts {
             if receipt.save.take_if(|save| *save <= number).is_none() {
                 continue;
             }
-            // A post that has appeared is on its way to the other members' disks. A held one is nowhere else.
-            if let Some(id) = receipt.newly_held.filter(|_| !is_saved) {
-                self.batches.remove(&id);
+            // An entry that has appeared is on its way to the other members' disks. A held one is not.
+            if !is_saved && receipt.check.is_none() {
+                deletions.extend(receipt.newly_held.and_then(|id| self.batches.forget_covered(&id, false)));
                 receipt.refusal = Some(Refusal::NoRoom);
             }
             ready.push(*receipt_number);
         }
+        self.save(ctx, deletions);
         ready.into_iter().for_each(|number| self.send_receipt(ctx, number));
     }
 
@@ -202,8 +277,8 @@ impl<P: Peer> Topics<P> {
         if self.inbox.receipts.get(&number).is_some_and(|receipt| !receipt.is_due || receipt.save.is_some()) {
             return;
         }
-        let Some(PendingReceipt { to, key, refusal, .. }) = self.inbox.receipts.remove(&number) else { return };
-        let receipt = Receipt { refusal: refusal.map(|refusal| refusal as u8) };
+        let Some(PendingReceipt { to, key, refusal, state, .. }) = self.inbox.receipts.remove(&number) else { return };
+        let receipt = Receipt { refusal: refusal.map(|refusal| refusal as u8), state: Some(state as u8) };
         match to {
             ReplyTo::Path(end) => {
                 let reply = seal_padded(ctx.keys, ctx.rng, &key, &receipt, &[RECEIPT_SIZE]);

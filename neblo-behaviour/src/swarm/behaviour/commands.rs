@@ -178,7 +178,14 @@ impl Behaviour {
             }
             NodeEvent::CatalogueState(state) => return self.shared.catalogue.lock().set_state(state),
             NodeEvent::PostAdded { entry, order } => return self.shared.posts.lock().add(entry, order),
-            NodeEvent::PostsExpired { oldest_day } => return self.shared.posts.lock().expire(oldest_day),
+            NodeEvent::PostPosition(position) => return self.shared.posts.lock().next_position = position,
+            NodeEvent::PostRuns { runs, is_restored } => return self.shared.posts.lock().set_runs(runs, is_restored),
+            NodeEvent::PostExpired(id) => return self.shared.posts.lock().remove(id),
+            NodeEvent::PostsExpired { .. } => return,
+            NodeEvent::PostsCaughtUp(is_caught_up) => return self.shared.posts.lock().set_caught_up(is_caught_up),
+            NodeEvent::BatchesMissed(batches) => {
+                return tracing::warn!(target: "neblo", batches, "this holder has missed batches, so posts appear late");
+            }
             NodeEvent::BatchReleased(batch) => return self.shared.posts.lock().last_batch = Some(batch),
             NodeEvent::SavePosts { number, records } => return self.shared.unsaved_posts.lock().add(number, records),
             NodeEvent::RelayRate(rate) => return self.shared.limiter.set_line_rate(rate),

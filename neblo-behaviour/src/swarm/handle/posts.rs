@@ -7,15 +7,15 @@ use futures::FutureExt;
 
 use super::circle::check_answer;
 use super::{Handle, Request};
-use crate::protocol::interface::{Command, Failure, PostRecord, TopicEntry};
-use crate::swarm::posts::{keep_saving, to_system_time};
+use crate::protocol::interface::{Answer, Command, Failure, PostRecord, Submitted, TopicEntry};
+use crate::swarm::posts::{Drafts, keep_saving, to_day, to_system_time};
 
 /// # Holding and saving posts
 impl Handle {
     /// Sets whether this node holds the posts of others [for their batch](crate::topic::Topic::post_later). Call it after each start.
     ///
     /// Let only a computer hold that is always on. It sees when each post is handed over, and all members see that it holds. After `false`,
-    /// it still releases the posts that it has.
+    /// it still releases the posts that it has. [`details`](Self::details) counts the batches that it has missed.
     ///
     /// # Errors
     ///
@@ -50,6 +50,9 @@ impl Handle {
         if std::mem::replace(&mut self.shared.unsaved_posts.lock().has_storage, true) {
             return Err(Failure::Invalid("the node has a storage for posts already"));
         }
+        self.shared.posts.lock().is_restoring = true;
+        self.shared.drafts.lock().restore(&saved);
+        Drafts::expire(&self.shared, to_day(self.read_network_time()));
         self.shared.spawn(keep_saving(self.clone(), save).boxed());
         self.submit(Request::Notify(Command::RestorePosts { saved })).await
     }
@@ -59,9 +62,12 @@ impl Handle {
     }
 
     /// Makes one attempt to hand an entry over.
-    pub(crate) async fn send_entry(&self, entry: TopicEntry, batch: Option<u64>) -> Result<(), Failure> {
-        let allow_weak = self.allow_weak;
-        check_answer(self.run(|token| Command::SendPost { token, entry, batch, allow_weak }).await?)
+    pub(crate) async fn send_entry(&self, entry: TopicEntry, batch: Option<u64>) -> Result<Submitted, Failure> {
+        let (allow_weak, max_wait) = (self.allow_weak, self.deadline / 4);
+        match self.run(|token| Command::SubmitEntry { token, entry, batch, allow_weak, max_wait }).await? {
+            Answer::Submitted(submitted) => Ok(submitted),
+            _ => Err(Failure::Closed),
+        }
     }
 
     /// Returns the seconds since 1970, by the network's clock.

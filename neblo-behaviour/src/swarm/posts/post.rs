@@ -5,13 +5,18 @@ use std::time::{Duration, SystemTime};
 
 use crate::protocol::interface::{POST_LIFETIME_DAYS, TopicEntry};
 
-pub(crate) const SECONDS_PER_DAY: u64 = 86_400;
+const SECONDS_PER_DAY: u64 = 86_400;
 
 /// Names a post. It is the same at all members, and says nothing about the author.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PostId(pub(crate) [u8; 16]);
 
 impl PostId {
+    /// Creates an id from its saved bytes.
+    pub fn from_bytes(bytes: [u8; 16]) -> Self {
+        Self(bytes)
+    }
+
     /// Returns its bytes, to save it.
     pub fn to_bytes(self) -> [u8; 16] {
         self.0
@@ -57,12 +62,16 @@ impl Post {
 
     /// Returns when members delete it.
     pub fn expires_at(&self) -> SystemTime {
-        find_expiry(self.entry.day())
+        find_expiry(self.entry.find_first_day(self.order))
     }
 }
 
 pub(crate) fn to_system_time(unix: u64) -> SystemTime {
     SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(unix)).unwrap_or(SystemTime::UNIX_EPOCH)
+}
+
+pub(crate) fn to_day(unix: u64) -> u32 {
+    u32::try_from(unix / SECONDS_PER_DAY).unwrap_or(u32::MAX)
 }
 
 fn find_start(day: u32) -> SystemTime {

@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use futures::{StreamExt, stream};
-use neblo_behaviour::topic::{BatchSchedule, MAX_POST, Posts, Topic, TopicEvent, WithdrawalToken};
+use neblo_behaviour::topic::{BatchSchedule, Cursor, MAX_POST, Posts, Topic, TopicEvent, WithdrawalToken};
 use neblo_testing::Member;
 
 use super::*;
@@ -16,10 +16,11 @@ fn open_board(member: &Member) -> Topic {
     member.handle().topic("board").unwrap()
 }
 
-/// Takes the events that are there. A withdrawal is a hyphen.
+/// Takes the events that are there. A withdrawal is a hyphen, and having caught up is a full stop.
 fn drain(posts: &mut Posts) -> Vec<String> {
     let describe = |event| match event {
         TopicEvent::Posted(post) => String::from_utf8_lossy(post.payload()).into_owned(),
+        TopicEvent::CaughtUp => ".".to_owned(),
         _ => "-".to_owned(),
     };
     std::iter::from_fn(|| posts.next().now_or_never().flatten()).map(describe).collect()
@@ -107,7 +108,8 @@ fn posts_for_later_appear_together_and_in_an_order_that_tells_nothing() {
         advance_to(&net, batch - SECOND).await;
         assert!(members.iter().all(|member| list_notes(member).is_empty()));
         net.advance(3 * SECOND).await;
-        let events: Vec<_> = open_board(&members[3]).read().take(8).collect().now_or_never().unwrap();
+        assert_eq!(list_notes(&members[3]).len(), 7, "nothing tells of the withdrawn one");
+        let events: Vec<_> = open_board(&members[3]).read().take(7).collect().now_or_never().unwrap();
         let posts = events.iter().filter_map(|it| if let TopicEvent::Posted(post) = it { Some(post) } else { None });
         let mut expected: Vec<_> = receipts.iter().map(|it| (it.id(), batch, it.expires_at())).collect();
         expected.sort();
@@ -128,6 +130,7 @@ fn a_holder_that_was_off_waits_for_the_next_batch() {
         open_board(&members[2]).post_later("next").await.unwrap();
         advance_to(&net, batch + PERIOD - SECOND).await;
         assert_eq!(list_notes(&members[3]).len(), 0);
+        assert_eq!(members[4].handle().details().await.unwrap().missed_batches, 1);
         net.advance(3 * SECOND).await;
         assert_eq!(list_notes(&members[3]).len(), 2);
     });
@@ -202,9 +205,107 @@ fn a_flood_gets_a_quick_refusal_and_pushes_nothing_out() {
             net.advance(SECOND).await;
         }
         assert_eq!(refusals[0], Failure::Overloaded);
+        // The same node still has room for another topic.
+        open_board(&members[2]).post("beside").await.unwrap();
         assert!(net.clock().system_time() < batch);
         advance_to(&net, batch + 5 * SECOND).await;
-        assert!(members.iter().all(|member| list_notes(member) == ["early", "held"]));
+        assert!(members.iter().all(|member| list_notes(member) == ["early", "beside", "held"]));
+    });
+}
+
+#[test]
+fn a_reader_resumes_after_a_restart_and_learns_when_it_has_caught_up() {
+    run(async |net| {
+        let mut members = net.start_circle(5).await;
+        let board = open_board(&members[1]);
+        let first = board.post("a").await.unwrap();
+        for text in ["b", "c"] {
+            board.post(text).await.unwrap();
+        }
+        net.advance(SECOND).await;
+        let mut posts = open_board(&members[4]).read_from(Cursor::default());
+        posts.by_ref().take(2).count().await;
+        let cursor: Cursor = posts.cursor().to_string().parse().unwrap();
+        members[4].stop().await;
+        board.withdraw(first.token()).await.unwrap();
+        board.post("d").await.unwrap();
+
+        net.set_delay(SECOND / 10);
+        members[4].restart().await;
+        let mut posts = open_board(&members[4]).read_from(cursor);
+        let mut events = drain(&mut posts);
+        while events.last().is_none_or(|event| event != ".") {
+            net.advance(SECOND / 100).await;
+            events.extend(drain(&mut posts));
+        }
+        assert_eq!(events, ["c", "-", "d", "."]);
+        assert_eq!(drain(&mut open_board(&members[4]).read_from(posts.cursor())), ["."]);
+        assert_eq!(drain(&mut board.read_from(posts.cursor())), ["b", "c", "-", "d", "."], "another node starts over");
+    });
+}
+
+#[test]
+fn a_post_that_is_tried_again_does_not_double() {
+    run(async |net| {
+        let mut members = net.start_circle(5).await;
+        net.set_delay(SECOND / 50);
+        let mut at_leader = open_board(&members[0]).read();
+        for (text, restarts_after) in [("soon", None), ("tomorrow", Some(DAY))] {
+            let board = open_board(&members[1]);
+            let appeared = tokio::select! {
+                posted = board.post(text) => panic!("{posted:?} before the leader has it"),
+                Some(TopicEvent::Posted(post)) = at_leader.next() => post,
+            };
+            if let Some(seconds) = restarts_after {
+                members[1].kill();
+                net.advance(SECOND).await;
+                members.iter().for_each(Member::kill);
+                members.iter().for_each(|member| member.set_clock_offset(seconds));
+                futures::future::join_all(members.iter_mut().map(Member::restart)).await;
+            }
+            assert_eq!(open_board(&members[1]).post(text).await.unwrap().id(), appeared.id());
+        }
+        members[1].kill();
+        members[1].restart().await;
+        open_board(&members[1]).post("tomorrow").await.unwrap();
+        assert_eq!(list_notes(&members[1]), ["soon", "tomorrow", "tomorrow"], "after `Ok`, it is a new post");
+    });
+}
+
+#[test]
+fn a_later_post_outlives_its_holder_and_a_withdrawal_says_if_it_has_not_reached_one() {
+    run(async |net| {
+        let mut members = start_with_holder(&net).await;
+        let board = open_board(&members[1]);
+        let (kept, regretted) = (board.post_later("kept").await.unwrap(), board.post_later("regretted").await.unwrap());
+        let own = open_board(&members[4]).post_later("own").await.unwrap();
+        assert_eq!([&kept, &own].map(|it| it.has_second_copy()), [true, false]);
+        members[4].stop().await;
+        assert_eq!(board.withdraw(regretted.token()).await, Err(Failure::Unconfirmed));
+        members[0].handle().hold_posts(true).await.unwrap();
+        members[1].restart().await;
+        advance_to(&net, kept.appears_at() + PERIOD + MINUTE).await;
+        assert_eq!(list_notes(&members[2]), ["kept"]);
+
+        members[1].stop().await;
+        members[4].restart().await;
+        net.advance(PERIOD).await;
+        assert_eq!(list_notes(&members[2]), ["kept", "own"]);
+    });
+}
+
+#[test]
+fn tokens_of_release_0_2_3_withdraw_shown_and_held_posts() {
+    run(async |net| {
+        let members = start_with_holder(&net).await;
+        let board = open_board(&members[1]);
+        for receipt in [board.post("shown").await.unwrap(), board.post_later("held").await.unwrap()] {
+            // Such a token has only the first four fields, which take 84 bytes or 112 characters here.
+            let old = receipt.token().to_string()[..112].replacen("ggGl", "ggGk", 1);
+            open_board(&members[2]).withdraw(&old.parse().unwrap()).await.unwrap();
+        }
+        net.advance(2 * PERIOD + MINUTE).await;
+        assert_eq!(list_notes(&members[3]), ["-"]);
     });
 }
 

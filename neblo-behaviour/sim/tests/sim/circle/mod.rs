@@ -7,6 +7,7 @@ mod hours;
 mod keepers;
 mod roles;
 mod tickets;
+mod topic_contract;
 mod topics;
 
 use std::cell::RefCell;
@@ -31,6 +32,22 @@ struct Saved {
     posts: std::collections::BTreeSet<Vec<u8>>,
 }
 
+impl Saved {
+    fn on_event(&mut self, event: &Event<u32>) -> Option<Vec<(Duration, Command<u32>)>> {
+        match event {
+            Event::CircleMemory(memory) => self.memory.clone_from(memory),
+            Event::FirstRelays(relays) => self.first_relays.clone_from(relays),
+            Event::Known(contact) if !self.known.contains(&contact.peer) => self.known.push(contact.peer),
+            Event::PostAdded { entry, .. } => self.posts.extend(entry.payload().map(<[u8]>::to_vec)),
+            Event::SavePosts { number, .. } => {
+                return Some(vec![(Duration::ZERO, Command::PostsSaved { number: *number, is_saved: true })]);
+            }
+            _ => {}
+        }
+        None
+    }
+}
+
 /// A simulated circle. Host 0 has founded it.
 struct Friends {
     sim: Simulation,
@@ -52,19 +69,7 @@ impl Friends {
         let saved = Rc::<RefCell<BTreeMap<u32, Saved>>>::default();
         let disks = saved.clone();
         sim.set_application(Box::new(move |peer, event: &Event<u32>| {
-            let mut disks = disks.borrow_mut();
-            let disk = disks.entry(peer).or_default();
-            match event {
-                Event::CircleMemory(memory) => disk.memory.clone_from(memory),
-                Event::FirstRelays(relays) => disk.first_relays.clone_from(relays),
-                Event::Known(contact) if !disk.known.contains(&contact.peer) => disk.known.push(contact.peer),
-                Event::PostAdded { entry, .. } => disk.posts.extend(entry.payload().map(<[u8]>::to_vec)),
-                Event::SavePosts { number, .. } => {
-                    return Some(vec![(Duration::ZERO, Command::PostsSaved { number: *number, is_saved: true })]);
-                }
-                _ => {}
-            }
-            None
+            disks.borrow_mut().entry(peer).or_default().on_event(event)
         }));
         let chain = Chain::found(&StandInKeys::new(0));
         sim.join(config.clone().with_circle(Circle::new(chain.clone(), Vec::new())), &[]);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use neblo_protocol::interface::{BatchSchedule, Failure, TopicEntry};
+use neblo_protocol::interface::{BatchSchedule, Failure, Purpose, TopicEntry};
 use neblo_protocol::leader_rpc::SEALED_SIZES;
 use neblo_protocol::node::Frame;
 use neblo_protocol::path::PathMessage;
@@ -101,11 +101,31 @@ fn members_of_an_earlier_release_relay_posts_and_under_such_a_leader_the_others_
     assert!(friends.has_post(5, "note"));
 }
 
-/// Lets each laptop hand over one post in each of four weeks. Returns the suspects for each of an author's posts.
+#[test]
+fn keys_rotate_and_posts_and_paths_go_on() {
+    let mut friends = Friends::gather(7_002, 5, Config::default());
+    friends.sim.model_idle_links(true);
+    friends.start_topics(0..5);
+    friends.sim.command(1, |token| Command::HoldPosts { token, on: true });
+    let mut keys = BTreeSet::new();
+    for hour in 0..26 {
+        friends.sim.run(Duration::from_secs(3_600));
+        let node = friends.sim.node(3);
+        let home = node.subgroups().home().unwrap();
+        keys.extend(home.list.members.iter().map(|member| member.sealing));
+        assert_eq!(node.paths().leader_key(Purpose::Searching), home.leader().map(|leader| leader.sealing));
+        let batch = BatchSchedule::default().find_next(friends.sim.unix());
+        assert!(matches!(friends.post(3, &hour.to_string(), Some(batch)), Some(Answer::Ok)), "hour {hour}");
+    }
+    assert_eq!(keys.len(), 3 * 5);
+}
+
+/// Lets each laptop hand over one post in each of four weeks. Returns two sets of suspects for each of an author's posts.
 ///
 /// The observer gets more than any member can see: who sends each handover, as if it were everybody's first relay. Its suspects are
-/// those who have sent one between the last batch and the moment at which the post appears.
-fn run_six_weeks(seed: u64) -> Vec<Vec<BTreeSet<u32>>> {
+/// those who have sent one between the last batch and the moment at which the post appears. The holder's are those who were online
+/// when it got the post.
+fn run_six_weeks(seed: u64) -> Vec<Vec<[BTreeSet<u32>; 2]>> {
     const WEEK: usize = 7 * STEPS_A_DAY;
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let hours: Vec<_> = (0..LAPTOPS.end).map(|_| draw_hours(&mut rng, 7 * WEEKS)).collect();
@@ -144,12 +164,13 @@ fn run_six_weeks(seed: u64) -> Vec<Vec<BTreeSet<u32>>> {
             let text = format!("{author} at {step}");
             let answer = friends.post(author, &text, Some(batch));
             assert!(matches!(answer, Some(Answer::Ok)), "seed {seed}, {text}: {answer:?}");
-            waiting.push((author, text, batch));
+            let online: BTreeSet<_> = friends.sim.living().into_iter().filter(|peer| LAPTOPS.contains(peer)).collect();
+            waiting.push((author, text, batch, online));
         }
-        waiting.retain(|(author, text, due)| {
+        waiting.retain(|(author, text, due, online)| {
             let has_appeared = friends.has_post(OBSERVER, text);
             assert_eq!(has_appeared, *due < batch, "seed {seed}, {text}");
-            suspects[*author as usize].extend(has_appeared.then(|| senders[due].clone()));
+            suspects[*author as usize].extend(has_appeared.then(|| [senders[due].clone(), online.clone()]));
             !has_appeared
         });
         friends.sim.run(STEP.saturating_sub(friends.sim.now().since(began)));
@@ -158,7 +179,10 @@ fn run_six_weeks(seed: u64) -> Vec<Vec<BTreeSet<u32>>> {
         senders.entry(batch).or_default().extend(first_hops.map(|hop| hop.from).filter(|peer| LAPTOPS.contains(peer)));
     }
     for author in LAPTOPS {
-        assert!(suspects[author as usize].iter().all(|it| it.contains(&author)), "seed {seed}: an author is cleared");
+        assert!(
+            suspects[author as usize].iter().flatten().all(|it| it.contains(&author)),
+            "seed {seed}: an author is cleared"
+        );
     }
     suspects.split_off(LAPTOPS.start as usize)
 }
@@ -168,13 +192,19 @@ fn run_six_weeks(seed: u64) -> Vec<Vec<BTreeSet<u32>>> {
 fn six_weeks_leave_an_observer_with_many_suspects() {
     let authors: Vec<_> = all_seeds(7_010..7_016).flat_map(run_six_weeks).collect();
     let find_mean = |counts: Vec<usize>| counts.iter().sum::<usize>() as f64 / counts.len() as f64;
-    let after_one = find_mean(authors.iter().flatten().map(BTreeSet::len).collect());
-    let count_common =
-        |posts: &Vec<BTreeSet<u32>>| LAPTOPS.filter(|it| posts.iter().all(|set| set.contains(it))).count();
-    let after_four = find_mean(authors.iter().filter(|posts| posts.len() == 4).map(count_common).collect());
+    let [observer, _] = [(0, "an observer"), (1, "the holder")].map(|(who, name)| {
+        let after_one = find_mean(authors.iter().flatten().map(|sets| sets[who].len()).collect());
+        let count_common = |posts: &Vec<[BTreeSet<u32>; 2]>| {
+            LAPTOPS.filter(|it| posts.iter().all(|sets| sets[who].contains(it))).count()
+        };
+        let after_four = find_mean(authors.iter().filter(|posts| posts.len() == 4).map(count_common).collect());
+        println!("mean suspects of 8 for {name}: {after_one:.1} after one post, {after_four:.1} after four");
+        (after_one, after_four)
+    });
+    let too_few = find_mean(authors.iter().flatten().map(|[_, online]| usize::from(online.len() + 2 < 4)).collect());
     println!(
-        "{} authors; mean suspects of 8: {after_one:.1} after one post, {after_four:.1} after four",
+        "{} authors; {too_few:.2} of their posts needed consent, because fewer than four were online",
         authors.len()
     );
-    assert!(after_one >= 7.0 && after_four >= 6.0);
+    assert!(observer.0 >= 7.0 && observer.1 >= 6.0);
 }

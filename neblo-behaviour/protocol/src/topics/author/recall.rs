@@ -1,0 +1,122 @@
+//! Withdraws a post. One that has not appeared is *recalled* from each holder that may have it, and nobody else learns of it.
+//!
+//! Only the author's node knows all those holders. Another node goes by the token, which names them until the post is due. It also
+//! publishes a tombstone, so that the author's node does not repeat the post. So does any node that cannot reach a holder.
+
+use super::handover::Request;
+use super::outbox::Record;
+use super::{Call, Step, compute_tag};
+use crate::codec::List;
+use crate::context::Peer;
+use crate::interface::{Failure, HolderTag, day_at};
+use crate::topics::log::find_oldest_day;
+use crate::topics::markers::{MAX_DELAY_DAYS, create_tombstone, is_marker};
+use crate::topics::message::{PostState, Recall};
+use crate::topics::{TopicCtx, Topics};
+
+impl Recall {
+    /// Records a holder's confirmation. One of release 0.2.3 does not say what it had.
+    pub(super) fn record_receipt(&mut self, holder: HolderTag, state: Option<u8>) {
+        self.untold = List::chop(self.untold.iter().copied().filter(|other| *other != holder).collect());
+        self.was_held |= state == Some(PostState::Held as u8);
+        self.has_appeared |= state == Some(PostState::Appeared as u8);
+        self.has_old_holder |= state.is_none();
+    }
+}
+
+impl<P: Peer> Topics<P> {
+    pub(super) fn plan_withdrawal(
+        &mut self,
+        ctx: &mut TopicCtx<'_, P>,
+        call: &mut Call<P>,
+        secret: [u8; 32],
+    ) -> Result<Step<P>, Failure> {
+        let recall = match self.author.outbox.get(&call.id) {
+            Some(Record::Recall(recall)) if !self.is_recall_too_late(&call.id, recall) => recall.clone(),
+            _ if self.has_appeared(call) => return self.plan_posting(ctx, call, call.entry.clone(), call.batch),
+            None if self.find_caught_up_since().is_none() => return Ok(Step::Wait),
+            None if self.is_gone(call, find_oldest_day(ctx.unix)) => return Ok(Step::Finish),
+            None if !self.author.outbox.fits(&call.entry) => return Err(Failure::NoRoom),
+            _ => self.start_recall(ctx, call),
+        };
+        if let Some(recipient) = self.list_untold(&recall).into_iter().find(|holder| !call.avoided.contains(holder)) {
+            let batch = Some(self.schedule.find_next(ctx.unix));
+            return Ok(Step::Send(Request {
+                recipient,
+                id: call.id,
+                entry: call.entry.clone(),
+                batch,
+                is_recall: true,
+            }));
+        }
+        // Such a holder may have released the post already, and would withdraw it only with its next batch.
+        let needs_withdrawal = recall.has_old_holder && call.batch.is_none();
+        if call.caller.is_none() || recall.untold.is_empty() && recall.is_complete && !needs_withdrawal {
+            return Ok(Step::Finish);
+        }
+        let knows_holders = match &call.custody {
+            Some(custody) => ctx.unix < custody.batch,
+            // An author of release 0.2.3 repeats nothing.
+            None => recall.was_held || recall.has_old_holder || call.entry.day() < find_oldest_day(ctx.unix),
+        };
+        let is_sure = recall.untold.is_empty() && (recall.is_complete || knows_holders);
+        let entry = if needs_withdrawal { call.entry.clone() } else { create_tombstone(secret, recall.day) };
+        // The moment of a tombstone tells nothing if its post never appears.
+        match self.plan_posting(ctx, call, entry, call.batch.filter(|_| !is_sure))? {
+            Step::Finish if !is_sure => {
+                if call.custody.is_none() && !recall.is_complete && recall.untold.is_empty() {
+                    // The next call asks the holders that are here then.
+                    self.change_outbox(ctx, call.id, |record| *record = None);
+                }
+                Err(Failure::Unconfirmed)
+            }
+            Step::Finish if !recall.is_complete => {
+                let complete = Recall { is_complete: true, ..recall };
+                self.change_outbox(ctx, call.id, |record| *record = Some(complete.into()));
+                Ok(Step::Finish)
+            }
+            step => Ok(step),
+        }
+    }
+
+    pub(super) fn is_recall_too_late(&self, id: &[u8; 16], recall: &Recall) -> bool {
+        recall.has_appeared || self.log.get(id).is_some_and(|stamped| !stamped.entry.is_withdrawal())
+    }
+
+    /// Returns whether a withdrawal may be published as it is, because its post is no secret.
+    fn has_appeared(&self, call: &Call<P>) -> bool {
+        self.log.covers(&call.id, false)
+            || is_marker(&call.entry)
+            || call.custody.as_ref().is_some_and(|custody| custody.holders.is_empty())
+            || self.author.outbox.get(&call.id).is_some_and(|record| record.entry().is_withdrawal())
+    }
+
+    fn is_gone(&self, call: &Call<P>, oldest_day: u32) -> bool {
+        self.log.is_outlived(&call.id, &call.entry, oldest_day)
+            || call.entry.day().saturating_add(MAX_DELAY_DAYS) < oldest_day
+    }
+
+    /// Puts a recall into the outbox. It takes the place of the post, which the node then repeats no more.
+    fn start_recall(&mut self, ctx: &mut TopicCtx<'_, P>, call: &Call<P>) -> Recall {
+        let own = self.author.outbox.find_outgoing(&call.id).map(|post| &post.holders);
+        let named = own.or(call.custody.as_ref().map(|custody| &custody.holders)).cloned();
+        let recall = Recall {
+            withdrawal: call.entry.clone(),
+            day: day_at(self.schedule.find_last(ctx.unix)),
+            untold: named.unwrap_or_else(|| List::chop(self.list_holders().into_iter().map(compute_tag).collect())),
+            is_complete: own.is_some(),
+            allow_weak: call.allow_weak,
+            was_held: false,
+            has_appeared: false,
+            has_old_holder: false,
+        };
+        self.change_outbox(ctx, call.id, |record| *record = Some(recall.clone().into()));
+        recall
+    }
+
+    /// Lists the members that are here, and have yet to confirm a recall.
+    pub(super) fn list_untold(&self, recall: &Recall) -> Vec<P> {
+        let is_untold = |member: &P| !recall.untold.is_empty() && recall.untold.contains(&compute_tag(*member));
+        self.members.keys().copied().filter(is_untold).collect()
+    }
+}
