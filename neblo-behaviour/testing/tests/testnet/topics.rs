@@ -290,7 +290,9 @@ fn a_later_post_outlives_its_holder_and_a_withdrawal_says_if_it_has_not_reached_
         members[1].stop().await;
         members[4].restart().await;
         net.advance(PERIOD).await;
-        assert_eq!(list_notes(&members[2]), ["kept", "own"]);
+        let mut notes = list_notes(&members[2]);
+        notes.sort();
+        assert_eq!(notes, ["kept", "own"]);
     });
 }
 
