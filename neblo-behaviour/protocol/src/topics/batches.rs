@@ -173,14 +173,16 @@ impl<P: Peer> Topics<P> {
         self.batches.released = batch;
         // They appear in the order of their ids, which says nothing about when they came.
         let due: Vec<_> = self.batches.held.iter().filter(|(_, held)| held.batch <= batch).map(|(id, _)| *id).collect();
-        let (mut entries, mut posts) = (Vec::new(), Vec::new());
-        for id in &due {
-            if let Some(held) = self.batches.remove(id).filter(|held| self.may_appear(id, held, ctx.unix)) {
-                posts.extend((!held.entry.is_withdrawal()).then_some(*id));
-                entries.push(held.entry);
-            }
-        }
+        let held = due.iter().filter_map(|id| Some((*id, self.batches.remove(id)?)));
+        let (tombstones, mut others): (Vec<_>, Vec<_>) = held.partition(|(_, held)| is_marker(&held.entry));
         let (mut records, order) = (Vec::new(), last.saturating_mul(1_000));
+        // A tombstone may be for a post of the same batch.
+        for (_, Held { entry, .. }) in tombstones {
+            records.extend(self.offer_entry(ctx, Stamped { entry, order }, Origin::Own, None));
+        }
+        others.retain(|(id, held)| self.may_appear(id, held, ctx.unix));
+        let posts: Vec<_> = others.iter().filter(|(_, held)| !held.entry.is_withdrawal()).map(|(id, _)| *id).collect();
+        let entries = others.into_iter().map(|(_, held)| held.entry);
         for entry in create_release_lists(&posts, day_at(last)).into_iter().chain(entries) {
             records.extend(self.offer_entry(ctx, Stamped { entry, order }, Origin::Own, None));
         }

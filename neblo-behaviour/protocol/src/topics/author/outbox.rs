@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Author;
 use crate::context::Peer;
-use crate::interface::{Entry, POST_LIFETIME_DAYS, PostRecord, day_at};
+use crate::interface::{Entry, HolderTag, POST_LIFETIME_DAYS, PostRecord, day_at};
 use crate::topics::markers::MAX_DELAY_DAYS;
 use crate::topics::message::{Id, Outgoing, Recall, Saved};
 use crate::topics::room::measure;
@@ -72,7 +72,7 @@ pub(super) struct Outbox {
     records: BTreeMap<Id, Record>,
     unsaved: BTreeMap<Id, SaveState>,
     bytes: usize,
-    post_bytes_by_day: BTreeMap<u32, usize>,
+    post_bytes_by_holder: BTreeMap<HolderTag, usize>,
 }
 
 impl Outbox {
@@ -97,27 +97,30 @@ impl Outbox {
         self.bytes + measure(entry) <= if entry.is_withdrawal() { 2 * CAPACITY } else { CAPACITY }
     }
 
-    /// Counts the bytes of the posts for one day.
-    pub(super) fn count_bytes(&self, day: u32) -> usize {
-        self.post_bytes_by_day.get(&day).copied().unwrap_or(0)
+    /// Counts the bytes of the posts that a holder may have.
+    pub(super) fn count_bytes(&self, holder: HolderTag) -> usize {
+        self.post_bytes_by_holder.get(&holder).copied().unwrap_or(0)
     }
 
     fn insert(&mut self, id: Id, record: Record) {
         self.remove(&id);
-        self.count(record.entry(), usize::saturating_add);
+        self.count(&record, usize::saturating_add);
         self.records.insert(id, record);
     }
 
     fn remove(&mut self, id: &Id) -> Option<Record> {
         self.unsaved.remove(id);
-        self.records.remove(id).inspect(|record| self.count(record.entry(), usize::saturating_sub))
+        self.records.remove(id).inspect(|record| self.count(record, usize::saturating_sub))
     }
 
-    fn count(&mut self, entry: &Entry, apply: fn(usize, usize) -> usize) {
-        self.bytes = apply(self.bytes, measure(entry));
-        if !entry.is_withdrawal() {
-            self.post_bytes_by_day.insert(entry.day(), apply(self.count_bytes(entry.day()), measure(entry)));
-            self.post_bytes_by_day.retain(|_, bytes| *bytes > 0);
+    fn count(&mut self, record: &Record, apply: fn(usize, usize) -> usize) {
+        let size = measure(record.entry());
+        self.bytes = apply(self.bytes, size);
+        if let Record::Outgoing(Outgoing { entry: Entry::Post(_), holders, .. }) = record {
+            for holder in holders.iter() {
+                self.post_bytes_by_holder.insert(*holder, apply(self.count_bytes(*holder), size));
+            }
+            self.post_bytes_by_holder.retain(|_, bytes| *bytes > 0);
         }
     }
 }

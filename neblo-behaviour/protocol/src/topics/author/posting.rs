@@ -102,7 +102,7 @@ impl<P: Peer> Topics<P> {
             _ if self.log.is_settled(&id, entry, find_oldest_day(ctx.unix)) => return Ok(None),
             Some(record) if record.entry().is_withdrawal() && !entry.is_withdrawal() => return Ok(None),
             Some(Record::Outgoing(outgoing)) if outgoing.entry == *entry => outgoing.clone(),
-            _ if !self.has_own_room(entry) => return Err(Failure::NoRoom),
+            _ if !self.author.outbox.fits(entry) => return Err(Failure::NoRoom),
             _ => {
                 let (entry, holders, allow_weak) = (entry.clone(), List::default(), call.allow_weak);
                 Outgoing { entry, batch, holders, taken_by: None, allow_weak, has_old_holder: false }
@@ -123,16 +123,16 @@ impl<P: Peer> Topics<P> {
             return Err(Failure::NoPath);
         }
         let holder = *self.people.draw(ctx.rng, &holders, |holder| *holder).ok_or(failure)?;
+        if !entry.is_withdrawal()
+            && self.author.outbox.count_bytes(compute_tag(holder)) > HOLDER_ROOM.shared + OWN_RESERVE
+        {
+            return Err(Failure::NoRoom);
+        }
         outgoing.holders =
             List::new([&outgoing.holders[..], &[compute_tag(holder)]].concat()).ok_or(Failure::NoHolder)?;
         self.change_outbox(ctx, id, |record| *record = Some(outgoing.into()));
         call.chosen = Some((id, holder));
         Ok(Some(holder))
-    }
-
-    fn has_own_room(&self, entry: &Entry) -> bool {
-        let room = HOLDER_ROOM.shared * self.list_holders().len().max(1) + OWN_RESERVE;
-        self.author.outbox.fits(entry) && (entry.is_withdrawal() || self.author.outbox.count_bytes(entry.day()) <= room)
     }
 
     /// Lists the holders for this node's handovers. A holder prefers the others, so that two computers have its own posts.
