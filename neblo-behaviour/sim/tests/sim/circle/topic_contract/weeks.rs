@@ -13,7 +13,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::super::leader_of;
-use super::checker::{DAY, History};
+use super::checker::{DAY, History, find_faults};
 use super::world::{MEMBERS, World};
 
 const HOUR: u64 = 3_600;
@@ -200,7 +200,10 @@ impl Story {
             let batch = self.world.find_next_batch();
             self.world.sleep_until(if self.sleeps_at_night { batch + 12 * HOUR } else { batch - 120 });
             self.gather();
-            self.world.run([HOUR, HOUR, 300, 300][round]);
+            self.world.run(300);
+            // A repeat usually leaves in its author's first hour, but has no deadline.
+            let is_overdue = !find_faults(&self.world.history).is_empty();
+            self.world.run([HOUR, if is_overdue { 4 * HOUR } else { HOUR / 2 }, 0, 0][round]);
             self.world.record_meeting(round == 3);
         }
     }
