@@ -39,6 +39,16 @@ pub(crate) struct AdoptRequest {
     pub(crate) target: String,
 }
 
+/// Saves the files of an adopted copy, also those that its publisher has deleted.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct SaveCopyRequest {
+    /// Its name, link or root.
+    pub(crate) target: String,
+    /// The absolute path of the folder in which it gets its name.
+    pub(crate) dir: String,
+}
+
 /// Refuses to keep a publication, or accepts it again.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -98,6 +108,9 @@ pub(crate) struct KeeperSummary {
     /// Those that end within a week.
     pub(crate) ending: usize,
     pub(crate) ended: usize,
+    /// Adopted ones with files that their publisher has deleted.
+    #[serde(default)]
+    pub(crate) retained: usize,
     /// Publications for which its size has no room.
     pub(crate) no_room: usize,
 }
@@ -145,6 +158,9 @@ pub(crate) struct KeptPublication {
     /// Whether its publisher has changed it since. It stays until the next version is whole.
     #[serde(default)]
     pub(crate) is_changed: bool,
+    /// Whether it is adopted, and has files that its publisher has deleted. Nobody can fetch those, but the keeper can save them.
+    #[serde(default)]
+    pub(crate) has_retained_files: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -68,6 +68,9 @@ pub(crate) struct CommandStatus {
     /// The time of the next batch, in seconds since 1970. Missing unless the node has a publication for later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) next_batch: Option<u64>,
+    /// Publications that the node holds back, because it cannot read their saved choices.
+    #[serde(default)]
+    pub(crate) unreadable_publications: usize,
     /// The step of `next_step`, typed.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::hints::read_known_step")]
     pub(crate) next: Option<crate::problem::NextStep>,

@@ -139,7 +139,8 @@ impl Drop for PersistedState {
 impl PersistedState {
     /// Loads the state, or starts an empty one if it cannot be parsed.
     pub(super) fn open(store: Store) -> Result<Self, StoreError> {
-        let remembered = store.setting(REMEMBERED)?.and_then(|text| serde_json::from_str(&text).ok());
+        let remembered =
+            store.read_json_setting(REMEMBERED, "its first relays, and who is removed until a member tells it")?;
         Ok(Self { store, remembered: Arc::new(Mutex::new(remembered.unwrap_or_default())), writer: Mutex::default() })
     }
 

@@ -73,6 +73,16 @@ impl KeptFiles {
         ignore_missing(fs::remove_dir_all(&self.0))
     }
 
+    /// Copies a file to a new path. It fails if the bytes there are wrong, but leaves them, because they may be the last.
+    pub(crate) fn export(&self, root: &Root, len: u64, to: &Path) -> io::Result<()> {
+        fs::create_dir_all(to.parent().unwrap_or(to))?;
+        let (from, mut file) =
+            ((len > 0).then(|| fs::File::open(self.locate(root))).transpose()?, fs::File::create_new(to)?);
+        from.map(|mut from| io::copy(&mut from, &mut file)).transpose()?;
+        file.sync_all()?;
+        if find_root(to) == Some(*root) { Ok(()) } else { Err(io::Error::other("its copy is damaged")) }
+    }
+
     fn locate(&self, root: &Root) -> PathBuf {
         self.0.join(hex::encode(root))
     }

@@ -36,10 +36,17 @@ impl Folder {
     ///
     /// # Errors
     ///
-    /// It cannot be written, or another host uses it.
+    /// It cannot be written, another host uses it, or its saved state is damaged. That says who is removed from the circle.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, Error> {
         let path = path.as_ref();
-        Self::try_open(path).map_err(|error| explain(path, error))
+        let folder = Self::try_open(path).map_err(|error| explain(path, error))?;
+        if let Some(Err(error)) = folder.read(STATE)?.map(|bytes| serde_json::from_slice::<StateFile>(&bytes)) {
+            return Err(explain(
+                &path.join(STATE),
+                format!("{error}; without this file, the node asks its circle again"),
+            ));
+        }
+        Ok(folder)
     }
 
     fn try_open(path: &Path) -> io::Result<Self> {

@@ -56,7 +56,8 @@ function computerCard() {
     h('div.buttons', {}, quit.button), quit.panel, problemAt('quit'));
 }
 
-function describeCopy({ state, last_day: lastDay, is_adopted: isAdopted }) {
+function describeCopy({ state, last_day: lastDay, is_adopted: isAdopted, has_retained_files: hasRetainedFiles }) {
+  if (hasRetainedFiles) return words.retained;
   if (state === 'replaced') return words.copyStates.replaced;
   if (state === 'ended') return words.ended(formatDate(lastDay));
   return [words.copyStates[state], isAdopted ? words.forGood : words.until(formatDate(lastDay))].filter(Boolean).join(', ');
@@ -73,10 +74,15 @@ function keeperCard() {
   const stop = askFirst('keeper', { label: words.stopKeeping, question: words.stopKeepingQuestion, work, keep: words.keepThem, hasText: true });
   const refuse = (target, refuse) => () => act('keeper', () => save('/v1/keeper/refuse', { target, refuse }));
   const adopt = target => () => act('keeper', () => save('/v1/keeper/adopt', { target }));
+  const saveFiles = target => async () => {
+    const chosen = await choosePath(words.saveWhere);
+    if (chosen) act('keeper', () => save('/v1/keeper/save', { target, dir: chosen.path }));
+  };
   const line = (key, name, ...more) => h('li', { key }, h('bdi.stem', {}, name), more);
   const isEnding = copy => copy.ends_soon || copy.state === 'ended';
   const showCopy = (copy, nth) => line(`${nth} ${copy.link}`, copy.name, h('span.note', {}, describeCopy(copy)),
     isEnding(copy) && button(words.adopt, adopt(copy.link), { look: 'quiet', about: copy.name }),
+    copy.has_retained_files && button(words.saveFiles, saveFiles(copy.link), { look: 'quiet', about: copy.name }),
     button(words.refuse, refuse(copy.link, true), { look: 'quiet', about: copy.name }));
   const [ending, others] = [copies.filter(isEnding), copies.filter(copy => !isEnding(copy))];
   const damaged = copies.filter(copy => copy.state === 'damaged').length;
@@ -88,6 +94,7 @@ function keeperCard() {
       h('progress', { max: size, value: used, 'aria-label': words.keep }),
       note([words.used(formatSize(used), formatSize(size), dir), ' ', noRoom > 0 && words.noRoom(noRoom)]),
       warn(trouble && (words.troubles[trouble.kind] ?? formatSentence(trouble.reason))),
+      warn(copies.some(copy => copy.has_retained_files) && words.someRetained),
       warn(damaged > 0 && words.damaged(damaged)), warn(ending.length > 0 && words.ending(ending.length)), warn(isExposed && words.exposed),
       h('details.details', {}, h('summary', {}, words.kept(copies.length)),
         h('ul.plain.copies', {},

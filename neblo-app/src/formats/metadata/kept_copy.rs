@@ -77,6 +77,9 @@ pub(crate) struct KeptCopy {
     /// Whether it has no row until then.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_hidden: bool,
+    /// Whether it has files that nobody may fetch, and that stay only because it is adopted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_retained_files: bool,
 }
 
 impl KeptCopy {
@@ -101,6 +104,7 @@ impl KeptCopy {
             check_round: 0,
             batch: None,
             is_hidden: false,
+            has_retained_files: false,
         }
     }
 
@@ -132,6 +136,14 @@ impl KeptCopy {
     /// Returns whether its publisher still lets friends fetch any of it.
     pub(crate) fn is_shared(&self) -> bool {
         self.standing <= Standing::Changed
+    }
+
+    /// Returns whether its files stay when its publisher deletes hers.
+    pub(crate) fn retains_files(&self) -> bool {
+        self.is_adopted
+            && !self.is_previews()
+            && self.state != CopyState::Fetching
+            && self.standing != Standing::Removed
     }
 
     /// Returns whether its publisher has signed its leases. Anybody may have written to a disk.

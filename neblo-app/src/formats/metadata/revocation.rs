@@ -35,6 +35,19 @@ struct Change {
     files: Option<Vec<RootPrefix>>,
     #[serde(rename = "s", with = "crate::formats::cbor::byte_array")]
     signature: [u8; 64],
+    /// Says that the publisher has deleted all files. Release 0.2.3 drops this field, so it has a signature of its own.
+    #[serde(rename = "g", default, skip_serializing_if = "Option::is_none")]
+    deletion: Option<Box<Deletion>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Deletion {
+    #[serde(rename = "s", with = "crate::formats::cbor::byte_array")]
+    signature: [u8; 64],
+}
+
+fn encode_deletion(id: LeaseId) -> Vec<u8> {
+    [b"neblo 1 deletion", &id.to_bytes()[..]].concat()
 }
 
 impl Change {
@@ -63,6 +76,8 @@ pub(crate) enum Scope<'a> {
     Unspecified,
     /// All. Keepers may use the files for the next version.
     Version,
+    /// All, because its files are gone. Only a keeper that has adopted it retains them.
+    Deleted,
     /// All, and no version follows.
     Final,
 }
@@ -102,14 +117,22 @@ impl RevocationRow {
 
     fn sign_change(secret: [u8; 32], serial: u64, last_day: u32, files: Option<Vec<RootPrefix>>) -> Self {
         let id = LeaseId { key: derive_key(secret), serial };
-        let mut change = Change { id, last_day, files, signature: [0; 64] };
+        let mut change = Change { id, last_day, files, signature: [0; 64], deletion: None };
         change.signature = sign(&to_keypair(secret), &change.encode_statement());
         let revocation = (!change.is_empty()).then(|| Revocation::sign(secret, serial, last_day, false));
         Self { id, last_day, revocation, change: Some(change) }
     }
 
+    /// Adds to the revocation of a whole version that its files are gone.
+    pub(crate) fn mark_deleted(mut self, secret: [u8; 32]) -> Self {
+        let signature = sign(&to_keypair(secret), &encode_deletion(self.id));
+        self.change.iter_mut().for_each(|change| change.deletion = Some(Box::new(Deletion { signature })));
+        self
+    }
+
     pub(crate) fn scope(&self) -> Scope<'_> {
         match &self.change {
+            Some(Change { files: None, deletion: Some(_), .. }) => Scope::Deleted,
             Some(change) => change.files.as_deref().map_or(Scope::Version, Scope::Files),
             None if self.revocation.is_some_and(|revocation| revocation.is_final) => Scope::Final,
             None => Scope::Unspecified,
@@ -156,7 +179,13 @@ impl RevocationRow {
     }
 
     pub(crate) fn is_signed(&self) -> bool {
-        let is_signed = |change: &Change| verify(&self.id.key, &change.encode_statement(), &change.signature);
+        let is_signed = |change: &Change| {
+            verify(&self.id.key, &change.encode_statement(), &change.signature)
+                && change
+                    .deletion
+                    .as_ref()
+                    .is_none_or(|it| verify(&self.id.key, &encode_deletion(self.id), &it.signature))
+        };
         self.revocation.as_ref().is_none_or(Revocation::is_signed) && self.change.as_ref().is_none_or(is_signed)
     }
 }

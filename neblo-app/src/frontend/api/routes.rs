@@ -77,6 +77,7 @@ routes! {
     get "/v1/keeper" keeper: "Reports what the node keeps for others",
     post "/v1/keeper" keep: "Makes the node a keeper, or deletes its copies",
     post "/v1/keeper/adopt" adopt: "Keeps a publication for good, and returns its name",
+    post "/v1/keeper/save" save_copy: "Saves the files of an adopted copy in a folder, and returns their path",
     post "/v1/keeper/refuse" refuse_to_keep: "Refuses to keep a publication, or accepts it again, and returns its name",
     post "/v1/drafts" page::begin_draft: "Begins a copy that is not published yet, and returns its number",
     put "/v1/drafts/{draft}" page::add_to_draft: "Adds the body to a draft, as one file",
@@ -252,6 +253,10 @@ async fn keep(service: State<Service>, Json(request): Json<KeepRequest>) -> Answ
     let configured = service.keeper.clone();
     tasks::spawn(async move { configured.configure(request).await }).await.map_err(Problem::from)??;
     keeper(service).await
+}
+
+async fn save_copy(State(service): State<Service>, Json(request): Json<super::SaveCopyRequest>) -> Answer<String> {
+    Ok(Json(service.keeper.save_copy(request).await?))
 }
 
 async fn adopt(State(service): State<Service>, Json(request): Json<super::AdoptRequest>) -> Answer<String> {

@@ -133,7 +133,7 @@ impl Autostart {
             args: ["up", "--data-dir", &dir, "--network", &network]
                 .into_iter()
                 .map(str::to_owned)
-                .chain(read_reach_args(data_dir))
+                .chain(read_reach_args(data_dir)?)
                 .collect(),
             log: data_dir.join(background::LOG_FILE),
             user: find_user_id(),
@@ -168,7 +168,7 @@ impl Service {
         let data_dir = env.data_dirs.choose_for_node(env.network.as_deref())?;
         let network = env.network.clone().map_or_else(|| find_default_network(&data_dir), Ok)?;
         let (Autostart { unit, file }, reach) =
-            (Autostart::find(&env.data_dirs, &data_dir, network)?, read_reach_args(&data_dir));
+            (Autostart::find(&env.data_dirs, &data_dir, network)?, read_reach_args(&data_dir)?);
         match self.action {
             Action::Install => {
                 // Reports errors in the settings now, not in a log.

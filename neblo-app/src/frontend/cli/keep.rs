@@ -9,7 +9,7 @@ use crate::{
     formats::units::{Cap, describe_day, human},
     frontend::api::{
         AdoptRequest, Client, CommandStatus, KeepRequest, KeeperStatus, KeeperSummary, KeeperTrouble, KeptPublication,
-        KeptState, LeftFolder, RefuseRequest,
+        KeptState, LeftFolder, RefuseRequest, SaveCopyRequest,
     },
     problem::Problem,
 };
@@ -26,6 +26,7 @@ Examples:
   neblo keep 2TB --dir /mnt/disk       on another disk
   neblo keep                           show what is kept, and until when
   neblo keep --adopt holiday           serve it for good, without its publisher
+  neblo keep --save holiday            write an adopted copy into this folder
   neblo keep --refuse film.mkv         delete one copy for good
   neblo keep off                       delete all copies
 The node leaves a twentieth of the disk free, or 4 GiB on a large one.")]
@@ -36,9 +37,12 @@ pub(super) struct Keep {
     /// Keep the copies in a folder inside this one; existing ones move there, and those that are there are found
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Keep this publication for good, under its link; only its publisher or --refuse ends that
+    /// Keep this publication for good, under its link; only `unpublish` or --refuse erases it, but files that its publisher deletes are no longer served
     #[arg(long, value_name = "NAME|LINK")]
     adopt: Vec<String>,
+    /// Write the files of this adopted copy into the current folder, also those that its publisher has deleted
+    #[arg(long, value_name = "NAME|LINK")]
+    save: Vec<String>,
     /// Do not keep this publication, or its later versions
     #[arg(long, value_name = "NAME|LINK")]
     refuse: Vec<String>,
@@ -64,6 +68,12 @@ fn parse_size(text: &str) -> Result<Size, String> {
 impl Keep {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let client = env.client()?;
+        // It comes first, because the other choices can erase the copy.
+        for target in self.save {
+            let request = SaveCopyRequest { target, dir: absolute(".".as_ref())? };
+            let path: String = env.say_if_slow("saving the files", client.post("/v1/keeper/save", &request)).await?;
+            env.out.say(format_args!("saved: {path}"));
+        }
         let choices = self.refuse.iter().map(|it| (it, true)).chain(self.accept.iter().map(|it| (it, false)));
         for (target, refuse) in choices {
             let names: Vec<String> =
@@ -97,6 +107,7 @@ impl Keep {
             let adopting = async { client.post::<String>("/v1/keeper/adopt", &AdoptRequest { target }).await };
             let name = env.say_if_slow("asking the others whether it is withdrawn", adopting).await?;
             env.out.say(format_args!("adopted: {name}; every member can see that this node keeps it for good"));
+            env.out.say("if its publisher deletes files, they stay here, but are no longer served");
             status = client.get("/v1/keeper").await?;
         }
         env.out.data(&status, |status| describe(env, status));
@@ -132,6 +143,7 @@ fn describe(env: &Env, status: &KeeperStatus) -> String {
         damaged: count(KeptState::Damaged),
         ending: status.copies.iter().filter(|copy| copy.ends_soon).count(),
         ended: count(KeptState::Ended),
+        retained: status.copies.iter().filter(|copy| copy.has_retained_files).count(),
         no_room: status.no_room,
     };
     lines.extend(list_warnings(&summary));
@@ -178,6 +190,11 @@ fn list_warnings(summary: &KeeperSummary) -> Vec<String> {
             "if a publisher is gone, `neblo keep --adopt NAME` keeps the copy for good",
         ),
         (summary.ended, "no longer served", "a publisher's return or `neblo keep --adopt NAME` revives a copy"),
+        (
+            summary.retained,
+            "with files that a publisher has deleted",
+            "they stay, but are not served; `neblo keep --save NAME` saves them",
+        ),
         (summary.no_room, "without room", "next: name a larger size"),
         (summary.unchecked, "not checked lately", "the keeper is reading them"),
     ];
@@ -190,6 +207,7 @@ fn describe_copy(copy: &KeptPublication) -> String {
         KeptState::Kept => "kept",
         KeptState::Fetching => "fetching",
         KeptState::Damaged => "damaged",
+        KeptState::Replaced if copy.has_retained_files => "retained",
         KeptState::Replaced => "replaced",
         KeptState::Ended => "ended",
     };
@@ -199,7 +217,11 @@ fn describe_copy(copy: &KeptPublication) -> String {
         KeptState::Ended => format!("on {}", describe_day(copy.last_day)),
         _ => format!("until {}", describe_day(copy.last_day)),
     };
-    let (slash, note) =
-        (if copy.collection { "/" } else { "" }, if copy.is_changed { "  (changed since)" } else { "" });
+    let slash = if copy.collection { "/" } else { "" };
+    let note = match (copy.has_retained_files, copy.is_changed) {
+        (true, _) => "  (has deleted files)",
+        (false, true) => "  (changed since)",
+        (false, false) => "",
+    };
     format!("{state:<9} {:>10}  {end:<16}  {}{slash}{note}", human(copy.size), copy.name)
 }

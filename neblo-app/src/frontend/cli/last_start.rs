@@ -25,12 +25,17 @@ pub(super) fn save_reach_args(data_dir: &Path, args: &[String]) -> Result<(), Pr
         _ if is_running(data_dir) => Ok(()),
         [] => std::fs::remove_file(&path)
             .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) }),
-        args if args == read_reach_args(data_dir) => Ok(()),
+        args if read_reach_args(data_dir).is_ok_and(|saved| args == saved) => Ok(()),
         args => write_private_file(&path, &args.join("\n")),
     };
     saved.map_err(|error| Problem::failed(format!("cannot write {}: {error}", path.display())))
 }
 
-pub(super) fn read_reach_args(data_dir: &Path) -> Vec<String> {
-    std::fs::read_to_string(data_dir.join(FILE)).unwrap_or_default().lines().map(str::to_owned).collect()
+pub(super) fn read_reach_args(data_dir: &Path) -> Result<Vec<String>, Problem> {
+    let path = data_dir.join(FILE);
+    match std::fs::read_to_string(&path) {
+        Ok(text) => Ok(text.lines().map(str::to_owned).collect()),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(Problem::failed(format!("cannot read {}: {error}", path.display()))),
+    }
 }

@@ -85,6 +85,11 @@ fn describe(status: &api::CommandStatus) -> String {
     };
     let network = status.circle.as_ref().map_or(&status.network, |circle| &circle.title);
     let mut text = format!("{state}\nnetwork     {network}\nsharing     {}", count_shared(status.publications));
+    if let count @ 1.. = status.unreadable_publications {
+        text.push_str(&format!(
+            "\n            {count} held back, because saved choices cannot be read; next: neblo list"
+        ));
+    }
     if let Some(privacy) = describe_privacy(status) {
         text.push_str(&format!("\nprivacy     {privacy}"));
     }

@@ -1,5 +1,7 @@
 //! Tests a small network of whole nodes, on the test kit.
 
+mod year;
+
 use std::fs;
 use std::path::Path;
 use std::time::Duration;

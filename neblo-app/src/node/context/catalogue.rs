@@ -144,6 +144,15 @@ impl HomeCatalogue {
         rows
     }
 
+    /// Does the same for a stranger's revocation, as far as there is room.
+    pub(super) fn add_untrusted_revocation(&self, row: RevocationRow, today: u32) -> Option<RevocationRow> {
+        let (mut listing, mut leases) = (self.listing.write(), self.leases.write());
+        let row = leases.add_untrusted_revocation(row, today)?;
+        update_copies(&mut listing, &leases, row.id);
+        self.notify_watchers();
+        Some(row)
+    }
+
     pub(super) fn notify_watchers(&self) {
         self.progress.send_modify(|_| {});
     }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use neblo_behaviour::protocol::client::AnonymitySet;
 
@@ -14,7 +14,7 @@ use crate::storage::store::Store;
 /// They wait for the node to join, but no longer than this.
 const JOINS_WITHIN: Duration = Duration::from_secs(10);
 /// Interval at which a node looks at the member list, and at the times of waiting rows.
-pub(in crate::node) const MEMBER_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const MEMBER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A session ends after this time alone or asleep. A change of leader hides all members for a shorter time.
 const AWAY_AFTER: Duration = Duration::from_secs(20);
 /// Time in which a node that has slept finds out that its member list is stale.
@@ -41,6 +41,26 @@ impl Attendance {
     pub(in crate::node) fn session(&self) -> Option<&Session> {
         if let Self::Here(session) = self { Some(session) } else { None }
     }
+
+    /// Returns when the session began. That tells it from the next.
+    pub(in crate::node) fn find_start(&self) -> Option<Instant> {
+        self.session().map(Session::joined_at)
+    }
+
+    /// Returns when something that has waited since this session began may appear, as far as that is known now.
+    ///
+    /// `subject` fixes its random time. `is_lost_row` says that it is only a row that the circle has lost, and nothing new.
+    pub(in crate::node) fn choose_time(
+        &self,
+        subject: &[u8; 32],
+        is_lost_row: bool,
+        is_trusting: bool,
+    ) -> Option<Instant> {
+        let session = self.session()?;
+        // Among so few, the user has agreed that the others can tell.
+        let is_free = is_trusting && (2..AnonymitySet::LEAST).contains(&session.count_members());
+        Some(if is_free { session.joined_at() } else { session.choose_time(subject, is_lost_row) })
+    }
 }
 
 impl Context {
@@ -57,18 +77,6 @@ impl Context {
     /// Returns whether rows wait for a random time before they come back. In an open network, they come and go with their node anyway.
     pub(in crate::node) fn delays_returns(&self) -> bool {
         self.config().paths.return_within > 0 && self.is_in_circle()
-    }
-
-    /// Returns whether something that has waited since this session began may appear now.
-    ///
-    /// `subject` fixes its random time. `is_lost_row` says that it is only a row that the circle has lost, and nothing new.
-    pub(in crate::node) fn may_appear(&self, subject: &[u8; 32], is_lost_row: bool, allow_weak: bool) -> bool {
-        let is_trusting = allow_weak || self.allows_weak() == Some(true);
-        self.attendance.borrow().session().is_some_and(|session| {
-            // Among so few, the user has agreed that the others can tell.
-            is_trusting && (2..AnonymitySet::LEAST).contains(&session.count_members())
-                || session.choose_time(subject, is_lost_row) <= self.clock().now()
-        })
     }
 
     /// Returns whether the node is in a circle, but reaches none of its members.
@@ -91,7 +99,9 @@ impl Context {
         }
         let _is_stopping = self.attendance.subscribe().wait_for(|now| now.session().is_some()).await.is_err();
         if !self.list_row_keys().await.contains(&key) {
-            while !self.may_appear(&key, true, allow_weak) {
+            let choose_time =
+                || self.attendance.borrow().choose_time(&key, true, allow_weak || self.allows_weak() == Some(true));
+            while choose_time().is_none_or(|time| time > self.clock().now()) {
                 self.clock().sleep(MEMBER_POLL_INTERVAL).await;
             }
         }
@@ -103,8 +113,9 @@ impl Context {
         if !self.is_in_circle() {
             return;
         }
-        let saved = self.store().run(|store| store.setting(LAST_SESSION_DAY)).await.ok().flatten();
-        let mut last_day: Option<u32> = saved.and_then(|day| day.parse().ok());
+        let saved = self.store().run(|store| store.setting(LAST_SESSION_DAY)).await;
+        // A day that cannot be read counts as long ago, which makes rows wait longer.
+        let mut last_day: Option<u32> = saved.map_or(Some(0), |saved| saved.map(|day| day.parse().unwrap_or(0)));
         // Only the wall clock runs while the computer sleeps.
         let (mut polled_at, mut met_at) = (clock.system_time(), clock.system_time());
         loop {

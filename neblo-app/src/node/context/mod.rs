@@ -18,6 +18,7 @@ pub(super) mod comeback;
 mod keepers;
 pub(super) mod observers;
 mod parting;
+mod revocation_posts;
 mod revocations;
 mod session;
 pub(super) mod small_circle;
@@ -32,7 +33,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::keepers::Keepers;
-use self::{batches::BatchRevocations, catalogue::HomeCatalogue, comeback::Attendance, revocations::RevocationOffers};
+use self::{
+    catalogue::HomeCatalogue, comeback::Attendance, revocation_posts::BatchRevocations, revocations::RevocationOffers,
+};
 use super::{datadir::DataDir, diagnosis, failure, net::Net};
 use crate::{
     config::Settings,
@@ -89,11 +92,6 @@ impl Context {
         work: impl FnOnce() -> Result<T, NodeProblem> + Send + 'static,
     ) -> Result<T, NodeProblem> {
         self.disks.find(path).run(work).await?
-    }
-
-    /// Runs `work` on a task of its own, which ends with the node.
-    pub(super) fn spawn_until_stopped(&self, work: impl Future<Output = ()> + Send + 'static) {
-        crate::tasks::spawn(self.stopping.clone().run_until_cancelled_owned(work));
     }
 
     pub(super) fn handle(&self) -> &Handle {

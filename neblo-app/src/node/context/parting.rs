@@ -15,12 +15,15 @@ use super::{Context, comeback::Attendance, revocations::RowId};
 use crate::{
     formats::metadata::revocation::RevocationRow,
     streams::parting::{Behaviour, MAX_REQUESTS},
+    tasks,
 };
 
 /// Pauses between tries that nobody takes. All members may be off, or of an earlier release.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(500), longest: Duration::from_secs(300) };
 /// Members that one try asks.
 const MAX_RECIPIENTS: usize = 3;
+/// Revocations of unknown versions that a member takes in one day. They may be for copies that wait for a batch, or come from a stranger.
+const MAX_UNKNOWN_PER_DAY: u32 = 32;
 
 impl Context {
     /// Runs the parting protocol until the node stops.
@@ -29,13 +32,14 @@ impl Context {
         let Some(mut parting) = self.net.take_parting() else { return };
         let (mut attendance, mut changes) = (self.attendance.subscribe(), self.catalogue.watch());
         let (mut sent, mut tries, mut next_try) = (BTreeMap::new(), 0u32, clock.now());
+        let mut unknown = (0, 0);
         loop {
             let is_removed = *attendance.borrow_and_update() == Attendance::Removed;
             let is_due = is_removed && sent.is_empty() && self.has_undelivered_revocations();
             tokio::select! {
                 event = parting.next() => match event {
                     Some(Event::Message { message: Message::Request { request, channel, .. }, .. }) => {
-                        let is_taken = self.take_parting_revocation(&request).await;
+                        let is_taken = self.take_parting_revocation(&request, &mut unknown).await;
                         let _has_gone = parting.with(|behaviour| behaviour.send_response(channel, is_taken));
                     }
                     Some(Event::Message { message: Message::Response { request_id, response }, .. }) => {
@@ -79,15 +83,22 @@ impl Context {
         sent
     }
 
-    /// Takes in an untrusted revocation. Anybody can send one, so it counts only for a version that this node knows.
-    async fn take_parting_revocation(self: &Arc<Self>, request: &[u8]) -> bool {
+    /// Takes in an untrusted revocation. `unknown` has a day, and the count of unknown versions on it.
+    async fn take_parting_revocation(self: &Arc<Self>, request: &[u8], unknown: &mut (u32, u32)) -> bool {
         let is_known = |row: &RevocationRow| {
             let leases = self.catalogue.leases.read();
             leases.is_listed(row.id) || leases.find_revocation(row.id).is_some()
         };
         let is_member = self.attendance.borrow().session().is_some();
         let row = RevocationRow::decode_unverified(request).filter(|row| is_member && row.is_for_whole_version());
-        let Some(row) = row.filter(is_known).filter(RevocationRow::is_signed) else { return false };
+        let count = if unknown.0 == self.today() { unknown.1 } else { 0 };
+        let row = row.filter(|row| is_known(row) || count < MAX_UNKNOWN_PER_DAY);
+        let Some(row) = row.filter(RevocationRow::is_signed) else { return false };
+        if !is_known(&row) {
+            *unknown = (self.today(), count + 1);
+            let (node, rows) = (self.clone(), [row.clone()]);
+            let _is_stopping = tasks::spawn_blocking(move || node.post_unlisted_revocations(&rows)).await;
+        }
         self.pass_revocation_on(row).await;
         true
     }

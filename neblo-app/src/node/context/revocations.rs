@@ -66,6 +66,15 @@ impl Context {
         self.add_revocations(decoding.await.unwrap_or_default()).await;
     }
 
+    /// Takes in encoded revocations from anybody, if their signatures are right and there is room.
+    pub(in crate::node) async fn add_untrusted_revocations(self: &Arc<Self>, rows: Vec<Vec<u8>>) {
+        let node = self.clone();
+        let add =
+            move |row: &Vec<u8>| node.catalogue.add_untrusted_revocation(RevocationRow::decode(row)?, node.today());
+        let added = run_blocking(move || Ok(rows.iter().filter_map(add).collect())).await;
+        self.save_revocations(added.unwrap_or_default()).await;
+    }
+
     /// Announces a revocation that has not come through the catalogue, if it is new. Its signatures are checked.
     pub(super) async fn pass_revocation_on(self: &Arc<Self>, row: RevocationRow) {
         for row in self.add_revocations(vec![row]).await {
@@ -160,7 +169,7 @@ impl Context {
         let deadline = clock.now() + HELD_WITHIN;
         loop {
             let undelivered = self.revocations.lock().list_undelivered();
-            if undelivered.is_empty() || clock.now() >= deadline {
+            if undelivered.is_empty() && !self.has_unposted_revocations() || clock.now() >= deadline {
                 return undelivered;
             }
             clock.sleep(LOOK_EVERY).await;

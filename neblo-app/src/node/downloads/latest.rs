@@ -40,7 +40,9 @@ impl Downloads {
 
 /// Reads the latest version of `key` that this node has seen.
 pub(super) fn read_seen(store: &Store, key: &FollowKey) -> Result<Option<SignedVersion>, StoreError> {
-    Ok(store.setting(&name_setting(key))?.and_then(|saved| serde_json::from_str(&saved).ok()))
+    // If a damaged one counted as none, anybody could bring back an older version.
+    let decode = |saved: String| serde_json::from_str(&saved).map_err(|_| store.row_error("version"));
+    store.setting(&name_setting(key))?.map(decode).transpose()
 }
 
 /// Forgets the versions of links that the user has only looked at.

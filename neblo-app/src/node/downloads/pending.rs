@@ -104,8 +104,11 @@ impl Downloads {
 
     /// Resumes the pending downloads of the last run, and saves each change until the node stops.
     pub(in crate::node) async fn keep_pending(self) {
-        let saved = self.node.store().run(|store| store.setting(SETTING)).await.ok().flatten();
-        let saved: Vec<PendingDownload> = saved.and_then(|saved| serde_json::from_str(&saved).ok()).unwrap_or_default();
+        let saved: Vec<PendingDownload> =
+            match self.node.store().run(|store| store.read_json_setting(SETTING, "which downloads wait")).await {
+                Ok(saved) => saved.unwrap_or_default(),
+                Err(error) => return tracing::warn!(target: "neblo", %error, "cannot read which downloads wait"),
+            };
         if !saved.is_empty() {
             self.node.wait_after_start().await;
         }

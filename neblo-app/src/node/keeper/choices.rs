@@ -14,7 +14,7 @@ use crate::{
         metadata::{Metadata, kept_copy::CopyState},
         spelling::fold,
     },
-    model::{AdoptRequest, KeepRequest, RefuseRequest},
+    model::{AdoptRequest, KeepRequest, RefuseRequest, SaveCopyRequest},
     problem::{Code, NextStep, NodeProblem},
     storage::{
         content::Root,
@@ -107,6 +107,34 @@ impl Keeper {
         let listed =
             leases.iter().filter_map(|row| Some(describe(row.lease.id.key, &Metadata::decode(&row.hit.payload).ok()?)));
         ledger.copies.iter().map(|(id, copy)| describe(id.key, &copy.metadata)).chain(listed).collect()
+    }
+
+    /// Writes the files of an adopted publication into a folder. Returns their new path.
+    pub(crate) async fn save_copy(
+        &self,
+        SaveCopyRequest { target, dir }: SaveCopyRequest,
+    ) -> Result<String, NodeProblem> {
+        let (is_meant, dir, copies) = (match_target(&target), PathBuf::from(dir), self.copies().clone());
+        let mut meant: BTreeMap<_, _> = {
+            let ledger = copies.ledger();
+            let named =
+                ledger.copies.values().filter(|it| it.retains_files() && is_meant(&it.metadata.name, &it.root()));
+            named.map(|it| (it.id().key, it.metadata.name.clone())).collect()
+        };
+        let none = || NodeProblem::new(Code::NotFound, "this node has adopted no copy with this name or link");
+        let (key, name) = meant.pop_first().ok_or_else(|| none().next(NextStep::ListKept))?;
+        if !meant.is_empty() && target.parse::<Target>().is_err() {
+            return Err(
+                NodeProblem::usage("several copies have this name").advise("name the one that you mean by its link")
+            );
+        }
+        if !dir.is_absolute() {
+            return Err(NodeProblem::usage("the folder needs an absolute path"));
+        }
+        let explain = |error| NodeProblem::failed(format!("cannot save it: {error}"));
+        let saved =
+            self.node.run_at(&dir.clone(), move || copies.save_files(key, &name, &dir).map_err(explain)).await?;
+        Ok(saved.display().to_string())
     }
 
     /// Keeps a publication for good. Returns its name.

@@ -15,6 +15,7 @@ mod batches;
 mod check;
 mod place;
 mod read;
+mod retained;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -136,10 +137,10 @@ impl Copies {
         owner: Owner,
         leases: Arc<RwLock<Leases>>,
     ) -> Result<Self, StoreError> {
-        let saved = store.setting(STATE)?.and_then(|saved| serde_json::from_str(&saved).ok());
+        let saved = store.read_json_setting(STATE, "its earlier folders with copies")?;
         let SavedState { leftovers, duty, check_round, is_clean } = saved.unwrap_or_default();
-        let settings = match store.setting(SETTINGS)? {
-            Some(saved) => serde_json::from_str(&saved).unwrap_or_default(),
+        let settings = match store.read_json_setting(SETTINGS, "where it keeps copies")? {
+            Some(saved) => saved,
             None => KeeperSettings::recover(&data_dir, &owner),
         };
         let ledger = Ledger {
@@ -480,17 +481,19 @@ impl Copies {
             let mut copy = KeptCopy::clone(before);
             let manifest = copy.is_folder().then(|| files.read_manifest(&copy.root())).flatten();
             self.add_withdrawn(&mut copy, manifest.as_ref());
+            let retained = self.review_retained(&files, &mut copy, manifest.as_ref());
             let roots = manifest.iter().flat_map(|it| it.files()).map(|file| file.root).chain([copy.root()]);
             if copy.standing == Standing::Removed {
                 removed.push(copy.id());
                 unneeded.extend(roots);
             } else {
-                needed.extend(roots.filter(|root| !copy.withdrawn.contains(root)));
-                unneeded.extend(&copy.withdrawn);
+                needed.extend(roots.filter(|root| !copy.withdrawn.contains(root) || copy.retains_files()));
+                unneeded.extend(copy.withdrawn.iter().filter(|_| !copy.retains_files()));
                 // Without its list, any file may be the last one of this version.
                 knows_all &= manifest.is_some() || !copy.is_folder();
                 if manifest.is_some() || !copy.is_folder() {
-                    copy.space = measure(&copy, manifest.as_ref(), &mut counted);
+                    let withdrawn = copy.withdrawn.difference(&retained).copied().collect();
+                    copy.space = measure(&KeptCopy { withdrawn, ..copy.clone() }, manifest.as_ref(), &mut counted);
                 }
             }
             // The record comes first, so that a crash leaves no half copy that is served. A full disk must not keep files from going.

@@ -18,7 +18,7 @@ use crate::{
         revocation::RevocationRow,
     },
     problem::NodeProblem,
-    streams::transfer::keeping::{DepositAnswer, FOR_A_BATCH, answer_deposit, receive_deposit},
+    streams::transfer::keeping::{DepositAnswer, FOR_A_BATCH, answer_deposit, read_batch, receive_deposit},
 };
 
 /// Deposits that a keeper takes at once. It closes further streams, and their publishers try again.
@@ -52,13 +52,19 @@ impl Keeper {
         let Ok(_permit) = self.shared.deposits.permits.try_acquire() else { return stream.refuse().await };
         let Ok((mut stream, early)) = stream.accept_early().await else { return };
         let row = if early == FOR_A_BATCH { receive_deposit(&mut stream, self.node.clock()).await.ok() } else { None };
-        let Some(copy) = row.and_then(|row| self.read_deposit(&row)) else { return };
-        let answer = self.judge_deposit(copy.lease).await.unwrap_or(DepositAnswer::Refused);
+        let Some(row) = row else { return };
+        let copy = self.read_deposit(&row);
+        let answer = match &copy {
+            Some(copy) => {
+                self.judge_deposit(copy.lease, self.choose_batch(&row)).await.unwrap_or(DepositAnswer::Refused)
+            }
+            None => self.revoke_hidden(row).await,
+        };
         if answer_deposit(&mut stream, answer).await.is_err() {
             return;
         }
-        match answer {
-            DepositAnswer::Send => self.fetch_deposit(copy, stream).await,
+        match (answer, copy) {
+            (DepositAnswer::Send, Some(copy)) => self.fetch_deposit(copy, stream).await,
             // Dropping the stream could cut the answer off. The publisher ends it.
             _ => _ = receive_deposit(&mut stream, self.node.clock()).await,
         }
@@ -68,12 +74,29 @@ impl Keeper {
     fn read_deposit(&self, row: &[u8]) -> Option<KeptCopy> {
         let metadata = Metadata::decode(row).ok()?;
         let lease = Lease::read(row, &metadata)?;
-        let (batch, admitted) = (Some(self.node.find_next_batch()), self.node.find_window_start());
+        let (batch, admitted) = (Some(self.choose_batch(row)), self.node.find_window_start());
         Some(KeptCopy { batch, is_hidden: true, admitted, ..KeptCopy::new(metadata, None, lease, self.node.now()) })
     }
 
-    async fn judge_deposit(&self, lease: Lease) -> Result<DepositAnswer, NodeProblem> {
-        let (id, today, batch) = (lease.id, self.node.today(), self.node.find_next_batch());
+    /// Returns the batch that the publisher names, unless that has passed. This node's clock may be behind.
+    fn choose_batch(&self, row: &[u8]) -> u64 {
+        self.node.find_next_batch().max(read_batch(row).unwrap_or(0))
+    }
+
+    /// Obeys an untrusted revocation at once, if nobody can see that. The others wait for their batch.
+    async fn revoke_hidden(&self, row: Vec<u8>) -> DepositAnswer {
+        let id = RevocationRow::decode_unverified(&row).map(|row| row.id);
+        match id.filter(|id| !self.node.catalogue.leases.read().is_listed(*id)).map(|id| self.copies().find(id)) {
+            Some(Some(copy)) if copy.is_hidden => self.node.restore_revocations(vec![row]).await,
+            // Its deposit may be under way.
+            Some(None) => self.node.add_untrusted_revocations(vec![row]).await,
+            _ => {}
+        }
+        DepositAnswer::Refused
+    }
+
+    async fn judge_deposit(&self, lease: Lease, batch: u64) -> Result<DepositAnswer, NodeProblem> {
+        let (id, today) = (lease.id, self.node.today());
         if let Some(refusal) = self.shared.deposits.refusals.lock().remove(&id) {
             return Ok(refusal);
         }
@@ -126,7 +149,7 @@ impl Keeper {
         }
         let is_due = |released: &u64| self.copies().ledger().list_due(*released).next().is_some();
         let Some(released) = released.filter(is_due) else { return Ok(()) };
-        let next = self.node.find_next_batch();
-        self.change(move |copies| copies.release_batch(released, next)).await
+        let (next, today) = (self.node.find_next_batch(), self.node.today());
+        self.change(move |copies| copies.release_batch(released, next, today)).await
     }
 }

@@ -161,8 +161,10 @@ impl Ledger {
         };
         let is_kept = |it: &KeptCopy| it.state == CopyState::Whole && it.check_round == self.check_round;
         let standing = read_standing(copy, leases, today);
+        let is_final = |id| leases.find_revocation(id).is_some_and(|revocation| revocation.is_final);
         let is_over = match standing {
             Standing::Removed => false,
+            Standing::Replaced(_) if copy.retains_files() => relatives().any(|it| is_final(it.id())),
             // Its publisher has returned with the same content under another lease.
             Standing::Current => {
                 !self.is_live(copy, today)
@@ -173,12 +175,18 @@ impl Ledger {
                 relatives().any(|it| is_next(it) && (is_kept(it) || copy.state == CopyState::Fetching))
             }
             Standing::Replaced(day) => {
-                let is_final = |id| leases.find_revocation(id).is_some_and(|revocation| revocation.is_final);
                 self.duty.find_day_after(day, REPLACED_FOR_DAYS, today) < today
-                    || relatives().any(|it| is_next(it) || is_final(it.id()))
+                    || relatives().any(|it| is_next(it) || is_final(it.id()) || leases.is_deleted(it.id()))
             }
         };
-        if is_over || self.is_refused(copy.id(), &copy.root()) { Standing::Removed } else { standing }
+        match (standing, copy.standing) {
+            _ if self.is_refused(copy.id(), &copy.root()) => Standing::Removed,
+            _ if !is_over => standing,
+            // The next version may lack some of its files. Only their lists on the disk can tell.
+            (Standing::Changed, Standing::Replaced(_)) if copy.retains_files() => copy.standing,
+            (Standing::Changed, _) if copy.retains_files() => Standing::Replaced(today),
+            _ => Standing::Removed,
+        }
     }
 
     pub(super) fn is_refused(&self, id: LeaseId, root: &[u8; 32]) -> bool {
@@ -224,7 +232,7 @@ impl Ledger {
             let (id, is_fetching) = (copy.id(), copy.state == CopyState::Fetching);
             let is_stalled = is_fetching && today.abs_diff(copy.active_day) > STALLED_AFTER_DAYS;
             let rank = match () {
-                () if pinned == Some(id.key) => Rank::Pinned,
+                () if pinned == Some(id.key) || copy.retains_files() => Rank::Pinned,
                 () if is_stalled || !copy.is_shared() => Rank::Spare(0),
                 () if is_fetching => Rank::Fetching,
                 () if copy.is_adopted || copy.is_hidden && self.is_live(copy, today) => Rank::Pinned,
@@ -255,7 +263,9 @@ impl Ledger {
     /// Lists the versions that stay beside a new one until that is whole.
     pub(super) fn list_predecessors(&self, new: &KeptCopy) -> Vec<Arc<KeptCopy>> {
         let is_dropped = |it: &KeptCopy| (it.standing, it.state) == (Standing::Changed, CopyState::Fetching);
-        let stays = |it: &&Arc<KeptCopy>| it.is_shared() && !(is_dropped(it) && new.standing == Standing::Current);
+        let stays = |it: &&Arc<KeptCopy>| {
+            it.retains_files() || it.is_shared() && !(is_dropped(it) && new.standing == Standing::Current)
+        };
         self.list_relatives(new.id().key, new.is_previews()).filter(stays).cloned().collect()
     }
 
@@ -307,7 +317,11 @@ impl Ledger {
 pub(super) fn read_standing(copy: &KeptCopy, leases: &Leases, today: u32) -> Standing {
     match (leases.find_revocation(copy.id()), leases.find_changes(copy.id()), copy.standing) {
         (Some(revocation), ..) if revocation.is_final => Standing::Removed,
-        (_, Some(changes), _) if changes.is_withdrawn(&copy.root()) => Standing::Removed,
+        (_, Some(changes), standing) if changes.is_withdrawn(&copy.root()) => match standing {
+            Standing::Replaced(_) if copy.retains_files() => standing,
+            _ if copy.retains_files() => Standing::Replaced(today),
+            _ => Standing::Removed,
+        },
         (Some(_), _, Standing::Current | Standing::Changed) => Standing::Replaced(today),
         (None, Some(_), Standing::Current | Standing::Replaced(_)) => Standing::Changed,
         (.., standing) => standing,

@@ -43,6 +43,7 @@ impl Keeper {
             summary.kept += usize::from(state == KeptState::Kept);
             summary.damaged += usize::from(state == KeptState::Damaged);
             summary.ended += usize::from(state == KeptState::Ended);
+            summary.retained += usize::from(copy.has_retained_files && copy.retains_files());
             summary.ending += usize::from(ends_soon(&ledger, copy, today));
             summary.unchecked += usize::from(state == KeptState::Kept && ledger.is_check_due(copy, today));
         }
@@ -71,6 +72,7 @@ impl Keeper {
             last_day: ledger.find_end_day(copy, today),
             ends_soon: ends_soon(&ledger, copy, today),
             is_adopted: copy.is_adopted,
+            has_retained_files: copy.has_retained_files && copy.retains_files(),
             is_changed: copy.standing == Standing::Changed,
         };
         let mut copies: Vec<_> = ledger.copies.values().filter(|it| !it.is_previews()).map(|it| describe(it)).collect();

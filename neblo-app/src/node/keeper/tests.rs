@@ -174,6 +174,28 @@ fn the_files_of_a_revoked_version_wait_a_week_on_duty() {
 }
 
 #[test]
+fn an_adopted_copy_retains_a_deleted_file_through_later_versions_until_it_is_unpublished() {
+    let (mut lab, id, [photo, deleted]) = keep_album(None);
+    adopt_named(lab.copies(), "album 0", lab.today).unwrap();
+    let next = lab.change(0, vec![photo.clone()], &[deleted.root()]);
+    lab.run_days(40);
+    lab.restart();
+    lab.run_days(1);
+    assert!(lab.is_served(next, &photo) && !lab.is_served(id, &deleted) && lab.is_on_disk(id, &deleted));
+    assert!(lab.copies().find(id).unwrap().has_retained_files);
+
+    let dir = lab.make_folder("saved");
+    let saved = lab.copies().save_files(id.key, "album", &dir).unwrap();
+    let roots: Vec<_> =
+        lab::list_below(&saved).iter().filter_map(|path| crate::storage::content::find_root(path)).collect();
+    assert!(roots.contains(&photo.root()) && roots.contains(&deleted.root()));
+    assert!(lab.copies().save_files(id.key, "album", &dir).is_err(), "it replaces nothing");
+    lab.revoke(0, true);
+    lab.run_days(1);
+    assert!(!lab.locate(id, &deleted).exists());
+}
+
+#[test]
 fn an_adopted_copy_outlasts_its_lease_and_any_lack_of_room_but_not_its_withdrawal() {
     let (mut lab, id, [photo, _]) = keep_album(None);
     lab.run_days(40);

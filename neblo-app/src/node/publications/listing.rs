@@ -9,27 +9,30 @@ use futures::{StreamExt, stream};
 use neblo_behaviour::swarm::OfferState;
 use tokio::sync::mpsc;
 
-use super::{lessor::Lessor, versions::Version};
+use super::{
+    executor::Slot,
+    ledger::{Lessor, UNREADABLE, Version},
+};
 use crate::{
     formats::codes::{
         follow::FollowLink,
         link::{Kind, to_short},
     },
+    formats::metadata::Metadata,
     model::{self, ListedPublication},
     node::{
+        failure,
         mount::{Drive, is_empty_folder},
         publications::Publications,
     },
     problem::NodeProblem,
-    storage::store::{Publication, PublicationRow, PublicationState, Store},
+    storage::store::{Publication, PublicationState},
     tasks,
 };
 
 /// The list does not wait longer than this for the next answer of a drive. The command says nothing for two
 /// seconds.
 const ANSWER_WITHIN: Duration = Duration::from_millis(1500);
-/// The note while changes from the node's absence wait.
-const VERSION_WAITS: &str = "its changes appear at a random time within two hours, which hides that they are yours; publishing it again ends the wait";
 /// Drives that are looked at together.
 const AT_ONCE: usize = 16;
 
@@ -46,12 +49,9 @@ pub(super) enum Look {
 
 impl Look {
     /// Looks at a source, without reading it. Blocks on the disk.
-    fn at(publication: &Publication, store: &Store) -> Self {
+    fn at(version @ Version { publication, .. }: &Version) -> Self {
         let (path, metadata) = (&publication.path, &publication.metadata);
-        let lacks_drive = || {
-            let version = Version::read(store, publication.clone());
-            version.original.is_none() && version.compare_drive() == Drive::Missing
-        };
+        let lacks_drive = || version.original.is_none() && version.compare_drive() == Drive::Missing;
         match path.metadata() {
             Err(_) => Self::Missing,
             // Other files may lie in the bare mount point.
@@ -65,54 +65,61 @@ impl Look {
 }
 
 impl Publications {
-    /// Lists the publications.
+    /// Lists some saved versions, the oldest first.
+    pub(super) fn list_versions(&self, is_meant: impl Fn(&Version) -> bool) -> Vec<Version> {
+        let mut all = self.executor.select(|slot| is_meant(&slot.record.version).then(|| slot.record.version.clone()));
+        all.sort_by_key(|it| it.publication.created);
+        all
+    }
+
     pub(crate) async fn list_publications(&self) -> Result<Vec<ListedPublication>, NodeProblem> {
-        let read = |store: &Store| Ok(store.publications()?.into_iter().map(|it| Version::read(store, it)).collect());
-        let all: Vec<Version> = self.node.store().run(read).await?;
-        let (previews, all): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(|it| it.publication.metadata.find_previewed().is_some());
+        self.read_records().await?;
+        let previews = self.list_versions(|it| it.publication.metadata.find_previewed().is_some());
+        let all = self.list_versions(|it| it.publication.metadata.find_previewed().is_none());
         let ask = self.node.read_keeper_answers();
         let is_settled = |it: &Lessor| match it.later {
             Some(_) => it.find_confirmed_day().is_some(),
             None => self.count_copies(it) > 0 || ask(it.id()) == Some(model::KeeperAnswer::Declined),
         };
-        let problems = self.offers.deposits.problems.lock().clone();
-        let is_kept =
-            |it: &&Version| it.lessor.as_ref().is_none_or(is_settled) || problems.contains_key(&it.publication.row);
+        let has_failed = |row| self.executor.inspect(row, |slot| slot.record.deposit_problem.is_some()) == Some(true);
+        let is_kept = |it: &&Version| it.lessor.as_ref().is_none_or(is_settled) || has_failed(it.publication.row);
         let mut settled: BTreeSet<_> =
             previews.iter().filter(is_kept).filter_map(|it| it.publication.metadata.find_previewed()).collect();
-        settled.extend(self.offers.previews.failed.lock().iter());
-        let described = self.describe_publications(all.iter().map(|it| it.publication.clone()).collect()).await;
+        settled.extend(
+            self.executor
+                .select(|it| it.record.have_previews_failed.then_some(it.record.version.publication.metadata.root)),
+        );
+        let described = self.describe_publications(all.clone()).await;
         let list = |(publication, version): (model::Publication, Version)| {
-            let Version { publication: saved, upkeep, lessor, original, .. } = version;
+            let Version { publication: saved, choices, lessor, original, is_unreadable, .. } = version;
             let has_user_files = original.is_some() || !self.contents.copies.contains(&saved.path);
             ListedPublication {
                 unlisted: saved.metadata.is_unlisted(),
-                share_link: match upkeep.signer {
+                share_link: match choices.signer {
                     Some(signer) => {
                         FollowLink { network: self.node.config().network.clone(), key: signer.key() }.to_string()
                     }
                     None => to_short(&publication.link),
                 },
                 drive_silent: publication.reason == Some(self.explain_silence(&saved.path)),
-                undecided: !upkeep.follow && !upkeep.declined && has_user_files,
-                is_cleaned: original.is_some() || upkeep.is_cleaned,
-                keeps_time: upkeep.keeps_time,
-                left_out: upkeep.refused,
+                undecided: !choices.follow && !choices.declined && has_user_files && !is_unreadable,
+                is_cleaned: original.is_some() || choices.is_cleaned,
+                keeps_time: choices.keeps_time,
+                left_out: choices.refused,
                 original: original.map(|path| path.display().to_string()),
-                note: problems.get(&saved.row).cloned().or(self.find_note(saved.row, upkeep.follow)).or(upkeep.note),
-                later: upkeep.is_later,
+                note: self.executor.inspect(saved.row, |slot| slot.record.find_note()).flatten().or(choices.note),
+                later: choices.is_later,
                 appears_at: lessor.as_ref().and_then(|lessor| self.find_pending_batch(lessor)),
                 kept_until: lessor
                     .as_ref()
                     .filter(|it| self.may_be_kept(it))
                     .and_then(|it| self.find_last_kept_day(it)),
                 is_dropped: !has_user_files,
-                awaits_previews: upkeep.has_previews
+                awaits_previews: choices.has_previews
                     && publication.reason.is_none()
                     && !settled.contains(&saved.metadata.root),
                 publication,
-                follow: upkeep.follow,
+                follow: choices.follow,
                 keeper_answer: lessor.as_ref().and_then(|lessor| ask(lessor.id())),
                 copies: lessor.map(|lessor| self.count_copies(&lessor)),
             }
@@ -122,38 +129,68 @@ impl Publications {
 
     /// Names the publications that nobody can fetch while this node is off.
     pub(crate) async fn list_only_here(&self) -> Result<Vec<String>, NodeProblem> {
-        let read =
-            |store: &Store| Ok(store.publications()?.into_iter().map(|it| (Lessor::read(store, it.row), it)).collect());
-        let mut all: Vec<(Option<Lessor>, Publication)> = self.node.store().run(read).await?;
-        all.retain(|(lessor, it)| {
-            it.state == PublicationState::Published
-                && it.metadata.find_previewed().is_none()
-                && lessor.as_ref().is_none_or(|lessor| self.count_copies(lessor) == 0)
-        });
-        Ok(all.into_iter().map(|(_, it)| it.metadata.name).collect())
+        Ok(self.executor.select(|Slot { record, .. }| {
+            let Version { publication: Publication { state, metadata, .. }, lessor, .. } = &record.version;
+            let is_shared = *state == PublicationState::Published && metadata.find_previewed().is_none();
+            (is_shared && lessor.as_ref().is_none_or(|it| self.count_copies(it) == 0)).then(|| metadata.name.clone())
+        }))
+    }
+
+    /// Turns the protocol's count of rows, and of those that a leader holds, into the user's count of publications.
+    pub(in crate::node) fn count_publications(&self, rows: usize, held: usize) -> (usize, usize) {
+        let is_previews = |slot: &Slot| slot.record.version.publication.metadata.find_previewed().is_some();
+        let kept = self.executor.select(|slot| (slot.record.is_kept() && !is_previews(slot)).then_some(())).len();
+        let list_others = |slot: &Slot| {
+            let offers =
+                slot.offers.iter().flat_map(|it| it.lists.iter().chain(is_previews(slot).then_some(&it.offer)));
+            Some(Vec::from_iter(offers.map(|offer| offer.state() == OfferState::Held)))
+        };
+        let (others, revocations) = (self.executor.select(list_others).concat(), self.node.count_revocations());
+        let held_others = others.iter().filter(|is_held| **is_held).count();
+        (
+            rows.saturating_sub(others.len() + revocations.0) + kept,
+            held.saturating_sub(held_others + revocations.1) + kept,
+        )
+    }
+
+    pub(in crate::node) fn count_unreadable(&self) -> usize {
+        self.executor.select(|slot| slot.record.version.is_unreadable.then_some(())).len()
+    }
+
+    /// Counts the other computers that have a checked copy.
+    fn count_copies(&self, lessor: &Lessor) -> usize {
+        let (is_hidden, me) = (self.find_pending_batch(lessor).is_some(), self.node.net.peer_id());
+        let leases = self.node.catalogue.leases.read();
+        let holders = leases.holders(lessor.id()).filter(|(it, _)| it.is_whole).map(|(holder, _)| holder.keeper);
+        let checked: BTreeSet<_> = holders.filter(|it| *it != me && lessor.find_confirmed(it).is_some()).collect();
+        if lessor.is_revoked { 0 } else { checked.len().max(is_hidden.into()) }
+    }
+
+    /// Returns when a version appears that a keeper holds. If that keeper has missed the batch, it is the next one.
+    fn find_pending_batch(&self, lessor: &Lessor) -> Option<u64> {
+        let is_listed = self.node.catalogue.leases.read().holders(lessor.id()).next().is_some();
+        lessor.later?.batch.filter(|_| !is_listed).map(|batch| batch.max(self.node.find_next_batch()))
     }
 
     /// Describes publications. It looks at their sources, but does not wait for a drive that does not answer.
-    pub(super) async fn describe_publications(&self, all: Vec<Publication>) -> Vec<model::Publication> {
+    pub(super) async fn describe_publications(&self, all: Vec<Version>) -> Vec<model::Publication> {
         let mut drives = BTreeMap::<_, (_, Vec<_>)>::new();
-        for (place, publication) in all.iter().enumerate() {
+        for (place, Version { publication, .. }) in all.iter().enumerate() {
             let disk = self.node.disks.find(&publication.path);
             drives.entry(disk.path().to_owned()).or_insert_with(|| (disk, Vec::new())).1.push(place);
         }
         // All looks fit, so no drive waits for another.
         let (sender, mut looks) = mpsc::channel(all.len().max(1));
         let all = Arc::new(all);
-        let (looked_at, store) = (all.clone(), self.node.store().clone());
+        let looked_at = all.clone();
         // Goes on after this method has returned, and finds out which drives do not answer.
         tasks::spawn(stream::iter(drives.into_values()).for_each_concurrent(AT_ONCE, move |(disk, places)| {
-            let (all, sender, store) = (looked_at.clone(), sender.clone(), store.clone());
+            let (all, sender) = (looked_at.clone(), sender.clone());
             async move {
                 let look = move || {
                     let publications = places.into_iter().filter_map(|place| Some((place, all.get(place)?)));
                     // Fails if the list is complete without it.
-                    publications
-                        .map(|(place, it)| sender.try_send((place, Look::at(it, &store))))
-                        .all(|sent| sent.is_ok())
+                    publications.map(|(place, it)| sender.try_send((place, Look::at(it)))).all(|sent| sent.is_ok())
                 };
                 let _silent = disk.run(look).await;
             }
@@ -162,7 +199,7 @@ impl Publications {
         while let Ok(Some((place, look))) = self.node.clock().timeout(ANSWER_WITHIN, looks.recv()).await {
             found.insert(place, look);
         }
-        let describe = |(place, publication): (usize, &Publication)| {
+        let describe = |(place, Version { publication, .. }): (usize, &Version)| {
             let look = found.remove(&place).unwrap_or_else(|| Look::Unknown(self.explain_silence(&publication.path)));
             self.describe_publication(publication, &look)
         };
@@ -175,45 +212,45 @@ impl Publications {
         !lessor.is_revoked && (has_row || !lessor.predecessors.is_empty() || self.node.is_cut_off())
     }
 
-    /// Says why a source has no new version.
-    fn find_note(&self, row: PublicationRow, is_followed: bool) -> Option<String> {
-        if let Some(path) = self.offers.moved.get(row) {
-            return Some(format!(
-                "it has moved to {}; keepers serve their copies until you stop sharing it",
-                path.display()
-            ));
-        }
-        let is_waiting = is_followed && self.offers.holds.has_waiting_changes(row);
-        is_waiting.then(|| VERSION_WAITS.to_owned()).or_else(|| self.offers.obstacles.lock().get(&row).cloned())
-    }
-
     fn explain_silence(&self, path: &Path) -> String {
         format!("the drive at {} does not answer", self.node.disks.find(path).path().display())
     }
 
     pub(super) fn describe_publication(&self, publication: &Publication, look: &Look) -> model::Publication {
-        let metadata = &publication.metadata;
-        let offered = self.offers.announcements.state(publication.row) == OfferState::Held
-            || self.offers.is_left_to_keepers(publication.row);
+        let describe = |slot @ Slot { record, .. }: &Slot| match (slot.state(), record.source_problem.clone()) {
+            _ if record.version.is_unreadable => (false, Some(UNREADABLE.to_owned())),
+            (OfferState::Held, problem) => (true, problem),
+            (OfferState::Failed(failure), problem) => (false, problem.or_else(|| Some(failure::describe(&failure)))),
+            (_, problem) => (
+                record.is_kept() && record.explain_wait().is_none(),
+                problem.or(record.explain_wait().map(str::to_owned)),
+            ),
+        };
+        let (offered, reason) = self.executor.inspect(publication.row, describe).unwrap_or_default();
         let is_lost = publication.state == PublicationState::SourceLost;
         let silence = if let Look::Unknown(reason) = look { Some(reason.clone()) } else { None };
+        let state = match look {
+            Look::Missing => model::PublicationState::Missing,
+            Look::Unknown(_) if is_lost => model::PublicationState::Missing,
+            _ if is_lost || *look == Look::Changed => model::PublicationState::Changed,
+            _ if offered => model::PublicationState::Offered,
+            _ => model::PublicationState::Announcing,
+        };
+        let (path, reason) = (publication.path.display().to_string(), silence.or(reason));
+        model::Publication { path, state, reason, ..self.describe_row(&publication.metadata, publication.expiry_day) }
+    }
+
+    pub(super) fn describe_row(&self, metadata: &Metadata, expiry_day: u32) -> model::Publication {
         model::Publication {
             link: metadata.link(&self.node.config().network).to_string(),
             root: hex::encode(metadata.root),
             name: metadata.name.clone(),
             size: metadata.size,
             collection: metadata.kind == Kind::Collection,
-            path: publication.path.display().to_string(),
-            state: match look {
-                Look::Missing => model::PublicationState::Missing,
-                Look::Unknown(_) if is_lost => model::PublicationState::Missing,
-                Look::Changed => model::PublicationState::Changed,
-                _ if is_lost => model::PublicationState::Changed,
-                _ if offered => model::PublicationState::Offered,
-                _ => model::PublicationState::Announcing,
-            },
-            reason: silence.or_else(|| self.offers.explain(publication.row)),
-            expiry_day: publication.expiry_day,
+            path: String::new(),
+            state: model::PublicationState::Offered,
+            reason: None,
+            expiry_day,
         }
     }
 }

@@ -9,24 +9,21 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
-use super::{scan::Scan, source_check::EditedFiles, versions::Version};
+use super::{
+    ledger::{Losses, Record},
+    moves::MovedSources,
+    scan::Scan,
+    source::read_files,
+    source_check::EditedFiles,
+};
 use crate::{
-    formats::codes::link::Kind,
-    node::{mount::Drive, publications::Publications},
+    node::{context::Context, mount::Drive},
+    problem::NodeProblem,
     storage::{
         content::{Extras, Root, Stamp},
         store::Entry,
     },
 };
-
-/// The contents that a source no longer has.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Losses {
-    deleted: BTreeSet<Root>,
-    edited: BTreeSet<Root>,
-    /// Whether no file is left.
-    is_total: bool,
-}
 
 /// The roots of renamed files. They are not read again while their stamps stay the same.
 #[derive(Debug, Default)]
@@ -73,45 +70,21 @@ fn find_losses(path: &Path, files: &[Entry], extras: Extras, edited: &EditedFile
     losses
 }
 
-impl Publications {
-    /// Withdraws from keepers what the user has deleted or edited in a source that has changed.
-    pub(super) async fn withdraw_losses(&self, version: Version) {
-        let (publications, publication) = (self.clone(), version.publication.clone());
-        let withdrawing = self.node.run_at(&publication.path, move || {
-            let Self { node, offers, .. } = &publications;
-            let row = version.publication.row;
-            if version.original.is_none() && matches!(version.compare_drive(), Drive::Missing | Drive::Other) {
-                return Ok(false);
-            }
-            // The check may have saved new dates.
-            let Some(now) = node.store().publication(row)? else { return Ok(false) };
-            let files = match now.metadata.kind {
-                Kind::Collection => node.store().entries(row)?,
-                Kind::File => {
-                    let (path, root) = (now.path.clone(), now.metadata.root);
-                    vec![Entry { name: String::new(), path, root, fingerprint: now.fingerprint }]
-                }
-            };
-            let is_leased = version.lessor.as_ref().is_some_and(|lessor| !lessor.is_revoked);
-            let inode = version.upkeep.inode.filter(|_| is_leased);
-            let moved = inode.and_then(|inode| offers.moved.find(&now, inode, node.clock()));
-            let path = moved.unwrap_or(now.path);
-            let Losses { mut deleted, edited, is_total } =
-                find_losses(&path, &files, version.upkeep.extras(), &offers.edited, &offers.renamed);
-            let has_waiting_edits = !edited.is_empty() && offers.holds.hides_changes(row);
-            deleted.extend(edited.into_iter().filter(|_| !has_waiting_edits));
-            if is_leased && is_total && !has_waiting_edits {
-                offers.moved.forget(row);
-                publications.revoke_lease(row, true);
-            } else if !deleted.is_empty() {
-                publications.withdraw_files(row, &deleted);
-            }
-            Ok(!deleted.is_empty())
-        });
-        if withdrawing.await == Ok(true) {
-            let _is_tried_again = self.remove_previews(publication.metadata.root).await;
-        }
-    }
+/// Finds the losses of a source that has changed, and its new place if it has moved. Blocks on the disk.
+pub(super) fn find_source_losses(
+    node: &Context,
+    Record { version, moved_to, .. }: &Record,
+    (edited, renamed, moved): (&EditedFiles, &RenamedFiles, &MovedSources),
+) -> Result<(Losses, Option<PathBuf>), NodeProblem> {
+    let has_drive = version.original.is_some() || !matches!(version.compare_drive(), Drive::Missing | Drive::Other);
+    // The check may have saved new dates.
+    let now = node.store().publication(version.publication.row)?.filter(|_| has_drive);
+    let Some(now) = now else { return Ok((Losses::default(), moved_to.clone())) };
+    let files = read_files(node.store(), &now)?;
+    let inode = version.choices.inode.filter(|_| version.lessor.as_ref().is_some_and(|lessor| !lessor.is_revoked));
+    let moved_to = inode.and_then(|inode| moved.find(&now, inode, moved_to.as_ref(), node.clock()));
+    let path = moved_to.as_ref().unwrap_or(&now.path);
+    Ok((find_losses(path, &files, version.choices.extras(), edited, renamed), moved_to))
 }
 
 #[cfg(test)]

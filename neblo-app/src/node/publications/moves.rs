@@ -11,10 +11,7 @@ use parking_lot::Mutex;
 
 use crate::{
     formats::codes::link::Kind,
-    storage::{
-        content::Stamp,
-        store::{Publication, PublicationRow},
-    },
+    storage::{content::Stamp, store::Publication},
 };
 
 /// Most files and folders that one search looks at. The nearest come first.
@@ -63,29 +60,26 @@ fn list_surroundings(centre: &Path) -> BTreeMap<u64, PathBuf> {
     paths
 }
 
-/// The new places of sources that have moved.
+/// Searches for sources that have moved.
 #[derive(Debug, Default)]
 pub(super) struct MovedSources {
-    places: Mutex<BTreeMap<PublicationRow, PathBuf>>,
     last_search: Mutex<Option<Surroundings>>,
 }
 
 impl MovedSources {
-    pub(super) fn get(&self, row: PublicationRow) -> Option<PathBuf> {
-        self.places.lock().get(&row).cloned()
-    }
-
-    pub(super) fn forget(&self, row: PublicationRow) {
-        self.places.lock().remove(&row);
-    }
-
     /// Frees the memory of the last search.
     pub(super) fn end_search(&self) {
         self.last_search.try_lock().and_then(|mut search| search.take());
     }
 
     /// Returns the new place of a source that had this inode number. `None` while its old path exists.
-    pub(super) fn find(&self, publication: &Publication, inode: u64, clock: &Clock) -> Option<PathBuf> {
+    pub(super) fn find(
+        &self,
+        publication: &Publication,
+        inode: u64,
+        known: Option<&PathBuf>,
+        clock: &Clock,
+    ) -> Option<PathBuf> {
         // A new file or folder may have got the number of a deleted one.
         let is_source = |path: &PathBuf| {
             identify(path).is_ok_and(|(_, found)| found == inode)
@@ -94,14 +88,11 @@ impl MovedSources {
                     Kind::File => Stamp::read(path).is_ok_and(|it| it.fingerprint() == publication.fingerprint),
                 }
         };
-        let known = self.places.lock().remove(&publication.row);
         if publication.path.exists() {
             return None;
         }
-        let search = || self.search(known.as_deref().unwrap_or(&publication.path), inode, clock).filter(is_source);
-        let found = known.clone().filter(is_source).or_else(search)?;
-        self.places.lock().insert(publication.row, found.clone());
-        Some(found)
+        let search = || self.search(known.unwrap_or(&publication.path), inode, clock).filter(is_source);
+        known.cloned().filter(is_source).or_else(search)
     }
 
     fn search(&self, gone: &Path, inode: u64, clock: &Clock) -> Option<PathBuf> {

@@ -5,9 +5,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::{
+    ledger::{Choices, Event, Version},
     scan::{SETTLED_AFTER, Scan},
-    upkeep::Upkeep,
-    versions::Version,
 };
 use crate::{
     model::{FollowRequest, PublishEvent, PublishOptions, write_warning},
@@ -15,10 +14,8 @@ use crate::{
     problem::NodeProblem,
     storage::{
         content::KnownFiles,
-        store::Store,
         traces::{Sorts, list_examples},
     },
-    tasks,
 };
 
 impl Publications {
@@ -27,45 +24,25 @@ impl Publications {
         &self,
         FollowRequest { paths, follow }: FollowRequest,
     ) -> Result<(), NodeProblem> {
-        let save = move |store: &Store| {
-            let mut chosen = store.publications()?;
+        let choosing = self.executor.run(move |turn| {
+            let mut chosen = turn.node().store().publications()?;
             chosen.retain(|it| paths.contains(&it.path.display().to_string()));
-            for publication in &chosen {
-                let upkeep = Upkeep::read(store, publication.row);
-                Upkeep { follow: follow || upkeep.follow, declined: !follow, ..upkeep }.save(store, publication.row)?;
-            }
-            Ok(chosen)
-        };
-        let (chosen, publications) = (self.node.store().run(save).await?, self.clone());
-        if follow {
-            tasks::spawn(async move {
-                for publication in chosen {
-                    publications.offers.holds.release(publication.row);
-                    publications.maintain(publication).await;
-                }
-            });
-        }
-        Ok(())
+            chosen.iter().try_for_each(|it| turn.apply(it.row, Event::FollowChosen(follow)).map(drop))
+        });
+        choosing.await
     }
 
     /// Publishes the new version of a source that is followed. `has_changed` says whether published files differ.
     /// Returns the time for reading it, or `None` if there is nothing new, or not yet.
     pub(super) async fn publish_new_version(&self, version: &Version, has_changed: bool) -> Option<Duration> {
         let published = self.try_new_version(version, has_changed).await;
-        let (row, mut obstacles) = (version.publication.row, self.offers.obstacles.lock());
-        match published {
-            Ok(took) => {
-                obstacles.remove(&row);
-                took.inspect(
-                    |_| tracing::info!(target: "neblo", "the new version of something that you share is published"),
-                )
-            }
-            // The next check tries again.
-            Err(NodeProblem { message, next, .. }) => {
-                obstacles.insert(row, next.map(|step| write_warning(&message, &step)).unwrap_or(message));
-                None
-            }
-        }
+        // The next check tries again.
+        let explain =
+            |NodeProblem { message, next, .. }| next.map(|step| write_warning(&message, &step)).unwrap_or(message);
+        self.executor.report(version.publication.row, Event::Obstacle(published.clone().err().map(explain))).await;
+        let took = published.ok()??;
+        tracing::info!(target: "neblo", "the new version of something that you share is published");
+        Some(took)
     }
 
     async fn try_new_version(&self, version: &Version, has_changed: bool) -> Result<Option<Duration>, NodeProblem> {
@@ -81,13 +58,13 @@ impl Publications {
         let node = self.node.clone();
         let looking = self.node.run_at(version.source_path(), move || {
             last.check_drive(&request)?;
-            let mut scan = Scan::take_own(last.source_path(), last.upkeep.extras(), &contents.fetched)?;
-            let is_same = Some(scan.digest()) == last.upkeep.digest;
+            let mut scan = Scan::take_own(last.source_path(), last.choices.extras(), &contents.fetched)?;
+            let is_same = Some(scan.digest()) == last.choices.digest;
             let is_busy = !is_same && !scan.leave_out_busy(node.clock().system_time()).is_empty();
-            Ok((is_same || Some(scan.digest()) == last.upkeep.digest, is_busy))
+            Ok((is_same || Some(scan.digest()) == last.choices.digest, is_busy))
         });
         let (is_same, is_busy) = looking.await?;
-        if is_same && !has_changed && !self.is_outranked(&version.upkeep).await {
+        if is_same && !has_changed && !self.is_outranked(&version.choices).await {
             return Ok(None);
         }
         if is_busy {
@@ -107,8 +84,8 @@ impl Publications {
     }
 
     /// Whether the catalogue has a higher number for this link. That happens after a backup was restored.
-    async fn is_outranked(&self, upkeep: &Upkeep) -> bool {
-        let Some(signer) = &upkeep.signer else { return false };
+    async fn is_outranked(&self, choices: &Choices) -> bool {
+        let Some(signer) = &choices.signer else { return false };
         self.node.find_highest_number(&signer.key()).await > signer.number
     }
 }
@@ -118,7 +95,7 @@ impl Publications {
 pub(super) fn withhold_traces(scan: &mut Scan, known: &KnownFiles, withheld: Sorts) -> Option<String> {
     let names = scan.leave_out(|file| !known.contains_key(file.path) && withheld.are_in(file.path));
     Some(format!(
-        "not shared, since they tell a place or a name: {}; publish the path again, cleaned or as it is",
+        "not shared, since they cannot be checked, or tell a place or a name: {}; publish the path again, cleaned or as it is",
         list_examples(&names)?
     ))
 }

@@ -9,23 +9,17 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use tokio::sync::Notify;
-
-use super::{lessor::Lessor, upkeep::Upkeep, versions::Version};
+use super::ledger::{Choices, Ending, Event, Lessor, Situation, Version};
 use crate::{
-    formats::{
-        codes::link::Kind,
-        metadata::{
-            Metadata,
-            previews::{MAX_THUMBNAILS, PreviewIndex, encode_times},
-        },
+    formats::metadata::{
+        Metadata,
+        previews::{MAX_THUMBNAILS, PreviewIndex, encode_times},
     },
     node::{publications::Publications, run_blocking},
     problem::NodeProblem,
     storage::{
         content::{Fingerprint, Root, hash_file, sync},
-        store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
+        store::{Details, Entry, Publication, PublicationState},
         thumbnails::{Size, is_photo},
         traces::{find_time_taken, may_tell_time},
     },
@@ -38,41 +32,37 @@ const TIMES_AT_ONCE: usize = 100;
 /// Is saved in place of a thumbnail if a photo cannot be decoded.
 const NO_THUMBNAIL: &[u8] = b"-";
 
-#[derive(Debug, Default)]
-pub(super) struct Previews {
-    pub(super) rows: Mutex<BTreeSet<PublicationRow>>,
-    /// Folders whose previews the node could not make in its last try.
-    pub(super) failed: Mutex<BTreeSet<Root>>,
-    pub(super) wake: Notify,
-}
-
 fn explain(error: impl std::fmt::Display) -> NodeProblem {
     NodeProblem::failed(error.to_string())
 }
 
-/// Finds the publication of a folder that may have previews.
-fn find_folder(store: &Store, root: &Root) -> Result<Option<Version>, StoreError> {
-    Ok(store.publications_of(root)?.into_iter().map(|it| Version::read(store, it)).find(|it| it.upkeep.has_previews))
-}
-
 fn is_for(previews: &Version, folder: &Version) -> bool {
     let find_key = |version: &Version| version.lessor.as_ref().map(|lessor| lessor.key);
-    previews.publication.state == PublicationState::Published && find_key(previews) == find_key(folder)
+    previews.publication.state == PublicationState::Published
+        && !previews.is_unreadable
+        && find_key(previews) == find_key(folder)
 }
 
 impl Publications {
+    pub(super) fn list_previews(&self, folder: Root) -> Vec<Version> {
+        self.list_versions(|it| it.publication.metadata.find_previewed() == Some(folder))
+    }
+
+    /// Finds the publication of a folder that may have previews.
+    fn find_folder(&self, root: Root) -> Option<Version> {
+        self.list_versions(|it| it.publication.metadata.root == root && it.choices.has_previews && !it.is_unreadable)
+            .into_iter()
+            .next()
+    }
+
     /// Ends the previews of a folder. If it is still published, the node makes new ones.
     pub(super) async fn remove_previews(&self, folder: Root) -> Result<(), NodeProblem> {
-        let path = self.contents.copies.locate_previews(&folder);
-        let read = move |store: &Store| Ok((store.publications_at(&path)?, find_folder(store, &folder)?.is_some()));
-        let (previews, is_wanted) = self.node.store().run(read).await?;
-        for Publication { row, .. } in previews {
-            self.remove_publication(row, None).await?;
-            self.offers.previews.rows.lock().remove(&row);
+        for previews in self.list_previews(folder) {
+            self.remove_publication(previews.publication.row, Some(Ending::Unpublished)).await?;
         }
-        if is_wanted {
-            self.offers.previews.failed.lock().remove(&folder);
-            self.offers.previews.wake.notify_one();
+        if let Some(folder) = self.find_folder(folder) {
+            self.executor.report(folder.publication.row, Event::PreviewsFailed(false)).await;
+            self.sources.needs_previews.notify_one();
         }
         Ok(())
     }
@@ -88,57 +78,42 @@ impl Publications {
             // Somebody may publish thousands of folders in a row.
             clock.sleep(clock.elapsed(began).saturating_mul(10).min(RETRY_EVERY)).await;
             for folder in folders {
-                let root = folder.publication.metadata.root;
+                let row = folder.publication.row;
                 if let Err(problem) = self.publish_previews(folder).await {
                     tracing::debug!(target: "neblo", %problem, "cannot make the previews of a folder");
-                    self.offers.previews.failed.lock().insert(root);
+                    self.executor.report(row, Event::PreviewsFailed(true)).await;
                 }
             }
-            if clock.timeout(RETRY_EVERY, self.offers.previews.wake.notified()).await.is_err() {
-                self.offers.previews.failed.lock().clear();
+            if clock.timeout(RETRY_EVERY, self.sources.needs_previews.notified()).await.is_err() {
+                for row in self
+                    .executor
+                    .select(|it| it.record.have_previews_failed.then_some(it.record.version.publication.row))
+                {
+                    self.executor.report(row, Event::PreviewsFailed(false)).await;
+                }
             }
         }
     }
 
     /// Also ends the previews that a crash has left without their folder. The smallest folder comes first.
     async fn list_folders_without_previews(&self) -> Result<Vec<Version>, NodeProblem> {
-        let read = |store: &Store| {
-            let (mut previews, mut folders) = (Vec::new(), Vec::new());
-            for publication in store.publications()? {
-                if let Some(root) = publication.metadata.find_previewed() {
-                    let version = Version::read(store, publication);
-                    let fits = find_folder(store, &root)?.is_some_and(|folder| is_for(&version, &folder));
-                    previews.push((version.publication.row, root, fits));
-                } else if publication.metadata.kind == Kind::Collection {
-                    folders.extend(find_folder(store, &publication.metadata.root)?);
-                }
-            }
-            Ok((previews, folders))
-        };
-        let (previews, mut folders): (Vec<_>, Vec<Version>) = self.node.store().run(read).await?;
-        let mut done = self.offers.previews.failed.lock().clone();
-        for (row, root, fits) in previews {
-            if fits {
-                self.offers.previews.rows.lock().insert(row);
-                done.insert(root);
-            } else {
-                self.remove_previews(root).await?;
+        let describe = |it: &Version| Some((it.publication.metadata.find_previewed()?, it.clone()));
+        let mut done = BTreeSet::new();
+        for (root, previews) in self.executor.select(|slot| describe(&slot.record.version)) {
+            match self.find_folder(root) {
+                Some(folder) if is_for(&previews, &folder) => _ = done.insert(root),
+                _ => self.remove_previews(root).await?,
             }
         }
-        folders.retain(|Version { publication, lessor, .. }| {
-            let is_whole = publication.state == PublicationState::Published
-                && !self.offers.source_problems().contains_key(&publication.row);
-            is_whole
-                && !self.offers.holds.contains(publication.row)
-                && lessor.as_ref().is_none_or(|lessor| !lessor.is_revoked)
-                && done.insert(publication.metadata.root)
-        });
+        let mut folders =
+            self.executor.select(|slot| slot.record.wants_previews().then(|| slot.record.version.clone()));
+        folders.retain(|folder| done.insert(folder.publication.metadata.root));
         folders.sort_by_key(|it| it.publication.metadata.size);
         Ok(folders)
     }
 
     async fn publish_previews(&self, folder: Version) -> Result<(), NodeProblem> {
-        let (row, root) = (folder.publication.row, folder.publication.metadata.root);
+        let row = folder.publication.row;
         let mut photos = self.node.store().run(move |store| store.entries(row)).await?;
         let times = self.list_times_taken(&folder.publication.path, &photos).await?;
         let (time_lists, mut index) = (encode_times(&times).map_err(explain)?, Vec::new());
@@ -166,20 +141,7 @@ impl Publications {
         };
         // Others could delete nothing meanwhile.
         self.contents.remove_unused().await;
-        let Some(previews) = saved? else { return Ok(()) };
-        self.offers.previews.rows.lock().insert(previews.publication.row);
-        // The user may have unpublished the folder meanwhile, or forbidden copies.
-        if self
-            .node
-            .store()
-            .run(move |store| find_folder(store, &root))
-            .await?
-            .is_none_or(|folder| !is_for(&previews, &folder))
-        {
-            return self.remove_previews(root).await;
-        }
-        self.offer_if_due(previews.publication).await;
-        Ok(())
+        saved
     }
 
     /// Reads when photos and films were taken. It tells only what the published files tell.
@@ -230,17 +192,11 @@ impl Publications {
         .await
     }
 
-    /// Writes the previews, and saves their publication. `None` if no photo has a thumbnail. Blocks on the disk.
-    fn save_previews(
-        &self,
-        folder: &Version,
-        index: &[(String, usize)],
-        mut body: File,
-    ) -> Result<Option<Version>, NodeProblem> {
+    /// Writes the previews, and publishes them. Blocks on the disk.
+    fn save_previews(&self, folder: &Version, index: &[(String, usize)], mut body: File) -> Result<(), NodeProblem> {
         let (store, Publication { row, metadata, allow_weak, .. }) = (self.node.store(), &folder.publication);
         if index.is_empty() {
-            Upkeep { has_previews: false, ..Upkeep::read(store, *row) }.save(store, *row)?;
-            return Ok(None);
+            return self.executor.take_turn(|turn| turn.apply(*row, Event::NoPreviews).map(drop));
         }
         let (path, head) =
             (self.contents.copies.locate_previews(&metadata.root), PreviewIndex::encode(index).map_err(explain)?);
@@ -254,23 +210,30 @@ impl Publications {
         };
         write().map_err(explain)?;
         let hashed = hash_file(&path, &self.contents.outboards, &mut |_| ControlFlow::Continue(())).map_err(explain)?;
-        let mut publication = Publication {
+        let publication = Publication {
             row: 0,
             metadata: Metadata::previews(&metadata.root, hashed.root, hashed.len),
             path,
             copy: None,
             fingerprint: hashed.fingerprint,
             secret_key: rand::random(),
-            expiry_day: self.choose_last_day(),
+            expiry_day: Situation::choose_last_day(self.node.today()),
             created: 0,
             state: PublicationState::Published,
             allow_weak: *allow_weak,
         };
-        let upkeep = Upkeep { no_dates: true, declined: true, is_later: folder.upkeep.is_later, ..Upkeep::default() };
-        let lessor = folder.lessor.as_ref().map(|lessor| Lessor::issue(Some(lessor), self.node.today()));
-        let details =
-            Details { upkeep: Some(upkeep.encode()), lease: lessor.as_ref().map(Lessor::encode), ..Details::default() };
-        publication.row = store.put_with_details(&publication, &[], &details)?;
-        Ok(Some(Version { publication, upkeep, lessor, original: None, place: None }))
+        self.executor.take_turn(|turn| {
+            // The user may have unpublished the folder meanwhile, or changed its choices.
+            let Some(folder) = turn.read(*row)?.filter(|it| it.wants_previews()).map(|it| it.version) else {
+                return Ok(());
+            };
+            let choices =
+                Choices { no_dates: true, declined: true, is_later: folder.choices.is_later, ..Choices::default() };
+            let lease = folder.lessor.map(|it| Lessor::issue(Some(&it), self.node.today(), &mut rand::rng()).encode());
+            let details = Details { choices: Some(choices.encode()), lease, ..Details::default() };
+            let row = store.put_with_details(&publication, &[], &details)?;
+            turn.read(row)?;
+            turn.apply(row, Event::Published).map(drop)
+        })
     }
 }

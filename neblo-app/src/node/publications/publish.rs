@@ -1,4 +1,4 @@
-//! Publishes and unpublishes files and folders. They stay where they are, and the node reads them there.
+//! Publishes files and folders. They stay where they are, and the node reads them there.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -6,29 +6,28 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::Stream;
-use parking_lot::Mutex;
 use tokio::sync::{RwLockReadGuard, mpsc};
 
 use super::{
     albums,
     cleaned::CleanedCopy,
     describing::{add_tags, check_unlisted, choose_name, create_metadata, describe_unread},
-    lessor::Lessor,
+    executor::Turn,
+    ledger::{Choices, Ending, Event, Lessor, Situation, Version},
     listing::Look,
     new_versions::{describe_busy, withhold_traces},
     scan::Scan,
-    source::Source,
-    upkeep::Upkeep,
-    versions::{Version, Versions, explain_published_openly, prepare_for_batch},
+    source::{Source, read_files},
+    versions::{Versions, explain_published_openly, prepare_for_batch},
 };
 use crate::{
-    formats::metadata::Metadata,
+    formats::{codes::link::Kind, metadata::Metadata},
     model::{self, FileId, PublishEvent, PublishOptions},
     node::{failure, mount::DriveLocation, publications::Publications, run_blocking},
     problem::{Code, NextStep, NodeProblem},
     storage::{
         content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root},
-        store::{Details, Entry, Publication, PublicationRow, PublicationState, Store, StoreError},
+        store::{Details, Entry, Publication, PublicationRow, PublicationState, StoreError},
         thumbnails::is_photo,
         traces::{Refused, Sorts},
     },
@@ -75,7 +74,7 @@ impl Publications {
         let path = PathBuf::from(&options.path);
         let (publications, at) = (self.clone(), path.clone());
         let real_path = self.node.run_at(&path, move || Ok(at.canonicalize().unwrap_or(at))).await?;
-        let _one_version_at_a_time = self.offers.paths.lock(&real_path).await;
+        let _one_version_at_a_time = self.sources.paths.lock(&real_path).await;
         // Checked before the file is read, which may take long.
         let checking = self.node.run_at(&real_path, {
             let (path, real_path) = (path.clone(), real_path.clone());
@@ -127,18 +126,15 @@ impl Publications {
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         let (name, is_folder) = (options.name.clone().map_or_else(|| choose_name(&path), Ok)?, path.is_dir());
-        let (publications, named) = (self.clone(), name.clone());
         let mut options =
             PublishOptions { again: false, follow: false, replace: options.replace || options.add, ..options };
         // Of two drafts for one folder, the second must see the files of the first.
-        let _one_version_at_a_time = self.offers.paths.lock(Path::new(&name)).await;
-        let choosing = run_blocking(move || {
-            let (store, copies) = (publications.node.store(), &publications.contents.copies);
-            let earlier = (options.replace && is_folder).then(|| Versions::read_dropped(store, copies, &named));
-            let earlier = earlier.transpose()?.unwrap_or_default();
-            Ok((earlier.apply_choices(&mut options)?, earlier, options))
-        });
-        let (mut notes, earlier, options) = choosing.await?;
+        let _one_version_at_a_time = self.sources.paths.lock(Path::new(&name)).await;
+        let is_dropped = |it: &Version| it.original.is_none() && self.contents.copies.contains(&it.publication.path);
+        let is_namesake =
+            |it: &Version| is_folder && it.name() == name && it.publication.metadata.kind == Kind::Collection;
+        let earlier = Versions(self.list_versions(|it| options.replace && is_namesake(it) && is_dropped(it)));
+        let mut notes = earlier.apply_choices(&mut options)?;
         let metadata = add_tags(describe_unread(name.clone(), is_folder), options.list_tags())?;
         self.prepare_to_publish(&options, &events).await?;
         let publishing = self.contents.publishing.read().await;
@@ -154,7 +150,7 @@ impl Publications {
                 let draft = scan(&path)?;
                 notes.extend(draft.folder.iter().flat_map(|folder| folder.left_out.sentences(&path)));
                 renamed = Some(albums::merge(&scan(&last.publication.path)?, &draft, &merged).map_err(cannot_add)?);
-                (path, refused) = (merged, last.upkeep.refused);
+                (path, refused) = (merged, last.choices.refused);
             }
             if clean {
                 let copy = CleanedCopy::new(&copies.choose_path(&name));
@@ -211,7 +207,6 @@ impl Publications {
         };
         self.forget_earlier(&version.publication).await;
         self.take_back(&earlier, &version, again, &events).await?;
-        self.offers.deposits.wake.notify_one();
         // Its choices may have changed.
         for version in earlier.iter().chain([&version]) {
             self.remove_previews(version.publication.metadata.root).await?;
@@ -233,32 +228,17 @@ impl Publications {
     ) -> Result<(), NodeProblem> {
         for (before, warning) in earlier.list_replaced(now, again) {
             let (publications, versions) = (self.clone(), (before.clone(), now.clone()));
-            run_blocking(move || Ok(publications.pass_lease_on(&versions.0, &versions.1)?)).await?;
-            self.forget_for(before.publication.row, now.lessor.as_ref().map(|lessor| lessor.key)).await?;
+            let passing = self.executor.run(move |turn| publications.pass_lease_on(turn, &versions.0, &versions.1));
+            for row in passing.await? {
+                self.remove_publication(row, None).await?;
+            }
+            self.forget(before.publication.row, choose_ending(before, now)).await?;
             warn(events, warning).await;
         }
-        for before in earlier.iter().filter(|it| now.upkeep.no_dates && !it.upkeep.no_dates) {
-            let row = before.publication.row;
-            self.node
-                .store()
-                .run(move |store| Upkeep { no_dates: true, ..Upkeep::read(store, row) }.save(store, row))
-                .await?;
-        }
-        for before in earlier.iter().filter(|it| it.publication.row != now.publication.row) {
-            let (publications, row) = (self.clone(), before.publication.row);
-            let (forbids, hides_dates) = (now.upkeep.no_copies, now.upkeep.no_dates && !before.upkeep.no_dates);
-            let revoking = run_blocking(move || {
-                let store = publications.node.store();
-                if forbids || hides_dates {
-                    // Keepers tell the dates that they have got. The next check of the source issues another lease.
-                    publications.revoke_lease(row, forbids);
-                }
-                if forbids {
-                    Lessor::remove(store, row)?;
-                }
-                Ok(())
-            });
-            revoking.await?;
+        let rows = Vec::from_iter(earlier.iter().map(|it| it.publication.row));
+        for row in rows.into_iter().filter(|row| *row != now.publication.row) {
+            let Choices { no_dates, no_copies, .. } = now.choices;
+            self.executor.run(move |turn| turn.apply(row, Event::Restricted { no_dates, no_copies })).await?;
         }
         if now.original.is_some() || earlier.iter().any(|it| it.original.is_some()) {
             // The same content may have had another copy.
@@ -267,12 +247,43 @@ impl Publications {
         Ok(())
     }
 
+    /// Passes the lease of an earlier version of a folder on to the new one. Returns the publications that then end without a revocation.
+    fn pass_lease_on(
+        &self,
+        turn: &Turn<'_>,
+        before: &Version,
+        now: &Version,
+    ) -> Result<Vec<PublicationRow>, NodeProblem> {
+        let (store, earlier) = (self.node.store(), &before.publication);
+        if [before, now].iter().any(|it| it.publication.metadata.kind != Kind::Collection)
+            || !before.may_stand_in_for(now)
+        {
+            return Ok(Vec::new());
+        }
+        let remaining = store.roots_of(now.publication.row)?;
+        let files = store.entries(earlier.row)?.into_iter().map(|file| file.root);
+        let withdrawn: BTreeSet<_> = files.filter(|root| !remaining.contains(root)).collect();
+        let (has_all, mut rows) = (withdrawn.is_empty(), vec![earlier.row]);
+        let mut served = turn.apply(earlier.row, Event::Superseded(withdrawn))?;
+        if has_all && !served.is_empty() {
+            for previews in self.list_previews(earlier.metadata.root) {
+                let kept = previews
+                    .lessor
+                    .as_ref()
+                    .filter(|it| previews.has_key_of(now) && it.is_kept(&self.node.catalogue.leases.read()));
+                rows.extend(kept.map(|_| previews.publication.row));
+                served.extend(kept.map(|it| it.as_predecessor(true)));
+            }
+        }
+        turn.apply(now.publication.row, Event::Inherited(served)).map(|_| rows)
+    }
+
     /// Returns `None` if the node looked for a new version by itself, and the content is the same.
     async fn try_publish(&self, job: Job, events: &mpsc::Sender<PublishEvent>) -> Result<Option<Version>, NodeProblem> {
         let (again, is_automatic, real_path) = (job.options.again, job.options.is_automatic, job.real_path.clone());
         let last = job.earlier.named(&job.metadata.name).next_back().cloned();
         let has_versions = last.is_some();
-        let highest = match last.as_ref().and_then(|last| last.upkeep.signer.as_ref()) {
+        let highest = match last.as_ref().and_then(|last| last.choices.signer.as_ref()) {
             Some(signer) => self.node.find_highest_number(&signer.key()).await,
             None => 0,
         };
@@ -284,9 +295,8 @@ impl Publications {
         let nobody_waits = || NodeProblem::new(Code::Interrupted, "nobody waits for the link any more");
         let cannot = |failure| self.node.find_cause("publish", failure::explain("publish", &failure));
         // Each early return drops the offer, which withdraws it.
-        let offer = || self.offer(&version.publication, &source.entries, version.lessor.as_ref());
-        let rows = (!version.upkeep.is_later).then(offer).transpose().map_err(cannot)?;
-        if let Some(rows) = &rows {
+        let slot = self.executor.begin(&version, &source.entries).map_err(cannot)?;
+        for rows in &slot.offers {
             if !rows.lists.is_empty() && rows.listed_files < source.entries.len() {
                 warn(
                     events,
@@ -304,15 +314,15 @@ impl Publications {
             original: version.original.clone(),
             real_path,
             place: version.place.as_ref().and_then(|place| serde_json::to_string(place).ok()),
-            upkeep: Some(version.upkeep.encode()),
+            choices: Some(version.choices.encode()),
             attributes: Some(source.attributes),
             change_times: Some(source.change_times),
             lease: None,
         };
-        let (publications, mut now) = (self.clone(), version.clone());
+        let mut now = version.clone();
         // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
-        let saving = run_blocking(move || {
-            let store = publications.node.store();
+        let saving = self.executor.run(move |turn| {
+            let store = turn.node().store();
             if let Some(last) = last.filter(|_| again)
                 && store.publication(last.publication.row)?.is_none()
             {
@@ -321,24 +331,20 @@ impl Publications {
             // The one with the same name loses its key and its lease.
             let same = store.publications_of(&now.publication.metadata.root)?;
             for same in same.into_iter().filter(|it| it.metadata.name == now.publication.metadata.name) {
-                publications.save_withdrawal(&same);
-                let predecessors = publications.replace_lease(&Version::read(store, same), &now);
-                now.lessor.iter_mut().for_each(|lessor| lessor.predecessors.extend(&predecessors));
+                let (row, before) = (same.row, Version::read(store, same));
+                let ending = (!before.may_stand_in_for(&now)).then(|| choose_ending(&before, &now));
+                if let Some(lessor) = now.lessor.as_mut().filter(|_| ending.is_none()) {
+                    lessor.predecessors = turn.apply(row, Event::Superseded(BTreeSet::new()))?;
+                }
+                turn.apply(row, Event::Ended(ending))?;
             }
             details.lease = now.lessor.as_ref().map(Lessor::encode);
-            Ok(save_publication(store, now.publication, &source.entries, &details)?)
+            let (row, earlier) = save_publication(turn, now.publication, &source.entries, &details)?;
+            turn.insert(row, slot).map(|()| (row, earlier))
         });
         let (row, earlier) = saving.await?;
         version.publication.row = row;
-        if let Some(rows) = rows {
-            let id = rows.offer.id();
-            self.offers.announcements.add(row, rows);
-            self.offers.announcements.withdraw_some(row, |other| *other != id);
-        }
-        self.offers.holds.release(row);
-        self.offers.source_problems().remove(&row);
-        self.offers.obstacles.lock().remove(&row);
-        if version.upkeep.is_later && !is_automatic {
+        if version.choices.is_later && !is_automatic {
             let deposited = tokio::select! {
                 biased;
                 () = events.closed() => Err(nobody_waits()),
@@ -346,7 +352,7 @@ impl Publications {
             };
             // A call that fails must not publish in silence later. What was there before goes on waiting for a keeper.
             if deposited.is_err() && earlier.is_none() {
-                self.forget_for(row, version.lessor.as_ref().map(|lessor| lessor.key).filter(|_| has_versions)).await?;
+                self.forget(row, if has_versions { Ending::Replaced } else { Ending::Unpublished }).await?;
             }
             deposited?;
         }
@@ -387,7 +393,7 @@ impl Publications {
         let known = last.filter(|_| options.again).map(|last| self.list_known_files(&last.publication, &scan));
         let known = known.transpose()?.unwrap_or_default();
         if let Some(last) = last.filter(|_| options.is_automatic && !options.clean) {
-            notes.extend(withhold_traces(&mut scan, &known, last.upkeep.withheld));
+            notes.extend(withhold_traces(&mut scan, &known, last.choices.withheld));
         }
         if scan.is_empty() && !notes.is_empty() {
             return Err(NodeProblem::failed(notes.join("; ")));
@@ -410,28 +416,32 @@ impl Publications {
         }
         let note = (options.is_automatic && !notes.is_empty()).then(|| notes.join("; "));
         source.warnings.extend(notes);
-        if let Some(Version { publication, upkeep, .. }) = last.filter(|_| options.is_automatic)
+        if let Some(Version { publication, choices, .. }) = last.filter(|_| options.is_automatic)
             && earlier.named(&metadata.name).all(|it| it.publication.metadata.root == source.root)
-            && upkeep.signer.as_ref().is_some_and(|signer| signer.number >= highest)
+            && choices.signer.as_ref().is_some_and(|signer| signer.number >= highest)
         {
             let refused = cleaned.map(|(_, refused)| refused).unwrap_or_default();
-            Upkeep { digest, note, refused, ..upkeep.clone() }.save(self.node.store(), publication.row)?;
+            self.executor.take_turn(|turn| turn.apply(publication.row, Event::Rescanned { digest, note, refused }))?;
             return Ok(None);
         }
         let same_copy = if options.clean { None } else { self.find_copy(path, &source.root)? };
         let (read_from, fingerprint) =
             same_copy.map_or((scan.path, source.fingerprint), |it| (it.path, it.fingerprint));
         let mut metadata = Metadata { root: source.root, len: source.len, size: source.size, ..metadata.clone() };
-        let mut upkeep =
-            Upkeep { digest, note, inode: Some(source.file.inode), ..earlier.begin_upkeep(options, &metadata, warned) };
+        let mut choices = Choices {
+            digest,
+            note,
+            inode: Some(source.file.inode),
+            ..earlier.begin_choices(options, &metadata, warned)
+        };
         if let Some((keeps_time, refused)) = cleaned {
-            upkeep = Upkeep { is_cleaned: true, keeps_time, refused, ..upkeep };
+            choices = Choices { is_cleaned: true, keeps_time, refused, ..choices };
         }
-        upkeep.has_previews &= source.entries.iter().any(|file| is_photo(&file.name, file.fingerprint.len));
-        upkeep.signer.iter_mut().for_each(|signer| signer.number = signer.number.max(highest));
+        choices.has_previews &= source.entries.iter().any(|file| is_photo(&file.name, file.fingerprint.len));
+        choices.signer.iter_mut().for_each(|signer| signer.number = signer.number.max(highest));
         self.check_same_content(&metadata.root, options)?;
-        upkeep
-            .add_tags(&mut metadata, if upkeep.is_later { self.node.find_window_start() } else { self.node.now() })?;
+        choices
+            .add_tags(&mut metadata, if choices.is_later { self.node.find_window_start() } else { self.node.now() })?;
         let lessor = earlier.issue_lease(options, &metadata, self.node.today());
         let original = options.clean.then(|| path.clone());
         let place = DriveLocation::of_source(original.as_ref().unwrap_or(&read_from)).ok();
@@ -442,22 +452,25 @@ impl Publications {
             copy: None,
             fingerprint,
             secret_key: rand::random(),
-            expiry_day: self.choose_last_day(),
+            expiry_day: Situation::choose_last_day(self.node.today()),
             created: 0,
             state: PublicationState::Published,
             allow_weak: options.allow_weak,
         };
-        Ok(Some(Prepared { version: Version { publication, upkeep, lessor, original, place }, source }))
+        Ok(Some(Prepared {
+            version: Version { publication, choices, lessor, original, place, is_unreadable: false },
+            source,
+        }))
     }
 
     /// Refuses to share one content both at once and for later, unless the user has chosen. The first would give the second away.
     fn check_same_content(&self, root: &Root, options: &PublishOptions) -> Result<(), NodeProblem> {
-        let store = self.node.store();
-        for same in store.publications_of(root)? {
-            match (Upkeep::read(store, same.row).is_later, options.later) {
+        for same in self.list_versions(|it| it.publication.metadata.root == *root) {
+            same.check_readable()?;
+            match (same.choices.is_later, options.later) {
                 (false, Some(true)) => return Err(explain_published_openly()),
                 (true, None) => {
-                    let message = format!("you share the same content for later, as {}", same.metadata.name);
+                    let message = format!("you share the same content for later, as {}", same.name());
                     return Err(NodeProblem::usage(message).next(NextStep::ChooseWhen));
                 }
                 _ => {}
@@ -486,17 +499,13 @@ impl Publications {
     /// Lists the files of the last version that have not changed since. Only the others are read for the next.
     fn list_known_files(&self, last: &Publication, scan: &Scan) -> Result<KnownFiles, StoreError> {
         let mut times = self.node.store().change_times(last.row)?.into_iter();
-        let mut entries = self.node.store().entries(last.row)?;
-        if scan.folder.is_none() {
-            let (path, root, fingerprint) = (last.path.clone(), last.metadata.root, last.fingerprint);
-            entries = vec![Entry { name: String::new(), path, root, fingerprint }];
-        }
+        let mut entries = read_files(self.node.store(), last)?;
         entries.retain(|it| {
             let before = times.next();
             scan.find_stamp(&it.name).is_some_and(|now| {
                 now.fingerprint() == it.fingerprint
                     && before.is_none_or(|before| before == now.ctime_ns)
-                    && !self.offers.edited.is(&it.path, &it.root, now)
+                    && !self.sources.edited.is(&it.path, &it.root, now)
             })
         });
         Ok(entries.into_iter().map(|it| (it.path, (it.root, it.fingerprint))).collect())
@@ -516,6 +525,11 @@ impl Publications {
     }
 }
 
+/// Keepers reuse the files of a version whose successor has the same key.
+fn choose_ending(before: &Version, now: &Version) -> Ending {
+    if before.has_key_of(now) { Ending::Replaced } else { Ending::Unpublished }
+}
+
 async fn warn(events: &mpsc::Sender<PublishEvent>, messages: impl IntoIterator<Item = String>) {
     for message in messages {
         let _reader_gone = events.send(PublishEvent::Warning { message }).await;
@@ -533,14 +547,12 @@ fn check_file(options: &PublishOptions, read: Option<FileId>) -> Result<(), Node
 
 /// Saves a publication in place of an earlier one with the same content and name, which it returns. It remembers the earlier path.
 pub(super) fn save_publication(
-    store: &Store,
+    turn: &Turn<'_>,
     mut now: Publication,
     entries: &[Entry],
     details: &Details,
 ) -> Result<(PublicationRow, Option<Publication>), StoreError> {
-    // Two commands may publish the same file at once.
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _held = ONE_AT_A_TIME.lock();
+    let store = turn.node().store();
     let same = store.publications_of(&now.metadata.root)?;
     let earlier = same.into_iter().find(|it| it.metadata.name == now.metadata.name);
     if let Some(earlier) = &earlier {

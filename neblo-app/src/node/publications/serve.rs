@@ -12,7 +12,10 @@ use neblo_behaviour::swarm::IncomingStream;
 use parking_lot::Mutex;
 use tokio::runtime;
 
-use super::{endings::Ending, upkeep::Upkeep};
+use super::{
+    executor::{Slot, StreamEnd},
+    ledger::Event,
+};
 use crate::{
     formats::codes::link::Kind,
     node::{fetched::Fetched, publications::Publications, run_blocking, served_streams::Activity},
@@ -38,7 +41,7 @@ impl Publications {
     }
 
     async fn serve_one(&self, stream: IncomingStream, activity: Activity) {
-        let Some(row) = self.offers.announcements.find_row(&stream.publication) else {
+        let Some(row) = self.executor.find_row(&stream.publication) else {
             return stream.refuse().await;
         };
         let publications = self.clone();
@@ -65,7 +68,7 @@ impl Publications {
     /// The content that a stream for this publication may ask for. Blocks on the disk.
     pub(super) fn catalogue(&self, row: PublicationRow) -> Result<Offered, NodeProblem> {
         let none = || NodeProblem::failed("it is not published any more");
-        let ending = self.offers.endings.watch(row);
+        let ending = self.executor.inspect(row, |slot| slot.stream_end.subscribe()).ok_or_else(none)?;
         let publication = self.node.store().publication(row)?.ok_or_else(none)?;
         Ok(Offered {
             publications: self.clone(),
@@ -117,7 +120,7 @@ pub(super) struct Offered {
     publications: Publications,
     runtime: runtime::Handle,
     publication: Publication,
-    ending: Ending,
+    ending: StreamEnd,
     /// The file that is being read, as it was when it was published.
     reading: Mutex<Option<(PathBuf, Fingerprint)>>,
     /// Where to begin for contents whose first files are lost. A folder may have thousands of files with one content.
@@ -185,18 +188,8 @@ impl Offered {
 
     /// Starts to check the source, unless it is being checked. If all is lost, all streams end.
     fn start_check(&self) {
-        let (offers, row) = (&self.publications.offers, self.publication.row);
-        // If the folder is already known to have changed files, the others are still served.
-        if offers.source_problems().contains_key(&row) || !offers.begin_check(row) {
-            return;
-        }
-        let publications = self.publications.clone();
-        self.runtime.spawn(async move {
-            if let Ok(Some(publication)) = publications.node.store().run(move |store| store.publication(row)).await {
-                publications.maintain(publication).await;
-            }
-            publications.offers.end_check(row);
-        });
+        let (executor, row) = (self.publications.executor.clone(), self.publication.row);
+        self.runtime.spawn(async move { executor.report(row, Event::Suspected).await });
     }
 }
 
@@ -221,7 +214,8 @@ impl Catalogue for Offered {
             }
             (Kind::Collection, true) => self.list_attributes(),
         };
-        if Upkeep::read(self.publications.node.store(), self.publication.row).no_dates {
+        let tells_dates = |slot: &Slot| !slot.record.version.is_unreadable && !slot.record.version.choices.no_dates;
+        if self.publications.executor.inspect(self.publication.row, tells_dates) != Some(true) {
             all.iter_mut().for_each(|Attributes(_, day)| *day = None);
         }
         all
@@ -243,7 +237,7 @@ impl Catalogue for Offered {
             return;
         }
         match error {
-            ContentError::SourceChanged { path, .. } => self.publications.offers.edited.note(path, root),
+            ContentError::SourceChanged { path, .. } => self.publications.sources.edited.note(path, root),
             // The next check of the source rebuilds it.
             ContentError::OutboardDamaged { outboard, .. } => drop(std::fs::remove_file(outboard)),
             _ => {}
@@ -285,6 +279,7 @@ mod tests {
                 allow_weak: false,
             };
             let row = publications.node.store().put_publication(&publication, &source.entries).unwrap();
+            publications.read_records().await.unwrap();
             let offered = publications.catalogue(row).unwrap();
             let root = blake3::hash(b"same").into();
             ["a", "b"].iter().for_each(|name| fs::remove_file(path(name)).unwrap());

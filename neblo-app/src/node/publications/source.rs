@@ -5,11 +5,12 @@ use std::path::Path;
 
 use super::scan::{Scan, look_at};
 use crate::{
+    formats::codes::link::Kind,
     model::FileId,
     problem::{NextStep, NodeProblem},
     storage::{
         content::{self, Attributes, Collection, ContentError, Fingerprint, KnownFiles, Outboards, Root},
-        store::Entry,
+        store::{Entry, Publication, Store, StoreError},
         traces,
     },
 };
@@ -171,6 +172,13 @@ impl Source {
     pub(super) fn read_all(path: &Path, extras: content::Extras, outboards: &Outboards) -> Result<Self, NodeProblem> {
         Self::read(&Scan::take(path, extras)?, outboards, KnownFiles::new(), &mut |_, _| ControlFlow::Continue(()))
     }
+}
+
+/// Reads the saved files of a publication. A single file has the empty name.
+pub(super) fn read_files(store: &Store, publication: &Publication) -> Result<Vec<Entry>, StoreError> {
+    let Publication { row, path, metadata, fingerprint, .. } = publication.clone();
+    let file = Entry { name: String::new(), path, root: metadata.root, fingerprint };
+    if metadata.kind == Kind::File { Ok(vec![file]) } else { store.entries(row) }
 }
 
 #[cfg(test)]

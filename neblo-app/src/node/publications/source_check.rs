@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
+use super::ledger::SourceState;
 use crate::{
     formats::codes::link::Kind,
     storage::{
@@ -12,21 +13,6 @@ use crate::{
         store::{Entry, Publication, Store, StoreError},
     },
 };
-
-/// State of a published source.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum SourceState {
-    /// Unchanged.
-    Same,
-    /// Some files of a folder changed or are gone. The others can be served.
-    PartlyLost(String),
-    /// Nothing can be served.
-    Lost {
-        reason: String,
-        /// A file that is not there. It may come back with its drive.
-        gone: Option<PathBuf>,
-    },
-}
 
 impl SourceState {
     /// The state of a source whose first file, or only one, has this error.

@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use neblo_behaviour::Clock;
 
-use super::{offers::RENEWAL_DAYS, publish::save_publication, source::Source};
+use super::{checks::choose_pause, ledger::Ending, publish::save_publication, source::Source};
 use crate::{
     formats::metadata::Metadata,
     frontend::api::{self, PublishEvent, PublishRequest},
     node::{
         Node,
+        mount::DriveLocation,
         tests::{node, start_node},
     },
     storage::{
         content::{Extras, hash_file},
         store::{Details, Publication, PublicationState},
     },
-    streams::transfer::Status,
     tasks,
 };
 
@@ -34,9 +34,12 @@ async fn wait_until(what: &str, mut done: impl AsyncFnMut() -> bool) {
 
 /// A publication of a new file `name` in `dir`, not saved yet.
 fn publication(node: &Node, dir: &Path, name: &str) -> Publication {
-    let path = dir.join(name);
     // Long enough to need a hash tree.
-    fs::write(&path, vec![7; 2 << 20]).unwrap();
+    write_file(node, dir.join(name), name, &vec![7; 2 << 20])
+}
+
+fn write_file(node: &Node, path: std::path::PathBuf, name: &str, bytes: &[u8]) -> Publication {
+    fs::write(&path, bytes).unwrap();
     let outboards = &node.service.publications.contents.outboards;
     let hashed = hash_file(&path, outboards, &mut |_| ControlFlow::Continue(())).unwrap();
     Publication {
@@ -53,19 +56,30 @@ fn publication(node: &Node, dir: &Path, name: &str) -> Publication {
     }
 }
 
+fn save(node: &Node, publication: &Publication) -> (i64, Option<Publication>) {
+    let executor = &node.service.publications.executor;
+    let saved = executor.take_turn(|turn| save_publication(turn, publication.clone(), &[], &Details::default()));
+    saved.inspect(|(row, _)| drop(executor.take_turn(|turn| turn.read(*row)))).unwrap()
+}
+
+fn save_file(node: &Node, path: &Path, bytes: &[u8]) -> Publication {
+    let publication = write_file(node, path.to_owned(), "a.txt", bytes);
+    Publication { row: save(node, &publication).0, ..publication }
+}
+
 #[test]
 fn a_failed_renewal_is_retried_at_the_next_check() {
     neblo_testing::run(async |net| {
         let dir = tempfile::tempdir().unwrap();
         let node = start_node(&net, dir.path()).await;
         let mut old = Publication {
-            expiry_day: node.service.publications.node.today() + RENEWAL_DAYS,
+            expiry_day: node.service.publications.node.today() + 7,
             ..publication(&node, dir.path(), "a.txt")
         };
         old.row = node.service.publications.node.store().put_publication(&old, &[]).unwrap();
         // Announcements fail from here on.
         node.net.host().kill();
-        node.service.publications.maintain(old.clone()).await;
+        node.service.publications.check(old.row).await;
         assert_eq!(node.service.publications.node.store().publication(old.row).unwrap(), Some(old));
     });
 }
@@ -81,7 +95,7 @@ fn unpublishing_keeps_hash_trees_that_others_need() {
         let tree = publications.contents.outboards.path(&file.metadata.root);
         // Another task has hashed the folder and is about to publish it.
         let publishing = publications.contents.publishing.read().await;
-        publications.forget(file.row).await.unwrap();
+        publications.forget(file.row, Ending::Unpublished).await.unwrap();
         assert!(tree.exists());
         drop(publishing);
         publications.contents.remove_unused().await;
@@ -91,7 +105,7 @@ fn unpublishing_keeps_hash_trees_that_others_need() {
         let row = publications.node.store().put_publication(&file, &[]).unwrap();
         // Announcements fail from here on, without a delay.
         node.net.host().kill();
-        publications.maintain(publications.node.store().publication(row).unwrap().unwrap()).await;
+        publications.check(row).await;
         assert!(tree.exists());
         assert_eq!(node.service.publications().await.unwrap()[0].state, api::PublicationState::Announcing);
     });
@@ -156,20 +170,19 @@ fn an_earlier_source_replaces_a_lost_one() {
         let first = publication(&node, dir.path(), "a.txt");
         let last = Publication { path: dir.path().join("b.txt"), ..first.clone() };
         fs::copy(&first.path, &last.path).unwrap();
-        let (row, _) = save_publication(publications.node.store(), first.clone(), &[], &Details::default()).unwrap();
-        let (again, earlier) =
-            save_publication(publications.node.store(), last.clone(), &[], &Details::default()).unwrap();
+        let (row, _) = save(&node, &first);
+        let (again, earlier) = save(&node, &last);
         assert_eq!((again, earlier.unwrap().path), (row, first.path.clone()));
         // Replacing it with itself changes nothing.
-        save_publication(publications.node.store(), last.clone(), &[], &Details::default()).unwrap();
+        save(&node, &last);
         let offered = async || node.service.publications().await.unwrap().remove(0);
         fs::remove_file(&last.path).unwrap();
-        publications.withdraw_lost(row, "it is gone".into(), Status::SourceLost).await;
+        publications.check(row).await;
         let shown = offered().await;
         assert_eq!(Path::new(&shown.path), first.path);
         assert_eq!(shown.state, api::PublicationState::Announcing);
         fs::write(&first.path, "changed").unwrap();
-        publications.withdraw_lost(row, "it has changed".into(), Status::SourceLost).await;
+        publications.check(row).await;
         assert_eq!(offered().await.state, api::PublicationState::Changed);
     });
 }
@@ -181,9 +194,7 @@ fn a_file_that_two_commands_publish_at_once_is_listed_once() {
         let node = start_node(&net, dir.path()).await;
         let (store, file) = (node.service.publications.node.store(), publication(&node, dir.path(), "a.txt"));
         std::thread::scope(|threads| {
-            (0..8).for_each(|_| {
-                _ = threads.spawn(|| save_publication(store, file.clone(), &[], &Details::default()).unwrap())
-            });
+            (0..8).for_each(|_| _ = threads.spawn(|| save(&node, &file)));
         });
         assert_eq!(store.publications().unwrap().len(), 1);
     });
@@ -212,9 +223,69 @@ fn a_folder_is_offered_from_its_earlier_place_without_the_hidden_files_there() {
         };
         let row = publications.node.store().put_publication(&folder, &source.entries).unwrap();
         fs::remove_dir_all(&last).unwrap();
-        publications.withdraw_lost(row, "it is gone".into(), Status::SourceLost).await;
+        publications.check(row).await;
         assert_eq!(publications.node.store().publication(row).unwrap().unwrap().path, first);
         let entries = publications.node.store().entries(row).unwrap();
         assert_eq!(entries.iter().map(|it| it.path.clone()).collect::<Vec<_>>(), [first.join("a.txt")]);
     });
+}
+
+#[test]
+fn a_slow_command_does_not_forget_a_newer_version() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let path = dir.path().join("a.txt");
+        let [_first, second, third] = ["1", "22", "333"].map(|text| save_file(&node, &path, text.as_bytes()));
+        node.service.publications.forget_earlier(&second).await;
+        assert_eq!(node.service.publications.node.store().publications().unwrap(), [second, third]);
+    });
+}
+
+#[test]
+fn a_file_on_a_missing_drive_is_not_an_earlier_version() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let (publications, path) = (&node.service.publications, dir.path().join("a.txt"));
+        let [first, second] = ["1", "22"].map(|text| save_file(&node, &path, text.as_bytes()));
+        let set_place = |place: serde_json::Value| {
+            publications.node.store().set_publication_place(first.row, &place.to_string()).unwrap();
+            publications.executor.take_turn(|turn| turn.read(first.row)).unwrap();
+        };
+        let mut place = serde_json::to_value(DriveLocation::of_source(&path).unwrap()).unwrap();
+        let mounts = place["mounts"].as_u64().unwrap();
+        place["mounts"] = (mounts + 1).into();
+        set_place(place.clone());
+        publications.forget_earlier(&second).await;
+        assert_eq!(publications.node.store().publications().unwrap().len(), 2);
+        place["mounts"] = mounts.into();
+        set_place(place);
+        publications.forget_earlier(&second).await;
+        assert_eq!(publications.node.store().publications().unwrap(), [second]);
+    });
+}
+
+#[test]
+fn a_node_whose_database_was_replaced_deletes_no_files() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let publications = &node.service.publications;
+        // Long enough to need a hash tree.
+        let file = save_file(&node, &dir.path().join("a.txt"), &[7; 2 << 20]);
+        let tree = publications.contents.outboards.path(&file.metadata.root);
+        let copy = publications.node.data.path().join("copies/notes");
+        fs::write(&copy, "notes").unwrap();
+        fs::remove_file(publications.node.store().path()).unwrap();
+        publications.forget(file.row, Ending::Unpublished).await.unwrap();
+        publications.contents.remove_unused().await;
+        assert!(tree.exists() && copy.exists());
+    });
+}
+
+#[test]
+fn slow_drives_are_checked_less_often() {
+    let pause = |seconds| choose_pause(Duration::from_secs(seconds)).as_secs();
+    assert_eq!([0, 3, 10, 3_600].map(pause), [60, 60, 200, 1_800]);
 }

@@ -2,18 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use super::{lessor::Lessor, versions::explain_unpublished};
+use super::{
+    ledger::{Ending, Event, Lessor, Version},
+    versions::explain_unpublished,
+};
 use crate::{
     formats::{
         codes::link::Target,
         metadata::{Metadata, lease::LeaseId},
     },
     model::{KeptCause, StillKept, UnpublishOptions, UnpublishResult, Unpublished},
-    node::publications::Publications,
+    node::{publications::Publications, run_blocking},
     problem::{NextStep, NodeProblem},
     storage::{
         content::Root,
-        store::{Publication, Store},
+        store::{Publication, PublicationRow},
     },
 };
 
@@ -22,16 +25,22 @@ impl Publications {
     pub(crate) async fn unpublish(&self, request: UnpublishOptions) -> Result<UnpublishResult, NodeProblem> {
         let target = self.node.parse_target(&request.target)?;
         let root = *target.root();
-        let read = move |store: &Store| {
-            Ok(store.publications_of(&root)?.into_iter().map(|it| (Lessor::read(store, it.row), it)).collect())
-        };
-        let same: Vec<(Option<Lessor>, Publication)> = self.node.store().run(read).await?;
-        let own = same.iter().filter_map(|(lessor, _)| Some(lessor.as_ref()?.key)).collect();
-        let chosen = choose_matching(same, &target);
-        if chosen.is_empty() {
-            return Err(explain_unpublished());
+        let mut chosen = self.list_versions(|it| it.publication.metadata.root == root);
+        let own: BTreeSet<_> = chosen.iter().filter_map(|it| Some(it.lessor.as_ref()?.key)).collect();
+        // If the name in the link is published, only that one is meant.
+        if let Target::Link(link) = &target
+            && chosen.iter().any(|it| it.name() == link.name)
+        {
+            chosen.retain(|it| it.name() == link.name);
         }
-        let is_for_later = |(lessor, _): &(Option<Lessor>, _)| lessor.as_ref().is_some_and(|it| it.later.is_some());
+        if chosen.is_empty() {
+            return if request.later == Some(false) {
+                self.hasten_revocations(root).await
+            } else {
+                Err(explain_unpublished())
+            };
+        }
+        let is_for_later = |it: &Version| it.lessor.as_ref().is_some_and(|it| it.later.is_some());
         match request.later {
             None if chosen.iter().any(is_for_later) => {
                 let message = "it was published for later; if it goes at once, everybody sees who is online now";
@@ -40,58 +49,85 @@ impl Publications {
             Some(true) if !chosen.iter().all(is_for_later) => {
                 return Err(NodeProblem::usage("only what was published for later can go with a batch"));
             }
-            Some(true) => return self.unpublish_later(chosen).await,
-            _ => self.end_waiting_for_batches(chosen.iter().map(|(_, it)| it.clone()).collect()).await?,
-        }
-        let unpublished = self.describe_publications(chosen.iter().map(|(_, it)| it.clone()).collect()).await;
-        // The catalogue may lose the copies meanwhile.
-        let last_days: Vec<_> = chosen.iter().map(|(lessor, _)| self.find_last_kept_day(lessor.as_ref()?)).collect();
-        for (_, Publication { row, .. }) in &chosen {
-            self.forget(*row).await?;
-        }
-        let undelivered = self.node.wait_until_revoked().await;
-        let describe_own = |((lessor, publication), last_day): ((Option<Lessor>, Publication), Option<u32>)| {
-            let lessor = lessor?;
-            lessor.list_versions().iter().find(|it| undelivered.contains(&lessor.find_id(it.serial)))?;
-            Some(StillKept { name: publication.metadata.name, last_day: last_day?, cause: KeptCause::NotTold })
-        };
-        let mut still_kept: Vec<_> = chosen.into_iter().zip(last_days).filter_map(describe_own).collect();
-        still_kept.extend(self.find_other_copy(&root, &own));
-        Ok(UnpublishResult { unpublished: Unpublished { unpublished }, still_kept })
-    }
-
-    /// Ends publications here at once, and at their keepers with the next batch.
-    async fn unpublish_later(
-        &self,
-        chosen: Vec<(Option<Lessor>, Publication)>,
-    ) -> Result<UnpublishResult, NodeProblem> {
-        let unpublished = self.describe_publications(chosen.iter().map(|(_, it)| it.clone()).collect()).await;
-        for (_, Publication { row, .. }) in &chosen {
-            self.forget(*row).await?;
-        }
-        let is_held = self.node.wait_until_revoked_later().await;
-        let batch_day = u32::try_from(self.node.find_next_batch() / 86_400).unwrap_or(u32::MAX);
-        let describe = |(lessor, publication): (Option<Lessor>, Publication)| {
-            let last_day = self.find_last_kept_day(&lessor?)?;
-            let (last_day, cause) =
-                if is_held { (batch_day, KeptCause::NextBatch) } else { (last_day, KeptCause::NotTold) };
-            Some(StillKept { name: publication.metadata.name, last_day, cause })
-        };
-        let still_kept = chosen.into_iter().filter_map(describe).collect();
-        Ok(UnpublishResult { unpublished: Unpublished { unpublished }, still_kept })
-    }
-
-    /// Lets the revocations of these publications and of their previews go out at once.
-    async fn end_waiting_for_batches(&self, mut all: Vec<Publication>) -> Result<(), NodeProblem> {
-        let previews: Vec<_> = all.iter().map(|it| self.contents.copies.locate_previews(&it.metadata.root)).collect();
-        let change = move |store: &Store| {
-            for path in previews {
-                all.extend(store.publications_at(&path)?);
+            Some(true) => {}
+            _ => {
+                for version in [chosen.clone(), self.list_previews(root)].concat() {
+                    self.executor.report(version.publication.row, Event::BatchDeclined).await;
+                }
             }
-            all.retain(|it| Lessor::read(store, it.row).is_some_and(|lessor| lessor.later.is_some()));
-            all.iter().try_for_each(|it| Lessor::change(store, it.row, |lessor| lessor.later = None))
-        };
-        Ok(self.node.store().run(change).await?)
+        }
+        let unpublished = self.describe_publications(chosen.clone()).await;
+        let mut kept = Vec::new();
+        for Version { publication, lessor, .. } in chosen {
+            // The catalogue may lose the copies meanwhile.
+            kept.extend(lessor.and_then(|it| Some((publication.metadata.name, self.find_last_kept_day(&it)?, it.key))));
+            self.forget(publication.row, Ending::Unpublished).await?;
+        }
+        let (mut batch_day, mut other) = (None, None);
+        if request.later != Some(true) {
+            let undelivered = self.node.wait_until_revoked().await;
+            kept.retain(|(.., key)| undelivered.iter().any(|id| id.key == *key));
+            other = self.find_other_copy(&root, &own);
+        } else if self.node.wait_until_revoked_later(&own).await {
+            batch_day = u32::try_from(self.node.find_next_batch() / 86_400).ok();
+        }
+        let cause = if batch_day.is_some() { KeptCause::NextBatch } else { KeptCause::NotTold };
+        let kept = kept.into_iter().map(|(name, day, _)| StillKept { name, last_day: batch_day.unwrap_or(day), cause });
+        Ok(UnpublishResult { unpublished: Unpublished { unpublished }, still_kept: kept.chain(other).collect() })
+    }
+
+    /// Sends the revocations of a listed copy at once, which an earlier call has left to a batch.
+    async fn hasten_revocations(&self, root: Root) -> Result<UnpublishResult, NodeProblem> {
+        let node = self.node.clone();
+        let revoking = run_blocking(move || {
+            let listed: Vec<_> = node.catalogue.leases.read().iter().filter(|row| row.root == root).cloned().collect();
+            let rows = node.take_batch_revocations(|key| listed.iter().any(|row| row.lease.id.key == key));
+            let own = listed.into_iter().find(|row| rows.iter().any(|it| it.id == row.lease.id));
+            node.revoke(rows, true);
+            own.and_then(|row| Some((Metadata::decode(&row.hit.payload).ok()?, row))).ok_or_else(explain_unpublished)
+        });
+        let (metadata, row) = revoking.await?;
+        let kept = StillKept { name: metadata.name.clone(), last_day: row.hit.expiry_day, cause: KeptCause::NotTold };
+        let still_kept = Vec::from_iter(self.node.wait_until_revoked().await.contains(&row.lease.id).then_some(kept));
+        let publication = self.describe_row(&metadata, row.hit.expiry_day);
+        Ok(UnpublishResult { unpublished: Unpublished { unpublished: vec![publication] }, still_kept })
+    }
+
+    /// Ends a publication with its previews.
+    pub(super) async fn forget(&self, row: PublicationRow, ending: Ending) -> Result<(), NodeProblem> {
+        let Some(root) = self.remove_publication(row, Some(ending)).await? else { return Ok(()) };
+        self.remove_previews(root).await
+    }
+
+    /// Ends a publication, and deletes the files that only it needed. Returns its root.
+    pub(super) async fn remove_publication(
+        &self,
+        row: PublicationRow,
+        ending: Option<Ending>,
+    ) -> Result<Option<Root>, NodeProblem> {
+        let contents = self.contents.clone();
+        let removing = self.executor.run(move |turn| {
+            let store = turn.node().store();
+            let (publication, mut roots) = (store.publication(row)?, store.roots_of(row)?);
+            turn.remove(row, ending)?;
+            // The files may belong to the next node, or another task may be about to use a tree. `remove_unused` deletes those later.
+            if store.is_in_place()
+                && let Ok(_nobody_publishes) = contents.publishing.try_write()
+            {
+                store.retain_unused(&mut roots)?;
+                let fetched = store.downloaded_folders()?;
+                roots.retain(|root| !fetched.contains(root));
+                if let Err(error) = roots.iter().try_for_each(|root| contents.outboards.remove(root)) {
+                    tracing::warn!(target: "neblo", %error, "cannot remove unused files in the data directory");
+                }
+            }
+            Ok(publication)
+        });
+        let Some(Publication { path, copy, metadata, .. }) = removing.await? else { return Ok(None) };
+        if [Some(path), copy].iter().flatten().any(|path| self.contents.copies.contains(path)) {
+            self.contents.remove_unused().await;
+        }
+        Ok(Some(metadata.root))
     }
 
     /// Returns the last day on which a keeper serves a publication unless it is renewed or revoked. `None` if none has a copy.
@@ -114,14 +150,4 @@ impl Publications {
         let name = Metadata::decode(&hit.payload).ok()?.name;
         Some(StillKept { name, last_day: hit.expiry_day, cause: KeptCause::OtherPublisher })
     }
-}
-
-/// Selects among the publications of one content. If the name in the link is published, only that one is selected.
-fn choose_matching<T>(mut same: Vec<(T, Publication)>, target: &Target) -> Vec<(T, Publication)> {
-    if let Target::Link(link) = target
-        && same.iter().any(|(_, it)| it.metadata.name == link.name)
-    {
-        same.retain(|(_, it)| it.metadata.name == link.name);
-    }
-    same
 }

@@ -1,13 +1,8 @@
 //! The earlier versions of a path. Every new version passes their guard, takes over their choices, and may take them back.
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::{
-    lessor::{Later, Lessor},
-    offers::DRIVE_MISSING,
-    upkeep::Upkeep,
-};
+use super::ledger::{Choices, Later, Lessor, UNREADABLE, Version};
 use crate::{
     formats::{
         codes::link::Kind,
@@ -19,72 +14,43 @@ use crate::{
         },
     },
     model::{PublishOptions, write_warning},
-    node::{
-        contents::Copies,
-        mount::{Drive, DriveLocation},
-    },
+    node::mount::Drive,
     problem::{Code, NextStep, NodeProblem},
     storage::{
         store::{Publication, Store},
-        traces::{Refused, Sorts},
+        traces::Sorts,
     },
 };
 
-/// A publication, with all that the node has saved about its source.
-#[derive(Clone, Debug)]
-pub(super) struct Version {
-    pub(super) publication: Publication,
-    pub(super) upkeep: Upkeep,
-    /// `None` if keepers must not hold a copy. Earlier releases saved none.
-    pub(super) lessor: Option<Lessor>,
-    /// The user's file or folder, if the publication is a cleaned copy of it.
-    pub(super) original: Option<PathBuf>,
-    /// Earlier releases saved none.
-    pub(super) place: Option<DriveLocation>,
+/// The reason why a publication is not offered while its drive is unmounted.
+pub(super) const DRIVE_MISSING: &str = "its drive is not there";
+
+/// Decodes a column that may be empty. Returns `None` if it cannot be read.
+fn decode<T, E>(saved: Result<Option<String>, E>, decode: impl Fn(&str) -> Option<T>) -> Option<Option<T>> {
+    saved.ok()?.map_or(Some(None), |saved| decode(&saved).map(Some))
 }
 
 impl Version {
     pub(super) fn read(store: &Store, publication: Publication) -> Self {
         let row = publication.row;
-        Self {
-            upkeep: Upkeep::read(store, row),
-            lessor: Lessor::read(store, row),
-            original: store.publication_original(row).ok().flatten(),
-            place: store.publication_place(row).ok().flatten().and_then(|place| serde_json::from_str(&place).ok()),
-            publication,
+        let choices = decode(store.publication_choices(row), |saved| serde_json::from_str::<Choices>(saved).ok());
+        let place = decode(store.publication_place(row), |saved| serde_json::from_str(saved).ok());
+        let (lessor, original) =
+            (decode(store.publication_lease(row), Lessor::decode), store.publication_original(row).ok());
+        // Each release that saves a lease also saves choices.
+        let has_lost_choices = matches!((&choices, &lessor), (Some(None), Some(Some(_))));
+        let is_unreadable =
+            has_lost_choices || choices.is_none() || place.is_none() || lessor.is_none() || original.is_none();
+        let (choices, lessor) = (choices.flatten().unwrap_or_default(), lessor.flatten());
+        Self { publication, choices, lessor, original: original.flatten(), place: place.flatten(), is_unreadable }
+    }
+
+    /// Refuses to build on choices that the node cannot read.
+    pub(super) fn check_readable(&self) -> Result<(), NodeProblem> {
+        match self.is_unreadable {
+            true => Err(NodeProblem::failed(format!("cannot publish {} again: {UNREADABLE}", self.name()))),
+            false => Ok(()),
         }
-    }
-
-    /// The path that its user has published.
-    pub(super) fn source_path(&self) -> &Path {
-        self.original.as_deref().unwrap_or(&self.publication.path)
-    }
-
-    fn name(&self) -> &str {
-        &self.publication.metadata.name
-    }
-
-    pub(super) fn is_cleaned(&self) -> bool {
-        self.original.is_some() || self.upkeep.is_cleaned
-    }
-
-    fn is_unlisted(&self) -> bool {
-        self.publication.metadata.is_unlisted()
-    }
-
-    /// Returns whether keepers may serve it until they have the `next` version. They must not if it tells more than that one.
-    pub(super) fn may_stand_in_for(&self, next: &Self) -> bool {
-        let has_same_key =
-            self.lessor.as_ref().zip(next.lessor.as_ref()).is_some_and(|(one, other)| one.key == other.key);
-        let list_tags = |it: &Self| {
-            let tags = it.publication.metadata.tags.clone().into_iter();
-            tags.filter(|(key, _)| !is_version_tag(key)).collect::<BTreeSet<_>>()
-        };
-        has_same_key
-            && (self.is_cleaned() || !next.is_cleaned())
-            && (!self.upkeep.keeps_time || next.upkeep.keeps_time || !next.is_cleaned())
-            && (self.upkeep.no_dates || !next.upkeep.no_dates)
-            && list_tags(self).is_subset(&list_tags(next))
     }
 
     /// Looks whether the user's files are on the drive where they were. Blocks on the disk.
@@ -100,7 +66,7 @@ impl Version {
             _ if options.moved => return Ok(()),
             Drive::Missing => DRIVE_MISSING,
             // A user who names a path means the drive that is there, unless followers would take it for the old one.
-            Drive::Other if options.again || self.upkeep.follow => "another drive has its path",
+            Drive::Other if options.again || self.choices.follow => "another drive has its path",
             Drive::Unknown if options.is_automatic => "another folder has its path",
             Drive::Same | Drive::Other | Drive::Unknown => return Ok(()),
         };
@@ -111,19 +77,12 @@ impl Version {
 
 /// The publications of one path, oldest first.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Versions(Vec<Version>);
+pub(super) struct Versions(pub(super) Vec<Version>);
 
 impl Versions {
     /// `real_path` is `path` without symbolic links.
     pub(super) fn read(store: &Store, path: &Path, real_path: &Path) -> Result<Self, NodeProblem> {
         Ok(Self(store.versions_of(path, real_path)?.into_iter().map(|it| Version::read(store, it)).collect()))
-    }
-
-    /// Reads the folders of this name that the user has dropped on the page.
-    pub(super) fn read_dropped(store: &Store, copies: &Copies, name: &str) -> Result<Self, NodeProblem> {
-        let mut all = store.publications()?;
-        all.retain(|it| it.metadata.name == name && it.metadata.kind == Kind::Collection && copies.contains(&it.path));
-        Ok(Self(all.into_iter().map(|it| Version::read(store, it)).filter(|it| it.original.is_none()).collect()))
     }
 
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Version> {
@@ -141,16 +100,17 @@ impl Versions {
 
     /// Completes a request with the choices of the last version. Returns a sentence for each one that its user may have forgotten.
     pub(super) fn apply_choices(&self, options: &mut PublishOptions) -> Result<Vec<String>, NodeProblem> {
+        self.iter().try_for_each(Version::check_readable)?;
         let last = self.find_last(options);
         if options.again {
             let is_meant = |it: &&Version| options.name.as_deref().is_none_or(|name| it.name() == name);
-            let Version { publication, upkeep, .. } = last.filter(is_meant).ok_or_else(explain_unpublished)?;
+            let Version { publication, choices, .. } = last.filter(is_meant).ok_or_else(explain_unpublished)?;
             options.unlisted = options.is_unlisted();
             options.tags =
                 publication.metadata.tags.clone().into_iter().filter(|(key, _)| !is_version_tag(key)).collect();
             options.name = Some(publication.metadata.name.clone());
             options.allow_weak |= publication.allow_weak;
-            (options.hidden, options.secrets, options.follow) = (upkeep.hidden, upkeep.secrets, upkeep.follow);
+            (options.hidden, options.secrets, options.follow) = (choices.hidden, choices.secrets, choices.follow);
         }
         let mut kept = Vec::new();
         if let Some(last) = last {
@@ -166,25 +126,25 @@ impl Versions {
                 options.clean = true;
                 kept.push(write_warning("cleaned, as before", &NextStep::StopCleaning));
             }
-            if last.upkeep.keeps_time && options.clean && options.keep_time.is_none() {
+            if last.choices.keeps_time && options.clean && options.keep_time.is_none() {
                 options.keep_time = Some(true);
                 kept.push(write_warning("with the time taken, as before", &NextStep::RemoveTimeTaken));
             }
-            if last.upkeep.no_dates && !options.dates && !options.no_dates && !options.clean {
+            if last.choices.no_dates && !options.dates && !options.no_dates && !options.clean {
                 options.no_dates = true;
                 kept.push(write_warning("without dates, as before", &NextStep::TellDates));
             }
-            if last.upkeep.no_copies && !options.copies && !options.no_copies {
+            if last.choices.no_copies && !options.copies && !options.no_copies {
                 options.no_copies = true;
                 kept.push(write_warning("without copies, as before", &NextStep::AllowCopies));
             }
-            if last.upkeep.is_later && options.later.is_none() {
+            if last.choices.is_later && options.later.is_none() {
                 options.later = Some(true);
                 kept.push(write_warning("for the next batch, as before", &NextStep::PublishNow));
             }
         }
         options.no_dates |= options.clean;
-        if options.is_later() && self.iter().any(|it| !it.upkeep.is_later) {
+        if options.is_later() && self.iter().any(|it| !it.choices.is_later) {
             return Err(explain_published_openly());
         }
         prepare_for_batch(options)?;
@@ -192,32 +152,29 @@ impl Versions {
         Ok(kept.into_iter().filter_map(|how| Some(format!("{} stays {how}", name?))).collect())
     }
 
-    /// Begins the upkeep of a new version. It is followed if the last one was. `warned` are the traces that its user has been warned of.
-    pub(super) fn begin_upkeep(&self, options: &PublishOptions, metadata: &Metadata, warned: Sorts) -> Upkeep {
+    /// Begins the choices of a new version. It is followed if the last one was. `warned` are the traces that its user has been warned of.
+    pub(super) fn begin_choices(&self, options: &PublishOptions, metadata: &Metadata, warned: Sorts) -> Choices {
         let mut earlier = Vec::new();
         for before in self.iter().rev() {
             // The root of an unlisted version would let everybody fetch it.
             let listed = Some(&before.publication.metadata.root).filter(|_| !before.is_unlisted());
-            for root in listed.into_iter().chain(&before.upkeep.earlier) {
+            for root in listed.into_iter().chain(&before.choices.earlier) {
                 if *root != metadata.root && !earlier.contains(root) {
                     earlier.push(*root);
                 }
             }
         }
         earlier.truncate(MAX_EARLIER);
-        let same_name = || self.named(&metadata.name).map(|it| &it.upkeep);
+        let same_name = || self.named(&metadata.name).map(|it| &it.choices);
         // No link would lead to the next version of what is unlisted.
         let is_listed = !metadata.is_unlisted();
         let follow = is_listed && (options.follow || same_name().any(|it| it.follow));
         let signer = same_name().filter_map(|it| it.signer.clone()).max_by_key(|it| it.number).filter(|_| is_listed);
-        let withheld = self.find_last(options).filter(|_| !options.clean).map_or(Sorts::ALL, |it| it.upkeep.withheld);
-        Upkeep {
+        let withheld = self.find_last(options).filter(|_| !options.clean).map_or(Sorts::ALL, |it| it.choices.withheld);
+        Choices {
             follow,
-            declined: !is_listed || self.iter().any(|it| it.upkeep.declined),
+            declined: !is_listed || self.iter().any(|it| it.choices.declined),
             no_dates: options.no_dates,
-            is_cleaned: false,
-            keeps_time: false,
-            refused: Refused::new(),
             no_copies: options.no_copies,
             is_later: options.is_later(),
             has_previews: is_listed && metadata.kind == Kind::Collection,
@@ -226,9 +183,7 @@ impl Versions {
             withheld: withheld.without(warned),
             earlier,
             signer: signer.or_else(|| follow.then(Signer::random)),
-            digest: None,
-            inode: None,
-            note: None,
+            ..Choices::default()
         }
     }
 
@@ -236,7 +191,7 @@ impl Versions {
     pub(super) fn issue_lease(&self, options: &PublishOptions, metadata: &Metadata, today: u32) -> Option<Lessor> {
         let earlier = self.named(&metadata.name).rev().find_map(|it| it.lessor.as_ref());
         let is_allowed = !options.no_copies && !metadata.is_unlisted() && (!options.again || earlier.is_some());
-        let mut lessor = is_allowed.then(|| Lessor::issue(earlier, today))?;
+        let mut lessor = is_allowed.then(|| Lessor::issue(earlier, today, &mut rand::rng()))?;
         lessor.later = options.is_later().then_some(Later { allow_weak: options.allow_weak, batch: None });
         Some(lessor)
     }
@@ -254,7 +209,7 @@ impl Versions {
                 (false, true) => Some(warn("which was not cleaned")),
                 _ if has_name && now.is_unlisted() && !before.is_unlisted() => Some(warn("which was listed")),
                 (is_copy, _) => {
-                    (has_name && (is_copy || again || now.upkeep.follow || before.upkeep.is_later)).then_some(None)
+                    (has_name && (is_copy || again || now.choices.follow || before.choices.is_later)).then_some(None)
                 }
             }
         };

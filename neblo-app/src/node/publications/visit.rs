@@ -7,7 +7,7 @@ use libp2p::PeerId;
 use neblo_behaviour::swarm::{AnonymousStream, Hit};
 use rand::seq::IteratorRandom;
 
-use super::lessor::Lessor;
+use super::ledger::{Version, VisitError};
 use crate::{
     formats::metadata::lease::LeaseId,
     node::publications::Publications,
@@ -25,14 +25,6 @@ use crate::{
 /// Time for the piece to arrive.
 const SAMPLE_WITHIN: Duration = Duration::from_secs(20);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum VisitError {
-    /// The keeper or a relay does not answer.
-    Unreachable,
-    /// The keeper refuses the lease, or lacks the content.
-    Failed,
-}
-
 impl Publications {
     /// Returns the last day of the lease that the keeper has now.
     pub(super) async fn visit(
@@ -46,14 +38,13 @@ impl Publications {
         let read = move |store: &Store| {
             let files = store.entries(row)?.into_iter();
             let files = files.filter(|file| file.fingerprint.len > 0 && !changes.is_withdrawn(&file.root));
-            let file = files.choose(&mut rand::rng()).map(|file| (file.root, file.fingerprint.len));
-            Ok(store
-                .publication(row)?
-                .zip(Lessor::read(store, row))
-                .map(|(publication, lessor)| (publication, lessor, file)))
+            Ok(files.choose(&mut rand::rng()).map(|file| (file.root, file.fingerprint.len)))
         };
-        let (publication, lessor, file) =
-            self.node.store().run(read).await.ok().flatten().ok_or(VisitError::Unreachable)?;
+        let file = self.node.store().run(read).await.map_err(|_| VisitError::Unreachable)?;
+        let version = self.executor.inspect(row, |slot| slot.record.version.clone());
+        let Some(Version { publication, lessor: Some(lessor), .. }) = version else {
+            return Err(VisitError::Unreachable);
+        };
         let lease = lessor.sign(&publication.metadata).filter(|lease| lease.id == id).ok_or(VisitError::Unreachable)?;
         let handle = self.node.handle().clone().with_weak_anonymity(publication.allow_weak);
         let mut finder = handle.find(Vec::new(), 0, |_| true).with_hits(vec![hit]).with_servers(move |_| Some(keeper));

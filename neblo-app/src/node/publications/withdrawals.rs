@@ -15,11 +15,10 @@ use neblo_behaviour::{
     swarm::CatalogueState,
 };
 
-use super::rows::list_secret_keys;
 use crate::{
     node::{publications::Publications, run_blocking},
     problem::NodeProblem,
-    storage::store::{Publication, Withdrawal},
+    storage::store::Withdrawal,
 };
 
 /// Pauses between looks at the catalogue. The first lets an ordinary withdrawal arrive there.
@@ -30,20 +29,6 @@ const GONE_FOR: Duration = Duration::from_secs(3_600);
 const AT_ONCE: usize = 128;
 
 impl Publications {
-    /// Saves the rows of a publication before it is removed, is lost or gets another key. Blocks on the disk.
-    pub(super) fn save_withdrawal(&self, publication: &Publication) {
-        // In an open network, rows go with their publisher's path.
-        if !self.node.is_in_circle() {
-            return;
-        }
-        let files = self.node.store().entries(publication.row).unwrap_or_default();
-        // A full disk must not keep the user from unpublishing.
-        if let Err(error) = self.node.store().add_withdrawals(publication, &list_secret_keys(publication, &files)) {
-            tracing::warn!(target: "neblo", %error, "cannot save a withdrawal");
-        }
-        self.offers.has_withdrawals.notify_one();
-    }
-
     /// Withdraws saved rows until the node stops.
     pub(super) async fn keep_withdrawing(&self) {
         let clock = self.node.clock();
@@ -57,7 +42,7 @@ impl Publications {
                 Ok(_) => rounds = rounds.saturating_add(1),
                 Err(problem) => tracing::debug!(target: "neblo", %problem, "cannot withdraw rows yet"),
             }
-            if clock.timeout(PAUSE.after(rounds), self.offers.has_withdrawals.notified()).await.is_ok() {
+            if clock.timeout(PAUSE.after(rounds), self.executor.has_withdrawals.notified()).await.is_ok() {
                 rounds = 0;
             }
         }
@@ -102,11 +87,9 @@ impl Publications {
         Ok(withdrawn.into_iter().filter(|is_sent| *is_sent).count())
     }
 
-    /// Takes over a row by announcing it again, and drops that offer. Returns whether a leader has answered.
     async fn withdraw_row(&self, Withdrawal { secret_key, allow_weak }: Withdrawal, hit: Hit) -> bool {
         let announcement =
             Announcement { secret: secret_key, payload: hit.payload.into_inner(), expiry_day: hit.expiry_day };
-        let offer = self.node.handle().clone().with_weak_anonymity(allow_weak).offer(announcement);
-        offer.wait_until_held(Duration::ZERO).await.is_ok()
+        self.executor.withdraw_listed(announcement, allow_weak).await
     }
 }

@@ -62,11 +62,13 @@ impl Service {
         let served_streams = Arc::<ServedStreams>::default();
         let uploads = Uploads::new(upload);
         node.load_revocations().await?;
-        node.load_batch_revocations().await;
+        node.load_batch_revocations().await?;
+        let (publications, offering) =
+            Publications::open(node.clone(), contents.clone(), uploads.clone(), served_streams.clone()).await;
         let service = Self {
-            keeper: Keeper::open(node.clone(), uploads.clone(), download.clone()).await?,
+            keeper: Keeper::open(node.clone(), uploads, download.clone()).await?,
             downloads: Downloads::new(node.clone(), contents.clone(), download.clone()),
-            publications: Publications::new(node.clone(), contents.clone(), uploads, served_streams.clone()),
+            publications,
             search: Search::new(node.clone()),
             tunnels: Tunnels::new(node.clone(), rates.clone()),
             node: node.clone(),
@@ -76,20 +78,20 @@ impl Service {
         };
         // Runs before anything is published, because publishing writes a hash tree before the row that uses it.
         contents.remove_unused().await;
-        service.publications.resume_handover().await?;
         let tasks = vec![
             tasks::spawn(node.clone().keep_catalogue(node.open_catalogue().await)).abort_handle(),
             tasks::spawn(service.search.clone().keep_directory(index)).abort_handle(),
             tasks::spawn(node.clone().keep_watching_keepers()).abort_handle(),
             tasks::spawn(node.clone().keep_revoking()).abort_handle(),
             tasks::spawn(node.clone().keep_revoking_later()).abort_handle(),
+            tasks::spawn(node.clone().keep_reading_revocations()).abort_handle(),
             tasks::spawn(node.clone().keep_parting()).abort_handle(),
             tasks::spawn(node.clone().keep_attendance()).abort_handle(),
             tasks::spawn(service.clone().keep_serving()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_pending()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_freeing_cache()).abort_handle(),
             tasks::spawn(service.keeper.clone().keep_copies()).abort_handle(),
-            tasks::spawn(service.publications.clone().keep_offering()).abort_handle(),
+            tasks::spawn(offering).abort_handle(),
         ];
         if node.allows_weak() == Some(true) {
             let told = node.handle().allow_weak_anonymity().await;

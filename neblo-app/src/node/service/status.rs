@@ -54,6 +54,7 @@ impl Service {
         let mut report = CommandStatus {
             privacy: None,
             observers: Vec::new(),
+            unreadable_publications: self.publications.count_unreadable(),
             next_batch: self.publications.has_any_for_later().then(|| self.node.find_next_batch()),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             peer_id: net.peer_id().to_string(),

@@ -11,7 +11,7 @@ use crate::{
         Metadata,
         keeper::{CopyMark, Holder, KeeperMark},
         lease::{LEASE_DAYS, Lease, LeaseId, LeaseKey, Revocation},
-        revocation::RevocationRow,
+        revocation::{RevocationRow, Scope},
     },
     storage::content::Root,
 };
@@ -115,6 +115,11 @@ impl Leases {
     /// Returns the revocation of a version if nothing of it may be served.
     pub(crate) fn find_revocation(&self, id: LeaseId) -> Option<Revocation> {
         self.revocations.find_revocation(id)
+    }
+
+    /// Returns whether its publisher has deleted all files of a version, and has not unpublished it.
+    pub(crate) fn is_deleted(&self, id: LeaseId) -> bool {
+        self.revocations.list_rows(id).first().is_some_and(|row| row.scope() == Scope::Deleted)
     }
 
     /// Returns whether any version with this key is revoked for good.

@@ -41,6 +41,8 @@ impl Revoked {
             (None, _) => true,
             (Some(Scope::Final), _) => false,
             (_, Scope::Final) => true,
+            (Some(Scope::Deleted), _) => false,
+            (_, Scope::Deleted) => true,
             (Some(Scope::Version), _) => false,
             (_, Scope::Version) => true,
             (_, Scope::Unspecified) => self.rows.iter().all(|known| known.revocation.is_none()),

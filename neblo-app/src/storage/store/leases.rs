@@ -17,25 +17,6 @@ impl Store {
         self.read_value("SELECT lease FROM publications WHERE id = ?", [row])
     }
 
-    /// Returns the leases of all publications that have one.
-    pub(crate) fn publication_leases(&self) -> Result<Vec<(PublicationRow, String)>, StoreError> {
-        self.read(|db| {
-            db.prepare("SELECT id, lease FROM publications WHERE lease IS NOT NULL")?
-                .query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?
-                .collect()
-        })
-    }
-
-    /// Replaces a lease. Returns false if it is no longer the one `before`.
-    pub(crate) fn swap_publication_lease(
-        &self,
-        row: PublicationRow,
-        before: Option<&str>,
-        after: Option<&str>,
-    ) -> Result<bool, StoreError> {
-        self.execute("UPDATE publications SET lease = ? WHERE id = ? AND lease IS ?", params![after, row, before])
-    }
-
     /// Saves rows that say something new. One for a whole version replaces all others of that version.
     pub(crate) fn add_revocations(&self, rows: &[RevocationRow]) -> Result<(), StoreError> {
         let sql = "INSERT OR REPLACE INTO revocations (lease, last_day, signed) VALUES (?, ?, ?)";

@@ -49,7 +49,7 @@ pub const FILE_NAME: &str = "neblo.sqlite";
 pub enum StoreError {
     /// The file is damaged.
     #[error(
-        "the database {} is damaged ({what}); move it away, start again and publish your files again; nothing else is lost",
+        "the database {} is damaged ({what}); move it away, start again and publish your files again; you may also need a new code for your circle",
         path.display()
     )]
     Corrupt {
@@ -229,7 +229,20 @@ impl Store {
         convert_error(&self.shared.path, error)
     }
 
-    fn row_error(&self, what: &'static str) -> StoreError {
+    /// Reads a setting in JSON. A damaged one is set aside under another name, and the log says what the node `forgets`.
+    pub(crate) fn read_json_setting<T: serde::de::DeserializeOwned>(
+        &self,
+        name: &str,
+        forgets: &str,
+    ) -> Result<Option<T>, StoreError> {
+        let Some(saved) = self.setting(name)? else { return Ok(None) };
+        serde_json::from_str(&saved).map(Some).or_else(|_| {
+            tracing::warn!(target: "neblo", "a saved setting is damaged, so the node has forgotten {forgets}");
+            self.set_setting(&format!("damaged {name}"), &saved).map(|()| None)
+        })
+    }
+
+    pub(crate) fn row_error(&self, what: &'static str) -> StoreError {
         StoreError::Row { path: self.shared.path.clone(), what }
     }
 }

@@ -102,8 +102,8 @@ pub(crate) struct Details {
     pub(crate) real_path: Option<PathBuf>,
     /// Identifies the user's folder.
     pub(crate) place: Option<String>,
-    /// The options with which the node publishes the source again.
-    pub(crate) upkeep: Option<String>,
+    /// The user's choices. Their column is named `upkeep`.
+    pub(crate) choices: Option<String>,
     /// The attributes of a folder's files, in the order of their names.
     pub(crate) attributes: Option<Vec<Attributes>>,
     /// The ctime of each file when it was hashed, in the same order.
@@ -160,7 +160,7 @@ impl Store {
                     details.original.as_deref().map(encode_path),
                     details.real_path.as_deref().map(encode_path),
                     details.place,
-                    details.upkeep,
+                    details.choices,
                     attributes,
                     change_times,
                     details.lease,
@@ -307,13 +307,21 @@ impl Store {
     }
 
     /// The options with which the node publishes a source again, as it has saved them.
-    pub(crate) fn publication_upkeep(&self, row: PublicationRow) -> Result<Option<String>, StoreError> {
+    pub(crate) fn publication_choices(&self, row: PublicationRow) -> Result<Option<String>, StoreError> {
         self.read_value("SELECT upkeep FROM publications WHERE id = ?", [row])
     }
 
-    /// Saves that.
-    pub(crate) fn set_publication_upkeep(&self, row: PublicationRow, upkeep: &str) -> Result<(), StoreError> {
-        self.execute("UPDATE publications SET upkeep = ? WHERE id = ?", params![upkeep, row]).map(drop)
+    /// Saves the key, the state, the choices and the lease of a publication.
+    pub(crate) fn update_publication(
+        &self,
+        publication: &Publication,
+        choices: &str,
+        lease: Option<String>,
+    ) -> Result<(), StoreError> {
+        let Publication { row, secret_key, expiry_day, state, .. } = publication;
+        let sql =
+            "UPDATE publications SET secret_key = ?, expiry_day = ?, state = ?, upkeep = ?, lease = ? WHERE id = ?";
+        self.execute(sql, params![&secret_key[..], expiry_day, state.code(), choices, lease, row]).map(drop)
     }
 
     /// Records that the source changed or is gone.

@@ -14,8 +14,9 @@ use crate::formats::metadata::media_type_of;
 /// Time for looking through a folder. Tuned by hand: it is enough for thousands of photos, and people wait for it.
 const CHECK_WITHIN: Duration = Duration::from_secs(10);
 
+/// A file that cannot be inspected may have all.
 pub(super) fn find_sorts(path: &Path) -> Sorts {
-    inspect(path).map(|it| Sorts { places: it.place, names: !it.authors.is_empty() }).unwrap_or_default()
+    inspect(path).map_or(Sorts::ALL, |it| Sorts { places: it.place, names: !it.authors.is_empty() })
 }
 
 /// Writes a cleaned copy.

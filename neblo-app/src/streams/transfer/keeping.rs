@@ -7,7 +7,10 @@ use neblo_behaviour::Clock;
 use serde::{Deserialize, Serialize};
 
 use super::{WireError, wire};
-use crate::formats::metadata::{MAX_ENCODED, lease::Lease};
+use crate::formats::{
+    cbor,
+    metadata::{MAX_ENCODED, lease::Lease},
+};
 
 /// The early data of a keeper that fetches a copy. Other requesters come first. It is no valid CBOR.
 pub(crate) const FOR_A_COPY: &[u8] = b"\xffk";
@@ -63,7 +66,22 @@ pub(crate) enum DepositAnswer {
     Refused,
 }
 
-/// Sends a row with its lease to a keeper. The row's length comes first, because it may be longer than a message.
+#[derive(Deserialize)]
+struct WithBatch {
+    batch: u64,
+}
+
+/// Adds the time before which a deposit must not appear, in seconds since 1970.
+pub(crate) fn add_batch(row: &[u8], batch: u64) -> Option<Vec<u8>> {
+    cbor::add_key(row, "batch", &batch, MAX_ENCODED).ok()
+}
+
+/// Reads that time. Release 0.2.3 names none.
+pub(crate) fn read_batch(row: &[u8]) -> Option<u64> {
+    cbor::decode(row, MAX_ENCODED).ok().map(|WithBatch { batch }| batch)
+}
+
+/// Sends a keeper a row with its lease, or a revocation. The row's length comes first, because it may be longer than a message.
 pub(crate) async fn send_deposit<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     clock: &Clock,

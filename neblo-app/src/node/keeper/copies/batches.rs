@@ -28,11 +28,13 @@ impl Copies {
     }
 
     /// Lets the copies of a batch appear. One that cannot be served now waits for the `next` batch, or it would appear alone.
-    pub(in crate::node::keeper) fn release_batch(&self, batch: u64, next: u64) {
+    pub(in crate::node::keeper) fn release_batch(&self, batch: u64, next: u64, today: u32) {
         let (is_attached, day) = (self.attached().is_some(), u32::try_from(batch / 86_400).ok());
         let release = |copy: &Arc<KeptCopy>| {
             let copy = KeptCopy::clone(copy);
-            match is_attached && (copy.is_whole() || !copy.is_hidden) {
+            // After a month, the post of its revocation may have expired unread. So only its publisher's renewal lets it appear.
+            let may_appear = copy.is_whole() && copy.lease.last_day >= today;
+            match is_attached && (may_appear || !copy.is_hidden) {
                 true => KeptCopy {
                     batch: None,
                     is_hidden: false,

@@ -161,7 +161,7 @@ impl Copies {
         found.retain(|it| it.standing != Standing::Removed && !ledger.copies.contains_key(&it.id()));
         let (least, what) = match found.is_empty() {
             true => {
-                let adopted = ledger.copies.values().filter(|it| it.is_adopted && it.is_shared());
+                let adopted = ledger.copies.values().filter(|it| it.retains_files() || it.is_adopted && it.is_shared());
                 (adopted.map(|it| it.space).fold(0, u64::saturating_add), "the adopted copies")
             }
             false => (
@@ -273,7 +273,8 @@ impl Copies {
         if is_foreign || folder.0.is_dir() && current.as_ref().is_some_and(|current| folder.is_same(current)) {
             return self.forget_leftover(path);
         }
-        if leftover.is_wanted && folder.is_in_use() {
+        // A folder that cannot be listed may have last copies.
+        if leftover.is_wanted && (folder.is_in_use() || folder.0.is_dir() && folder.list_keys().is_err()) {
             let target = self.attached().filter(|_| self.find_obstacle(&folder).is_none());
             let target = target.ok_or_else(|| NodeProblem::failed("the copies cannot move now"))?;
             folder.copy_into(&target).map_err(|error| explain(&target.0, &error))?;

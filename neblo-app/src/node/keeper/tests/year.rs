@@ -260,7 +260,8 @@ impl Year {
                     *last_day = latest.last_day;
                 }
             }
-            for file in files.iter().filter(|file| self.withdrawn.contains(&file.root())) {
+            let retains_files = self.adopted.contains(&album) && !self.unpublished.contains(&album);
+            for file in files.iter().filter(|file| self.withdrawn.contains(&file.root()) && !retains_files) {
                 assert!(!self.lab.locate(latest.id, file).exists(), "a withdrawn file is on the disk");
             }
             for version in &versions {

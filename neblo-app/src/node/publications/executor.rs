@@ -1,0 +1,312 @@
+//! Holds the records, and carries out the ledger's actions. Nothing else announces a publication, or saves its record.
+//!
+//! Changes take turns. A turn uses only the database, so a slow drive with a source delays no other publication.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use futures::channel::mpsc;
+use neblo_behaviour::{
+    Failure,
+    swarm::{Announcement, Offer, OfferState, PublicationId},
+};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+
+use super::ledger::{self, Action, Ending, Event, Job, Lessor, Predecessor, Record, Round, Situation, Version};
+use super::rows::{encode_rows, list_secret_keys};
+use crate::{
+    formats::metadata::revocation::{RevocationRow, Scope},
+    node::{
+        context::{Context, comeback::Attendance},
+        run_blocking,
+    },
+    problem::NodeProblem,
+    storage::store::{Entry, Publication, PublicationRow, PublicationState},
+    streams::transfer::Status,
+};
+
+/// The end of a publication, and the reason for its requesters.
+pub(super) type StreamEnd = watch::Receiver<Option<Status>>;
+/// A record has at most one job of a kind for each keeper or check, which bounds this queue.
+pub(super) type Jobs = mpsc::UnboundedReceiver<(PublicationRow, Job)>;
+
+/// The rows of one publication. Dropping this withdraws them.
+pub(super) struct OfferedRows {
+    key: [u8; 32],
+    /// The row that streams lead to.
+    pub(super) offer: Offer,
+    /// The rows that list a folder's files.
+    pub(super) lists: Vec<Offer>,
+    /// Number of files in them.
+    pub(super) listed_files: usize,
+}
+
+/// A record, with what the node holds for it.
+pub(super) struct Slot {
+    pub(super) record: Record,
+    /// While it changes its key, it has two.
+    pub(super) offers: Vec<OfferedRows>,
+    pub(super) stream_end: watch::Sender<Option<Status>>,
+}
+
+impl Slot {
+    /// Returns the state of its best offer.
+    pub(super) fn state(&self) -> OfferState {
+        let states = self.offers.iter().map(|rows| rows.offer.state());
+        states.max_by_key(|state| *state == OfferState::Held).unwrap_or(OfferState::Announcing)
+    }
+}
+
+#[derive(Default)]
+struct Table {
+    slots: BTreeMap<PublicationRow, Slot>,
+    rows: BTreeMap<PublicationId, PublicationRow>,
+}
+
+pub(super) struct Executor {
+    node: Arc<Context>,
+    /// Take the locks in this order, and that of the leases last. Only the first is held while the database works.
+    turn: Mutex<()>,
+    table: Mutex<Table>,
+    jobs: mpsc::UnboundedSender<(PublicationRow, Job)>,
+    pub(super) needs_round: Notify,
+    pub(super) has_withdrawals: Notify,
+    /// Counts the sources that have changed since the last warning, and those that are gone.
+    pub(super) warnings: [AtomicUsize; 2],
+}
+
+impl std::fmt::Debug for Executor {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Executor").finish_non_exhaustive()
+    }
+}
+
+impl Executor {
+    pub(super) fn new(node: Arc<Context>) -> (Self, Jobs) {
+        let ((jobs, queue), (turn, table, needs_round, has_withdrawals, warnings)) =
+            (mpsc::unbounded(), Default::default());
+        (Self { node, turn, table, jobs, needs_round, has_withdrawals, warnings }, queue)
+    }
+
+    pub(super) fn inspect<T>(&self, row: PublicationRow, read: impl FnOnce(&Slot) -> T) -> Option<T> {
+        self.table.lock().slots.get(&row).map(read)
+    }
+
+    pub(super) fn select<T>(&self, read: impl FnMut(&Slot) -> Option<T>) -> Vec<T> {
+        self.table.lock().slots.values().filter_map(read).collect()
+    }
+
+    /// Finds the database row of an announced publication.
+    pub(super) fn find_row(&self, id: &PublicationId) -> Option<PublicationRow> {
+        self.table.lock().rows.get(id).copied()
+    }
+
+    /// Takes a turn. Blocks on the database.
+    pub(super) fn take_turn<T>(&self, work: impl FnOnce(&Turn<'_>) -> T) -> T {
+        let _turn = self.turn.lock();
+        work(&Turn(self))
+    }
+
+    pub(super) async fn run<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Turn<'_>) -> Result<T, NodeProblem> + Send + 'static,
+    ) -> Result<T, NodeProblem> {
+        let executor = self.clone();
+        run_blocking(move || executor.take_turn(work)).await
+    }
+
+    /// Applies an event that no user waits for. A change that the database refuses is saved with a later one.
+    pub(super) async fn report(self: &Arc<Self>, row: PublicationRow, event: Event) {
+        if let Err(problem) = self.run(move |turn| turn.apply(row, event)).await {
+            tracing::warn!(target: "neblo", %problem, "cannot save the state of a publication");
+        }
+    }
+
+    /// Begins the record of a new version, and announces it if the ledger says so. Dropping the result withdraws it.
+    pub(super) fn begin(&self, version: &Version, files: &[Entry]) -> Result<Slot, Failure> {
+        let mut slot = create_slot(version.clone());
+        for action in self.decide(&mut slot.record, Event::Published) {
+            if let Action::Announce(publication, lessor) = action {
+                slot.offers.push(self.announce(&publication, files, lessor.as_deref())?);
+            }
+        }
+        Ok(slot)
+    }
+
+    fn decide(&self, record: &mut Record, event: Event) -> Vec<Action> {
+        let node = &self.node;
+        let (attendance, keepers) = (node.attendance.borrow().clone(), node.keepers.borrow().clone());
+        let at = Situation {
+            now: node.clock().now(),
+            unix: node.now(),
+            window_day: node.find_window_day(),
+            attendance: &attendance,
+            keepers: &keepers,
+            is_cut_off: node.is_cut_off(),
+            has_delays: node.config().paths.return_within > 0,
+            allows_weak: node.allows_weak() == Some(true),
+            leases: &node.catalogue.leases.read(),
+        };
+        ledger::apply(record, event, &at, &mut rand::rng())
+    }
+
+    fn announce(
+        &self,
+        publication: &Publication,
+        files: &[Entry],
+        lessor: Option<&Lessor>,
+    ) -> Result<OfferedRows, Failure> {
+        let (row, lists, listed_files) = encode_rows(publication, files, lessor, self.node.today())?;
+        let offer = |row| self.offer(row, publication.allow_weak);
+        Ok(OfferedRows {
+            key: publication.secret_key,
+            offer: offer(row),
+            lists: lists.into_iter().map(offer).collect(),
+            listed_files,
+        })
+    }
+
+    fn offer(&self, row: Announcement, allow_weak: bool) -> Offer {
+        self.node.handle().clone().with_weak_anonymity(allow_weak).offer(row)
+    }
+
+    /// Takes over a listed row by announcing it again, and drops that offer. Returns whether a leader has answered.
+    pub(super) async fn withdraw_listed(&self, row: Announcement, allow_weak: bool) -> bool {
+        self.offer(row, allow_weak).wait_until_held(std::time::Duration::ZERO).await.is_ok()
+    }
+}
+
+fn create_slot(version: Version) -> Slot {
+    Slot { record: Record::new(version, rand::random()), offers: Vec::new(), stream_end: watch::Sender::default() }
+}
+
+/// The right to change records.
+pub(super) struct Turn<'a>(&'a Executor);
+
+impl Turn<'_> {
+    pub(super) fn node(&self) -> &Context {
+        &self.0.node
+    }
+
+    /// Reads a publication from the database again, and returns its record.
+    pub(super) fn read(&self, row: PublicationRow) -> Result<Option<Record>, NodeProblem> {
+        let Some(publication) = self.node().store().publication(row)? else { return Ok(None) };
+        let version = Version::read(self.node().store(), publication);
+        if version.is_unreadable && self.0.inspect(row, |slot| slot.record.version.is_unreadable) != Some(true) {
+            tracing::warn!(target: "neblo", "a publication is held back, because its saved choices cannot be read");
+        }
+        self.0.table.lock().slots.entry(row).or_insert_with(|| create_slot(version.clone()));
+        let _is_saved_later = self.carry_out(row, Event::Read(Box::new(version)));
+        Ok(self.0.inspect(row, |slot| slot.record.clone()))
+    }
+
+    /// Adds a new version, which the database has under this row. The streams to one with the same content go on.
+    pub(super) fn insert(&self, row: PublicationRow, mut slot: Slot) -> Result<(), NodeProblem> {
+        let mut table = self.0.table.lock();
+        table.rows.extend(slot.offers.iter().map(|rows| (rows.offer.id(), row)));
+        slot.record.version.publication.row = row;
+        slot.stream_end = table.slots.remove(&row).map_or(slot.stream_end, |before| before.stream_end);
+        table.slots.insert(row, slot);
+        drop(table);
+        self.0.needs_round.notify_one();
+        self.read(row).map(drop)
+    }
+
+    /// Withdraws a publication, deletes it from the database, and ends its streams.
+    pub(super) fn remove(&self, row: PublicationRow, ending: Option<Ending>) -> Result<(), NodeProblem> {
+        self.apply(row, Event::Ended(ending))?;
+        self.node().store().remove_publication(row)?;
+        self.0.table.lock().slots.remove(&row).map(|slot| slot.stream_end.send_replace(Some(Status::NotOffered)));
+        Ok(())
+    }
+
+    pub(super) fn run_round(&self, row: PublicationRow, round: Round) {
+        let is_listed = |slot: &Slot| {
+            let key = slot.record.new_key.map(|(key, _)| key);
+            slot.offers.iter().any(|rows| Some(rows.key) == key && rows.offer.state() == OfferState::Held)
+        };
+        let listed = (self.0.inspect(row, is_listed) == Some(true)).then_some(Event::NewKeyListed);
+        for event in listed.into_iter().chain([Event::Round(round)]) {
+            let _is_saved_later = self.carry_out(row, event);
+        }
+    }
+
+    /// Applies an event. Returns what the next version inherits, or fails if the database refuses the change.
+    pub(super) fn apply(&self, row: PublicationRow, event: Event) -> Result<Vec<Predecessor>, NodeProblem> {
+        self.0.needs_round.notify_one();
+        self.carry_out(row, event)
+    }
+
+    fn carry_out(&self, row: PublicationRow, event: Event) -> Result<Vec<Predecessor>, NodeProblem> {
+        let (executor, store, mut inherited, mut saved) = (self.0, self.node().store(), Vec::new(), Ok(()));
+        let change = |change: &mut dyn FnMut(&mut Slot, &mut BTreeMap<_, _>)| {
+            let Table { slots, rows } = &mut *executor.table.lock();
+            slots.get_mut(&row).into_iter().for_each(|slot| change(slot, rows));
+        };
+        let actions = executor.table.lock().slots.get_mut(&row).map(|slot| executor.decide(&mut slot.record, event));
+        for action in actions.unwrap_or_default() {
+            // Without its files, a folder itself is still found.
+            let list_files = || store.entries(row).unwrap_or_default();
+            match action {
+                Action::Save(version) => {
+                    let Version { publication, choices, lessor, .. } = *version;
+                    saved = store.update_publication(&publication, &choices.encode(), lessor.map(|it| it.encode()));
+                    change(&mut |slot, _| slot.record.is_unsaved = saved.is_err());
+                }
+                Action::Announce(announced, lessor) => {
+                    let is_notice = announced.state != PublicationState::Published;
+                    let files = if is_notice { Vec::new() } else { list_files() };
+                    let mut offered = executor.announce(&announced, &files, lessor.as_deref()).ok();
+                    change(&mut |slot, rows| {
+                        slot.offers.extend(offered.take().inspect(|it| _ = rows.insert(it.offer.id(), row)))
+                    });
+                }
+                Action::DropOffers { except } => change(&mut |slot, rows| {
+                    slot.offers
+                        .extract_if(.., |it| Some(it.key) != except)
+                        .for_each(|it| _ = rows.remove(&it.offer.id()));
+                }),
+                // In an open network, rows go with their publisher's path.
+                Action::SaveWithdrawal(_) if !self.node().is_in_circle() => {}
+                Action::SaveWithdrawal(ended) => {
+                    // A full disk must not keep the user from unpublishing.
+                    if let Err(error) = store.add_withdrawals(&ended, &list_secret_keys(&ended, &list_files())) {
+                        tracing::warn!(target: "neblo", %error, "cannot save a withdrawal");
+                    }
+                    executor.has_withdrawals.notify_one();
+                }
+                Action::Revoke { lessor, rows, ending } => self.revoke(&lessor, rows, ending),
+                Action::PassOn(versions) => inherited = versions,
+                Action::EndStreams(why) => {
+                    change(&mut |slot, _| _ = std::mem::take(&mut slot.stream_end).send_replace(Some(why)))
+                }
+                Action::Warn { is_gone } => {
+                    let [changed, gone] = &executor.warnings;
+                    (if is_gone { gone } else { changed }).fetch_add(1, Ordering::Relaxed);
+                }
+                Action::Start(job) => drop(executor.jobs.unbounded_send((row, job))),
+            }
+        }
+        Ok(saved.map(|()| inherited)?)
+    }
+
+    fn revoke(&self, lessor: &Lessor, mut rows: Vec<RevocationRow>, ending: Option<Ending>) {
+        let node = self.node();
+        // No holder takes the posts of a removed member.
+        if let Some(later) = lessor.later.filter(|_| *node.attendance.borrow() != Attendance::Removed) {
+            return node.revoke_later(rows, later.allow_weak, &lessor.deposited_at, later.batch);
+        }
+        // Earlier versions must not stay listed until the batch.
+        for waiting in ending.map(|_| node.take_batch_revocations(|key| key == lessor.key)).unwrap_or_default() {
+            let ending = ending.filter(|_| waiting.scope() != Scope::Final).unwrap_or(Ending::Unpublished);
+            rows.push(lessor.sign_revocation(waiting.id.serial, ending, node.today()));
+        }
+        let has_copies = !lessor.predecessors.is_empty() || lessor.is_kept(&node.catalogue.leases.read());
+        if !lessor.deposited_at.is_empty() || has_copies && ending == Some(Ending::Unpublished) {
+            node.post_unlisted_revocations(&rows);
+        }
+        node.revoke(rows, has_copies || !lessor.deposited_at.is_empty());
+    }
+}

@@ -1,0 +1,223 @@
+//! The inputs and outputs of the ledger.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Instant;
+
+use libp2p::PeerId;
+use neblo_behaviour::swarm::Hit;
+use rand::Rng;
+
+use super::{
+    choices::Choices,
+    lessor::{Ending, Lessor, Predecessor},
+    record::Record,
+    version::Version,
+};
+use crate::{
+    formats::metadata::{
+        lease::{Lease, LeaseId},
+        revocation::RevocationRow,
+    },
+    node::context::{Keepers, comeback::Attendance},
+    storage::{content::Root, index::Leases, store::Publication, traces::Refused},
+    streams::transfer::Status,
+};
+
+/// Least lifetime of a row in days, unless it is renewed.
+const LIFETIME_DAYS: u32 = 30;
+
+/// The time, and what the node knows of its network.
+pub(in crate::node) struct Situation<'a> {
+    pub(crate) now: Instant,
+    /// Seconds since 1970.
+    pub(crate) unix: u64,
+    /// The day of the last batch.
+    pub(crate) window_day: u32,
+    pub(crate) attendance: &'a Attendance,
+    pub(crate) keepers: &'a Keepers,
+    pub(crate) leases: &'a Leases,
+    pub(crate) is_cut_off: bool,
+    /// Whether the user has left the random delays on.
+    pub(crate) has_delays: bool,
+    pub(crate) allows_weak: bool,
+}
+
+impl Situation<'_> {
+    pub(super) fn today(&self) -> u32 {
+        u32::try_from(self.unix / 86_400).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the last day of a row from today. It is the same for all of one month, so it links none of them.
+    pub(crate) fn choose_last_day(today: u32) -> u32 {
+        (today / LIFETIME_DAYS).saturating_add(2).saturating_mul(LIFETIME_DAYS)
+    }
+}
+
+/// A regular look at all records.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Round {
+    /// When the catalogue had first loaded in this session. `None` while it loads.
+    pub(crate) loaded_at: Option<Instant>,
+    /// Whether it is the first round since then.
+    pub(crate) is_first: bool,
+    /// Whether a keeper is here that holds for batches.
+    pub(crate) has_holder: bool,
+}
+
+/// State of a published source.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum SourceState {
+    /// Unchanged.
+    Same,
+    /// Some files of a folder changed or are gone. The others can be served.
+    PartlyLost(String),
+    /// Nothing can be served.
+    Lost {
+        reason: String,
+        /// A file that is not there. It may come back with its drive.
+        gone: Option<PathBuf>,
+    },
+}
+
+/// The contents that a source no longer has.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Losses {
+    pub(crate) deleted: BTreeSet<Root>,
+    pub(crate) edited: BTreeSet<Root>,
+    /// Whether no file is left.
+    pub(crate) is_total: bool,
+}
+
+/// The result of checking a source.
+#[derive(Debug, Default)]
+pub(crate) struct Finding {
+    /// `None` if the check has failed.
+    pub(crate) state: Option<SourceState>,
+    /// Whether its drive does not answer.
+    pub(crate) is_silent: bool,
+    pub(crate) losses: Losses,
+    pub(crate) moved_to: Option<PathBuf>,
+    /// The inode number of an unchanged source. A backup or an editor may have put another file in its place.
+    pub(crate) inode: Option<u64>,
+    pub(crate) has_original_changed: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum VisitError {
+    /// The keeper or a relay does not answer.
+    Unreachable,
+    /// The keeper refuses the lease, or lacks the content.
+    Failed,
+}
+
+pub(crate) enum Event {
+    /// The database has this.
+    Read(Box<Version>),
+    Published,
+    Round(Round),
+    /// The node has started, or has lost its circle.
+    Left,
+    Looked {
+        is_unchanged: Option<bool>,
+    },
+    Joined {
+        is_listed: bool,
+    },
+    NewKeyListed,
+    /// A part of it could not be served.
+    Suspected,
+    Checked {
+        edition: u64,
+        finding: Finding,
+    },
+    /// The node reads it from its earlier path now.
+    SourceSwitched,
+    Obstacle(Option<String>),
+    /// The user's files have changed, but make no new version.
+    Rescanned {
+        digest: Option<Root>,
+        note: Option<String>,
+        refused: Refused,
+    },
+    PreviewsFailed(bool),
+    NoPreviews,
+    FollowChosen(bool),
+    /// Another version of its path has these choices.
+    Restricted {
+        no_dates: bool,
+        no_copies: bool,
+    },
+    /// A success has the last day of the lease that the keeper has now.
+    Visited(LeaseId, PeerId, Result<u32, VisitError>),
+    DepositBegan(PeerId),
+    /// A success has the keeper, its lease, and the batch with which it lists the copy.
+    DepositEnded(Result<(PeerId, Lease, Option<u64>), String>),
+    /// The next version lacks these files. Keepers may serve the others until they have it.
+    Superseded(BTreeSet<Root>),
+    Inherited(Vec<Predecessor>),
+    /// Its user wants it to go at once.
+    BatchDeclined,
+    /// The last event. Without a reason, the next version has inherited its lease.
+    Ended(Option<Ending>),
+}
+
+/// Work that takes time. Its result comes as an event.
+#[derive(Debug)]
+pub(crate) enum Job {
+    Check,
+    Visit(LeaseId, PeerId, Box<Hit>),
+    Deposit,
+    EndPreviews(Root),
+}
+
+pub(crate) enum Action {
+    Save(Box<Version>),
+    Announce(Box<Publication>, Option<Box<Lessor>>),
+    /// Drop the offers, except the one with this key.
+    DropOffers {
+        except: Option<[u8; 32]>,
+    },
+    /// Withdraw these rows, even if an earlier run has announced them.
+    SaveWithdrawal(Box<Publication>),
+    /// Tell the keepers. With an `ending`, the rows are for whole versions.
+    Revoke {
+        lessor: Box<Lessor>,
+        rows: Vec<RevocationRow>,
+        ending: Option<Ending>,
+    },
+    /// Give these to the next version.
+    PassOn(Vec<Predecessor>),
+    EndStreams(Status),
+    Warn {
+        is_gone: bool,
+    },
+    Start(Job),
+}
+
+/// One event under way.
+pub(super) struct Step<'a> {
+    pub(super) record: &'a mut Record,
+    pub(super) at: &'a Situation<'a>,
+    pub(super) rng: &'a mut dyn Rng,
+    pub(super) actions: Vec<Action>,
+}
+
+impl Step<'_> {
+    pub(super) fn change_choices(&mut self) -> &mut Choices {
+        self.record.is_unsaved = true;
+        &mut self.record.version.choices
+    }
+
+    pub(super) fn wake_at(&mut self, time: Instant) {
+        self.record.due_at = Some(self.record.due_at.unwrap_or(time).min(time));
+    }
+
+    /// Returns whether a time has come. Otherwise, it asks for a round then.
+    pub(super) fn is_due(&mut self, time: Instant) -> bool {
+        if time > self.at.now {
+            self.wake_at(time);
+        }
+        time <= self.at.now
+    }
+}

@@ -1,0 +1,135 @@
+//! Tells the ledger of time, keepers and sessions, and runs the jobs that it starts.
+
+use std::time::Duration;
+
+use futures::{FutureExt, StreamExt, future::join_all, stream};
+use neblo_behaviour::swarm::{Announcement, CatalogueState};
+use tokio::sync::Semaphore;
+
+use super::{
+    checks::MAX_CHECKS,
+    executor::Jobs,
+    ledger::{Event, Job, Round},
+};
+use crate::{node::publications::Publications, problem::NodeProblem, storage::store::PublicationRow, tasks};
+
+/// Interval of rounds without a change. Pauses between them take ten times as long as the last one, and at least `LEAST_PAUSE`.
+const ROUND_EVERY: Duration = Duration::from_secs(30);
+const LEAST_PAUSE: Duration = Duration::from_millis(200);
+/// Most visits at once.
+const MAX_VISITS: usize = 4;
+/// A look at the sources is repeated if the node joins more than this time after it.
+const LOOK_VALID_FOR: Duration = Duration::from_secs(20);
+
+impl Publications {
+    pub(super) fn list_rows(&self) -> Vec<PublicationRow> {
+        self.executor.select(|slot| Some(slot.record.version.publication.row))
+    }
+
+    /// Gives each saved publication a record, unless it has one. Those wait like all after a start.
+    pub(super) async fn read_records(&self) -> Result<(), NodeProblem> {
+        let executor = self.executor.clone();
+        let reading = self.executor.run(move |turn| {
+            let saved = turn.node().store().publications()?.into_iter().map(|publication| publication.row);
+            for row in saved.filter(|row| executor.inspect(*row, |_| ()).is_none()) {
+                turn.read(row)?;
+                turn.node().delays_returns().then(|| turn.apply(row, Event::Left)).transpose()?;
+            }
+            Ok(())
+        });
+        reading.await
+    }
+
+    pub(super) async fn keep_offering(self, jobs: Jobs) {
+        let permits = [MAX_CHECKS, MAX_VISITS, 1].map(Semaphore::new);
+        let working = jobs.for_each_concurrent(None, |(row, job)| self.run_job(row, job, &permits)).boxed();
+        let watching =
+            [self.keep_running_rounds().boxed(), self.keep_reporting_sessions().boxed(), self.keep_checking().boxed()];
+        tokio::join!(join_all(watching), working, self.keep_withdrawing(), self.keep_previews());
+    }
+
+    /// Thousands of jobs may wait for their permits, so each takes its memory only then.
+    async fn run_job(&self, row: PublicationRow, job: Job, [checks, visits, deposits]: &[Semaphore; 3]) {
+        let _permit = match job {
+            Job::Check => checks.acquire().await,
+            Job::Visit(..) | Job::EndPreviews(_) => visits.acquire().await,
+            Job::Deposit => deposits.acquire().await,
+        };
+        match job {
+            Job::Check => {
+                Box::pin(self.check(row)).await;
+                self.sources.needs_previews.notify_one();
+            }
+            Job::Visit(id, keeper, hit) => {
+                let result = Box::pin(self.visit(row, id, keeper, *hit)).await;
+                self.executor.report(row, Event::Visited(id, keeper, result)).await;
+            }
+            Job::Deposit => drop(Box::pin(self.deposit(row)).await),
+            Job::EndPreviews(folder) => drop(self.remove_previews(folder).await),
+        }
+    }
+
+    async fn keep_running_rounds(&self) {
+        let (clock, mut changes, mut keepers) =
+            (self.node.clock(), self.node.catalogue.watch(), self.node.keepers.subscribe());
+        let (mut attendance, mut first_round) = (self.node.attendance.subscribe(), None);
+        loop {
+            let (began, session) = (clock.now(), attendance.borrow_and_update().find_start());
+            first_round.take_if(|(before, _)| *before != session);
+            let (is_first, is_loaded) = (first_round.is_none(), self.node.catalogue.state() != CatalogueState::Loading);
+            let loaded_at = is_loaded.then(|| first_round.get_or_insert((session, began)).1);
+            let has_holder = self.has_any_for_later() && !self.node.list_holding_keepers().await.is_empty();
+            let (executor, rows, round) =
+                (self.executor.clone(), self.list_rows(), Round { loaded_at, is_first, has_holder });
+            if !rows.is_empty() {
+                let run = move |row| executor.take_turn(|turn| turn.run_round(row, round));
+                let _is_stopping = tasks::spawn_blocking(move || rows.into_iter().for_each(run)).await;
+            }
+            clock.sleep(clock.elapsed(began).saturating_mul(10).clamp(LEAST_PAUSE, ROUND_EVERY)).await;
+            let due = self.executor.select(|slot| slot.record.due_at).into_iter().fold(began + ROUND_EVERY, Ord::min);
+            tokio::select! {
+                _ = changes.changed() => {}
+                _ = keepers.changed() => {}
+                _ = attendance.changed() => {}
+                () = self.executor.needs_round.notified() => {}
+                () = clock.sleep_until(due) => {}
+            }
+        }
+    }
+
+    async fn keep_reporting_sessions(&self) {
+        let mut attendance = self.node.attendance.subscribe();
+        while self.node.delays_returns() {
+            let looked_at = self.node.clock().now();
+            self.look_at_sources().await;
+            let joined = attendance.wait_for(|now| now.session().is_some()).await.map(|now| now.find_start());
+            let Ok(joined_at) = joined else { return };
+            let joining = async {
+                if joined_at > Some(looked_at + LOOK_VALID_FOR) {
+                    self.look_at_sources().await;
+                }
+                self.report_listed_rows().await;
+                std::future::pending().await
+            };
+            tokio::select! {
+                () = joining => {}
+                _ = attendance.wait_for(|now| now.find_start() != joined_at) => {}
+            }
+            stream::iter(self.list_rows()).for_each(|row| self.executor.report(row, Event::Left)).await;
+        }
+    }
+
+    async fn report_listed_rows(&self) {
+        if self.list_rows().is_empty() {
+            return;
+        }
+        self.node.wait_after_start().await;
+        let keys = self.node.list_row_keys().await;
+        for row in self.list_rows() {
+            let secret =
+                self.executor.inspect(row, |slot| slot.record.version.publication.secret_key).unwrap_or_default();
+            let is_listed = keys.contains(&Announcement { secret, payload: Vec::new(), expiry_day: 0 }.key());
+            self.executor.report(row, Event::Joined { is_listed }).await;
+        }
+    }
+}
