@@ -230,7 +230,9 @@ pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
     let post = cbor!({ 1 => [0, { 1 => topic, 2 => 20_000, 3 => hash, 4 => digest }], 2 => NOW }).unwrap();
     let withdrawal = cbor!({ 1 => [1, { 1 => topic, 2 => 20_000, 3 => hash, 4 => hash }], 2 => NOW }).unwrap();
     let holder = cbor!({ 1 => peer, 2 => 259_200, 3 => 14_400 }).unwrap();
+    let with_batch = cbor!({ 1 => peer, 2 => 259_200, 3 => 14_400, 4 => NOW }).unwrap();
     let frames = [
+        ("topic-summary-behind", cbor!([10, [0, { 1 => 7, 2 => 2, 3 => NOW, 4 => [with_batch], 6 => true }]])),
         ("topic-summary", cbor!([10, [0, { 1 => 7, 2 => 2, 3 => NOW, 4 => [holder], 5 => true }]])),
         ("topic-ask-keys", cbor!([10, [1, { 1 => 3, 2 => 1 }]])),
         ("topic-key-list", cbor!([10, [2, { 1 => 3, 2 => 2, 3 => [key] }]])),
@@ -249,12 +251,16 @@ pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
 pub(crate) type Reads = fn(&[u8]) -> Result<Vec<u8>, WireError>;
 
 /// The private records of topics that travel sealed.
-pub(crate) fn sealed_records() -> [(&'static str, Vec<u8>, Reads); 3] {
+pub(crate) fn sealed_records() -> [(&'static str, Vec<u8>, Reads); 5] {
     let bytes = |byte, len| Value::Bytes(vec![byte; len]);
     let (topic, hash, peer, sealed) = (Value::Bytes(b"board".to_vec()), bytes(6, 32), bytes(7, 38), bytes(9, 48));
     let envelope = cbor!({ 2 => [8, { 1 => peer, 2 => sealed }] });
     let handover = cbor!({ 1 => hash, 2 => [0, { 1 => topic, 2 => 20_000, 3 => hash, 4 => sealed }], 3 => NOW });
+    let withdrawal = cbor!([1, { 1 => topic, 2 => 20_000, 3 => hash, 4 => hash }]).unwrap();
+    let recall = cbor!({ 1 => hash, 2 => withdrawal, 3 => NOW, 4 => true });
     [
+        ("one-shot-handover-recall", encode(&recall.unwrap()), sealed_records::read_handover),
+        ("one-shot-receipt-held", encode(&cbor!({ 2 => 2 }).unwrap()), sealed_records::read_receipt),
         ("one-shot-envelope", encode(&envelope.unwrap()), sealed_records::read_envelope),
         ("one-shot-handover", encode(&handover.unwrap()), sealed_records::read_handover),
         ("one-shot-receipt", encode(&cbor!({ 1 => 2 }).unwrap()), sealed_records::read_receipt),

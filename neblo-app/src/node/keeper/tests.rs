@@ -178,6 +178,7 @@ fn an_adopted_copy_retains_a_deleted_file_through_later_versions_until_it_is_unp
     let (mut lab, id, [photo, deleted]) = keep_album(None);
     adopt_named(lab.copies(), "album 0", lab.today).unwrap();
     let next = lab.change(0, vec![photo.clone()], &[deleted.root()]);
+    lab.set_offered(true);
     lab.run_days(40);
     lab.restart();
     lab.run_days(1);

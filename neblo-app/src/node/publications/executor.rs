@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use futures::channel::mpsc;
 use neblo_behaviour::{
     Failure,
     swarm::{Announcement, Offer, OfferState, PublicationId},
 };
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, mpsc, watch};
 
 use super::ledger::{self, Action, Ending, Event, Job, Lessor, Predecessor, Record, Round, Situation, Version};
 use super::rows::{encode_rows, list_secret_keys};
@@ -23,14 +22,15 @@ use crate::{
         run_blocking,
     },
     problem::NodeProblem,
-    storage::store::{Entry, Publication, PublicationRow, PublicationState},
+    storage::store::{Entry, MAX_PUBLICATIONS, Publication, PublicationRow, PublicationState},
     streams::transfer::Status,
 };
 
 /// The end of a publication, and the reason for its requesters.
 pub(super) type StreamEnd = watch::Receiver<Option<Status>>;
-/// A record has at most one job of a kind for each keeper or check, which bounds this queue.
-pub(super) type Jobs = mpsc::UnboundedReceiver<(PublicationRow, Job)>;
+pub(super) type Jobs = mpsc::Receiver<(PublicationRow, Job)>;
+/// Allows 16 jobs for each publication. Further ones are dropped, and come again after a restart.
+const MAX_JOBS: usize = 16 * MAX_PUBLICATIONS;
 
 /// The rows of one publication. Dropping this withdraws them.
 pub(super) struct OfferedRows {
@@ -70,7 +70,7 @@ pub(super) struct Executor {
     /// Take the locks in this order, and that of the leases last. Only the first is held while the database works.
     turn: Mutex<()>,
     table: Mutex<Table>,
-    jobs: mpsc::UnboundedSender<(PublicationRow, Job)>,
+    jobs: mpsc::Sender<(PublicationRow, Job)>,
     pub(super) needs_round: Notify,
     pub(super) has_withdrawals: Notify,
     /// Counts the sources that have changed since the last warning, and those that are gone.
@@ -86,7 +86,7 @@ impl std::fmt::Debug for Executor {
 impl Executor {
     pub(super) fn new(node: Arc<Context>) -> (Self, Jobs) {
         let ((jobs, queue), (turn, table, needs_round, has_withdrawals, warnings)) =
-            (mpsc::unbounded(), Default::default());
+            (mpsc::channel(MAX_JOBS), Default::default());
         (Self { node, turn, table, jobs, needs_round, has_withdrawals, warnings }, queue)
     }
 
@@ -286,7 +286,7 @@ impl Turn<'_> {
                     let [changed, gone] = &executor.warnings;
                     (if is_gone { gone } else { changed }).fetch_add(1, Ordering::Relaxed);
                 }
-                Action::Start(job) => drop(executor.jobs.unbounded_send((row, job))),
+                Action::Start(job) => drop(executor.jobs.try_send((row, job))),
             }
         }
         Ok(saved.map(|()| inherited)?)

@@ -40,7 +40,8 @@ impl Publications {
         reading.await
     }
 
-    pub(super) async fn keep_offering(self, jobs: Jobs) {
+    pub(super) async fn keep_offering(self, mut jobs: Jobs) {
+        let jobs = stream::poll_fn(move |cx| jobs.poll_recv(cx));
         let permits = [MAX_CHECKS, MAX_VISITS, 1].map(Semaphore::new);
         let working = jobs.for_each_concurrent(None, |(row, job)| self.run_job(row, job, &permits)).boxed();
         let watching =

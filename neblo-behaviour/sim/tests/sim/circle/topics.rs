@@ -113,7 +113,7 @@ fn keys_rotate_and_posts_and_paths_go_on() {
         let node = friends.sim.node(3);
         let home = node.subgroups().home().unwrap();
         keys.extend(home.list.members.iter().map(|member| member.sealing));
-        assert_eq!(node.paths().leader_key(Purpose::Searching), home.leader().map(|leader| leader.sealing));
+        assert_eq!(node.paths().leader_key(Purpose::Publishing), home.leader().map(|leader| leader.sealing));
         let batch = BatchSchedule::default().find_next(friends.sim.unix());
         assert!(matches!(friends.post(3, &hour.to_string(), Some(batch)), Some(Answer::Ok)), "hour {hour}");
     }
