@@ -202,7 +202,9 @@ impl Story {
             self.gather();
             self.world.run(300);
             // A repeat usually leaves in its author's first hour, but has no deadline.
+            self.world.record_meeting(true);
             let is_overdue = !find_faults(&self.world.history).is_empty();
+            self.world.history.meetings.pop();
             self.world.run([HOUR, if is_overdue { 4 * HOUR } else { HOUR / 2 }, 0, 0][round]);
             self.world.record_meeting(round == 3);
         }
