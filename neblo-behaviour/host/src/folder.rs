@@ -36,7 +36,7 @@ impl Folder {
     ///
     /// # Errors
     ///
-    /// It cannot be written, another host uses it, or its saved state is damaged. That says who is removed from the circle.
+    /// It cannot be written, another host uses it, or its saved state is damaged. Ignoring the damage could readmit removed members.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, Error> {
         let path = path.as_ref();
         let folder = Self::try_open(path).map_err(|error| explain(path, error))?;

@@ -42,7 +42,7 @@ impl Attendance {
         if let Self::Here(session) = self { Some(session) } else { None }
     }
 
-    /// Returns when the session began. That tells it from the next.
+    /// Returns when the session began, which also identifies it.
     pub(in crate::node) fn find_start(&self) -> Option<Instant> {
         self.session().map(Session::joined_at)
     }

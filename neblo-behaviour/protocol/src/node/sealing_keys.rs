@@ -1,4 +1,4 @@
-//! Rotates the key for requests and handovers to this node. Whoever steals it later cannot open what they have recorded before.
+//! Rotates the key for requests and handovers to this node. A stolen key then cannot decrypt older traffic.
 
 use std::time::Duration;
 

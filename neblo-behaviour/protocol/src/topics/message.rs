@@ -127,7 +127,7 @@ record! {
     }
 }
 
-/// What a holder had of a post when a handover came. The numbers are on the wire.
+/// The state of a post at its holder before a handover. The numbers are on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PostState {
     Unknown = 1,

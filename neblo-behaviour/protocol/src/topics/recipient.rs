@@ -219,7 +219,7 @@ impl<P: Peer> Topics<P> {
         requests.into_iter().for_each(|(number, id)| self.ask_for_copy(ctx, member, number, id));
     }
 
-    /// Asks random members for the entry of a receipt, until its author has given up.
+    /// Checks whether random members have copied an entry, until its handover times out.
     pub(super) fn check_copies(&mut self, ctx: &mut TopicCtx<'_, P>, number: u64) {
         let Some(check) = self.inbox.receipts.get(&number).and_then(|receipt| receipt.check.as_ref()) else { return };
         if ctx.now >= check.deadline {

@@ -22,11 +22,11 @@ pub(super) struct Room {
     withdrawals: usize,
 }
 
-/// What a leader takes from authors in one day. So a flood blocks only its own day. The quotas allow for the full batches of three holders.
+/// A leader's limits for new entries. They are daily, so a flood blocks only one day. The quotas allow for three full batches.
 pub(super) const DAY_ROOM: Room = Room { shared: 4 << 20, quotas: 12 << 20, withdrawals: 1 << 20 };
-/// What a holder holds.
+/// A holder's limits for entries that wait for a batch.
 pub(super) const HOLDER_ROOM: Room = Room { shared: 2 << 20, quotas: 3 << 20, withdrawals: 1 << 20 };
-/// What a member copies of one day. It covers a flood in both halves of a split circle, and at three holders.
+/// The daily limits for replication. They cover a flood in both halves of a split circle, and at three holders.
 pub(super) const COPY_ROOM: Room = Room { shared: 16 << 20, quotas: 16 << 20, withdrawals: 2 << 20 };
 
 /// Returns the bytes that an entry counts.

@@ -66,7 +66,7 @@ impl Step<'_> {
             // The saved key belongs to the publication itself, which returns if the user reverts the change.
             (Some(Row::ChangeNotice), _) if is_new => (self.rng.random(), expiry_day),
             (Some(Row::Publication), _) if is_new => (secret_key, expiry_day),
-            // It may have no offer with the saved key, so the next event decides anew.
+            // The saved key may have no offer. The next event announces the row again if it may appear.
             _ if is_key_dropped => return self.drop_row(),
             _ => return,
         };

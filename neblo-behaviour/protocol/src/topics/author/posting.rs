@@ -119,7 +119,7 @@ impl<P: Peer> Topics<P> {
             return Ok(Some(*known));
         }
         if call.chosen.is_some() {
-            // That one has left.
+            // The holder that this call chose has gone offline.
             return Err(Failure::NoPath);
         }
         let holder = *self.people.draw(ctx.rng, &holders, |holder| *holder).ok_or(failure)?;

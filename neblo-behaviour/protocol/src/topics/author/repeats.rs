@@ -69,7 +69,7 @@ impl<P: Peer> Topics<P> {
         true
     }
 
-    /// Lets all repeats wait anew, because this node was away.
+    /// Restarts the random delay of every repeat, because this node was away.
     pub(in crate::topics) fn postpone_repeats(&mut self, ctx: &mut TopicCtx<'_, P>) {
         self.author.repeats.clear();
         let repeats = self.author.calls.iter().filter(|(_, call)| call.caller.is_none());
