@@ -77,6 +77,20 @@ fn the_last_bytes_arrive_although_their_sender_reads_no_more() {
     }
 }
 
+/// A relay ends its direction and drops the substream. Yamux then sends no reset.
+#[test]
+fn a_blocked_write_fails_when_the_neighbour_ends_the_substream() {
+    let (mut here, mut there) = sessions(4 * SMALL);
+    assert!(here.write_all(&bytes(1 << 20)).now_or_never().is_none());
+    there.write_all(b"last words").now_or_never().unwrap().unwrap();
+    there.flush().now_or_never().unwrap().unwrap();
+    there.io.end_writing();
+    assert_eq!(here.flush().now_or_never().unwrap().unwrap_err().kind(), ErrorKind::BrokenPipe);
+    let mut last = [0; 10];
+    here.read_exact(&mut last).now_or_never().unwrap().unwrap();
+    assert_eq!(&last, b"last words");
+}
+
 #[test]
 fn an_end_that_is_not_acknowledged_is_an_error() {
     let (mut a, b) = sessions(1 << 20);

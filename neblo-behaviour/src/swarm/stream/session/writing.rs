@@ -70,14 +70,30 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
 
     /// Writes `output` to the substream.
     pub(super) fn poll_push(&mut self) -> Poll<io::Result<()>> {
-        let cx = &mut Context::from_waker(&self.waker);
         while !self.output.is_empty() {
-            match ready!(Pin::new(&mut self.io).poll_write(cx, self.output.filled()))? {
-                0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
-                len => self.output.remove(len),
+            match Pin::new(&mut self.io).poll_write(&mut Context::from_waker(&self.waker), self.output.filled())? {
+                Poll::Ready(0) => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
+                Poll::Ready(len) => self.output.remove(len),
+                Poll::Pending => return self.poll_substream_end().map(|()| Err(ErrorKind::BrokenPipe.into())),
             }
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Ready once the neighbour has ended the substream. It reads ahead as far as `input` has room.
+    ///
+    /// A relay that has sent its end reads no more. Yamux does not reset such a substream, so a blocked write would wait for ever.
+    fn poll_substream_end(&mut self) -> Poll<()> {
+        loop {
+            self.input.make_room(LARGE);
+            if self.input.room().is_empty() {
+                return Poll::Pending;
+            }
+            match ready!(Pin::new(&mut self.io).poll_read(&mut Context::from_waker(&self.waker), self.input.room())) {
+                Ok(len @ 1..) => self.input.add(len),
+                _ => return Poll::Ready(()),
+            }
+        }
     }
 
     /// Seals the collected bytes.
