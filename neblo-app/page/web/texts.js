@@ -319,6 +319,7 @@ export const texts = {
     endsSoon: date => `Keepers stop serving it after ${date}. Stay online for two hours, and NEBLO renews it.`,
     stillKept: (name, date) => `You no longer share “${name}”, but a keeper still serves it until ${date}.`,
     keptCauses: {
+      lost_key: 'NEBLO cannot read the key that takes copies back. Ask the keeper to refuse it.',
       next_batch: 'It goes with the next batch. You can close NEBLO.',
       not_told: 'Your computer has reached nobody. Leave NEBLO running, and it tells the keeper when it can.',
       other_publisher: 'Somebody else has shared it too, or you did before NEBLO was set up again. Ask the keeper to refuse it.',
@@ -377,7 +378,7 @@ export const texts = {
 
   services: {
     title: 'Services',
-    lead: 'Let friends use a web site or game server on this computer. Only people with its link get in.',
+    lead: 'Let friends use a web site or game server on this computer. Only people with its link get in. They can tell that it is yours when fewer than four are online, or once your computer goes off alone.',
     port: 'Port, such as 8080',
     offer: 'Offer it',
     offered: 'Open to people with the link',

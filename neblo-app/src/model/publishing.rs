@@ -390,4 +390,6 @@ pub(crate) enum KeptCause {
     OtherPublisher,
     /// It goes with the next batch.
     NextBatch,
+    /// This node cannot read the key that takes copies back. It does not know whether a keeper has one.
+    LostKey,
 }

@@ -130,11 +130,15 @@ fn describe_kept(StillKept { name, last_day, cause }: &StillKept) -> String {
     let why = match cause {
         KeptCause::NotTold => "your node has reached nobody; leave it running, and it tells the keeper when it can",
         KeptCause::NextBatch => "it goes with the next batch, and you may go offline",
+        KeptCause::LostKey => {
+            "your node cannot read the key that takes copies back; the keeper can end that with `neblo keep --refuse`"
+        }
         KeptCause::OtherPublisher => {
             "somebody else has shared it too, or you did before NEBLO was set up again; the keeper can end that with `neblo keep --refuse`"
         }
     };
-    format!("a keeper still serves {name} until {}: {why}", describe_day(*last_day))
+    let serves = if *cause == KeptCause::LostKey { "may still serve" } else { "still serves" };
+    format!("a keeper {serves} {name} until {}: {why}", describe_day(*last_day))
 }
 
 /// Finds the plain link of the version that this node shares under a `neblo-follow:` link.

@@ -1,4 +1,4 @@
-//! Knows which keepers are here, and takes no first relay from them.
+//! Knows which keepers are here and what they keep, and takes no first relay from them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,8 +9,13 @@ use neblo_behaviour::swarm::Hit;
 
 use super::Context;
 use crate::{
-    formats::metadata::{keeper::Declined, lease::LeaseId},
-    model::KeeperAnswer,
+    formats::metadata::{
+        Metadata,
+        keeper::Declined,
+        lease::{LeaseId, LeaseKey, choose_last_day},
+    },
+    model::{KeeperAnswer, KeptCause, StillKept},
+    storage::content::Root,
 };
 
 /// Interval at which a node looks for keepers in the member list.
@@ -68,6 +73,26 @@ impl Context {
     pub(in crate::node) fn find_present_keeper(&self, hit: &Hit) -> Option<PeerId> {
         let holder = self.catalogue.leases.read().find_row((hit.subgroup, hit.registration))?.holder?;
         Some(holder.keeper).filter(|keeper| self.keepers.borrow().present.contains(keeper))
+    }
+
+    /// Finds a copy of some content that this node cannot revoke with its `own` keys. `lost` names a publication whose key is unreadable.
+    pub(in crate::node) fn find_irrevocable_copy(
+        &self,
+        root: &Root,
+        own: &BTreeSet<LeaseKey>,
+        lost: Option<String>,
+    ) -> Option<StillKept> {
+        let leases = self.catalogue.leases.read();
+        if let Some(name) = lost.filter(|_| self.is_in_circle()) {
+            // A copy that waits for its batch has no row, and its keeper may be off.
+            return Some(StillKept { name, last_day: choose_last_day(self.today()), cause: KeptCause::LostKey });
+        }
+        let copies = leases.iter().filter(|row| row.root == *root && row.holder.is_some());
+        let served =
+            copies.filter(|row| !own.contains(&row.lease.id.key) && leases.find_revocation(row.lease.id).is_none());
+        let hit = &served.max_by_key(|row| row.hit.expiry_day)?.hit;
+        let name = Metadata::decode(&hit.payload).ok()?.name;
+        Some(StillKept { name, last_day: hit.expiry_day, cause: KeptCause::OtherPublisher })
     }
 
     /// Returns whether a hit is a copy that its publisher has taken back.

@@ -19,7 +19,10 @@ use tokio::sync::Notify;
 
 use super::{Context, comeback::Attendance};
 use crate::{
-    formats::metadata::{lease::LeaseKey, revocation::RevocationRow},
+    formats::metadata::{
+        lease::{LeaseId, LeaseKey},
+        revocation::RevocationRow,
+    },
     storage::store::{Store, StoreError},
     streams::transfer::keeping::send_deposit,
     tasks,
@@ -151,8 +154,9 @@ impl Context {
         }
     }
 
-    pub(super) fn has_unposted_revocations(&self) -> bool {
-        self.batch_revocations.all.lock().values().any(|queued| queued.is_public)
+    pub(super) fn list_unposted_revocations(&self) -> Vec<LeaseId> {
+        let all = self.batch_revocations.all.lock();
+        all.iter().filter(|(_, queued)| queued.is_public).filter_map(|(digits, _)| Some(decode(digits)?.id)).collect()
     }
 
     /// Forgets the waiting revocations of whole versions under some keys, and returns them. Blocks on the disk.
@@ -235,14 +239,24 @@ impl Context {
         if queued.is_public { topic.post(row).await } else { topic.post_later(row).await }.map(drop)
     }
 
+    /// Posts a revocation if this keeper is the only holder, and returns whether it has taken the post. It reads that before its batch.
+    ///
+    /// A keeper of release 0.2.3 gets a revocation in no other way.
+    async fn post_to(&self, keeper: PeerId, row: &[u8], queued: &mut Queued) -> bool {
+        let is_only_holder = async || self.handle().details().await.is_ok_and(|it| it.holders == [keeper.to_bytes()]);
+        if queued.is_held || !is_only_holder().await {
+            return false;
+        }
+        queued.is_held = self.post_revocation(row, queued).await.is_ok();
+        queued.is_held && is_only_holder().await
+    }
+
     async fn tell_keepers(&self, row: &[u8], queued: &mut Queued) {
-        let keepers = self.keepers.borrow().clone();
-        let untold: Vec<PeerId> =
-            keepers.present.into_iter().filter(|it| queued.untold.contains(&it.to_base58())).collect();
+        let present = self.keepers.borrow().present.clone();
+        let untold: Vec<PeerId> = present.into_iter().filter(|it| queued.untold.contains(&it.to_base58())).collect();
         for keeper in untold {
             let Ok(mut stream) = self.open_deposit(keeper, queued.allow_weak).await else { continue };
-            // A keeper of release 0.2.3 does not answer. If it is the only one, it gets the post in time.
-            if send_deposit(&mut stream, self.clock(), row).await.is_ok() || keepers.listed.len() == 1 {
+            if send_deposit(&mut stream, self.clock(), row).await.is_ok() || self.post_to(keeper, row, queued).await {
                 queued.untold.remove(&keeper.to_base58());
             }
         }

@@ -163,13 +163,14 @@ impl Context {
     }
 
     /// Waits a while until a leader holds this node's revocations, because its user may close the computer next. Returns the versions
-    /// whose revocations have reached nobody.
+    /// whose revocations have reached nobody, or still lack the post that reaches a hidden copy.
     pub(in crate::node) async fn wait_until_revoked(&self) -> BTreeSet<LeaseId> {
         let clock = self.clock();
         let deadline = clock.now() + HELD_WITHIN;
         loop {
-            let undelivered = self.revocations.lock().list_undelivered();
-            if undelivered.is_empty() && !self.has_unposted_revocations() || clock.now() >= deadline {
+            let mut undelivered = self.revocations.lock().list_undelivered();
+            undelivered.extend(self.list_unposted_revocations());
+            if undelivered.is_empty() || clock.now() >= deadline {
                 return undelivered;
             }
             clock.sleep(LOOK_EVERY).await;

@@ -57,6 +57,7 @@ impl Publications {
             }
         }
         let unpublished = self.describe_publications(chosen.clone()).await;
+        let lost = chosen.iter().find(|it| it.is_unreadable && it.lessor.is_none()).map(|it| it.name().to_owned());
         let mut kept = Vec::new();
         for Version { publication, lessor, .. } in chosen {
             // The catalogue may lose the copies meanwhile.
@@ -67,7 +68,7 @@ impl Publications {
         if request.later != Some(true) {
             let undelivered = self.node.wait_until_revoked().await;
             kept.retain(|(.., key)| undelivered.iter().any(|id| id.key == *key));
-            other = self.find_other_copy(&root, &own);
+            other = self.node.find_irrevocable_copy(&root, &own, lost);
         } else if self.node.wait_until_revoked_later(&own).await {
             batch_day = u32::try_from(self.node.find_next_batch() / 86_400).ok();
         }
@@ -138,16 +139,5 @@ impl Publications {
             lessor.predecessors.iter().map(|it| find_listed(lessor.find_id(it.serial)).max(Some(it.last_day)));
         // A keeper's row shows a renewal some days late.
         earlier.chain([find_listed(lessor.id()), lessor.find_confirmed_day()]).max().flatten()
-    }
-
-    /// Finds a copy of some content under a lease that this node cannot revoke.
-    fn find_other_copy(&self, root: &Root, own: &BTreeSet<[u8; 32]>) -> Option<StillKept> {
-        let leases = self.node.catalogue.leases.read();
-        let copies = leases.iter().filter(|row| row.root == *root && row.holder.is_some());
-        let served =
-            copies.filter(|row| !own.contains(&row.lease.id.key) && leases.find_revocation(row.lease.id).is_none());
-        let hit = &served.max_by_key(|row| row.hit.expiry_day)?.hit;
-        let name = Metadata::decode(&hit.payload).ok()?.name;
-        Some(StillKept { name, last_day: hit.expiry_day, cause: KeptCause::OtherPublisher })
     }
 }

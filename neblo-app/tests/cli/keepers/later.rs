@@ -94,3 +94,18 @@ fn versions_and_the_withdrawal_come_with_batches_while_the_publisher_is_off() {
     wait_for_links(&circle, &[]);
     circle.wait_for_copies(SOON, &[]);
 }
+
+#[test]
+fn a_publisher_who_has_lost_the_key_of_a_hidden_copy_is_told() {
+    let mut circle = Circle::start(4, "10MB");
+    circle.set_batches(7 * 86_400);
+    let album = circle.write("album/1.raw", b"photo").parent().unwrap().to_owned();
+    circle.nodes[PUBLISHER].publish(&album, &["--later"]);
+    circle.stop(PUBLISHER);
+    let database = rusqlite::Connection::open(circle.nodes[PUBLISHER].data_dir.join("neblo.sqlite")).unwrap();
+    assert_eq!(database.execute("UPDATE publications SET lease = 'damaged'", []).unwrap(), 1);
+    drop(database);
+    circle.restart(PUBLISHER);
+    let said = circle.run(PUBLISHER, &["unpublish", album.to_str().unwrap(), "--now"]).expect(0).stdout;
+    assert!(said.contains("a keeper may still serve album") && said.contains("keep --refuse"), "{said}");
+}
