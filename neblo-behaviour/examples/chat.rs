@@ -1,4 +1,4 @@
-//! An anonymous chat. All in a room read every line, and nobody learns who the others are. Start three nodes within a minute:
+//! An anonymous chat. All in a room read every line, and no line carries an address. Start three nodes:
 //!
 //! ```text
 //! cargo run -p neblo-behaviour --example chat                   # offers a room
@@ -9,7 +9,7 @@
 use futures::StreamExt;
 use futures::io::{AllowStdIo, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy};
 use libp2p::{SwarmBuilder, noise, swarm::SwarmEvent, tcp, yamux};
-use neblo_behaviour::{Behaviour, Config, net::Stream};
+use neblo_behaviour::{Behaviour, Config, net::ListenOptions, net::Pause, net::Stream};
 use tokio::sync::broadcast;
 
 #[tokio::main]
@@ -39,7 +39,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         std::thread::spawn(move || futures::executor::block_on(typing()));
         return Ok(copy(read, &mut AllowStdIo::new(std::io::stdout())).await.map(drop)?);
     }
-    let (mut listener, said) = (neblo.listen("room").await?, broadcast::channel(100).0);
+    let (options, said) = (ListenOptions::waiting(Pause::AllTraffic), broadcast::channel(100).0);
+    let mut listener = neblo.listen_with("room", options).await?;
     println!("the room is {}", listener.address());
     loop {
         tokio::spawn(talk(listener.accept_stream().await?, said.clone()));

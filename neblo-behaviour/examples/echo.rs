@@ -1,4 +1,4 @@
-//! An anonymous echo. Neither side learns who the other one is. Start three nodes within a minute, each in its own terminal:
+//! An anonymous echo. Neither side sees the other's address. Start three nodes, each in its own terminal:
 //!
 //! ```text
 //! cargo run -p neblo-behaviour --example echo
@@ -8,7 +8,7 @@
 
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
 use libp2p::{SwarmBuilder, noise, swarm::SwarmEvent, tcp, yamux};
-use neblo_behaviour::{Behaviour, Config};
+use neblo_behaviour::{Behaviour, Config, net::ListenOptions, net::Pause};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -40,8 +40,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("{answer}");
         return Ok(neblo.shutdown().await?);
     }
-    let mut listener = neblo.listen("shout").await?;
-    println!("serving {}", listener.address());
+    let mut listener = neblo.listen_with("shout", ListenOptions::waiting(Pause::NewCallers)).await?;
+    println!("serving {} once enough nodes are online", listener.address());
     loop {
         let mut stream = listener.accept_stream().await?;
         tokio::spawn(async move {

@@ -1,4 +1,4 @@
-//! A web site that nobody can locate: axum over anonymous connections. Start three nodes within a minute, each in its own terminal:
+//! A web site that its visitors cannot locate: axum over anonymous connections. Start three nodes, each in its own terminal:
 //!
 //! ```text
 //! cargo run -p neblo-behaviour -F axum --example http
@@ -8,8 +8,9 @@
 
 use axum::{Router, routing::get};
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
+use hyper_util::{rt::TokioIo, service::TowerToHyperService};
 use libp2p::{SwarmBuilder, noise, swarm::SwarmEvent, tcp, yamux};
-use neblo_behaviour::{Behaviour, Config};
+use neblo_behaviour::{Behaviour, Config, net::ListenOptions, net::Pause};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -40,8 +41,13 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("{page}");
         return Ok(neblo.shutdown().await?);
     }
-    let site = Router::new().route("/", get(async || "Nobody knows where this comes from.\n"));
-    let listener = neblo.listen("site").await?;
-    println!("serving {}", listener.address());
-    Ok(axum::serve(listener, site).await?)
+    let site = Router::new().route("/", get(async || "You cannot see where this comes from.\n"));
+    let mut listener = neblo.listen_with("site", ListenOptions::waiting(Pause::NewCallers)).await?;
+    println!("serving {} once enough nodes are online", listener.address());
+    let mut server = hyper::server::conn::http1::Builder::new();
+    server.auto_date_header(false); // `axum::serve` would send this computer's clock
+    loop {
+        let stream = TokioIo::new(listener.accept_stream().await?);
+        tokio::spawn(server.serve_connection(stream, TowerToHyperService::new(site.clone())));
+    }
 }

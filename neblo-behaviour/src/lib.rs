@@ -23,5 +23,5 @@ pub use protocol::interface::{Failure, Migration, Ownership, Passage, Recipients
 pub use protocol::{AddrRange, Config, Mechanism, OverlayAddr, PathPolicy, ReturnWay, address, address::in_range};
 #[cfg(feature = "swarm")]
 pub use swarm::{
-    AnonymousStream, Ask, Behaviour, Clock, Delivery, Event, Handle, Responder, ResponseHandle, Service, Transit,
+    AnonymousStream, Ask, Behaviour, Clock, Delivery, Event, Handle, Responder, ResponseHandle, Service, State, Transit,
 };

@@ -3,10 +3,9 @@
 use std::error::Error;
 use std::io;
 
-use futures::{AsyncReadExt, AsyncWriteExt};
-use neblo_host::neblo_behaviour::Handle;
-use neblo_host::net::{Connection, Listener};
-use neblo_host::{Folder, Host};
+use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
+use neblo_host::net::{Connection, ListenOptions, Listener, Pause};
+use neblo_host::{Folder, Host, circle::InviteOptions};
 use tokio::io::{AsyncBufReadExt, BufReader, stdin};
 
 async fn serve(mut listener: Listener) -> io::Result<()> {
@@ -29,46 +28,60 @@ async fn call(connection: &Connection, text: &str) -> io::Result<String> {
     Ok(answer)
 }
 
-async fn run_command(neblo: &Handle, line: &str) -> Result<String, Box<dyn Error>> {
-    if line == "serve" {
-        let listener = neblo.listen("shout").await?;
-        let address = listener.address().to_string();
-        tokio::spawn(serve(listener));
-        return Ok(address);
+async fn run_command(host: &Host, line: &str) -> Result<String, Box<dyn Error>> {
+    let (neblo, mut invitation) = (host.handle(), InviteOptions::default());
+    match line.split_once(' ').unwrap_or((line, "")) {
+        ("invite", whom @ ("" | "--mine")) => {
+            invitation.people = (whom == "--mine").then_some(0);
+            Ok(host.invite(invitation)?.code.to_string())
+        }
+        ("serve", "") => {
+            let listener = neblo.listen_with("shout", ListenOptions::waiting(Pause::NewCallers)).await?;
+            let address = listener.address().to_string();
+            tokio::spawn(serve(listener));
+            Ok(address)
+        }
+        ("trust", "") => {
+            neblo.allow_weak_anonymity().await?;
+            Ok("this runs among fewer than four people now, who can tell what you do".into())
+        }
+        (_, "") => Err("type invite, invite --mine, serve, trust, or ADDRESS TEXT".into()),
+        (address, text) => Ok(call(&neblo.dial(&address.parse()?).await?, text).await?),
     }
-    let (address, text) = line.split_once(' ').ok_or("type invite, serve, or ADDRESS TEXT")?;
-    Ok(call(&neblo.dial(&address.parse()?).await?, text).await?)
 }
 
-#[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn run() -> Result<(), Box<dyn Error>> {
     let mut args = std::env::args().skip(1);
     let builder = Host::builder(Folder::open(args.next().ok_or("usage: shout FOLDER [NAME or CODE]")?)?)?;
     let builder = match args.next() {
         Some(code) if code.contains(':') => builder.accept(&code.parse()?)?,
-        Some(name) => builder.found(&name)?,
-        None => builder, // resumes its circle
+        Some(name) if !builder.has_network() => builder.found(&name)?,
+        _ => builder, // resumes its circle
     };
     let host = builder.start().await?;
-    host.join(|| eprintln!("joining")).await?;
+    tokio::spawn(host.handle().states().for_each(async |state| eprintln!("{state}")));
+    host.join(|| ()).await?;
 
     let mut lines = BufReader::new(stdin()).lines();
     while let Some(line) = lines.next_line().await? {
-        let answer = match line.as_str() {
-            "invite" => Ok(host.invite(Default::default())?.code.to_string()),
-            line => run_command(host.handle(), line).await,
-        };
+        let answer = run_command(&host, &line).await;
         println!("{}", answer.unwrap_or_else(|error| error.to_string()).escape_debug());
     }
-    host.shutdown().await?;
-    Ok(())
+    Ok(host.shutdown().await?)
+}
+
+#[tokio::main]
+async fn main() -> Result<(), String> {
+    run().await.map_err(|error| error.to_string())
 }
 
 #[test]
 fn a_call_outlives_a_relay() {
     neblo_testing::run(async |net| {
         let nodes = net.start_nodes(8).await;
-        let listener = nodes[0].handle().listen("shout").await.unwrap();
+        let options = ListenOptions::waiting(Pause::NewCallers);
+        let listener = nodes[0].handle().listen_with("shout", options).await.unwrap();
+        listener.ready().await.unwrap();
         let connection = nodes[1].handle().dial(listener.address()).await.unwrap();
         tokio::spawn(serve(listener));
         assert_eq!(call(&connection, "before").await.unwrap(), "BEFORE");

@@ -1,68 +1,63 @@
-//! Unmodified request-response and gossipsub, carried anonymously. One line differs from a swarm on TCP: the transport.
+//! Unmodified request-response and gossipsub, carried anonymously. They differ from a swarm on TCP in transport and discovery.
 
-use anyhow::{Result, bail};
-use futures::StreamExt;
-use libp2p::gossipsub::{self, IdentTopic, MessageAuthenticity::Signed};
-use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
-use libp2p::{StreamProtocol, Swarm, SwarmBuilder, identity::Keypair};
+use anyhow::{Error, Result};
+use futures::{StreamExt, future::select_all};
+use libp2p::gossipsub::{self, Event as Gossip, IdentTopic, MessageAuthenticity::RandomAuthor, ValidationMode};
+use libp2p::{StreamProtocol, Swarm, SwarmBuilder, swarm::NetworkBehaviour, swarm::SwarmEvent};
 use libp2p_request_response::{self as rr, Event::Message, Message::Request, Message::Response};
-use neblo_behaviour::{Handle, net::Transport};
+use neblo_behaviour::{Handle, net::Pause, net::Transport, net::discovery, net::discovery::Event::Discovered};
 
 #[derive(NetworkBehaviour)]
 struct Stock {
+    found: discovery::Behaviour, // in place of mDNS
     calls: rr::cbor::Behaviour<String, String>,
     gossip: gossipsub::Behaviour,
 }
 
 fn create_swarm(neblo: &Handle) -> Result<Swarm<Stock>> {
     let calls = rr::Behaviour::new([(StreamProtocol::new("/shout/1"), rr::ProtocolSupport::Full)], Default::default());
-    let gossip = |key: &Keypair| gossipsub::Behaviour::new(Signed(key.clone()), Default::default());
+    // `Signed` would number the messages from the clock at the start, and so tell when their sender came online.
+    let config = gossipsub::ConfigBuilder::default().validation_mode(ValidationMode::Permissive).build()?;
+    let mut gossip: gossipsub::Behaviour = gossipsub::Behaviour::new(RandomAuthor, config).map_err(Error::msg)?;
+    gossip.subscribe(&IdentTopic::new("news"))?;
+    let discover = |own_id| discovery::Behaviour::new(neblo, "shout", own_id);
     let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
-        .with_other_transport(|key| Transport::new(neblo, key))?
-        .with_behaviour(|key| Ok(Stock { calls, gossip: gossip(key)? }))?
+        .with_other_transport(|key| Transport::new(neblo, key).map(|it| it.with_pause(Pause::NewCallers)))?
+        .with_behaviour(|key| Ok(Stock { found: discover(key.public().to_peer_id())?, calls, gossip }))?
         .build();
-    swarm.behaviour_mut().gossip.subscribe(&IdentTopic::new("news"))?;
+    swarm.listen_on("/unix/shout.neblo".parse()?)?;
     Ok(swarm)
 }
 
-/// Starts a server, and returns it with a client that knows its address.
-async fn start(server: &Handle, client: &Handle) -> Result<[Swarm<Stock>; 2]> {
-    let (mut server, mut client) = (create_swarm(server)?, create_swarm(client)?);
-    server.listen_on("/unix/shout.neblo".parse()?)?;
-    let SwarmEvent::NewListenAddr { address, .. } = server.select_next_some().await else { bail!("cannot listen") };
-    client.add_peer_address(*server.local_peer_id(), address);
-    Ok([server, client])
-}
-
-/// The client asks, and the server answers. The client then gossips that answer, and the server returns what it has heard.
-async fn shout([server, client]: &mut [Swarm<Stock>; 2], text: &str) -> Result<String> {
-    client.behaviour_mut().calls.send_request(server.local_peer_id(), text.into());
-    let mut answer = None;
-    loop {
-        // This fails until the client has heard that the server subscribes.
-        answer.take_if(|it: &mut String| client.behaviour_mut().gossip.publish(IdentTopic::new("news"), &**it).is_ok());
-        let event = tokio::select! { event = server.next() => event, event = client.next() => event };
-        match event.and_then(|event| event.try_into_behaviour_event().ok()) {
-            Some(StockEvent::Calls(Message { message: Request { request, channel, .. }, .. })) => {
-                drop(server.behaviour_mut().calls.send_response(channel, request.to_uppercase()));
-            }
-            Some(StockEvent::Calls(Message { message: Response { response, .. }, .. })) => answer = Some(response),
-            Some(StockEvent::Calls(rr::Event::OutboundFailure { error, .. })) => bail!(error),
-            Some(StockEvent::Gossip(gossipsub::Event::Message { message, .. })) => {
-                return Ok(String::from_utf8(message.data)?);
-            }
-            _ => {}
+/// A swarm dials whom it finds, and greets each reader of the news. It gossips the answer. This returns the news that it hears.
+fn handle_event(swarm: &mut Swarm<Stock>, event: SwarmEvent<StockEvent>) -> Option<String> {
+    let Stock { calls, gossip, .. } = swarm.behaviour_mut();
+    match event.try_into_behaviour_event().ok()? {
+        StockEvent::Found(Discovered(found)) => _ = swarm.dial(found.first()?.0),
+        StockEvent::Gossip(Gossip::Subscribed { peer_id, .. }) => _ = calls.send_request(&peer_id, "hello".into()),
+        StockEvent::Calls(Message { message: Request { request, channel, .. }, .. }) => {
+            _ = calls.send_response(channel, request.to_uppercase());
         }
+        StockEvent::Calls(Message { message: Response { response, .. }, .. }) => {
+            _ = gossip.publish(IdentTopic::new("news"), response);
+        }
+        StockEvent::Gossip(Gossip::Message { message, .. }) => return String::from_utf8(message.data).ok(),
+        _ => {}
     }
+    None
 }
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let nodes = example_nodes::start_network(8).await?;
-    let mut swarms = start(&nodes[1].handle, &nodes[2].handle).await?;
-    println!("the server hears {}", shout(&mut swarms, "hello").await?);
-    Ok(())
+    let mut swarms = [create_swarm(&nodes[1].handle)?, create_swarm(&nodes[2].handle)?];
+    loop {
+        let (event, at, _) = select_all(swarms.iter_mut().map(StreamExt::select_next_some)).await;
+        let Some(news) = handle_event(&mut swarms[at], event) else { continue };
+        println!("a swarm hears {news}");
+        return Ok(());
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 use std::time::Duration;
 
 use futures::{AsyncReadExt, AsyncWriteExt};
-use libp2p::kad::{self, store::MemoryStore};
+use libp2p::identity::Keypair;
+use libp2p::kad::{self, store::MemoryStore, store::RecordStore};
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::DialError;
 use libp2p::{Multiaddr, TransportError, identify};
@@ -13,21 +14,135 @@ use super::*;
 /// libp2p's own timers count real time. This one is out of a test's reach.
 const HOUR: Duration = Duration::from_secs(3600);
 
+/// Runs the example's swarms until one hears these news. They must not lose each other.
+async fn expect_news(swarms: &mut [Swarm<Stock>; 2], expected: &str) {
+    loop {
+        let (event, at, _) = select_all(swarms.iter_mut().map(StreamExt::select_next_some)).await;
+        assert!(!matches!(event, SwarmEvent::ConnectionClosed { num_established: 0, .. }), "{event:?}");
+        if let SwarmEvent::Behaviour(StockEvent::Gossip(Gossip::Message { message, .. })) = &event {
+            assert!(swarms.iter().all(|swarm| message.source != Some(*swarm.local_peer_id())));
+        }
+        if handle_event(&mut swarms[at], event).is_some_and(|news| news == expected) {
+            return;
+        }
+    }
+}
+
 #[test]
 fn both_protocols_outlive_three_leaves_and_a_killed_leader() {
     run_seeds(example_nodes::list_seeds(), async |net| {
         let nodes = net.start_nodes(8).await;
-        let ([server, client], losses) = example_nodes::plan_losses(&net, &nodes).await;
-        let mut swarms = start(server, client).await.unwrap();
-        assert_eq!(shout(&mut swarms, "first").await.unwrap(), "FIRST");
-        // Without the address, only the first connection can carry the other requests.
-        let (peer, address) = (*swarms[0].local_peer_id(), swarms[0].listeners().next().unwrap().clone());
-        #[expect(deprecated, reason = "nothing else removes an address")]
-        swarms[1].behaviour_mut().calls.remove_address(&peer, &address);
+        let (ends, losses) = example_nodes::plan_losses(&net, &nodes).await;
+        let mut swarms = ends.map(|neblo| create_swarm(neblo).unwrap());
+        expect_news(&mut swarms, "HELLO").await;
+        let peer = *swarms[0].local_peer_id();
         for (round, loss) in losses.into_iter().enumerate() {
             loss.happen().await;
-            assert_eq!(shout(&mut swarms, &format!("round {round}")).await.unwrap(), format!("ROUND {round}"));
+            swarms[1].behaviour_mut().calls.send_request(&peer, format!("round {round}"));
+            expect_news(&mut swarms, &format!("ROUND {round}")).await;
         }
+    });
+}
+
+/// The behaviours of libp2p's chat and key-value store, with discovery in place of mDNS.
+#[derive(NetworkBehaviour)]
+struct ChatAndStore {
+    mdns: discovery::Behaviour,
+    gossipsub: gossipsub::Behaviour,
+    kademlia: kad::Behaviour<MemoryStore>,
+}
+
+fn start_chat_and_store(neblo: &Handle) -> Swarm<ChatAndStore> {
+    let create = |key: &Keypair| {
+        let (peer, signed) = (key.public().to_peer_id(), gossipsub::MessageAuthenticity::Signed(key.clone()));
+        ChatAndStore {
+            mdns: discovery::Behaviour::new(neblo, "stock", peer).unwrap(),
+            gossipsub: gossipsub::Behaviour::new(signed, Default::default()).unwrap(),
+            kademlia: kad::Behaviour::new(peer, MemoryStore::new(peer)),
+        }
+    };
+    let builder = SwarmBuilder::with_new_identity().with_tokio();
+    let builder = builder.with_other_transport(|key| Transport::new(neblo, key)).unwrap();
+    let builder = builder.with_behaviour(create).unwrap();
+    let builder = builder.with_swarm_config(|config| config.with_idle_connection_timeout(HOUR));
+    let mut swarm = builder.with_connection_timeout(HOUR).build();
+    swarm.behaviour_mut().gossipsub.subscribe(&IdentTopic::new("chat")).unwrap();
+    swarm.listen_on("/unix/stock.neblo".parse().unwrap()).unwrap();
+    swarm
+}
+
+/// Runs the swarms as those programs do, until an event of one is the expected one.
+async fn run_until(swarms: &mut [Swarm<ChatAndStore>], mut is_expected: impl FnMut(usize, ChatAndStoreEvent) -> bool) {
+    loop {
+        let (event, at, _) = select_all(swarms.iter_mut().map(StreamExt::select_next_some)).await;
+        let Ok(event) = event.try_into_behaviour_event() else { continue };
+        if let ChatAndStoreEvent::Mdns(Discovered(found)) = &event {
+            for (peer, address) in found {
+                swarms[at].behaviour_mut().gossipsub.add_explicit_peer(peer);
+                swarms[at].behaviour_mut().kademlia.add_address(peer, address.clone());
+            }
+        }
+        if is_expected(at, event) {
+            return;
+        }
+    }
+}
+
+#[test]
+fn a_stock_chat_and_store_find_their_peers_and_a_latecomer_and_notice_a_leave() {
+    run_seeds(0..3, async |net| {
+        let members = net.start_circle(5).await;
+        let mut swarms = Vec::new();
+        for member in &members[1..4] {
+            let mut missing = 2 * swarms.len();
+            swarms.push(start_chat_and_store(member.handle()));
+            if missing > 0 {
+                run_until(&mut swarms, |_, event| {
+                    missing -= usize::from(matches!(event, ChatAndStoreEvent::Gossipsub(Gossip::Subscribed { .. })));
+                    missing == 0
+                })
+                .await;
+            }
+        }
+        swarms[2].behaviour_mut().gossipsub.publish(IdentTopic::new("chat"), "hi").unwrap();
+        run_until(&mut swarms, |at, it| at == 0 && matches!(it, ChatAndStoreEvent::Gossipsub(Gossip::Message { .. })))
+            .await;
+
+        let record = kad::Record::new(b"key".to_vec(), b"value".to_vec());
+        swarms[0].behaviour_mut().kademlia.put_record(record.clone(), kad::Quorum::One).unwrap();
+        run_until(&mut swarms, |_, event| {
+            let ChatAndStoreEvent::Kademlia(kad::Event::OutboundQueryProgressed { result, .. }) = event else {
+                return false;
+            };
+            matches!(result, kad::QueryResult::PutRecord(stored) if stored.clone().map(|_| true).unwrap())
+        })
+        .await;
+        let has_record =
+            |swarm: &mut Swarm<ChatAndStore>| swarm.behaviour_mut().kademlia.store_mut().get(&record.key).is_some();
+        assert!(swarms[1..].iter_mut().any(has_record));
+
+        let gone = *swarms.pop().unwrap().local_peer_id();
+        members[3].stop().await;
+        run_until(
+            &mut swarms,
+            |_, it| matches!(it, ChatAndStoreEvent::Mdns(discovery::Event::Expired(all)) if all[0].0 == gone),
+        )
+        .await;
+    });
+}
+
+#[test]
+fn a_swarm_that_starts_among_three_listens_when_the_fourth_comes() {
+    run(async |net| {
+        let mut members = net.start_circle(4).await;
+        members[3].stop().await;
+        net.advance(Duration::from_secs(30)).await;
+        let neblo = members[0].handle().clone();
+        let listening = tokio::spawn(async move { listen_anew(&neblo).await.1 });
+        net.advance(Duration::from_secs(120)).await;
+        assert!(!listening.is_finished());
+        members[3].restart().await;
+        Address::try_from(&listening.await.unwrap()).unwrap();
     });
 }
 
@@ -69,7 +184,7 @@ fn kademlia_finds_a_record_through_a_third_peer_and_streams_reach_its_holder() {
         let (mut seeker, _) = listen_anew(nodes[3].handle()).await;
         let (peer, protocol) = (*holder.local_peer_id(), StreamProtocol::new("/bytes/1"));
         let record = kad::Record::new(b"key".to_vec(), b"value".to_vec());
-        kad::store::RecordStore::put(holder.behaviour_mut().kad.store_mut(), record.clone()).unwrap();
+        holder.behaviour_mut().kad.store_mut().put(record.clone()).unwrap();
         let mut incoming = holder.behaviour().streams.new_control().accept(protocol.clone()).unwrap();
         middle.behaviour_mut().kad.add_address(&peer, far);
         seeker.behaviour_mut().kad.add_address(middle.local_peer_id(), near);

@@ -5,7 +5,7 @@ use axum::extract::ws::{WebSocket, WebSocketUpgrade};
 use axum::http::Request;
 use axum::routing::post;
 use futures::channel::mpsc;
-use futures::{SinkExt, StreamExt};
+use futures::{AsyncReadExt, AsyncWriteExt, SinkExt, StreamExt};
 use neblo_testing::{run, run_seeds};
 use tokio_tungstenite::{client_async, tungstenite::Message};
 
@@ -52,6 +52,22 @@ fn pages_a_streamed_body_and_a_websocket_outlive_three_leaves_and_a_killed_leade
 }
 
 #[test]
+fn no_answer_tells_the_clock() {
+    run(async |net| {
+        let nodes = net.start_nodes(4).await;
+        let address = serve(nodes[1].handle(), create_site()).await.unwrap();
+        let connection = nodes[2].handle().dial(&address).await.unwrap();
+        // hyper answers the second one itself, so no middleware could change that.
+        for (request, status) in [("GET / HTTP/1.1\r\nConnection: close\r\n\r\n", "200"), ("\0\r\n\r\n", "400")] {
+            let (mut stream, mut answer) = (connection.open_stream().await.unwrap(), String::new());
+            stream.write_all(request.as_bytes()).await.unwrap();
+            stream.read_to_string(&mut answer).await.unwrap();
+            assert!(answer.contains(status) && !answer.contains("date"), "{answer}");
+        }
+    });
+}
+
+#[test]
 fn a_connector_reaches_only_listeners_and_shares_one_connection() {
     run(async |net| {
         let nodes = net.start_nodes(4).await;
@@ -81,7 +97,7 @@ fn a_connector_reaches_only_listeners_and_shares_one_connection() {
 fn an_idle_visitor_gives_its_place_back() {
     run(async |net| {
         let nodes = net.start_nodes(4).await;
-        let options = neblo_behaviour::net::ListenOptions::default().with_max_connections(1);
+        let options = ListenOptions::default().with_max_connections(1);
         let listener = nodes[1].handle().listen_with("site", options).await.unwrap();
         let url = format!("http://{}/", listener.address());
         tokio::spawn(axum::serve(listener, create_site()).into_future());

@@ -243,6 +243,8 @@ pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
         ("connectivity-report", cbor!([8, { 1 => true }])),
         ("closing-compare", cbor!([9, [0, { 1 => digest, 2 => true }]])),
         ("closing-closings", cbor!([9, [1, { 1 => [closing] }]])),
+        ("size-limit", cbor!([11, { 1 => { 1 => founder }, 2 => 150, 3 => signature }])),
+        ("open-server", cbor!([12, {}])),
     ];
     frames.into_iter().map(|(name, value)| (name, encode(&value.unwrap()))).collect()
 }

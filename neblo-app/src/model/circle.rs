@@ -35,6 +35,12 @@ pub struct Circle {
     /// This node's open codes that more computers have used than they have people.
     #[serde(default)]
     pub overused_codes: usize,
+    /// Whether as many computers are online as it has room for, this one included.
+    #[serde(default)]
+    pub is_full: bool,
+    /// Whether it has no room for this computer.
+    #[serde(default)]
+    pub is_turned_away: bool,
 }
 
 impl Circle {
@@ -87,7 +93,7 @@ pub(crate) struct ListedCode {
 }
 
 /// Names the code to close or take back: its number, its name, or the code itself.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct CodeRequest {
     pub(crate) code: String,
@@ -104,7 +110,7 @@ pub(crate) struct Recovery {
 }
 
 /// `neblo address`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct AddressMessage {
     /// The `neblo-address:` text for members.
@@ -114,7 +120,7 @@ pub(crate) struct AddressMessage {
 }
 
 /// Gives a running node new addresses of its circle.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct AddressRequest {
     /// A `neblo-address:` message, or a code for this circle.

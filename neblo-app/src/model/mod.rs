@@ -10,6 +10,7 @@ mod preferences;
 mod publishing;
 pub(crate) mod reachability;
 mod searching;
+mod secrets;
 mod services;
 mod status;
 mod types;

@@ -51,8 +51,46 @@ pub struct ExposeRequest {
     pub allow_weak: bool,
 }
 
+/// What an exposed address stops while fewer than four people are online, unless its user has agreed to share among so few.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Pause {
+    /// Answer however few are online
+    #[default]
+    Never,
+    /// Take no new caller; open connections go on
+    NewCallers,
+    /// Pause open connections too, for up to 15 minutes
+    AllTraffic,
+}
+
+/// An [`ExposeRequest`] with later options. All are fields of one JSON object.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ExposeOptions {
+    #[serde(flatten)]
+    pub(crate) request: ExposeRequest,
+    /// Without it, an exposed address keeps its choice, and a new one never pauses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) pause: Option<Pause>,
+}
+
+/// An [`Exposed`] with later facts. All are fields of one JSON object.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ListedExposure {
+    #[serde(flatten)]
+    pub(crate) exposed: Exposed,
+    #[serde(default)]
+    pub(crate) pause: Pause,
+    /// Whether its user has agreed to serve among fewer than four. It does not pause then.
+    #[serde(default)]
+    pub(crate) allows_weak: bool,
+}
+
 /// Stops exposing the address of a link.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UnexposeRequest {
     /// The link.
@@ -60,7 +98,7 @@ pub struct UnexposeRequest {
 }
 
 /// A local address that others reach by a link.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Exposed {
     /// The link. Everybody who has it can connect.
@@ -80,7 +118,7 @@ pub struct Exposed {
 }
 
 /// Opens the service of a link at a local address.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConnectRequest {
     /// The link.
@@ -96,7 +134,7 @@ pub struct ConnectRequest {
 }
 
 /// A service of another node that this one keeps at a local address.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct KeptConnection {
     pub(crate) link: String,

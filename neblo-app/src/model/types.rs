@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{config::Policy, formats::codes::address::Reach};
 
 /// `neblo invite`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Invitation {
     /// The code for `neblo join`.

@@ -21,6 +21,10 @@ pub(super) fn explain(what: &str, failure: &Failure) -> NodeProblem {
         Failure::NoRoute | Failure::NotSubscribed | Failure::NoBootstrap | Failure::NoPath => {
             unreachable.next(NextStep::WaitUntilReady)
         }
+        Failure::CircleFull => unreachable.advise(
+            "wait until another computer goes offline, or ask the founder to set `subgroup_size = 150` in neblo.toml and to restart",
+        ),
+        Failure::CodeRefused | Failure::Removed => unreachable.advise("ask for a new code, and join with it"),
         Failure::Refused => unreachable.advise("the others are busy, or you have asked too often: wait some seconds"),
         Failure::StreamRefused(Refusal::Full) => {
             unreachable.advise("too many people may be using it now: try again in a minute")
@@ -43,6 +47,9 @@ pub(super) fn describe(failure: &Failure) -> String {
         Failure::ServerIsFirstRelay => {
             "its keeper is also your first relay, and would learn that you fetch it".to_owned()
         }
+        Failure::CircleFull => "the circle is full: as many computers are online as it has room for".to_owned(),
+        Failure::CodeRefused => "your code was closed or taken back before you came".to_owned(),
+        Failure::Removed => "your invitation has been taken back, or that of the friend who invited you".to_owned(),
         Failure::TooFew { .. } => "nobody else is here".to_owned(),
         Failure::LeadsAlone => "too few others are here to hide what you do".to_owned(),
         Failure::NoRoute | Failure::NotSubscribed => "the node is not connected to the others yet".to_owned(),

@@ -326,3 +326,30 @@ fn rows_that_a_circle_has_lost_return_one_by_one() {
     all().for_each(start);
     wait_until(3 * SOON, "some are back, and others wait", || matches!(count(), (1.., 1..)).then_some(()));
 }
+
+#[test]
+fn a_full_circle_tells_newcomer_and_founder_the_cause_and_the_cure() {
+    let dir = tempdir().unwrap();
+    let (dir, up) = (dir.path(), [&["up", "--background"][..], &LISTEN].concat());
+    let (founder, _) = Member::start(dir, "founder", &["new", "photos"]);
+    let set_limit = |from: u8, to: u8| {
+        founder.run(&["stop"]).expect(0);
+        let (path, [from, to]) = (founder.0.join("neblo.toml"), [from, to].map(|it| format!("subgroup_size = {it}")));
+        fs::write(&path, fs::read_to_string(&path).unwrap().replace(&from, &to)).unwrap();
+        founder.run(&up).expect(0);
+    };
+    set_limit(75, 2);
+    let friend = Member::join(dir, "friend", &founder.invite(&[]));
+    founder.wait_for_members(2, 2);
+    assert!(founder.run(&["status"]).stdout.contains("subgroup_size = 150"));
+
+    let late = Member(dir.join("late"));
+    let told = late.run(&[&["join", &founder.invite(&[]), "--background"][..], &LISTEN].concat()).expect(0).stderr;
+    assert!(
+        told.contains("circle is full") && told.contains("subgroup_size") && !told.contains("you are in"),
+        "{told}"
+    );
+    assert!(late.run(&["search", "photo"]).expect(5).stderr.contains("circle is full"));
+    set_limit(2, 150);
+    [&late, &friend].iter().for_each(|member| member.wait_for_members(3, 3));
+}

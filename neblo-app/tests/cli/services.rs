@@ -54,6 +54,28 @@ fn expose_and_connect_need_no_options_among_four_nodes() {
 }
 
 #[test]
+fn an_exposed_port_warns_that_it_answers_among_few_and_a_saved_pause_prevents_that() {
+    let mut net = Net::with_config(4, 75, CONFIG);
+    net.wait_ready(WITHIN);
+    let port = start_echo();
+    let plain = net.nodes[1].run(&["expose", &port]).expect(0);
+    assert!(plain.stderr.contains("--pause"), "{}", plain.stderr);
+    net.nodes[1].run(&["expose", &port, "--pause"]).expect(0);
+    net.nodes[1].kill();
+    net.restart(1);
+    net.wait_ready(WITHIN);
+    let again = net.nodes[1].run(&["expose", &port]).expect(0);
+    assert!(again.stdout == plain.stdout && !again.stderr.contains("--pause"), "{again:?}");
+
+    let is_offered = |net: &Net| net.nodes[1].run(&["list", "--json"]).expect(0).json()[0]["offered"] == true;
+    net.nodes[3].kill();
+    wait_until(WITHIN, "it pauses", || (!is_offered(&net)).then_some(()));
+    net.restart(3);
+    wait_until(WITHIN, "it goes on", || is_offered(&net).then_some(()));
+    assert_eq!(Connected::start(&net.nodes[2], plain.stdout.trim()).ask(b"hello").unwrap(), b"hello");
+}
+
+#[test]
 fn a_port_is_reached_by_its_link_and_keeps_it_after_a_restart() {
     let mut net = Net::with_config(7, 20, CONFIG);
     net.wait_ready(WITHIN);

@@ -7,7 +7,7 @@ use libp2p::identity::Keypair;
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::budget::MemoryBudget;
 use neblo_behaviour::swarm::address::is_loopback;
-use neblo_behaviour::{Clock, Config};
+use neblo_behaviour::{Clock, Config, Failure};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -152,6 +152,26 @@ impl Builder {
         let addresses = membership.check_message((&self.identity, &self.saved), message)?;
         membership.add_addresses(&mut self.saved, &addresses);
         self.storage.save(&self.saved);
+        self.save_membership(membership)
+    }
+
+    /// Lets up to so many computers be online at once, and saves that. A new circle has room for 75, and the most is 150.
+    ///
+    /// Members learn it when they next meet this node, or each other. A leader of release 0.2.3 or earlier keeps its own limit.
+    ///
+    /// # Errors
+    ///
+    /// This node is not the founder of a circle, the number is below the present limit or above 150, or the storage fails.
+    pub fn raise_circle_limit(self, computers: u8) -> Result<Self, Error> {
+        let mut membership = self.membership.clone().ok_or(Error::NoNetwork)?;
+        let circle = membership.circle.as_ref().ok_or(Error::NoCircle)?;
+        if circle.find_founder_key(&self.identity).is_none() {
+            return Err(Error::Protocol(Failure::Invalid("only the founder can raise the limit of a circle")));
+        }
+        if !(membership.network.subgroup_size..=150).contains(&computers) {
+            return Err(Error::Protocol(Failure::Invalid("the limit of a circle can only rise, and to 150 at most")));
+        }
+        membership.network.subgroup_size = computers;
         self.save_membership(membership)
     }
 

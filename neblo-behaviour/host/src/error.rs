@@ -39,7 +39,7 @@ pub enum Error {
     #[error("this node is already in another network")]
     OtherNetwork,
     /// A name or title is empty, too long, or has forbidden characters.
-    #[error("this is not a valid name")]
+    #[error("this is not a valid name: that of a circle has 1 to 64 ASCII letters, digits, `-`, `_` and `.`")]
     InvalidName,
     /// The code names only this node.
     #[error("the code leads back to this node")]

@@ -34,7 +34,7 @@ pub use error::{DialCause, DialFailure, Error};
 pub use folder::Folder;
 pub use host::{Host, Joined, Peer};
 pub use libp2p;
-pub use neblo_behaviour::{self, net, topic};
+pub use neblo_behaviour::{self, Failure, Handle, State, net, topic};
 pub use own_behaviour::OwnBehaviour;
 pub use post_files::PostFiles;
 pub use saved_state::SavedState;

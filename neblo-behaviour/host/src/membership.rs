@@ -65,12 +65,24 @@ pub(crate) struct SavedCode {
     /// Whether the founder's key has signed it, although this node is not at the start of its chain.
     #[serde(default)]
     pub(crate) is_founders: bool,
+    /// Whether it was closed without a clock to compare, and its closing still lacks a time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_undated_closing: bool,
 }
 
 impl SavedCode {
     pub(crate) fn new(key: &CodeKey, made: u64) -> Self {
         let key = HEXLOWER.encode(key);
-        Self { key, name: None, people: 1, made, is_removed: false, is_recovered: false, is_founders: false }
+        Self {
+            key,
+            name: None,
+            people: 1,
+            made,
+            is_removed: false,
+            is_recovered: false,
+            is_founders: false,
+            has_undated_closing: false,
+        }
     }
 
     pub(crate) fn read_key(&self) -> CodeKey {

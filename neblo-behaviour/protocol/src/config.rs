@@ -7,6 +7,10 @@ use super::cost::{MAX_JOIN_COST, USUAL_JOIN_COST};
 use super::interface::BatchSchedule;
 use super::policy::PathPolicy;
 
+/// Members at which a subgroup is full by default, as in the paths paper.
+pub(crate) const USUAL_SUBGROUP_SIZE: usize = 75;
+/// The same at most. Such a list still fits a frame with its guests.
+pub(crate) const MAX_SUBGROUP_SIZE: usize = 150;
 /// Idle time before probing a link that carries streams. Their bytes count as signs of life.
 pub(super) const PROBE_BUSY_AFTER: Duration = Duration::from_millis(750);
 
@@ -91,7 +95,7 @@ impl Default for Config {
         Self {
             network: "neblo".into(),
             circle: None,
-            subgroup_size: 75,
+            subgroup_size: USUAL_SUBGROUP_SIZE,
             join_cost: USUAL_JOIN_COST,
             subgroups: true,
             return_way: ReturnWay::Tracks,
@@ -121,7 +125,7 @@ impl Config {
     }
     /// Sets the number of members at which a subgroup is full (2 to 150).
     pub fn with_subgroup_size(mut self, size: usize) -> Self {
-        self.subgroup_size = size.clamp(2, 150);
+        self.subgroup_size = size.clamp(2, MAX_SUBGROUP_SIZE);
         self
     }
     /// Sets the proof of work for an identity, in bits (0 to 30, 0 means none). The whole network must use the same.

@@ -112,11 +112,11 @@ impl FromStr for Address {
 impl TryFrom<&Multiaddr> for Address {
     type Error = AddressError;
 
-    /// Reads a multiaddr, with or without `/p2p/` at its end.
+    /// Reads a multiaddr, with any number of `/p2p/` at its end. Programs append that to addresses that have it already.
     fn try_from(multiaddr: &Multiaddr) -> Result<Self, AddressError> {
         let mut parts = multiaddr.iter();
-        match (parts.next(), parts.next(), parts.next()) {
-            (Some(Protocol::Unix(text)), None | Some(Protocol::P2p(_)), None) => text.parse(),
+        match parts.next() {
+            Some(Protocol::Unix(text)) if parts.all(|part| matches!(part, Protocol::P2p(_))) => text.parse(),
             _ => Err(AddressError),
         }
     }
@@ -139,7 +139,8 @@ mod tests {
             let text = address.to_string();
             assert!(text.split('.').all(|label| label.len() < 64), "it is a host name");
             assert_eq!(format!(" {}\n", text.to_uppercase()).parse(), Ok(address.clone()));
-            for multiaddr in [address.to_multiaddr(), address.to_multiaddr().with(Protocol::P2p(PeerId::random()))] {
+            let add_peer = |multiaddr: &Multiaddr| Some(multiaddr.clone().with(Protocol::P2p(PeerId::random())));
+            for multiaddr in std::iter::successors(Some(address.to_multiaddr()), add_peer).take(3) {
                 assert_eq!(multiaddr.to_string().parse::<Multiaddr>().unwrap(), multiaddr);
                 assert_eq!(Address::try_from(&multiaddr), Ok(address.clone()));
             }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Address, Connection, Dialer, ListenOptions, Listener};
+use super::{Address, Connection, Dialer, ListenOptions, Listener, Listeners};
 use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::Handle;
 use crate::swarm::handle::{NO_EXPIRY, check_name};
@@ -17,6 +17,9 @@ impl Handle {
     /// The [address](Listener::address) follows from the name and the node's identity, so it stays the same after a restart. Every member
     /// can read the name and dial it. [`listen_with`](Self::listen_with) can keep it unlisted.
     ///
+    /// **It goes on answering when fewer than four people remain,** and a caller can then tell who you are. It only warns in the log. A
+    /// [waiting](ListenOptions::waiting) listener pauses instead.
+    ///
     /// # Errors
     ///
     /// - [`Invalid`](Failure::Invalid): the name is too long, or this node already serves it.
@@ -25,12 +28,28 @@ impl Handle {
         self.listen_with(name, ListenOptions::default()).await
     }
 
-    /// Listens like [`listen`](Self::listen), with options.
+    /// Listens like [`listen`](Self::listen), with options. A [waiting](ListenOptions::waiting) listener returns at once.
     ///
     /// # Errors
     ///
     /// The same as for [`listen`](Self::listen).
     pub async fn listen_with(&self, name: &str, options: ListenOptions) -> Result<Listener, Failure> {
+        if options.pause.is_some() {
+            return self.listen_at_once(name, options);
+        }
+        let (listener, announcement) = self.bind_listener(name, options)?;
+        listener.keep_offer(self.offer_when_ready(announcement).await?);
+        Ok(listener)
+    }
+
+    /// Listens, and leaves it to the node to announce that as soon as it can.
+    pub(super) fn listen_at_once(&self, name: &str, options: ListenOptions) -> Result<Listener, Failure> {
+        let (listener, announcement) = self.bind_listener(name, options)?;
+        listener.keep_offer(self.offer(announcement));
+        Ok(listener)
+    }
+
+    fn bind_listener(&self, name: &str, options: ListenOptions) -> Result<(Listener, Announcement), Failure> {
         let name = check_name(name)?.as_bytes();
         let seed = blake3::keyed_hash(&options.seed.unwrap_or(self.service_seed), name);
         let secret = match options.is_unlisted {
@@ -44,9 +63,7 @@ impl Handle {
             address = Address::new(announcement.key(), password.first_chunk().copied());
             announcement.payload = address.tag();
         }
-        let listener = Listener::bind(self, &announcement, address, options)?;
-        listener.keep_offer(self.offer_when_ready(announcement).await?);
-        Ok(listener)
+        Ok((Listener::bind(self, &announcement, address, options)?, announcement))
     }
 
     /// Opens a connection to the listener with this address. Nobody else can answer for it.
@@ -69,6 +86,21 @@ impl Handle {
     /// The same as for [`dial`](Self::dial).
     pub async fn dial_name(&self, name: &str) -> Result<Connection, Failure> {
         Dialer::for_name(self.provide(), name).dial().await
+    }
+
+    /// Watches all listeners of a name: first those that are listed now, and then each change. Watching sends no name to anybody.
+    ///
+    /// An instance of your program is found if it listens under that name, and not [unlisted](ListenOptions::unlisted). That tells every
+    /// member that somebody runs the program, and how many do. A listed address may be this node's own, a stranger's, or that of a
+    /// listener that has been off for up to two weeks. So dial it to find out.
+    ///
+    /// The node keeps the [catalogue](Self::catalogue) from now on. While that is partial, listeners may be missing.
+    ///
+    /// # Errors
+    ///
+    /// [`Invalid`](Failure::Invalid): the name is too long.
+    pub fn watch_listeners(&self, name: &str) -> Result<Listeners, Failure> {
+        Ok(Listeners::new(check_name(name)?, self.catalogue()))
     }
 
     /// Returns a handle whose connections wait this long for another path when theirs is cut. The default is 15 minutes.

@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 
 use super::address::Address;
 use super::connection::Connection;
+use super::pause::Pause;
 use super::port::Port;
 use super::stream::Stream;
 use crate::protocol::interface::{Announcement, Failure};
@@ -30,11 +31,13 @@ pub struct ListenOptions {
     pub(crate) is_unlisted: bool,
     pub(crate) seed: Option<[u8; 32]>,
     max_connections: u16,
+    /// A listener that pauses also waits.
+    pub(super) pause: Option<Pause>,
 }
 
 impl Default for ListenOptions {
     fn default() -> Self {
-        Self { is_unlisted: false, seed: None, max_connections: MAX_CONNECTIONS }
+        Self { is_unlisted: false, seed: None, max_connections: MAX_CONNECTIONS, pause: None }
     }
 }
 
@@ -45,6 +48,14 @@ impl fmt::Debug for ListenOptions {
 }
 
 impl ListenOptions {
+    /// Returns the options of a *waiting* listener. Take them unless your callers must be answered among any number of people.
+    ///
+    /// [`listen_with`](Handle::listen_with) then returns at once, so a service can start at boot. The listener has its address, and waits
+    /// for four people. It [pauses](Pause) whenever fewer are online. [`Listener::ready`] tells you when others can dial.
+    pub fn waiting(pause: Pause) -> Self {
+        Self { pause: Some(pause), ..Self::default() }
+    }
+
     /// Hides the name, and lets only those connect who have the address. Members still see that some service is online.
     #[must_use]
     pub fn unlisted(self) -> Self {
@@ -71,8 +82,10 @@ impl ListenOptions {
 
 /// Accepts anonymous connections. [`Handle::listen`] returns it.
 ///
-/// Dropping it refuses new callers. Its connections go on. To serve in the open, listen through a handle
-/// [without anonymity](Handle::without_anonymity). The callers stay hidden.
+/// Dropping it refuses new callers. Its connections go on. A circle lists its name for another week or two, so that the catalogue does not
+/// show who has just restarted. **But a member who keeps dialling sees when it goes off,** and sees who has left then.
+///
+/// To serve in the open, listen through a handle [without anonymity](Handle::without_anonymity).
 pub struct Listener {
     port: Arc<Port>,
     backlog: mpsc::Receiver<Connection>,
@@ -93,7 +106,9 @@ impl Listener {
         address: Address,
         options: ListenOptions,
     ) -> Result<Self, Failure> {
-        Self::bind_port(handle, announcement, address, options.max_connections, false)
+        let listener = Self::bind_port(handle, announcement, address, options.max_connections, false)?;
+        listener.port.set_pause(options.pause);
+        Ok(listener)
     }
 
     /// Listens for `neblo connect`, of any release. The caller offers the publication.
@@ -118,6 +133,13 @@ impl Listener {
         Ok(Self { port, backlog, streams: Mutex::default() })
     }
 
+    /// Returns a function that changes the pause of an exposed port.
+    #[doc(hidden)]
+    pub fn control_pause(&self) -> impl Fn(Option<Pause>) + Send + Sync + use<> {
+        let port = Arc::downgrade(&self.port);
+        move |pause| port.upgrade().iter().for_each(|port| port.set_pause(pause))
+    }
+
     pub(crate) fn keep_offer(&self, offer: Offer) {
         self.port.keep_offer(offer);
     }
@@ -125,6 +147,15 @@ impl Listener {
     /// Returns the address that callers [dial](Handle::dial).
     pub fn address(&self) -> &Address {
         self.port.address()
+    }
+
+    /// Waits until others can dial a [waiting](ListenOptions::waiting) listener. It has no deadline. [`Handle::states`] says what is missing.
+    ///
+    /// # Errors
+    ///
+    /// Only [`Closed`](Failure::Closed).
+    pub async fn ready(&self) -> Result<(), Failure> {
+        self.port.wait_until_reachable().await
     }
 
     /// Returns the number of its connections, with those that wait for a path or for `accept`.

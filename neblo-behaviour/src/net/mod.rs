@@ -1,15 +1,17 @@
 //! Anonymous connections: listen, dial, and open streams from either end.
 //!
-//! Neither end learns who the other one is. A connection outlives the loss of any relay or leader, and a change of network. No byte is lost
+//! Neither end sees the other's address. A connection outlives the loss of any relay or leader, and a change of network. No byte is lost
 //! or doubled.
 //!
 //! ```
 //! use futures::{AsyncReadExt, AsyncWriteExt};
+//! use neblo_behaviour::net::{ListenOptions, Pause};
 //!
 //! # neblo_testing::run(async |net| -> std::io::Result<()> {
 //! # let nodes = net.start_nodes(4).await;
 //! # let (server, client) = (nodes[0].handle(), nodes[1].handle());
-//! let mut listener = server.listen("echo").await?;
+//! let mut listener = server.listen_with("echo", ListenOptions::waiting(Pause::NewCallers)).await?;
+//! listener.ready().await?;
 //! let connection = client.dial(listener.address()).await?;
 //!
 //! let mut request = connection.open_stream().await?;
@@ -25,13 +27,16 @@
 //! | your program uses | take | feature |
 //! |---|---|---|
 //! | sockets of `futures` or tokio | [`Listener`], [`Connection`], [`Stream`] | `tokio`, for its traits |
-//! | libp2p | [`Transport`] | |
+//! | libp2p | [`Transport`], [`discovery`] | |
 //! | `axum::serve` | [`Listener`] | `axum` |
 //! | hyper's client | `Connector` | `hyper` |
 //!
 #![doc = include_str!("CONTRACT.md")]
 //!
-//! # What the other end can link
+//! # What the other end can learn
+//!
+//! A caller can tell when a service is off, and sees who is online. So **a service is hidden only until its computer first goes off
+//! alone.** Run it on a computer that stays on, and let it [pause](Pause) among few. A service that is its caller's first relay knows the caller.
 //!
 //! All streams of one connection belong to one caller, and the listener knows that. Two connections share no key or id. But those of one
 //! node take the same relays. So they pause at the same moments, and have the same delay. To keep two roles apart, give each its own
@@ -56,10 +61,13 @@ mod connection;
 mod connector;
 mod control;
 mod dialer;
+pub mod discovery;
 mod driver;
 mod greeting;
 mod handle;
 mod listener;
+mod listeners;
+mod pause;
 mod port;
 mod resumable;
 mod segments;
@@ -74,6 +82,8 @@ pub use self::connection::Connection;
 #[cfg(feature = "hyper")]
 pub use self::connector::Connector;
 pub use self::listener::{ListenOptions, Listener};
+pub use self::listeners::{ListenerEvent, Listeners};
+pub use self::pause::Pause;
 pub use self::stream::Stream;
 pub use self::transport::Transport;
 

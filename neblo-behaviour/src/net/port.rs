@@ -13,7 +13,7 @@ use futures::stream::FuturesUnordered;
 use futures::{AsyncWriteExt, FutureExt, StreamExt};
 use parking_lot::Mutex;
 use rand::RngExt;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use void::Void;
 use yamux::Mode;
 
@@ -21,9 +21,10 @@ use super::address::Address;
 use super::connection::Connection;
 use super::control::Control;
 use super::greeting::{Message, Password, ResumeToken, check_password, read_token, send_token};
+use super::pause::{Pause, PauseWatch, Policy};
 use super::resumable::StreamSupply;
 use super::start::{start_plain, start_resumable};
-use crate::protocol::interface::{Announcement, Failure};
+use crate::protocol::interface::{Announcement, Failure, PublicationId};
 use crate::swarm::open_connections::{Close, CloseOrder};
 use crate::swarm::{AnonymousStream, Handle};
 use crate::swarm::{Incoming, IncomingStream, Offer};
@@ -45,6 +46,11 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) struct Port {
     handle: Handle,
     address: Address,
+    announcement: Announcement,
+    id: PublicationId,
+    /// It also notifies the task that pauses when a connection begins or ends.
+    policy: watch::Sender<Policy>,
+    paused: watch::Sender<Option<Pause>>,
     /// Whether callers may be of release 0.2.0, which cannot resume.
     accepts_plain: bool,
     incoming: Mutex<Incoming>,
@@ -111,16 +117,29 @@ impl Port {
         accepts_plain: bool,
         backlog: mpsc::Sender<Connection>,
     ) -> Result<Arc<Self>, Failure> {
-        let mut ports = handle.shared.ports.lock();
+        let (mut ports, id) = (handle.shared.ports.lock(), announcement.id());
         ports.retain(|_, port| port.strong_count() > 0);
-        let port = match ports.get(&announcement.id()).and_then(|port| port.upgrade()?.downcast::<Self>().ok()) {
+        let port = match ports.get(&id).and_then(|port| port.upgrade()?.downcast::<Self>().ok()) {
             Some(port) => port,
             None => {
                 let (incoming, (running, stopped)) = (handle.incoming_to(announcement)?.into(), oneshot::channel());
-                let (handle, state) = (handle.clone(), Mutex::default());
-                let port = Arc::new(Self { handle, address, accepts_plain, incoming, state, _running: running });
-                port.handle.shared.spawn(greet_callers(BacklogGuard(Arc::downgrade(&port)), stopped).boxed());
-                ports.insert(announcement.id(), Arc::<Self>::downgrade(&port));
+                let port = Arc::new(Self {
+                    handle: handle.clone(),
+                    address,
+                    announcement: announcement.clone(),
+                    id,
+                    policy: watch::Sender::default(),
+                    paused: watch::Sender::default(),
+                    accepts_plain,
+                    incoming,
+                    state: Mutex::default(),
+                    _running: running,
+                });
+                let changes =
+                    PauseWatch::new(handle.clone().with_weak_anonymity(false).states(), port.policy.subscribe());
+                handle.shared.spawn(greet_callers(BacklogGuard(Arc::downgrade(&port)), stopped).boxed());
+                handle.shared.spawn(follow_pauses(Arc::downgrade(&port), changes).boxed());
+                ports.insert(id, Arc::<Self>::downgrade(&port));
                 port
             }
         };
@@ -130,7 +149,43 @@ impl Port {
         }
         state.backlog = Some(backlog);
         drop(state);
+        port.policy.send_modify(|policy| policy.allow_weak = handle.allow_weak);
         Ok(port)
+    }
+
+    pub(super) fn set_pause(&self, pause: Option<Pause>) {
+        self.policy.send_modify(|policy| policy.pause = pause);
+    }
+
+    /// Waits until a leader has the publication, and nothing pauses.
+    pub(super) async fn wait_until_reachable(&self) -> Result<(), Failure> {
+        let mut paused = self.paused.subscribe();
+        loop {
+            self.handle.wait_until_offered(self.id).await?;
+            if paused.borrow_and_update().is_none() {
+                return Ok(());
+            }
+            // The port owns the sender.
+            let _is_open = paused.changed().await;
+        }
+    }
+
+    /// Pauses or goes on. Returns the streams to cut.
+    fn apply_pause(&self, pause: Option<(Pause, Failure)>) -> Vec<StreamSupply<AnonymousStream>> {
+        let (state, (pause, reason)) = (self.state.lock(), pause.unzip());
+        let cuts = pause == Some(Pause::AllTraffic);
+        self.paused.send_if_modified(|paused| std::mem::replace(paused, pause) != pause);
+        // Open connections resume through the publication.
+        self.handle.suspend_offer(&self.announcement, self.id, reason.filter(|_| cuts || state.slots.is_empty()));
+        let slots = || state.slots.values().filter(|_| cuts);
+        // A caller of release 0.2.0 cannot resume.
+        let plain = slots().filter(|slot| slot.supply.is_none()).filter_map(|slot| slot.control.as_ref());
+        plain.for_each(|control| control.close(CloseOrder::Abort));
+        slots().filter_map(|slot| slot.supply.clone()).collect()
+    }
+
+    fn pauses_all_traffic(&self) -> bool {
+        *self.paused.borrow() == Some(Pause::AllTraffic)
     }
 
     pub(super) fn address(&self) -> &Address {
@@ -138,6 +193,7 @@ impl Port {
     }
 
     pub(super) fn keep_offer(&self, offer: Offer) {
+        offer.linger();
         self.state.lock().offer = Some(offer);
     }
 
@@ -148,8 +204,8 @@ impl Port {
     /// Takes a slot for a new connection, or returns the refusal.
     fn reserve(self: &Arc<Self>) -> Result<Reservation, Message> {
         let (state, now) = (&mut *self.state.lock(), self.handle.clock().now());
-        let is_leaving = self.handle.shared.connections.is_closing();
-        let backlog = state.backlog.clone().filter(|it| !it.is_closed() && !is_leaving).ok_or_else(Message::default)?;
+        let refuses = self.handle.shared.connections.is_closing() || self.paused.borrow().is_some();
+        let backlog = state.backlog.clone().filter(|it| !it.is_closed() && !refuses).ok_or_else(Message::default)?;
         if !state.has_room(&backlog) {
             state.evict(now);
         }
@@ -195,6 +251,8 @@ impl Port {
         if !can_resume {
             self.pass_to_listener(&token);
         }
+        // A pause may have begun during the greeting.
+        self.policy.send_modify(|_| {});
         Ok(())
     }
 
@@ -239,6 +297,23 @@ impl Drop for Reservation {
             self.port.pass_to_listener(&self.token);
         }
         self.port.state.lock().slots.remove(&self.token);
+        self.port.policy.send_modify(|_| {});
+    }
+}
+
+impl Drop for Port {
+    fn drop(&mut self) {
+        drop(self.state.get_mut().offer.take());
+        self.handle.suspend_offer(&self.announcement, self.id, None);
+    }
+}
+
+/// Lets a port pause while too few are online, until it is dropped or the node shuts down.
+async fn follow_pauses(port: Weak<Port>, mut changes: PauseWatch) {
+    while let Some(pause) = changes.next().await {
+        for supply in port.upgrade().map(|port| port.apply_pause(pause)).unwrap_or_default() {
+            supply.cut().await;
+        }
     }
 }
 
@@ -282,7 +357,8 @@ async fn greet(port: Weak<Port>, password: Password, stream: IncomingStream) -> 
     }
     let can_resume = !early.is_empty();
     let token = if can_resume { read_token(&mut stream).await? } else { None };
-    let Some(port) = port.upgrade().filter(|port| can_resume || port.accepts_plain) else { return Ok(()) };
+    let is_welcome = |port: &Arc<Port>| (can_resume || port.accepts_plain) && !port.pauses_all_traffic();
+    let Some(port) = port.upgrade().filter(is_welcome) else { return Ok(()) };
     let Some(token) = token else { return port.admit(stream, can_resume).await };
     let supply = port.state.lock().slots.get(&token).and_then(|slot| slot.supply.clone());
     drop(port);

@@ -56,7 +56,8 @@ impl Status {
 pub struct ResumableStream<S> {
     /// `None` while it is cut.
     stream: Option<S>,
-    next: mpsc::Receiver<S>,
+    /// `None` cuts the stream.
+    next: mpsc::Receiver<Option<S>>,
     segments: Segments,
     /// The memory of `segments`.
     charge: Charge,
@@ -88,7 +89,7 @@ impl<S: RefUnwindSafe> RefUnwindSafe for ResumableStream<S> {}
 /// Replaces the stream of a connection.
 #[derive(Debug)]
 pub struct StreamSupply<S> {
-    next: mpsc::Sender<S>,
+    next: mpsc::Sender<Option<S>>,
     status: watch::Receiver<Status>,
     /// Cuts that [`wait_for_cut`](Self::wait_for_cut) has returned.
     seen: u64,
@@ -124,7 +125,12 @@ impl<S> StreamSupply<S> {
     /// Lets the connection go on over another stream.
     pub async fn replace(&self, stream: S) {
         // If the connection has ended, the stream ends too.
-        let _ended = self.next.send(stream).await;
+        let _ended = self.next.send(Some(stream)).await;
+    }
+
+    /// Cuts the stream, as a relay does that leaves.
+    pub(super) async fn cut(&self) {
+        let _ended = self.next.send(None).await;
     }
 
     /// Ends the connection in order, and waits until the other side knows. If its stream is cut, it ends at once.
@@ -201,8 +207,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> ResumableStream<S> {
     fn poll_send(&mut self, cx: &mut Context<'_>, flushes: bool) -> Poll<()> {
         while self.ended.is_none() {
             match self.next.poll_recv(cx) {
-                Poll::Ready(Some(stream)) => {
-                    self.begin(stream);
+                Poll::Ready(Some(next)) => {
+                    match next {
+                        Some(stream) => self.begin(stream),
+                        None if self.stream.is_some() => self.cut(),
+                        None => {}
+                    }
                     continue;
                 }
                 Poll::Ready(None) => self.is_closing = true,

@@ -22,7 +22,7 @@ use libp2p_identity::{Keypair, PeerId};
 
 use self::muxer::Muxer;
 use super::address::SUFFIX;
-use super::{Address, Connection, ListenOptions, Listener};
+use super::{Address, Connection, ListenOptions, Listener, Pause};
 use crate::swarm::Handle;
 
 /// Time limit for proving the keys of both swarms. That takes a round trip and a half.
@@ -37,12 +37,12 @@ type Event = TransportEvent<Upgrade, io::Error>;
 ///
 /// ```no_run
 /// use libp2p::{SwarmBuilder, ping};
-/// use neblo_behaviour::net::Transport;
+/// use neblo_behaviour::net::{Pause, Transport};
 ///
 /// # fn example(neblo: neblo_behaviour::Handle) -> Result<(), Box<dyn std::error::Error>> {
 /// let mut swarm = SwarmBuilder::with_new_identity()
 ///     .with_tokio()
-///     .with_other_transport(|key| Transport::new(&neblo, key))?
+///     .with_other_transport(|key| Transport::new(&neblo, key).map(|it| it.with_pause(Pause::NewCallers)))?
 ///     .with_behaviour(|_| ping::Behaviour::default())?
 ///     .build();
 /// swarm.listen_on("/unix/ping.neblo".parse()?)?;
@@ -50,8 +50,11 @@ type Event = TransportEvent<Upgrade, io::Error>;
 /// # }
 /// ```
 ///
-/// Listen on `/unix/NAME.neblo`, with any name. The swarm then reports the [address](Address::to_multiaddr) that others dial. It is
-/// [unlisted](ListenOptions::unlisted), and follows from the name and the swarm's key. Callers have an empty address.
+/// Listen on `/unix/NAME.neblo`, with any name. The listener waits for enough people, however long that takes. The swarm then reports
+/// the [address](Address::to_multiaddr) that others dial. It is [unlisted](ListenOptions::unlisted), and follows from the name and the
+/// swarm's key. Callers have an empty address. [`discovery`](super::discovery) finds the other swarms.
+///
+/// Kademlia serves only with an external address. `discovery` confirms one; without it, call `set_mode`. go-multiaddr refuses these addresses.
 ///
 /// # What the inner swarm can give away
 ///
@@ -60,6 +63,9 @@ type Event = TransportEvent<Upgrade, io::Error>;
 /// - **Its key is a pseudonym.** Peers link all that it does under one key. `with_new_identity` takes a new one for each run. Never use a
 ///   key that some swarm also shows in the open.
 /// - **Give it no second transport,** and no mDNS, UPnP or relay client. A peer could make it dial an IP address of that peer's choice.
+/// - **It goes on answering among fewer than four people,** unless you call [`with_pause`](Self::with_pause).
+/// - **Signed gossipsub tells when its sender started,** because it numbers messages from that moment's clock. Members see who joined
+///   then. Use `MessageAuthenticity::Anonymous` or `RandomAuthor`.
 /// - **identify** tells peers the program's name, version and protocols, and all addresses of the swarm. With a second transport, those
 ///   include IP addresses.
 ///
@@ -72,6 +78,7 @@ pub struct Transport {
     noise: libp2p_noise::Config,
     /// The addresses of its listeners derive from this.
     secret: [u8; 32],
+    pause: Option<Pause>,
     events: SelectAll<BoxStream<'static, Event>>,
     listeners: HashMap<ListenerId, AbortHandle>,
     waker: Waker,
@@ -95,16 +102,27 @@ impl Transport {
         }
         let secret = key.derive_secret(b"neblo 1 transport").ok_or("the inner swarm cannot use an RSA key")?;
         let (noise, waker) = (libp2p_noise::Config::new(key)?, Waker::noop().clone());
-        Ok(Self { handle: neblo.clone(), noise, secret, events: SelectAll::new(), listeners: HashMap::new(), waker })
+        let (events, listeners) = (SelectAll::new(), HashMap::new());
+        Ok(Self { handle: neblo.clone(), noise, secret, pause: None, events, listeners, waker })
+    }
+
+    /// Lets its listeners pause while fewer than four people are online.
+    #[must_use]
+    pub fn with_pause(self, pause: Pause) -> Self {
+        Self { pause: Some(pause), ..self }
     }
 
     /// Returns the events of one listener. It ends with `ListenerClosed` if it fails.
     fn listen(&self, listener_id: ListenerId, name: String) -> BoxStream<'static, Event> {
         let (handle, noise) = (self.handle.clone(), self.noise.clone());
-        let options = ListenOptions::default().unlisted().with_secret(self.secret);
+        let options = self.pause.map(ListenOptions::waiting).unwrap_or_default().unlisted().with_secret(self.secret);
         let close = move |failure: crate::Failure| Event::ListenerClosed { listener_id, reason: Err(failure.into()) };
         let listening = async move {
-            let listener = match handle.listen_with(&name, options).await {
+            let reachable = async {
+                let listener = handle.listen_at_once(&name, options)?;
+                listener.ready().await.map(|()| listener)
+            };
+            let listener = match reachable.await {
                 Ok(listener) => listener,
                 Err(failure) => return once(ready(close(failure))).boxed(),
             };

@@ -65,7 +65,7 @@ pub use clock::Clock;
 pub use event::{Event, LookupEvent};
 pub use handle::{
     Catalogue, Directory, DirectoryEvent, ExactIndex, Finder, Found, Handle, Incoming, IncomingStream, Lookup,
-    Messages, Offer, Race, Requests, ResponseHandle, Service,
+    Messages, Offer, Race, Requests, ResponseHandle, Service, State, States,
 };
 pub use offers::OfferState;
 pub use quic::QuicWindows;

@@ -55,6 +55,8 @@ pub(super) struct WantedOffer {
     /// `None` once a leader has stored it.
     announcement: Option<Announcement>,
     anonymity: Anonymity,
+    /// Whether its row stays when its last offer ends.
+    pub(super) lingers: bool,
     /// Number of its offers.
     offers: usize,
     /// The number of its commands.
@@ -97,6 +99,8 @@ pub(super) struct Offers {
     clock: Clock,
     wanted_offers: HashMap<PublicationId, WantedOffer>,
     tokens: HashMap<Token, PublicationId>,
+    /// The publications of paused listeners, each with the reason. The node neither announces nor serves them.
+    suspended: HashMap<PublicationId, Failure>,
     retries: BTreeSet<(Instant, PublicationId)>,
     /// Runs until the first retry.
     timer: Option<(Instant, Sleep)>,
@@ -119,6 +123,7 @@ impl Offers {
             state: OfferState::Announcing,
             announcement: Some(announcement),
             anonymity,
+            lingers: false,
             offers: 0,
             token,
             since: self.clock.now(),
@@ -132,6 +137,10 @@ impl Offers {
         let is_relaxed = (wanted_offer.anonymity, anonymity) == (Anonymity::Required, Anonymity::Weak);
         if is_relaxed {
             wanted_offer.anonymity = anonymity;
+        }
+        if let Some(reason) = self.suspended.get(&id) {
+            wanted_offer.state = OfferState::Failed(reason.clone());
+            return;
         }
         if wanted_offer.offers == 1 || has_paused || is_relaxed {
             self.commands.extend(wanted_offer.to_command());
@@ -151,9 +160,30 @@ impl Offers {
             if let Some(at) = wanted_offer.retry_at {
                 self.retries.remove(&(at, id));
             }
-            self.wanted_offers.remove(&id);
             // Nobody waits for the answer.
-            self.commands.push(Command::Withdraw { token: 0, publication: id });
+            let withdrawal = Command::Withdraw { token: 0, publication: id };
+            self.commands.push(if wanted_offer.lingers { Command::Abandon { publication: id } } else { withdrawal });
+            self.wanted_offers.remove(&id);
+        }
+    }
+
+    /// Stops serving a publication until [`resume`](Self::resume), as if the node had gone. That also holds for later offers.
+    pub(super) fn suspend(&mut self, id: PublicationId, announcement: Announcement, reason: Failure) {
+        if self.suspended.insert(id, reason.clone()).is_none() {
+            self.commands.push(Command::Abandon { publication: id });
+        }
+        if let Some(wanted_offer) = self.wanted_offers.get_mut(&id) {
+            wanted_offer.retry_at.take().map(|at| self.retries.remove(&(at, id)));
+            wanted_offer.announcement = Some(announcement);
+            wanted_offer.set_state(OfferState::Failed(reason));
+        }
+    }
+
+    pub(super) fn resume(&mut self, id: PublicationId) {
+        if let Some(wanted_offer) = self.suspended.remove(&id).and_then(|_| self.wanted_offers.get_mut(&id)) {
+            (wanted_offer.since, wanted_offer.failures) = (self.clock.now(), 0);
+            wanted_offer.set_state(OfferState::Announcing);
+            self.commands.extend(wanted_offer.to_command());
         }
     }
 
@@ -184,9 +214,8 @@ impl Offers {
 
     /// Records the node's answer to a command. Returns whether a retry now waits for [`take_commands`](Self::take_commands).
     pub(super) fn on_answer(&mut self, token: Token, answer: Answer) -> bool {
-        let Some((id, wanted_offer)) =
-            self.tokens.get(&token).and_then(|id| Some((*id, self.wanted_offers.get_mut(id)?)))
-        else {
+        let id = self.tokens.get(&token).filter(|id| !self.suspended.contains_key(id));
+        let Some((id, wanted_offer)) = id.and_then(|id| Some((*id, self.wanted_offers.get_mut(id)?))) else {
             return false;
         };
         if let Some(at) = wanted_offer.retry_at.take() {

@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
+use tokio::sync::watch;
 
 use crate::address::OverlayAddr;
 use crate::budget::MemoryBudget;
@@ -71,6 +72,8 @@ pub(crate) struct Shared {
     /// The ports of the module `net`. Each lives as long as its listener or one of its connections.
     pub(crate) ports: Mutex<BTreeMap<PublicationId, Weak<dyn Any + Send + Sync>>>,
     pub(crate) connections: OpenConnections,
+    /// Notifies when the node's [state](crate::State) may have changed. It holds the time at which the machine last woke.
+    pub(crate) state_changes: watch::Sender<Option<Instant>>,
     /// When the node's time was 0.
     start: Instant,
     /// Makes the random choices of handles.
@@ -107,6 +110,7 @@ impl Shared {
             budget: config.budget.clone().unwrap_or_default(),
             ports: Mutex::default(),
             connections: OpenConnections::default(),
+            state_changes: watch::Sender::default(),
             start: config.clock.now(),
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),
@@ -140,6 +144,10 @@ impl Shared {
         self.waker.wake();
     }
 
+    pub(crate) fn notify_state_readers(&self) {
+        self.state_changes.send_modify(|_| {});
+    }
+
     /// Lets the behaviour run a task. If it has ended, the task is dropped.
     pub(crate) fn spawn(&self, task: BoxFuture<'static, ()>) {
         // Dropping a task may leave a note, so that happens outside the lock.
@@ -159,6 +167,7 @@ impl Shared {
         self.catalogue.lock().close();
         self.posts.lock().close();
         self.unsaved_posts.lock().close();
+        self.notify_state_readers();
     }
 }
 

@@ -88,7 +88,7 @@ impl Testnet {
 
 async fn start_and_join<T>(start: &Start<T>, builder: Builder) -> (Host, T) {
     let (host, own) = start(builder).await.unwrap_or_else(|error| panic!("a host cannot start: {error}"));
-    host.join(|| ()).await.unwrap_or_else(|error| panic!("a host cannot join: {error}"));
+    host.join_despite_refusal(|| ()).await.unwrap_or_else(|error| panic!("a host cannot join: {error}"));
     (host, own)
 }
 

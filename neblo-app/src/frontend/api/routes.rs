@@ -9,11 +9,11 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CodeRequest, CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed,
+    CodeRequest, CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeOptions, Exposed,
     FolderListing, FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, KeptConnection,
-    KnownFiles, LatestRequest, ListedCode, ListedPublication, ListedTransfer, ListedWish, NodeNeed, Paths, Peer,
-    Preferences, PublishEvent, PublishOptions, RefuseRequest, SearchOptions, Transfer, TransferId, UnexposeRequest,
-    UnpublishOptions, chooser, page, requests,
+    KnownFiles, LatestRequest, ListedCode, ListedExposure, ListedPublication, ListedTransfer, ListedWish, NodeNeed,
+    Paths, Peer, Preferences, PublishEvent, PublishOptions, RefuseRequest, SearchOptions, Transfer, TransferId,
+    UnexposeRequest, UnpublishOptions, chooser, page, requests,
     responses::{Answer, ErrorResponse, Events, stream_events},
     viewing,
 };
@@ -117,6 +117,7 @@ routes! {
 
     get "/v1/exposed" exposed: "Lists the exposed addresses",
     post "/v1/expose" expose: "Lets others reach a local address",
+    post "/v1/expose/pausing" expose: "Exposes too. A node that would ignore `pause` refuses this route",
     post "/v1/unexpose" unexpose: "Stops exposing an address",
     post "/v1/connect" connect: "Offers another node's service at a local address, until the caller disconnects",
     get "/v1/connections" connections: "Lists the services that the node keeps at local addresses",
@@ -267,11 +268,11 @@ async fn refuse_to_keep(State(service): State<Service>, Json(request): Json<Refu
     Ok(Json(service.keeper.refuse(request).await?))
 }
 
-async fn exposed(State(service): State<Service>) -> Json<Vec<Exposed>> {
-    Json(service.tunnels.exposed())
+async fn exposed(State(service): State<Service>) -> Json<Vec<ListedExposure>> {
+    Json(service.tunnels.list_exposures())
 }
 
-async fn expose(State(service): State<Service>, Json(request): Json<ExposeRequest>) -> Answer<Exposed> {
+async fn expose(State(service): State<Service>, Json(request): Json<ExposeOptions>) -> Answer<ListedExposure> {
     Ok(Json(service.tunnels.expose(request).await?))
 }
 

@@ -8,7 +8,7 @@ use neblo_platform::socket::IS_UNIX_SOCKET;
 
 use super::{Env, absolute};
 use crate::{
-    frontend::api::{Client, ExposeRequest, Exposed, UnexposeRequest},
+    frontend::api::{Client, ExposeOptions, ExposeRequest, Exposed, ListedExposure, Pause, UnexposeRequest},
     problem::Problem,
     streams::tunnel::Endpoint,
 };
@@ -16,8 +16,11 @@ use crate::{
 /// Let others use a local port, and print its link
 ///
 /// This works for a web site, ssh, git, a game server, or anything else that accepts TCP connections. Neither side
-/// learns where the other is. Only people with the link get in, and they can reach only this port. Up to 200 of them can
+/// sees the other's address. Only people with the link get in, and they can reach only this port. Up to 200 of them can
 /// use it at once.
+///
+/// A caller sees when the service is off, and who is online. So it is hidden only until its computer first goes off alone.
+/// With fewer than 4 people online, a caller can also tell who answers. --pause prevents that.
 ///
 /// The command returns once others can find the service. The link also works after a restart. To stop, run `neblo
 /// unpublish PORT`.
@@ -25,6 +28,7 @@ use crate::{
 #[command(after_help = "\
 Examples:
   neblo expose 8080
+  neblo expose 8080 --pause            take no new caller among fewer than 4
   neblo expose 22                      others run: neblo connect LINK 2222
   neblo expose --to unix:/run/app.sock")]
 pub(super) struct Expose {
@@ -37,19 +41,25 @@ pub(super) struct Expose {
     /// Continue even if the subgroup has fewer than 4 members, which hides little
     #[arg(long)]
     allow_weak: bool,
+    /// What to stop while fewer than 4 people are online; the choice is saved [default: never]
+    #[arg(long, value_name = "WHAT", num_args = 0..=1, require_equals = true, default_missing_value = "new-callers")]
+    #[arg(conflicts_with = "allow_weak")]
+    pause: Option<Pause>,
 }
 
 impl Expose {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let to = parse_endpoint(&self.to.or(self.port).unwrap_or_default())?;
         let request = ExposeRequest { to: to.to_string(), allow_weak: self.allow_weak };
+        let options = ExposeOptions { request, pause: self.pause };
+        let route = if self.pause.is_some() { "/v1/expose/pausing" } else { "/v1/expose" };
         let client = env.client_to_share(self.allow_weak).await?;
-        let exposed: Exposed =
-            env.say_if_slow("waiting until others can find the service", client.post("/v1/expose", &request)).await?;
-        if let Some(message) = &exposed.warning {
+        let listed: ListedExposure =
+            env.say_if_slow("waiting until others can find the service", client.post(route, &options)).await?;
+        for message in listed.exposed.warning.as_deref().into_iter().chain(warn_of_answering(&listed, self.pause)) {
             env.out.say(format_args!("warning: {message}"));
         }
-        env.out.data(&exposed, |exposed| exposed.link.clone());
+        env.out.data(&listed, |listed| listed.exposed.link.clone());
         if !env.out.json() {
             env.out.say("your friend runs: neblo connect LINK 9090");
         }
@@ -57,6 +67,19 @@ impl Expose {
             env.out.say(format_args!("note: nothing is listening at {to} yet"));
         }
         Ok(())
+    }
+}
+
+/// Warns if a service answers among few, and its user may not expect that. `typed` is the option of this command.
+fn warn_of_answering(listed: &ListedExposure, typed: Option<Pause>) -> Option<&'static str> {
+    match (listed.pause, listed.allows_weak) {
+        (Pause::Never, false) if typed.is_none() => Some(
+            "it goes on answering when fewer than 4 people are online, and a caller can then tell that it is you; --pause prevents that",
+        ),
+        (Pause::NewCallers | Pause::AllTraffic, true) => Some(
+            "it does not pause, because you have agreed to share among fewer than 4; to take that back, remove allow_weak from neblo.toml and restart",
+        ),
+        _ => None,
     }
 }
 

@@ -179,8 +179,10 @@ pub(super) async fn report_entry(out: Output, client: &Client) -> Result<(), Pro
     let deadline = Instant::now() + ENTERS_WITHIN;
     loop {
         let status: api::CommandStatus = client.get("/v1/status").await?;
-        let is_refused = status.circle.as_ref().is_some_and(api::Circle::needs_code);
-        if !is_refused && status.ring.as_ref().is_some_and(|ring| ring.successors > 0) {
+        let is_refused = status.circle.as_ref().is_some_and(|circle| circle.needs_code() || circle.is_turned_away);
+        // A full circle lets a node onto its ring, but into no subgroup.
+        let has_room = status.circle.is_none() || status.subgroup.as_ref().is_some_and(|subgroup| subgroup.members > 1);
+        if !is_refused && has_room && status.ring.as_ref().is_some_and(|ring| ring.successors > 0) {
             out.say(format_args!("you are in: {}", describe_circle(&status)));
             return Ok(());
         }

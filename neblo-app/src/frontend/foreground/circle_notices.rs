@@ -13,7 +13,15 @@ pub(crate) fn list_warnings(circle: &Circle) -> Vec<(&'static str, String)> {
         more => format!("{more} of your codes were"),
     };
     let overused = format!("{codes} used a second time, or by more than you invited; `neblo remove` shows which");
-    let all = [(circle.has_moved, "address", moved.to_owned()), (circle.overused_codes > 0, "codes", overused)];
+    let full = format!(
+        "the circle is full, so no further computer gets in; {} room for up to 150 with `subgroup_size = 150` in neblo.toml, and a restart",
+        if circle.is_founder { "make" } else { "its founder can make" }
+    );
+    let all = [
+        (circle.has_moved, "address", moved.to_owned()),
+        (circle.overused_codes > 0, "codes", overused),
+        (circle.is_full, "full", full),
+    ];
     all.into_iter().filter(|(is_due, ..)| *is_due).map(|(_, label, text)| (label, text)).collect()
 }
 

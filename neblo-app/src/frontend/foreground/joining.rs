@@ -55,7 +55,7 @@ impl Joiner {
     /// Joins the ring, and returns only on failure. The protocol rejoins by itself when it loses all neighbours.
     pub(crate) async fn keep_joined(self) -> Problem {
         let mut messages = Messages::new(self.data.clock().now());
-        let joined = match self.net.host().join(|| self.report_trouble(&mut messages)).await {
+        let joined = match self.net.host().join_despite_refusal(|| self.report_trouble(&mut messages)).await {
             Ok(joined) => joined,
             Err(error) => return NodeProblem::from(error).into(),
         };

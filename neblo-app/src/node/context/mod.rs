@@ -13,6 +13,7 @@
 
 mod batches;
 mod catalogue;
+mod catching_up;
 mod clock;
 pub(super) mod comeback;
 mod keepers;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use neblo_behaviour::Failure;
 use neblo_behaviour::protocol::{client::AnonymitySet, interface::Status};
 use neblo_behaviour::swarm::Details;
 
@@ -75,8 +76,17 @@ impl Context {
         if allow_weak || self.allows_weak() == Some(true) { LEAST_NODES } else { AnonymitySet::LEAST }
     }
 
+    /// Fails if the circle has no room for this computer. The node is then alone, however many are online.
+    pub(in crate::node) async fn check_room(&self) -> Result<(), NodeProblem> {
+        match self.handle().details().await.unwrap_or_default().exclusion {
+            Some(full @ Failure::CircleFull) => Err(failure::explain("get in", &full)),
+            _ => Ok(()),
+        }
+    }
+
     /// Fails if the network has too few nodes for `what` (as in "cannot search"). Waiting would not help, unless one has just left.
     pub(in crate::node) async fn check_nodes(&self, what: &str, allow_weak: bool) -> Result<(), NodeProblem> {
+        self.check_room().await?;
         let clock = self.clock();
         let began = clock.now();
         loop {

@@ -31,6 +31,10 @@ use crate::{
 const MAX_HITS_OF_LEADER: usize = 256;
 /// Time for which a search waits while the catalogue loads, even if it has hits already.
 const LOADS_WITHIN: Duration = Duration::from_secs(3);
+/// Time for which a search waits while the node catches up, for example after a sleep.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(8);
+const MAY_BE_OLD: &str =
+    "your node has been away, and has not caught up yet: new files may be missing, so search again in a moment";
 const ASKS_LEADERS: &str = "other computers read the words of this search, but not who typed them: some run an older version of \
                             NEBLO, or too much is shared to keep it all here";
 
@@ -86,6 +90,10 @@ impl Search {
         // Nobody sees a search at home, so one other node is enough.
         if !request.is_typing {
             self.node.check_nodes("search", true).await?;
+            let deadline = clock.now() + clamp_window(&request).min(CATCH_UP_TIMEOUT);
+            if !self.node.wait_for_current_catalogue(deadline).await {
+                let _reader_gone = events.send(SearchEvent::Warning { message: MAY_BE_OLD.to_owned() }.into()).await;
+            }
         }
         let began = clock.now();
         let mut found = Found {

@@ -56,7 +56,9 @@ impl Service {
             Err(Error::NoCircle) => return Ok((None, None)),
             described => described?,
         };
-        let trouble = explain_circle_trouble(&circle);
+        let no_room = self.node.check_room().await.err();
+        let is_turned_away = no_room.is_some();
+        let trouble = explain_circle_trouble(&circle).or(no_room);
         let described = model::Circle {
             is_founder: circle.is_founder,
             title: circle.title,
@@ -69,6 +71,8 @@ impl Service {
             is_recovering: circle.is_recovering,
             has_moved: circle.has_moved,
             overused_codes: circle.overused_codes,
+            is_full: circle.is_full,
+            is_turned_away,
         };
         Ok((Some(described), trouble))
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::net::{Address, Listener};
+use neblo_behaviour::net::{self, Address, Listener};
 use neblo_behaviour::protocol::interface::{Announcement, Failure};
 use neblo_behaviour::swarm::{Offer, OfferState};
 use parking_lot::{Mutex, MutexGuard};
@@ -17,7 +17,7 @@ use crate::{
         codes::connect::{ConnectLink, Password},
         metadata::Metadata,
     },
-    model::{self, ExposeRequest, UnexposeRequest},
+    model::{self, ExposeOptions, ListedExposure, Pause, UnexposeRequest},
     node::{failure, tunnels::Tunnels},
     problem::{Code, NextStep, NodeProblem},
     streams::tunnel::Endpoint,
@@ -41,11 +41,28 @@ struct Exposure {
     secret: [u8; 32],
     password: Password,
     allow_weak: bool,
+    #[serde(default)]
+    pause: Option<Pause>,
 }
 
 impl Exposure {
-    fn new(to: &Endpoint, allow_weak: bool) -> Self {
-        Self { to: to.to_string(), secret: rand::random(), password: rand::random(), allow_weak }
+    fn new(to: &Endpoint, allow_weak: bool, pause: Option<Pause>) -> Self {
+        Self { to: to.to_string(), secret: rand::random(), password: rand::random(), allow_weak, pause }
+    }
+
+    /// Takes the choices of a later command. Asking for a pause takes back an earlier consent.
+    fn update(&mut self, later: &Self) {
+        let asks_for_pause = later.pause.is_some_and(|pause| pause != Pause::Never);
+        self.allow_weak = later.allow_weak || self.allow_weak && !asks_for_pause;
+        self.pause = later.pause.or(self.pause);
+    }
+
+    fn choose_pause(&self) -> Option<net::Pause> {
+        match self.pause.filter(|_| !self.allow_weak)? {
+            Pause::Never => None,
+            Pause::NewCallers => Some(net::Pause::NewCallers),
+            Pause::AllTraffic => Some(net::Pause::AllTraffic),
+        }
     }
 
     fn link(&self, network: &str) -> ConnectLink {
@@ -65,18 +82,18 @@ impl Exposure {
 }
 
 /// An exposed address that is served.
-#[derive(Debug)]
 struct Exposed {
     exposure: Exposure,
     announcement: Announcement,
     /// `None` after a restart, until its random time has come or a command needs it.
     offer: Option<Offer>,
     server: Arc<TunnelServer>,
+    set_pause: Box<dyn Fn(Option<net::Pause>) + Send + Sync>,
 }
 
-impl std::fmt::Debug for Exposure {
+impl std::fmt::Debug for Exposed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Exposure").finish_non_exhaustive()
+        f.debug_struct("Exposed").finish_non_exhaustive()
     }
 }
 
@@ -124,14 +141,15 @@ impl Tunnels {
     }
 
     /// Exposes a local address, and returns once a leader knows the service. The same address keeps its link.
-    pub(crate) async fn expose(&self, request: ExposeRequest) -> Result<model::Exposed, NodeProblem> {
+    pub(crate) async fn expose(&self, options: ExposeOptions) -> Result<ListedExposure, NodeProblem> {
+        let ExposeOptions { request, pause } = options;
         let to: Endpoint = request.to.parse()?;
         if to.port() == Some(0) {
             return Err(NodeProblem::usage("no service has port 0").advise("name the port on which yours listens"));
         }
         let key = to.to_string();
         self.node.check_nodes("expose a service", request.allow_weak).await?;
-        let is_new = self.start_exposing(Exposure::new(&to, request.allow_weak))?;
+        let is_new = self.start_exposing(Exposure::new(&to, request.allow_weak, pause))?;
         // Stops exposing the address if this fails, or if the caller goes away.
         let guard = ExposeGuard { tunnels: self, key: &key, keep: !is_new };
         let (offer, stop) = self.offer_exposure(&key).ok_or_else(not_exposed)?;
@@ -140,17 +158,19 @@ impl Tunnels {
         drop(offer);
         self.save_exposures().await?;
         guard.keep();
-        let exposed = self.exposed().into_iter().find(|exposed| exposed.to == key).ok_or_else(not_exposed)?;
-        Ok(model::Exposed { warning: self.node.check_anonymity().await?, ..exposed })
+        let mut listed = self.list_exposures().into_iter().find(|it| it.exposed.to == key).ok_or_else(not_exposed)?;
+        listed.exposed.warning = self.node.check_anonymity().await?;
+        Ok(listed)
     }
 
-    /// Starts to serve an address. Returns false if it is exposed already. It may then accept weak anonymity from now on.
+    /// Starts to serve an address. Returns false if it is exposed already. It then takes the new choices.
     fn start_exposing(&self, exposure: Exposure) -> Result<bool, NodeProblem> {
         let to: Endpoint = exposure.to.parse()?;
         let announcement = exposure.announcement(&self.node.config().network)?;
         let mut all = self.exposures.lock();
         if let Some(existing) = all.get_mut(&exposure.to) {
-            existing.exposure.allow_weak |= exposure.allow_weak;
+            existing.exposure.update(&exposure);
+            (existing.set_pause)(existing.exposure.choose_pause());
             return Ok(false);
         }
         if all.len() >= MAX_EXPOSED {
@@ -162,8 +182,10 @@ impl Tunnels {
         let (handle, address) = (self.node.handle(), Address::new(announcement.key(), Some(exposure.password)));
         let listener = Listener::for_exposed_port(handle, &announcement, address).map_err(cannot)?;
         let server = Arc::new(TunnelServer::new(to, self.rates.clone(), handle.clock().clone()));
+        let set_pause = Box::new(listener.control_pause());
+        set_pause(exposure.choose_pause());
         tasks::spawn(server.clone().accept_tunnels(listener));
-        all.insert(exposure.to.clone(), Exposed { exposure, announcement, offer: None, server });
+        all.insert(exposure.to.clone(), Exposed { exposure, announcement, offer: None, server, set_pause });
         Ok(true)
     }
 
@@ -191,9 +213,16 @@ impl Tunnels {
 
     /// Lists the exposed addresses.
     pub(crate) fn exposed(&self) -> Vec<model::Exposed> {
+        self.list_exposures().into_iter().map(|listed| listed.exposed).collect()
+    }
+
+    /// Lists them with their choices.
+    pub(crate) fn list_exposures(&self) -> Vec<ListedExposure> {
         let describe = |exposed: &Exposed| {
             let state = exposed.offer.as_ref().map(Offer::state);
-            model::Exposed {
+            let pause = exposed.exposure.pause.unwrap_or_default();
+            let allows_weak = exposed.exposure.allow_weak || self.node.allows_weak() == Some(true);
+            let exposed = model::Exposed {
                 link: exposed.exposure.link(&self.node.config().network).to_string(),
                 to: exposed.exposure.to.clone(),
                 offered: state == Some(OfferState::Held),
@@ -203,7 +232,8 @@ impl Tunnels {
                 },
                 connections: exposed.server.connections(),
                 warning: None,
-            }
+            };
+            ListedExposure { exposed, pause, allows_weak }
         };
         self.exposures.lock().values().map(describe).collect()
     }
@@ -271,7 +301,7 @@ mod tests {
         let paths = Paths { return_within: 86_400, ..Paths::default() };
         let node = node_with(dir.path(), Config { paths, ..Config::default() }).await;
         let tunnels = &node.service.tunnels;
-        let exposure = Exposure::new(&Endpoint::Localhost(8080), true);
+        let exposure = Exposure::new(&Endpoint::Localhost(8080), true, None);
         let is_announced = async || tunnels.node.protocol_status().await.unwrap().publications == 1;
         let saved = serde_json::to_string(&[exposure]).unwrap();
         tunnels.node.store().set_setting(SETTING, &saved).unwrap();
@@ -280,8 +310,8 @@ mod tests {
         for _ in 0..100 {
             assert!(!is_announced().await);
         }
-        let (command, request) = (tunnels.clone(), ExposeRequest { to: "8080".into(), allow_weak: true });
-        tasks::spawn(async move { command.expose(request).await });
+        let (command, request) = (tunnels.clone(), model::ExposeRequest { to: "8080".into(), allow_weak: true });
+        tasks::spawn(async move { command.expose(ExposeOptions { request, pause: None }).await });
         let announced = async { while !is_announced().await {} };
         tokio::time::timeout(Duration::from_secs(20), announced).await.expect("in time");
     }

@@ -23,6 +23,9 @@ pub struct InviteOptions {
     /// A note that stays on this node.
     pub name: Option<String>,
     /// Number of people that it counts for. Only the founder may set it. Default: one.
+    ///
+    /// With 0, its computers count as the inviter's own. Use that for your second computer or program, or you would pass for two people.
+    /// The codes of other members always count so.
     pub people: Option<u8>,
 }
 
@@ -90,6 +93,8 @@ pub struct CircleStatus {
     pub has_moved: bool,
     /// Number of this node's codes that are [overused](IssuedCode::is_overused).
     pub overused_codes: usize,
+    /// Whether as many computers are online as the circle has room for. The founder can [raise](crate::Builder::raise_circle_limit) that.
+    pub is_full: bool,
 }
 
 impl Host {
@@ -162,6 +167,7 @@ impl Host {
     /// The network is no circle, or the host has stopped.
     pub async fn describe_circle(&self) -> Result<CircleStatus, Error> {
         let (own, status) = self.read_circle().await?;
+        let details = self.handle().details().await.map_err(Error::Protocol)?;
         let is_founder = own.find_founder_key(self.identity()).is_some();
         let is_overused =
             |code: &circle::KnownCode| own.is_inviter(self.identity(), &code.inviter) && is_overused(code);
@@ -171,6 +177,7 @@ impl Host {
             people_known: status.people_known,
             is_removed: status.is_removed,
             is_latecomer: status.is_latecomer,
+            is_full: details.members.len() >= details.member_limit,
             has_new_identity: !own.is_for(self.identity()),
             needs_recovery_text: is_founder && !own.has_recovery_text,
             is_recovering: own.addresses_to_try.is_some() && status.nodes.is_empty(),
@@ -279,24 +286,6 @@ impl Host {
         };
         self.change_circle_aside(mark).await.map(drop)
     }
-
-    /// Closes the code with this number. Everybody who has come through it stays, even if they are away now. Nobody else gets in.
-    ///
-    /// Members of release 0.2 still accept the code.
-    ///
-    /// # Errors
-    ///
-    /// As for [`remove`](Self::remove).
-    pub async fn close_code(&self, number: usize) -> Result<(), Error> {
-        let (own, status) = self.read_circle().await?;
-        let (code, (key, chain)) = own.find_numbered(self.identity(), number)?;
-        let known = find_known(&status, chain.member(), &code);
-        if known.is_closed || known.is_removed {
-            return Ok(());
-        }
-        let closing = circle::sign_closing(&key, &chain, code, &known.members, self.clock().unix_seconds());
-        self.handle().add_closing(closing).await.map_err(Error::Protocol)
-    }
 }
 
 impl Circle {
@@ -311,7 +300,11 @@ impl Circle {
     }
 
     /// Returns the code with this number, and its signer.
-    fn find_numbered(&self, identity: &Keypair, number: usize) -> Result<(CodeKey, (Keypair, Chain)), Error> {
+    pub(super) fn find_numbered(
+        &self,
+        identity: &Keypair,
+        number: usize,
+    ) -> Result<(CodeKey, (Keypair, Chain)), Error> {
         let code = number.checked_sub(1).and_then(|index| self.codes.get(index)).ok_or(Error::UnknownCode)?;
         Ok((code.read_key(), self.find_signer(identity, code.is_founders)?))
     }
@@ -323,7 +316,7 @@ impl Circle {
     }
 }
 
-fn find_known(status: &circle::CircleStatus, inviter: &[u8], key: &CodeKey) -> circle::KnownCode {
+pub(super) fn find_known(status: &circle::CircleStatus, inviter: &[u8], key: &CodeKey) -> circle::KnownCode {
     status.codes.iter().find(|code| code.key == *key && code.inviter == inviter).cloned().unwrap_or_default()
 }
 

@@ -1,6 +1,7 @@
 //! Networks, and circles: networks for invited people only.
 
 mod addresses;
+mod closing;
 mod codes;
 mod peers;
 mod recovery;

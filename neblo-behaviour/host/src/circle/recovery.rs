@@ -14,7 +14,7 @@ use crate::{error::Error, host::Host, saved_state::SavedState};
 
 impl Circle {
     /// Returns the founder's key, if this node has founded the circle or has recovered it.
-    pub(super) fn find_founder_key(&self, identity: &Keypair) -> Option<Keypair> {
+    pub(crate) fn find_founder_key(&self, identity: &Keypair) -> Option<Keypair> {
         let founder = self.read_chain().ok()?.founder;
         let keys = [Some(identity.clone()), self.founder_key.as_ref().and_then(FounderKey::to_keypair)];
         keys.into_iter().flatten().find(|key| key.public().encode_protobuf() == *founder)

@@ -45,7 +45,7 @@ pub(super) async fn watch_circle(host: Weak<Inner>) {
             stale = before;
         }
         stale.retain(|old| connected.iter().any(|peer| (peer.id, peer.since) == (old.id, old.since)));
-        let mut result = host.look_for_circle(look % LOOKS_PER_DIAL == 0).await;
+        let mut result = host.look_for_circle(look % LOOKS_PER_DIAL == 0).await.and(host.date_closings().await);
         if look > 0 || !host.has_known_addresses() {
             result = result.and(host.review_addresses(addresses.clone(), stale.is_empty()).await);
         }

@@ -4,9 +4,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt;
 use libp2p::Multiaddr;
 use neblo_behaviour::swarm::address::is_circuit;
-use neblo_behaviour::{Handle, protocol::interface::Failure};
+use neblo_behaviour::{Failure, Handle, State};
 
 use super::{Host, Request, Shared, circle_watch::watch_circle};
 use crate::address::find_peer;
@@ -21,6 +22,8 @@ const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// Time for nodes on the home network to answer. mDNS queries reach them within a second.
 const NEIGHBOURS_WITHIN: Duration = Duration::from_secs(3);
+/// Time for which a refused node goes on trying. A member may vouch that it came before its code was closed.
+const VOUCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How a host has got onto a ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,10 +43,44 @@ impl Host {
     /// It tries until it succeeds, because the others may be off for long. During each attempt it calls `on_wait` once a second. A program
     /// may then tell its user about the [`dial_failures`](Self::dial_failures).
     ///
+    /// `Ok` means that the node is on a ring. [`Handle::states`] tells whether enough people are online, and whether the circle has room.
+    ///
     /// # Errors
     ///
-    /// The host has stopped.
-    pub async fn join(&self, mut on_wait: impl FnMut()) -> Result<Joined, Error> {
+    /// - [`Protocol`](Error::Protocol) with [`CodeRefused`](Failure::CodeRefused) or [`Removed`](Failure::Removed): the node needs a new code.
+    /// - [`Stopped`](Error::Stopped): the host has stopped.
+    pub async fn join(&self, on_wait: impl FnMut()) -> Result<Joined, Error> {
+        let (mut refusal, mut states) = (pin!(self.wait_for_refusal()), self.handle().states());
+        let joined = tokio::select! {
+            biased;
+            joined = self.join_despite_refusal(on_wait) => joined?,
+            error = &mut refusal => return Err(error),
+        };
+        tokio::select! {
+            biased;
+            error = refusal => Err(error),
+            () = async { while states.next().await.and_then(find_refusal).is_some() {} } => Ok(joined),
+        }
+    }
+
+    /// Waits until the circle has refused this node for some time, or the node has stopped.
+    async fn wait_for_refusal(&self) -> Error {
+        let (mut states, mut refusal) = (self.handle().states(), None);
+        loop {
+            match (
+                self.clock().timeout(refusal.as_ref().map_or(Duration::MAX, |_| VOUCH_TIMEOUT), states.next()).await,
+                refusal,
+            ) {
+                (Ok(Some(state)), _) => refusal = find_refusal(state),
+                (Err(_), Some(refusal)) => return Error::Protocol(refusal),
+                _ => return Error::Stopped,
+            }
+        }
+    }
+
+    /// Joins like [`join`](Self::join), but goes on trying with a refused code. A removed member still hands over its revocations.
+    #[doc(hidden)]
+    pub async fn join_despite_refusal(&self, mut on_wait: impl FnMut()) -> Result<Joined, Error> {
         let (bootstrap, shared) = (&self.membership().bootstrap, &self.0.shared);
         let naming = name_new_peers(self.handle().clone(), shared.clone(), bootstrap.clone());
         tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(naming));
@@ -148,6 +185,14 @@ impl Host {
         let mut all = [self.membership().bootstrap, self.0.shared.lock().list_found(), known].concat();
         all.retain(|address| find_peer(address) != Some(self.peer_id()));
         all
+    }
+}
+
+fn find_refusal(state: State) -> Option<Failure> {
+    match state {
+        State::CodeRefused => Some(Failure::CodeRefused),
+        State::Removed => Some(Failure::Removed),
+        _ => None,
     }
 }
 

@@ -8,6 +8,7 @@ use crate::backoff::Backoff;
 use crate::catalogue_rpc::{CatalogueMessage, Digest, Follow, Overview, ShelfHead};
 use crate::context::{Contact, Peer, Time};
 use crate::hashing::{finish, hasher};
+use crate::interface::CatalogueState;
 
 /// Pauses between requests that the leader does not answer. The longest one is also the interval at which a member compares its heads.
 const ASK_AGAIN: Backoff = Backoff { first: Duration::from_millis(400), longest: Duration::from_secs(900) };
@@ -23,6 +24,15 @@ pub(super) struct Following<P> {
     has_answered: bool,
     /// Requests since the last answer.
     unanswered: u32,
+    freshness: Freshness,
+}
+
+/// How far a member has got since it met its leader, or met it again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Freshness {
+    AwaitsHeads,
+    AwaitsPages,
+    Current,
 }
 
 impl<P> Following<P> {
@@ -55,6 +65,7 @@ impl<P: Peer> Catalogue<P> {
             since: ctx.now,
             has_answered: false,
             unanswered: 0,
+            freshness: Freshness::AwaitsHeads,
         });
         self.ask_for_heads(ctx);
     }
@@ -62,8 +73,22 @@ impl<P: Peer> Catalogue<P> {
     /// Asks the leader for its heads at once, if it is this peer. News may have been lost with a connection to it.
     pub fn on_reconnected(&mut self, ctx: &mut CatalogueCtx<'_, P>, peer: P) {
         if let Some(following) = self.following.as_mut().filter(|following| following.leader.peer == peer) {
-            following.unanswered = 0;
+            (following.unanswered, following.freshness) = (0, Freshness::AwaitsHeads);
             self.ask_for_heads(ctx);
+        }
+    }
+
+    /// Returns whether this member still loads what has changed while it did not hear from its leader.
+    pub(crate) fn is_behind(&self) -> bool {
+        let is_behind = |following: &Following<P>| following.freshness != Freshness::Current;
+        self.state != CatalogueState::Partial && self.following.as_ref().is_some_and(is_behind)
+    }
+
+    pub(super) fn update_freshness(&mut self) {
+        if let Some(following) = self.following.as_mut().filter(|it| it.freshness == Freshness::AwaitsPages)
+            && self.shards.values().all(|shard| shard.head.is_none() || shard.is_settled())
+        {
+            following.freshness = Freshness::Current;
         }
     }
 
@@ -91,6 +116,7 @@ impl<P: Peer> Catalogue<P> {
         following.has_answered = true;
         if overview.subgroups.iter().all(has_head) {
             following.unanswered = 0;
+            following.freshness = following.freshness.max(Freshness::AwaitsPages);
             self.timers.set(ctx, ASK_AGAIN.longest, CatalogueTimer::Follow);
         } else {
             self.timers.set(ctx, ASK_AGAIN.after(following.unanswered), CatalogueTimer::Follow);

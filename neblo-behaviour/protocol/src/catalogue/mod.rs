@@ -230,6 +230,7 @@ impl<P: Peer> Catalogue<P> {
         }
         self.ask_for_missing(ctx);
         self.update_overview(ctx);
+        self.update_freshness();
         let state = self.find_state(ctx.now);
         if self.is_followed && std::mem::replace(&mut self.state, state) != state {
             ctx.out.emit(CatalogueEvent::Application(Event::CatalogueState(state)));

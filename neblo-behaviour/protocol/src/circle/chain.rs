@@ -41,6 +41,7 @@ record! {
 }
 
 record! {
+    @secret
     /// The secret part of an invitation to a circle.
     pub struct Invite {
         1 => inviter: Chain,

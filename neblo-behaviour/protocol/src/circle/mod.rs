@@ -13,6 +13,7 @@
 //! |---|---|
 //! | proves who invited it, and takes codes back | `chain` |
 //! | closes a code, and keeps those who came through it | `closing` |
+//! | lets more computers be online at once | `size_limit` |
 //! | counts people instead of nodes | `people` |
 //! | keeps the passes of others, the removals and the closings | `roster` |
 //!
@@ -22,6 +23,7 @@ mod chain;
 mod closing;
 mod people;
 mod roster;
+mod size_limit;
 #[cfg(test)]
 mod tests;
 
@@ -33,6 +35,7 @@ pub(crate) use closing::{ClosingList, ClosingMessage, ClosingRecord, CompareClos
 #[doc(hidden)]
 pub use people::{Party, People};
 pub(crate) use roster::{Refused, Roster};
+pub(crate) use size_limit::SizeLimit;
 
 /// The network hash of every circle. Anybody who connects can read it, so it tells them nothing.
 pub const CIRCLE_HASH: &str = "0000000000000000";

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::chain::{BranchId, Chain, CodeKey, Pass, Removal};
 use super::closing::{Arrival, ClosingRecord, Closings, CodeId, MAX_ARRIVALS, MAX_CLOSINGS, list_codes, name_identity};
 use super::people::{Lineage, People};
-use super::{Circle, CircleStatus, KnownCode, KnownNode};
+use super::{Circle, CircleStatus, KnownCode, KnownNode, SizeLimit};
 use crate::codec::{Blob, List, from_bytes, record, to_bytes};
 use crate::context::{Contact, Peer};
 use crate::hashing::{finish, hasher};
@@ -31,6 +31,7 @@ record! {
         2 => friends: List<Pass<P>, MAX_FRIENDS>,
         3 => closings: List<ClosingRecord, MAX_CLOSINGS>,
         4 => arrivals: List<Arrival, MAX_ARRIVALS>,
+        5 => size_limit: Option<SizeLimit>,
     }
 }
 
@@ -61,6 +62,7 @@ pub(crate) struct Roster<P> {
     closings: Closings,
     /// Whether one of this node's own codes was closed before it came.
     is_latecomer: bool,
+    size_limit: Option<SizeLimit>,
 }
 
 impl<P: Peer> Roster<P> {
@@ -69,13 +71,23 @@ impl<P: Peer> Roster<P> {
         let mut people = People::default();
         people.insert(me, &circle.chain);
         let (passes, removals, closings) = (BTreeMap::new(), BTreeMap::new(), Closings::default());
-        let mut roster =
-            Self { me, chain: circle.chain.clone(), passes, people, removals, closings, is_latecomer: false };
-        if let Ok(SavedRoster { removals, friends, closings, arrivals }) = from_bytes::<SavedRoster<P>>(&circle.memory)
+        let mut roster = Self {
+            me,
+            chain: circle.chain.clone(),
+            passes,
+            people,
+            removals,
+            closings,
+            is_latecomer: false,
+            size_limit: None,
+        };
+        if let Ok(SavedRoster { removals, friends, closings, arrivals, size_limit }) =
+            from_bytes::<SavedRoster<P>>(&circle.memory)
         {
             removals.iter().for_each(|removal| _ = roster.add_removal(keys, removal));
             arrivals.into_inner().into_iter().for_each(|arrival| roster.closings.add_arrival(arrival));
             closings.iter().for_each(|record| _ = roster.add_closing(keys, record));
+            size_limit.into_iter().for_each(|limit| _ = roster.add_size_limit(keys, limit));
             roster.closings.update();
             roster.is_latecomer = roster.closings.find_closed(&roster.chain).is_some();
             for pass in friends.into_inner() {
@@ -83,6 +95,8 @@ impl<P: Peer> Roster<P> {
                 let seen = pass.issued;
                 let _refused = roster.add_pass(keys, pass, seen);
             }
+        } else if !circle.memory.is_empty() {
+            tracing::warn!(target: "neblo", "the saved circle is damaged: this node learns the removals again from the first member that it meets");
         }
         roster
     }
@@ -96,6 +110,7 @@ impl<P: Peer> Roster<P> {
             friends: List::chop(friends),
             closings: List::chop(self.closings().cloned().collect()),
             arrivals: List::chop(self.closings.arrivals().cloned().collect()),
+            size_limit: self.size_limit.clone(),
         })
     }
 
@@ -267,6 +282,30 @@ impl<P: Peer> Roster<P> {
         self.is_latecomer
     }
 
+    /// Returns whether this node's own code was taken back, or was closed before it came.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.refuses(&self.chain)
+    }
+
+    pub(crate) fn size_limit(&self) -> Option<&SizeLimit> {
+        self.size_limit.as_ref()
+    }
+
+    /// Signs and adds a limit, if this node is the founder's.
+    pub(crate) fn state_size_limit(&mut self, keys: &dyn Keys<P>, members: usize) {
+        SizeLimit::sign(keys, &self.chain, members).map(|limit| self.add_size_limit(keys, limit));
+    }
+
+    /// Checks and adds a limit. Returns false if it is invalid, or no larger than the known one.
+    pub(crate) fn add_size_limit(&mut self, keys: &dyn Keys<P>, limit: SizeLimit) -> bool {
+        let is_larger = self.size_limit.as_ref().is_none_or(|known| known.members < limit.members);
+        let is_good = is_larger && limit.by.founder == self.chain.founder && limit.is_valid(keys);
+        if is_good {
+            self.size_limit = Some(limit);
+        }
+        is_good
+    }
+
     /// Returns whether a code of this chain was taken back, or was closed before its member came.
     pub(super) fn refuses(&self, chain: &Chain) -> bool {
         self.find_removal(chain).is_some() || self.closings.find_closed(chain).is_some()
@@ -306,7 +345,7 @@ impl<P: Peer> Roster<P> {
             is_here: here.contains(peer),
         };
         CircleStatus {
-            is_removed: self.refuses(&self.chain),
+            is_removed: self.is_removed(),
             is_latecomer: self.is_latecomer && self.find_removal(&self.chain).is_none(),
             codes: self.describe_codes(),
             people_here: self.people.count(here.iter().copied().chain([self.me])),

@@ -151,6 +151,18 @@ impl<P: Peer> Client<P> {
         }
     }
 
+    /// Forgets a publication, and tells no leader.
+    pub(crate) fn abandon(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId) {
+        let Some(publication) = self.publications.remove(id) else { return };
+        // The answer to one of these would cause a withdrawal.
+        for request in self.unanswered.values_mut() {
+            request.registrations.retain(|registration| *registration != publication.registration);
+        }
+        for token in publication.tokens {
+            ctx.emit(ClientEvent::Answer(token, Answer::Failed(Failure::Gone)));
+        }
+    }
+
     /// Cancels a command that waits for an announcement.
     ///
     /// The application then counts the publication as not announced. So the client withdraws it, unless a leader already holds it

@@ -227,12 +227,26 @@ impl<T: Wire> Wire for Arc<T> {
 }
 
 /// Defines a struct and its wire form: a CBOR map from the given integers to its fields.
+///
+/// After `@secret`, its `Debug` prints only its name.
 macro_rules! record {
-    ($(#[$meta:meta])* $vis:vis struct $name:ident $(<$p:ident>)? {
+    ($(#[$meta:meta])* $vis:vis struct $($rest:tt)*) => {
+        $crate::codec::record! { @define $(#[$meta])* #[derive(Debug)] $vis struct $($rest)* }
+    };
+    (@secret $(#[$meta:meta])* $vis:vis struct $name:ident $fields:tt) => {
+        $crate::codec::record! { @define $(#[$meta])* $vis struct $name $fields }
+
+        impl std::fmt::Debug for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.debug_struct(stringify!($name)).finish_non_exhaustive()
+            }
+        }
+    };
+    (@define $(#[$meta:meta])* $vis:vis struct $name:ident $(<$p:ident>)? {
         $($(#[$fmeta:meta])* $key:literal => $field:ident : $ty:ty),* $(,)?
     }) => {
         $(#[$meta])*
-        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        #[derive(Clone, PartialEq, Eq, Hash)]
         $vis struct $name $(<$p>)? {
             $($(#[$fmeta])* #[doc = concat!("\n\nKey ", stringify!($key), ".")] pub $field: $ty),*
         }

@@ -46,10 +46,10 @@ pub enum Failure {
     /// The subgroup is too small to hide this node.
     #[error(
         "only {members} subgroup members, anonymity needs at least 4: wait for more peers, or allow weak anonymity, which lets the \
-         others tell what you do"
+         others tell what you do; in a circle, all computers behind one of the founder's invitation codes count as one"
     )]
     TooWeak {
-        /// Current number of members.
+        /// Current number of members. In a circle, it counts people.
         members: usize,
     },
     /// The node is not a member of a ring.
@@ -108,6 +108,18 @@ pub enum Failure {
     /// A holder may have the post, and has not confirmed its withdrawal.
     #[error("the post may still appear: a member that may hold it has not confirmed the withdrawal")]
     Unconfirmed,
+    /// This node's code was closed or taken back before it came.
+    #[error("the circle refuses this code, because it was closed or taken back: ask for a new one")]
+    CodeRefused,
+    /// Somebody has taken back a code through which this member came.
+    #[error("this node was removed from its circle: ask for a new code")]
+    Removed,
+    /// As many computers are online as the circle has room for.
+    #[error(
+        "the circle is full: this node gets in when another computer goes offline, or when the founder raises the limit, which is 75 \
+         by default and 150 at most"
+    )]
+    CircleFull,
 }
 
 impl Failure {
@@ -137,8 +149,11 @@ impl Failure {
             | Self::NoBootstrap
             | Self::TooWeak { .. }
             | Self::TooFew { .. }
+            | Self::CircleFull
             | Self::LeadsAlone => (ErrorKind::NetworkUnreachable, true),
-            Self::Refused | Self::Suppressed | Self::ServerIsFirstRelay => (ErrorKind::PermissionDenied, false),
+            Self::Refused | Self::Suppressed | Self::ServerIsFirstRelay | Self::CodeRefused | Self::Removed => {
+                (ErrorKind::PermissionDenied, false)
+            }
             Self::NoReceiver | Self::NoCircle | Self::OldLeader => (ErrorKind::Unsupported, false),
             Self::Invalid(_) => (ErrorKind::InvalidInput, false),
             Self::StreamRefused(Refusal::Protocol) | Self::ClocksDiffer => (ErrorKind::InvalidData, false),

@@ -254,4 +254,6 @@ pub enum Command<P> {
         /// How long a handover to a holder may wait for the moment of a cover handover. It adds to the ten seconds.
         max_wait: Duration,
     },
+    /// Stop serving a publication as if this node had gone. In a circle, its row stays for days (design D31). No answer follows.
+    Abandon { publication: PublicationId },
 }

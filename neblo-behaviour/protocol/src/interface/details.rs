@@ -23,4 +23,18 @@ pub struct Details {
     pub holders: Vec<Vec<u8>>,
     /// Batches in a row at whose time this holder was off. It has lost nothing, but its posts appear late.
     pub missed_batches: u64,
+    /// Members at which its subgroup is full, if this node leads it.
+    pub member_limit: usize,
+    /// People in its subgroup, if the network is a circle.
+    #[doc(hidden)]
+    pub people: Option<usize>,
+    /// Whether the application accepts weak anonymity for all its commands.
+    #[doc(hidden)]
+    pub allows_weak: bool,
+    /// Why its circle keeps it out.
+    #[doc(hidden)]
+    pub exclusion: Option<super::Failure>,
+    /// Whether it still loads the catalogue or the posts, after it has met its leader.
+    #[doc(hidden)]
+    pub is_behind: bool,
 }

@@ -36,6 +36,7 @@ record! {
 }
 
 record! {
+    @secret
     /// Takes the place of a post. It has the same id only if its secret is right, so anybody can check it without the post.
     pub(crate) struct Withdrawal {
         1 => topic: Blob<MAX_TOPIC>,

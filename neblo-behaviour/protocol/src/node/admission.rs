@@ -6,7 +6,7 @@ use derive_where::derive_where;
 
 use super::{AnyFrame, Frame, Node, Output, PrivateFrame, Step, part};
 use crate::codec::to_bytes;
-use crate::context::Peer;
+use crate::context::{Contact, Peer};
 use crate::interface::Event;
 use crate::ring::RingMessage;
 use crate::subgroup::SubgroupMessage;
@@ -83,11 +83,17 @@ impl<P: Peer> Node<P> {
             && self.ring.successors().iter().all(|member| member.contact.peer != from)
     }
 
-    pub(super) fn send_closing_messages(&mut self, step: &mut Step<'_, P>) {
+    pub(super) fn send_circle_messages(&mut self, step: &mut Step<'_, P>) {
         for (to, message) in self.subgroups.take_closing_messages() {
-            let frame = PrivateFrame::Closing(message);
-            Self::emit(step, Event::SendFrame { to, lane: frame.lane(), frame: to_bytes(&frame) });
+            Self::send_private(step, to, &PrivateFrame::Closing(message));
         }
+        for (to, limit) in self.subgroups.take_size_limit_messages() {
+            Self::send_private(step, to, &PrivateFrame::SizeLimit(limit));
+        }
+    }
+
+    pub(super) fn send_private(step: &mut Step<'_, P>, to: Contact<P>, frame: &PrivateFrame) {
+        Self::emit(step, Event::SendFrame { to, lane: frame.lane(), frame: to_bytes(frame) });
     }
 
     /// Handles the frames that have waited for a peer's pass.

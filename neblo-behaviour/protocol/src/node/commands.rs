@@ -73,6 +73,12 @@ impl<P: Peer> Node<P> {
             | Command::DirectoryAnswer { .. }
             | Command::FollowCatalogue { .. }
             | Command::ReplayRows => self.mechanism.on_command(self, step, command),
+            Command::Abandon { publication } if self.config.circle.is_some() && !self.config.path_policy.is_paper() => {
+                part!(self, step, over_paths | ctx | self.client.abandon(ctx, publication));
+                self.call_open_client(step, |client, ctx| client.abandon(ctx, publication));
+            }
+            // There, a row goes with its publisher anyway.
+            Command::Abandon { publication } => self.on_command(step, Command::Withdraw { token: 0, publication }),
             Command::Status { token } => {
                 let status = self.status();
                 Self::answer(step, token, Answer::Status(Box::new(status)));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::circle::ClosingMessage;
+use crate::circle::{ClosingMessage, SizeLimit};
 use crate::codec::{Pieces, WireError, choice, encoded_len, from_bytes, from_shared, record, to_bytes, to_pieces};
 use crate::connectivity::ConnectivityReport;
 use crate::context::{Addresses, Peer};
@@ -69,6 +69,11 @@ choice! {
     }
 }
 
+record! {
+    /// Asks the receiver to take no first relay from the sender, who would see both ends of a stream to its own service.
+    pub(crate) struct OpenServer {}
+}
+
 choice! {
     /// A message that [`Frame`] cannot hold. Receivers try this type first, so it may take over a released kind.
     pub(crate) enum PrivateFrame {
@@ -78,13 +83,17 @@ choice! {
         9 => Closing(ClosingMessage),
         /// Posts of a circle.
         10 => Topics(TopicMessage),
+        /// The founder's limit on the members of a circle.
+        11 => SizeLimit(SizeLimit),
+        /// The sender serves without hiding.
+        12 => OpenServer(OpenServer),
     }
 }
 
 impl PrivateFrame {
     pub(super) fn lane(&self) -> Lane {
         match self {
-            Self::Connectivity(_) | Self::Closing(_) => Lane::Urgent,
+            Self::Connectivity(_) | Self::Closing(_) | Self::SizeLimit(_) | Self::OpenServer(_) => Lane::Urgent,
             Self::Topics(_) => Lane::App,
         }
     }

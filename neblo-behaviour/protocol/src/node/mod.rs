@@ -258,6 +258,8 @@ pub struct Node<P: Peer> {
     allows_weak: bool,
     /// Members that the application wants no first relay from.
     avoided_by_application: Vec<P>,
+    /// Members that have said that they serve without hiding.
+    open_servers: BTreeSet<P>,
     /// All members of this peer's subgroups, in order.
     fellow_members: Vec<P>,
     held_frames: HeldFrames<P>,
@@ -336,6 +338,7 @@ impl<P: Peer> Node<P> {
             guest_for_now: false,
             allows_weak: false,
             avoided_by_application: Vec::new(),
+            open_servers: BTreeSet::new(),
             fellow_members: Vec::new(),
             held_frames: HeldFrames::default(),
             leaders_changed_at: Time(0),
@@ -374,6 +377,7 @@ impl<P: Peer> Node<P> {
                 self.on_reconnected(step, peer);
                 self.resume_catalogue(step, peer);
                 self.resume_topics(step, peer);
+                self.tell_of_open_service(step, |member| member == peer);
             }
             Input::Remote { peer, address } => {
                 self.paths.record_connection(&address);
@@ -425,7 +429,7 @@ impl<P: Peer> Node<P> {
         }
         self.pass_events(step);
         self.watch_leaders(step);
-        self.send_closing_messages(step);
+        self.send_circle_messages(step);
     }
 
     /// Handles the bytes of a private frame.
@@ -454,6 +458,10 @@ impl<P: Peer> Node<P> {
             AnyFrame::Private(PrivateFrame::Topics(message)) => {
                 part!(self, step, |ctx| self.topics.on_message(ctx, from, message));
             }
+            AnyFrame::Private(PrivateFrame::SizeLimit(limit)) => {
+                part!(self, step, |ctx| self.subgroups.on_size_limit(ctx, from, limit));
+            }
+            AnyFrame::Private(PrivateFrame::OpenServer(_)) => self.record_open_server(step, from),
         }
     }
 

@@ -1,7 +1,11 @@
 //! Publishes and connects without hiding this node. A second client does that, over the open path.
+//!
+//! A first relay that is also the server sees both ends. So such a node tells all members, and they take no first relay from it. They do
+//! that whether they call it or not. A change just before a call would name the caller.
 
+use super::frame::OpenServer;
 use super::sink::{NodeSink, OpenClientSink};
-use super::{Node, Step};
+use super::{Node, PrivateFrame, Step};
 use crate::client::{AnonymitySet, Client};
 use crate::context::Peer;
 use crate::interface::{Announcement, Event, Hit, Purpose, Token};
@@ -9,6 +13,8 @@ use crate::path::{OpenPathEvent, PathUserCtx};
 
 /// The open client hides nothing, so any subgroup is large enough.
 const ANY_SET: AnonymitySet = AnonymitySet { known: true, members: AnonymitySet::LEAST };
+/// Most open servers that a node remembers: more than a list has members. Those outside its lists then make way.
+const MAX_OPEN_SERVERS: usize = 512;
 
 impl<P: Peer> Node<P> {
     pub(super) fn call_open_client<T>(
@@ -26,9 +32,43 @@ impl<P: Peer> Node<P> {
 
     pub(super) fn announce_openly(&mut self, step: &mut Step<'_, P>, token: Token, announcement: Announcement) {
         self.prepare_anonymity_set(step);
+        let is_first = self.open_client.publications().0 == 0;
         let announced =
             self.call_open_client(step, |client, ctx| client.announce(ctx, ANY_SET, token, true, announcement));
         Self::answer_failure(step, token, announced);
+        self.tell_of_open_service(step, |_| is_first);
+    }
+
+    /// Tells these members that this node serves without hiding, if it does.
+    pub(super) fn tell_of_open_service(&self, step: &mut Step<'_, P>, is_meant: impl Fn(P) -> bool) {
+        if self.open_client.publications().0 == 0 {
+            return;
+        }
+        let members = self.subgroups.memberships().flat_map(|membership| membership.list.members.iter());
+        for member in members.map(|member| &member.contact).filter(|it| it.peer != self.me.peer && is_meant(it.peer)) {
+            Self::send_private(step, member.clone(), &PrivateFrame::OpenServer(OpenServer {}));
+        }
+    }
+
+    /// Records an open server. Its frame may come before the list that has it.
+    pub(super) fn record_open_server(&mut self, step: &mut Step<'_, P>, server: P) {
+        if self.open_servers.len() >= MAX_OPEN_SERVERS {
+            self.open_servers.retain(|server| self.fellow_members.binary_search(server).is_ok());
+        }
+        if self.open_servers.insert(server) && self.fellow_members.binary_search(&server).is_ok() {
+            self.avoid_first_relays(step);
+        }
+    }
+
+    /// Tells new members of this node's open service, and forgets the servers that have left. `before` are the former members, in order.
+    pub(super) fn update_open_servers(&mut self, step: &mut Step<'_, P>, before: &[P]) {
+        self.tell_of_open_service(step, |member| before.binary_search(&member).is_err());
+        let [was_member, is_member] =
+            [before, &self.fellow_members].map(|all| move |it: &P| all.binary_search(it).is_ok());
+        if self.open_servers.iter().any(|server| was_member(server) != is_member(server)) {
+            self.open_servers.retain(|server| is_member(server) || !was_member(server));
+            self.avoid_first_relays(step);
+        }
     }
 
     pub(super) fn connect_openly(&mut self, step: &mut Step<'_, P>, token: Token, hit: &Hit) {

@@ -12,12 +12,15 @@
 
 use std::time::Duration;
 
+use derive_where::derive_where;
+
 use super::{Frame, Timer};
 use crate::context::Contact;
 use crate::interface::{Answer, Event, Lane, PublicationId, Refusal, StreamHeader, Token, Verdict};
 
 /// An output of a node: something to carry out.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
+#[derive_where(Debug; P)]
 #[allow(missing_docs, reason = "some fields explain themselves")]
 pub enum Output<P> {
     /// Send a frame. Dial the peer first if it is not connected and has known addresses.
@@ -74,6 +77,7 @@ pub enum Output<P> {
         /// The publication that the requester wants.
         publication: PublicationId,
         /// The secret half of the publication's X25519 key.
+        #[derive_where(skip)]
         secret: [u8; 32],
     },
     /// Open a stream to deliver a publication, under the paper's policy. The application gets it like a requested one.
@@ -86,6 +90,7 @@ pub enum Output<P> {
         header: StreamHeader,
         publication: PublicationId,
         /// The secret half of the publication's X25519 key.
+        #[derive_where(skip)]
         secret: [u8; 32],
     },
     /// Hand the stream to the `Connect` command that waits for it, under the paper's policy.

@@ -6,7 +6,7 @@ use crate::client::AnonymitySet;
 use crate::connectivity::Route;
 use crate::context::Peer;
 use crate::directory::Directory;
-use crate::interface::{Details, Purpose, Status, Token};
+use crate::interface::{Details, Failure, Purpose, Status, Token};
 use crate::link::Links;
 use crate::messaging::Messaging;
 use crate::path::Paths;
@@ -134,7 +134,21 @@ impl<P: Peer> Node<P> {
             first_relay_nodes: encode(&self.paths.list_first_relay_nodes()),
             holders: encode(&self.topics.list_holders()),
             missed_batches: self.topics.count_missed_batches(),
+            member_limit: self.subgroups.member_limit(),
+            people: self.config.circle.as_ref().map(|_| self.subgroups.people().count(self.fellow_members.clone())),
+            allows_weak: self.allows_weak,
+            exclusion: self.find_exclusion(),
+            is_behind: self.catalogue.is_behind() || self.topics.is_behind(),
         }
+    }
+
+    /// Returns why this node's circle keeps it out.
+    fn find_exclusion(&self) -> Option<Failure> {
+        if self.subgroups.is_removed() {
+            let has_been_in = self.address().is_some() && !self.subgroups.is_latecomer();
+            return Some(if has_been_in { Failure::Removed } else { Failure::CodeRefused });
+        }
+        (self.subgroups.is_turned_away() && !self.ring.successors().is_empty()).then_some(Failure::CircleFull)
     }
 
     /// Returns the size of another subgroup, including this peer, where this leader would become a guest.

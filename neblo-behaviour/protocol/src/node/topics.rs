@@ -64,11 +64,15 @@ impl<P: Peer> Node<P> {
         self.allows_weak && set.known && self.paths.anonymity_set() < AnonymitySet::LEAST
     }
 
-    /// Takes no first relay from holders, nor from those whom the application has named.
+    /// Takes no first relay from holders, from open servers, nor from those whom the application has named.
     pub(super) fn avoid_first_relays(&mut self, step: &mut Step<'_, P>) {
         let mut peers = self.avoided_by_application.clone();
-        let holders = self.topics.list_holders().into_iter();
-        peers.extend(holders.filter(|peer| *peer != self.me.peer && !self.avoided_by_application.contains(peer)));
+        let servers = self.open_servers.iter().copied().filter(|it| self.fellow_members.binary_search(it).is_ok());
+        for peer in self.topics.list_holders().into_iter().chain(servers) {
+            if peer != self.me.peer && !peers.contains(&peer) {
+                peers.push(peer);
+            }
+        }
         if part!(self, step, |ctx| self.paths.avoid_first_relays(ctx, peers)) {
             self.refresh_soon(step);
         }

@@ -55,6 +55,10 @@ pub(super) struct Admission<P> {
     pub(super) latecomers: BTreeSet<P>,
     /// Whether a latecomer has shown its pass since `Node` last asked.
     pub(super) has_met_latecomer: bool,
+    /// Peers that `Node` has yet to tell the founder's limit. It empties this after each input.
+    pub(super) size_limit_recipients: Vec<Contact<P>>,
+    /// The leader that has had no room for this peer.
+    pub(super) turned_away_by: Option<P>,
     /// The hash of the memory that the application has.
     saved: blake3::Hash,
 }
@@ -73,8 +77,11 @@ impl<P: Peer> Subgroups<P> {
             outbox: Vec::new(),
             latecomers: BTreeSet::new(),
             has_met_latecomer: false,
+            size_limit_recipients: Vec::new(),
+            turned_away_by: None,
             saved: blake3::hash(&circle.memory),
         });
+        self.restore_size_limit(keys);
     }
 
     /// Returns which nodes belong to one person.
@@ -85,6 +92,11 @@ impl<P: Peer> Subgroups<P> {
     /// Returns whether a peer may take part. In a circle, it needs a pass.
     pub fn admits(&self, peer: P) -> bool {
         self.circle.as_ref().is_none_or(|circle| circle.roster.people().admits(peer))
+    }
+
+    /// Returns whether this peer has heard that its code was taken back, or was closed before it came.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.circle.as_ref().is_some_and(|circle| circle.roster.is_removed())
     }
 
     /// Returns a snapshot of the circle, or `None` in an open network.
@@ -113,6 +125,7 @@ impl<P: Peer> Subgroups<P> {
                 ctx.out.send(&Contact::bare(from), SubgroupMessage::CompareRemovals(compare));
             }
             circle.compare_closings(from);
+            circle.size_limit_recipients.push(Contact::bare(from));
         }
         if self.home().is_some_and(|home| home.list.member(from).is_none()) {
             self.ask_for_vote(ctx, from);

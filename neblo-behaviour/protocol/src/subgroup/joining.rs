@@ -24,7 +24,7 @@ const MAX_MOVE_STEPS: u32 = 4;
 const START_OVER_EVERY_FINDING: u32 = 12;
 /// Steps before a newcomer whose leader does not answer asks the known peers again.
 const START_OVER_EVERY_JOINING: u32 = 6;
-/// How long a peer looks for a subgroup before it creates one./// Longest time without a subgroup, after the peer has joined the ring or lost its leader.
+/// Longest time without a subgroup, after the peer has joined the ring or lost its leader.
 ///
 /// Each step of the search has a time-out. After the search, the peer leads a subgroup of its own, which merges with another if
 /// it stays small.
@@ -183,6 +183,7 @@ impl<P: Peer> Subgroups<P> {
             if !self.state(place).has_asked(redirect.subgroup, from) {
                 continue;
             }
+            self.set_turned_away(ctx, Some(from));
             let state = self.state_mut(place);
             state.refusals += 1;
             let has_tried_enough = state.refusals > MAX_REFUSALS;

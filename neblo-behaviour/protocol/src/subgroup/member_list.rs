@@ -213,6 +213,9 @@ impl<P: Peer> Subgroups<P> {
             self.ask_for_missing_passes(ctx);
             if has_new_leader {
                 self.restart_polls(ctx);
+                if self.leading.is_none() {
+                    self.set_turned_away(ctx, None);
+                }
             }
             if self.guest().is_some_and(|guest| guest.subgroup() == subgroup) {
                 self.guest = MembershipState::default();

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | joins, and keeps the member list | `joining`, `subgroup_choice`, `member_list`, `guests` |
 //! | leads | `leading`, `limits`, `merging` |
-//! | stays with its friends in a circle | `admission`, `closings`, `poll` |
+//! | stays with its friends in a circle | `admission`, `closings`, `full_circle`, `poll` |
 //! | watches others | `watching` |
 //! | gets another leader | `candidate_ranking`, `leader_handover`, `succession`, `leader_conflict`, `equivocation` |
 //! | finds other leaders | `registry`, `registry_client`, `leader_search`, `known_leaders`, `leader_links` |
@@ -15,6 +15,7 @@ mod admission;
 mod candidate_ranking;
 mod closings;
 mod equivocation;
+mod full_circle;
 mod guests;
 mod joining;
 mod known_leaders;
@@ -322,6 +323,9 @@ impl<P: Peer> Subgroups<P> {
     pub fn on_peer_dead(&mut self, ctx: &mut SubgroupCtx<'_, P>, peer: P) {
         if let Some(circle) = &mut self.circle {
             circle.heard.remove(&peer);
+            if circle.turned_away_by == Some(peer) {
+                self.set_turned_away(ctx, None);
+            }
         }
         self.leaders.lose(ctx.now, peer);
         self.on_asked_leader_lost(ctx, peer);

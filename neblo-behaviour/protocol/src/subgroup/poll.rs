@@ -175,6 +175,7 @@ impl<P: Peer> Subgroups<P> {
                 self.create(ctx, subgroup);
             }
             None if is_searching => self.retry_soon(ctx, Place::Home),
+            None if best == own => self.set_turned_away(ctx, None),
             _ => {}
         }
     }

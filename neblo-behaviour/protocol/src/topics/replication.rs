@@ -137,6 +137,11 @@ impl<P: Peer> Topics<P> {
         self.replication.caught_up_since
     }
 
+    /// Returns whether this node still loads the entries of a member that has greeted it.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.replication.caught_up_since.is_none() && !self.replication.partners.is_empty()
+    }
+
     pub(super) fn update_caught_up(&mut self, ctx: &mut TopicCtx<'_, P>) {
         let (leads, replication) = (self.leads(), &mut self.replication);
         let (partners, was_caught_up) = (replication.partners.len(), replication.caught_up_since.is_some());

@@ -40,6 +40,21 @@ fn send_last(events: &mpsc::Sender<LookupEvent>, event: LookupEvent) {
     let _ = events.clone().try_send(event);
 }
 
+fn may_change_state(event: &NodeEvent<PeerId>) -> bool {
+    matches!(
+        event,
+        NodeEvent::Subscribed { .. }
+            | NodeEvent::Isolated
+            | NodeEvent::RangeChanged { .. }
+            | NodeEvent::SubgroupChanged { .. }
+            | NodeEvent::PathReady(_)
+            | NodeEvent::PathLost(_)
+            | NodeEvent::CircleMemory(_)
+            | NodeEvent::CatalogueState(_)
+            | NodeEvent::PostsCaughtUp(_)
+    )
+}
+
 impl Behaviour {
     /// Queues a command for the node.
     fn push_command(&mut self, command: Command<PeerId>) {
@@ -49,6 +64,9 @@ impl Behaviour {
         | Command::AddKnownPeers { known } = &command
         {
             self.addresses.remember_given(known);
+        }
+        if matches!(command, Command::AllowWeak | Command::RefuseWeak | Command::Leave { .. }) {
+            self.shared.notify_state_readers();
         }
         self.inputs.push_back(Input::Command(command));
     }
@@ -154,6 +172,9 @@ impl Behaviour {
     /// Passes on a node event: to a handler, to the directory, or to the swarm.
     pub(super) fn report(&mut self, event: NodeEvent<PeerId>) {
         let Some(event) = self.callbacks.dispatch(event) else { return };
+        if may_change_state(&event) {
+            self.shared.notify_state_readers();
+        }
         let event = match event {
             NodeEvent::RowAdded { row, payload } => {
                 self.directory.push(DirectoryEvent::RowAdded { row, payload });

@@ -326,6 +326,7 @@ impl Behaviour {
     pub(super) fn on_woken(&mut self, slept: Duration) {
         tracing::info!("the machine slept for {} s, or its clock was set forward: connecting again", slept.as_secs());
         self.sleeps = self.sleeps.saturating_add(1);
+        self.shared.state_changes.send_replace(Some(self.shared.clock.now()));
         let nodes = self.peers.iter().filter(|(_, state)| state.kind == PeerKind::Neblo);
         let dead = nodes.flat_map(|(peer, state)| state.connections.keys().map(|connection| (*peer, *connection)));
         for (peer, connection) in dead.collect::<Vec<_>>() {

@@ -12,7 +12,7 @@
 //! | serves without hiding | `visibility` |
 //! | lists all publications | `catalogue` |
 //! | keeps an index, in case its node leads | `directory`, `exact_index` |
-//! | reads the node's state | `status` |
+//! | reads the node's state | `states`, `status` |
 //! | takes back invitations to its circle | `circle` |
 //!
 //! `commands` carries all calls to the behaviour.
@@ -24,6 +24,8 @@
 mod membership;
 
 mod ready;
+
+mod states;
 
 mod posts;
 
@@ -81,6 +83,7 @@ pub use self::race::Race;
 pub use self::receivers::{Messages, Requests};
 pub use self::response::ResponseHandle;
 pub use self::service::Service;
+pub use self::states::{State, States};
 
 pub(crate) use self::commands::{MAX_COMMANDS, Pending, Request};
 pub(crate) use self::directory::DirectoryQueue;
@@ -109,12 +112,13 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// | to | call |
 /// |---|---|
 /// | join a network, and leave it | [`subscribe`](Self::subscribe), [`shutdown`](Self::shutdown) |
-/// | accept connections, or open one | [`listen`](Self::listen), [`dial`](Self::dial) |
+/// | accept connections, or open one | [`listen_with`](Self::listen_with), [`dial`](Self::dial) |
+/// | find the other instances of your program | [`watch_listeners`](Self::watch_listeners) |
 /// | post to a whole circle, and read | [`topic`](Self::topic) |
 /// | publish for a search of your own, and find | [`offer`](Self::offer), [`catalogue`](Self::catalogue) |
 /// | ask the owner of an overlay address, and answer | [`ask`](Self::ask), [`answer`](Self::answer) |
 /// | accept fewer than four people | [`with_weak_anonymity`](Self::with_weak_anonymity) |
-/// | read the node's state | [`status`](Self::status) |
+/// | follow the node's state | [`states`](Self::states) |
 ///
 /// Dropping a future or a stream from this page cancels its work. When the behaviour is gone, all calls return
 /// [`Failure::Closed`](crate::Failure::Closed).

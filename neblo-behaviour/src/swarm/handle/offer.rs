@@ -27,6 +27,28 @@ impl Handle {
         self.shared.waker.wake();
         Offer { id, handle: self.clone() }
     }
+
+    /// Stops serving a publication as if the node had gone, or serves it again without a `reason`.
+    pub(crate) fn suspend_offer(&self, announcement: &Announcement, id: PublicationId, reason: Option<Failure>) {
+        match reason {
+            Some(reason) => self.shared.offers.lock().suspend(id, announcement.clone(), reason),
+            None => self.shared.offers.lock().resume(id),
+        }
+        self.shared.waker.wake();
+    }
+
+    /// Waits without a deadline until a leader has an offered publication.
+    pub(crate) async fn wait_until_offered(&self, id: PublicationId) -> Result<(), Failure> {
+        poll_fn(|cx| match self.shared.offers.lock().find(id) {
+            None => Poll::Ready(Err(Failure::Closed)),
+            Some(wanted_offer) if wanted_offer.state == OfferState::Held => Poll::Ready(Ok(())),
+            Some(wanted_offer) => {
+                wanted_offer.register(cx.waker());
+                Poll::Pending
+            }
+        })
+        .await
+    }
 }
 
 /// A publication that stays announced. [`Handle::offer`] returns it. Dropping it withdraws the publication.
@@ -37,6 +59,11 @@ pub struct Offer {
 }
 
 impl Offer {
+    /// Lets its row stay in a circle's catalogue when it is dropped. A row that went with its program would name that program's node.
+    pub(crate) fn linger(&self) {
+        self.handle.shared.offers.lock().find(self.id).into_iter().for_each(|wanted_offer| wanted_offer.lingers = true);
+    }
+
     /// Returns the id of the publication. Streams to it carry this id.
     pub fn id(&self) -> PublicationId {
         self.id

@@ -111,7 +111,7 @@ impl Handle {
         self.run_briefly(|token| Command::Withdraw { token, publication }).await.map(drop)
     }
 
-    /// Opens an encrypted stream to the publisher of a hit. Neither side learns who the other one is. A [`Finder`](super::Finder) tries
+    /// Opens an encrypted stream to the publisher of a hit. Neither side sees the other's address. A [`Finder`](super::Finder) tries
     /// several hits.
     ///
     /// # Errors

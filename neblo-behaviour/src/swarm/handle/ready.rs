@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Handle, Request};
 use crate::protocol::client::AnonymitySet;
-use crate::protocol::interface::{Command, Failure, Purpose, Status};
+use crate::protocol::interface::{Command, Details, Failure, Purpose, Status};
 
 /// Interval between checks.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -17,8 +17,8 @@ const LEAST_WEAK: usize = 2;
 ///
 /// A new member needs a few seconds until its anonymous paths are ready. The methods below wait for that themselves, for a minute at most.
 impl Handle {
-    /// Returns a handle that accepts a subgroup of fewer than four members in [`serve`](Self::serve), [`open`](Self::open) and
-    /// [`ready`](Self::ready).
+    /// Returns a handle that accepts a subgroup of fewer than four members in all its calls, such as [`listen`](Self::listen),
+    /// [`dial`](Self::dial) and [`ready`](Self::ready).
     ///
     /// In such a small group, other members can tell who does what. Use it for tests and among friends.
     #[must_use]
@@ -67,11 +67,16 @@ impl Handle {
     /// - [`NotSubscribed`](Failure::NotSubscribed): the node has not joined a network.
     /// - [`TooWeak`](Failure::TooWeak), [`TooFew`](Failure::TooFew): the subgroup has too few members.
     /// - [`LeadsAlone`](Failure::LeadsAlone): this node is a leader, and no other subgroup is large enough to hide it.
+    /// - [`CircleFull`](Failure::CircleFull): the circle has no room for this computer.
+    /// - [`CodeRefused`](Failure::CodeRefused), [`Removed`](Failure::Removed): this node needs a new code. The call does not wait then.
     /// - [`NoPath`](Failure::NoPath): no anonymous path was ready in time.
     /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
     pub async fn ready(&self) -> Result<(), Failure> {
         let waiting = async {
-            while find_missing(&self.status().await?, self.allow_weak).is_some() {
+            while let Some(missing) = self.read_missing(self.allow_weak).await? {
+                if !missing.is_retryable() {
+                    return Err(missing);
+                }
                 self.clock().sleep(CHECK_EVERY).await;
             }
             Ok(())
@@ -84,16 +89,23 @@ impl Handle {
 
     /// Returns the reason why a call did not succeed before its deadline.
     pub(crate) async fn explain_timeout(&self, allow_weak: bool) -> Failure {
-        match self.clock().timeout(STATUS_WITHIN, self.status()).await {
-            Ok(Ok(status)) => find_missing(&status, allow_weak).unwrap_or(Failure::TimedOut),
+        match self.clock().timeout(STATUS_WITHIN, self.read_missing(allow_weak)).await {
+            Ok(Ok(missing)) => missing.unwrap_or(Failure::TimedOut),
             Ok(Err(failure)) => failure,
             Err(_) => Failure::NotPolled,
         }
     }
+
+    async fn read_missing(&self, allow_weak: bool) -> Result<Option<Failure>, Failure> {
+        Ok(find_missing(&self.status().await?, &self.details().await?, allow_weak))
+    }
 }
 
 /// Returns what a node still needs to offer and use services.
-fn find_missing(status: &Status, allow_weak: bool) -> Option<Failure> {
+pub(super) fn find_missing(status: &Status, details: &Details, allow_weak: bool) -> Option<Failure> {
+    if details.exclusion.is_some() {
+        return details.exclusion.clone();
+    }
     if status.address.is_none() {
         return Some(Failure::NotSubscribed);
     }
@@ -104,10 +116,11 @@ fn find_missing(status: &Status, allow_weak: bool) -> Option<Failure> {
         return None;
     }
     let members = status.members.max(status.anonymity_set);
-    match allow_weak {
+    let people = details.people.unwrap_or(members);
+    match allow_weak || details.allows_weak {
         true if status.paths_ready.contains(&Purpose::Publishing) || status.is_leader && members > 1 => None,
         true if members < LEAST_WEAK => Some(Failure::TooFew { members }),
-        false if members < AnonymitySet::LEAST => Some(Failure::TooWeak { members }),
+        false if people < AnonymitySet::LEAST => Some(Failure::TooWeak { members: people }),
         false if status.is_leader && !is_hidden => Some(Failure::LeadsAlone),
         _ => Some(Failure::NoPath),
     }
@@ -121,6 +134,7 @@ mod tests {
     #[test]
     fn each_state_names_what_is_missing() {
         let mut status = Status::default();
+        let find_missing = |status: &Status, allow_weak| find_missing(status, &Details::default(), allow_weak);
         assert_eq!(find_missing(&status, true), Some(Failure::NotSubscribed));
         (status.address, status.members, status.anonymity_set) = (Some(OverlayAddr(1)), 1, 1);
         assert_eq!(find_missing(&status, true), Some(Failure::TooFew { members: 1 }));

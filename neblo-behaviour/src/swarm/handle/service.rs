@@ -53,13 +53,13 @@ pub(crate) const NO_EXPIRY: u32 = u32::MAX;
 /// # }
 /// ```
 ///
-/// Neither program learns who the other one is. Anybody may offer a service under the same name. A link contains the key of one service,
+/// Neither program sees the other's address. Anybody may offer a service under the same name. A link contains the key of one service,
 /// so nobody else can answer for it. It stays the same after a restart.
 impl Handle {
     /// Offers a service, and returns it once others can find it. `handler` gets each stream that somebody opens.
     ///
     /// The returned [`Service`] is a future that runs the handler. Spawn it, or poll it beside other work. Dropping it withdraws the
-    /// service.
+    /// service, and every member sees that moment. It answers however few are online.
     ///
     /// It handles 256 streams at once, and refuses further ones as [`Full`](crate::swarm::Refusal::Full). A stream ends when one of its
     /// relays leaves. Those of [`listen`](Self::listen) go on.

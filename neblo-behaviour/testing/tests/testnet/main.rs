@@ -2,11 +2,13 @@
 
 mod circles;
 mod links;
+mod listeners;
 mod nodes;
 mod readme;
 mod seeds;
 mod slow_nodes;
 mod speed;
+mod states;
 mod time;
 mod topics;
 mod unsteady_links;
@@ -18,6 +20,7 @@ use neblo_behaviour::{Failure, Handle};
 use neblo_testing::{Node, Testnet, run, run_seeds};
 
 const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// Offers a service that says hello.

@@ -8,7 +8,6 @@ use neblo_testing::Member;
 
 use super::*;
 
-const MINUTE: Duration = Duration::from_secs(60);
 const PERIOD: Duration = Duration::from_secs(300);
 const DAY: i64 = 86_400;
 

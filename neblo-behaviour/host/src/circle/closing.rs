@@ -1,0 +1,73 @@
+//! Closes codes, whatever this computer's clock says.
+//!
+//! Members vouch for those whom they saw before the time in a closing. With a wrong time, they would expel a friend or admit a latecomer.
+//! So a closing has a time only if other members confirm the clock. Until then, each member goes by when it hears of the closing.
+
+use neblo_behaviour::swarm::circle;
+
+use super::codes::find_known;
+use crate::membership::Circle;
+use crate::{Error, Host};
+
+/// The time of a closing that has none yet. The earliest time of a code counts, so a second closing corrects it.
+const UNDATED: u64 = u64::MAX;
+/// Members, with this node, whose median outvotes one wrong clock.
+const LEAST_CLOCKS: usize = 3;
+
+impl Host {
+    /// Closes the code with this number. Everybody who has come through it stays, even if they are away now.
+    ///
+    /// Nobody else gets in once the members have heard of it. If this node is offline, that is when it returns. Members of release 0.2 still
+    /// accept the code.
+    ///
+    /// # Errors
+    ///
+    /// As for [`remove`](Self::remove).
+    pub async fn close_code(&self, number: usize) -> Result<(), Error> {
+        let (own, status) = self.read_circle().await?;
+        let (code, (_, chain)) = own.find_numbered(self.identity(), number)?;
+        let known = find_known(&status, chain.member(), &code);
+        if known.is_closed || known.is_removed {
+            return Ok(());
+        }
+        self.add_closing(number, self.read_confirmed_time().await).await
+    }
+
+    /// Gives each undated closing the present time, once other members confirm that.
+    pub(crate) async fn date_closings(&self) -> Result<(), Error> {
+        let codes = self.membership().circle.map(|own| own.codes).unwrap_or_default();
+        for (number, _) in (1..).zip(codes).filter(|(_, code)| code.has_undated_closing) {
+            let Some(now) = self.read_confirmed_time().await else { break };
+            self.add_closing(number, Some(now)).await?;
+        }
+        Ok(())
+    }
+
+    async fn add_closing(&self, number: usize, time: Option<u64>) -> Result<(), Error> {
+        let (own, status) = self.read_circle().await?;
+        let (code, (key, chain)) = own.find_numbered(self.identity(), number)?;
+        let members = find_known(&status, chain.member(), &code).members;
+        let closing = circle::sign_closing(&key, &chain, code.clone(), &members, time.unwrap_or(UNDATED));
+        self.handle().add_closing(closing).await.map_err(Error::Protocol)?;
+        let mark = move |own: &mut Circle| {
+            let saved = own.codes.iter_mut().filter(|saved| saved.read_key() == code);
+            saved.for_each(|saved| saved.has_undated_closing = time.is_none());
+        };
+        self.change_circle_aside(mark).await.map(drop)
+    }
+
+    /// Returns the network's time, if enough members are connected to correct this computer's clock.
+    async fn read_confirmed_time(&self) -> Option<u64> {
+        let status = self.handle().status().await.ok()?;
+        // The node compares the clocks once a second.
+        let is_settled = |peer: &&crate::Peer| self.clock().elapsed(peer.since).as_secs() >= 2;
+        let clocks = self
+            .peers()
+            .iter()
+            .filter(is_settled)
+            .filter(|peer| status.neighbours.contains(&peer.id.to_bytes()))
+            .count();
+        (clocks + 1 >= LEAST_CLOCKS)
+            .then(|| self.clock().unix_seconds().saturating_add_signed(self.handle().clock_ahead()))
+    }
+}

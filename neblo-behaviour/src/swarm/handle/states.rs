@@ -1,0 +1,152 @@
+//! Tells a program how its node is doing.
+
+use std::fmt;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use futures::stream::{BoxStream, unfold};
+use futures::{Stream, StreamExt};
+use tokio::sync::watch;
+
+use super::Handle;
+use super::ready::find_missing;
+use crate::protocol::interface::{Details, Failure, Status};
+
+/// Time after a sleep for which a node counts as behind. By then it has noticed that the others have gone on without it.
+const BEHIND_AFTER_SLEEP: Duration = Duration::from_secs(5);
+/// Interval of checks while a node catches up, because no event tells the end of that.
+const CATCH_UP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How a node is doing. [`Handle::states`] yields it. As text, it says what is missing, and what helps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum State {
+    /// It looks for the others, or sets up its paths. That also happens for some seconds when a relay or leader leaves.
+    Joining,
+    /// Too few are online to hide it. With [weak anonymity](Handle::with_weak_anonymity), it is alone.
+    #[non_exhaustive]
+    TooFewPeople {
+        /// People who are online, with this node's user. All computers behind one of the founder's codes count as one.
+        people: usize,
+        /// Their computers.
+        computers: usize,
+    },
+    /// It loads what it has missed, for example in its sleep. Its posts and its catalogue may be old.
+    CatchingUp,
+    /// It can listen, dial and post.
+    #[non_exhaustive]
+    Ready {
+        /// People who are online, with this node's user. In an open network, each computer of its subgroup counts.
+        people: usize,
+    },
+    /// As many computers are online as the circle has room for. The node goes on trying.
+    CircleFull,
+    /// Its code was closed or taken back before it came. It needs a new one.
+    CodeRefused,
+    /// It was a member, and its code was taken back. It needs a new one.
+    Removed,
+}
+
+impl State {
+    fn derive(status: &Status, details: &Details, allow_weak: bool, has_just_woken: bool) -> Self {
+        let people = details.people.unwrap_or(status.members.max(status.anonymity_set)).max(1);
+        match find_missing(status, details, allow_weak) {
+            Some(Failure::Removed) => Self::Removed,
+            Some(Failure::CodeRefused) => Self::CodeRefused,
+            Some(Failure::CircleFull) => Self::CircleFull,
+            _ if has_just_woken => Self::CatchingUp,
+            Some(Failure::TooWeak { .. } | Failure::TooFew { .. } | Failure::LeadsAlone) if status.members > 0 => {
+                Self::TooFewPeople { people, computers: status.members }
+            }
+            Some(_) => Self::Joining,
+            None if details.is_behind => Self::CatchingUp,
+            None => Self::Ready { people },
+        }
+    }
+}
+
+impl fmt::Display for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Joining => f.write_str("joining: it looks for members who are online, and for paths through them"),
+            Self::TooFewPeople { computers: 1, .. } => f.write_str("too few people: nobody else is online"),
+            Self::TooFewPeople { people, computers } if computers > people => write!(
+                f,
+                "too few people: {computers} computers are online, but they count as {people} of the 4 people needed, because all \
+                 behind one of the founder's codes count as one; only the founder's invitations add people"
+            ),
+            Self::TooFewPeople { people, .. } => write!(f, "too few people: {people} are online, and hiding takes 4"),
+            Self::CatchingUp => f.write_str("catching up"),
+            Self::Ready { people } => write!(f, "ready, with {people} online"),
+            Self::CircleFull => Failure::CircleFull.fmt(f),
+            Self::CodeRefused => Failure::CodeRefused.fmt(f),
+            Self::Removed => Failure::Removed.fmt(f),
+        }
+    }
+}
+
+impl Handle {
+    /// Returns the node's [`State`] now, and then each change. A slow reader gets only the latest. The stream ends with the node.
+    ///
+    /// ```
+    /// use futures::StreamExt;
+    /// use neblo_behaviour::State;
+    ///
+    /// # neblo_testing::run(async |net| {
+    /// # let members = net.start_circle(4).await;
+    /// # let neblo = members[1].handle();
+    /// let mut states = neblo.states();
+    /// while let Some(state) = states.next().await {
+    ///     println!("{state}");
+    ///     if let State::Ready { people, .. } = state {
+    ///         assert_eq!(people, 4);
+    ///         break;
+    ///     }
+    /// }
+    /// # });
+    /// ```
+    ///
+    /// A member that vanishes without a word counts until the leader notices that, which takes some seconds.
+    pub fn states(&self) -> States {
+        let changes = self.shared.state_changes.subscribe();
+        let next = async |(handle, mut changes, last): (Self, watch::Receiver<Option<Instant>>, Option<State>)| loop {
+            let woke_at = *changes.borrow_and_update();
+            let has_just_woken = woke_at.is_some_and(|at| handle.clock().elapsed(at) < BEHIND_AFTER_SLEEP);
+            match handle.read_state(has_just_woken).await {
+                // The node may have noticed its sleep while it answered.
+                Ok(_) if *changes.borrow() != woke_at => {}
+                Ok(state) if Some(state) != last => return Some((state, (handle, changes, Some(state)))),
+                Err(Failure::Closed) => return None,
+                Ok(State::CatchingUp) | Err(_) => handle.clock().sleep(CATCH_UP_CHECK_INTERVAL).await,
+                Ok(_) => changes.changed().await.ok()?,
+            }
+        };
+        States(unfold((self.clone(), changes, None), next).fuse().boxed().into())
+    }
+
+    async fn read_state(&self, has_just_woken: bool) -> Result<State, Failure> {
+        Ok(State::derive(&self.status().await?, &self.details().await?, self.allow_weak, has_just_woken))
+    }
+}
+
+/// A stream of [`State`]s. [`Handle::states`] returns it.
+#[must_use = "a stream does nothing unless it is polled"]
+pub struct States(
+    /// The lock only makes it `Sync`.
+    parking_lot::Mutex<BoxStream<'static, State>>,
+);
+
+impl Stream for States {
+    type Item = State;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<State>> {
+        self.0.get_mut().poll_next_unpin(cx)
+    }
+}
+
+impl fmt::Debug for States {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("States").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,118 @@
+//! A listener waits for people, pauses among few, is found by its name, and does not give its node away.
+
+use futures::StreamExt;
+use neblo_behaviour::net::{Address, ListenOptions, Listener, ListenerEvent, Pause, Stream};
+use neblo_testing::Member;
+
+use super::*;
+
+async fn start_echo(server: &Member, pause: Pause) -> Address {
+    let mut listener = server.handle().listen_with("echo", ListenOptions::waiting(pause)).await.unwrap();
+    listener.ready().await.unwrap();
+    let address = listener.address().clone();
+    tokio::spawn(async move {
+        while let Ok((from, mut to)) = listener.accept_stream().await.map(AsyncReadExt::split) {
+            tokio::spawn(async move { futures::io::copy(from, &mut to).await });
+        }
+    });
+    address
+}
+
+async fn call_weakly(caller: &Member, address: &Address) -> Result<Stream, Failure> {
+    Ok(caller.handle().clone().with_weak_anonymity(true).dial(address).await?.open_stream().await.unwrap())
+}
+
+/// Returns whether a byte comes back within a minute.
+async fn has_echo(net: &Testnet, stream: &mut Stream) -> bool {
+    stream.write_all(b"x").await.unwrap();
+    net.clock().timeout(MINUTE, stream.read_exact(&mut [0])).await.map(Result::unwrap).is_ok()
+}
+
+#[test]
+fn a_service_starts_alone_with_its_address_and_answers_once_four_are_online() {
+    run(async |net| {
+        let mut members = net.start_circle(1).await;
+        let options = ListenOptions::waiting(Pause::NewCallers);
+        let listener = members[0].handle().listen_with("shop", options).now_or_never().unwrap().unwrap();
+        for _ in 0..3 {
+            assert!(net.clock().timeout(2 * MINUTE, listener.ready()).await.is_err());
+            members.push(net.add_member(&members[0]).await);
+        }
+        listener.ready().await.unwrap();
+        members[1].handle().dial(listener.address()).await.unwrap();
+    });
+}
+
+#[test]
+fn below_four_a_listener_takes_no_new_caller_and_goes_on_when_they_return() {
+    run_seeds(0..4, async |net| {
+        let pause = [Pause::NewCallers, Pause::AllTraffic][net.seed() as usize % 2];
+        let mut members = net.start_circle(5).await;
+        let address = start_echo(&members[net.seed() as usize / 2], pause).await;
+        let mut open = call_weakly(&members[2], &address).await.unwrap();
+        assert!(has_echo(&net, &mut open).await);
+        for member in &members[3..] {
+            member.stop().await;
+        }
+        net.advance(30 * SECOND).await;
+        call_weakly(&members[2], &address).await.unwrap_err();
+        assert_eq!(has_echo(&net, &mut open).await, pause == Pause::NewCallers);
+
+        members[3].restart().await;
+        assert!(has_echo(&net, &mut open).await);
+        net.wait_until(async || call_weakly(&members[2], &address).await.is_ok()).await;
+    });
+}
+
+#[test]
+fn a_listener_answers_among_few_if_it_is_plain_or_its_user_agrees() {
+    run(async |net| {
+        let members = net.start_circle(4).await;
+        let plain = members[1].handle().listen("plain").await.unwrap();
+        let waiting = start_echo(&members[1], Pause::AllTraffic).await;
+        members[3].stop().await;
+        net.advance(30 * SECOND).await;
+        call_weakly(&members[2], plain.address()).await.unwrap();
+        call_weakly(&members[2], &waiting).await.unwrap_err();
+        members[1].handle().allow_weak_anonymity().await.unwrap();
+        net.wait_until(async || call_weakly(&members[2], &waiting).await.is_ok()).await;
+        members[1].handle().refuse_weak_anonymity().await.unwrap();
+        call_weakly(&members[2], &waiting).await.unwrap_err();
+    });
+}
+
+#[test]
+fn a_watcher_gets_each_listed_listener_once_and_sees_no_restart() {
+    run(async |net| {
+        let mut members = net.start_circle(5).await;
+        let first = members[1].handle().listen("shop").await.unwrap();
+        let _other = members[2].handle().listen("other").await.unwrap();
+        let _unlisted = members[2].handle().listen_with("shop", ListenOptions::default().unlisted()).await.unwrap();
+        let mut listeners = members[4].handle().watch_listeners("shop").unwrap();
+        let added = |listener: &Listener| Some(ListenerEvent::Added(listener.address().clone()));
+        assert_eq!(listeners.next().await, added(&first));
+        let second = members[3].handle().listen("shop").await.unwrap();
+        assert_eq!(listeners.next().await, added(&second));
+
+        drop(second);
+        members[3].stop().await;
+        net.advance(MINUTE).await;
+        members[3].restart().await;
+        let second = members[3].handle().listen("shop").await.unwrap();
+        assert_eq!(net.clock().timeout(MINUTE, listeners.next()).await.ok(), None);
+        members[4].handle().dial(second.address()).await.unwrap();
+    });
+}
+
+#[test]
+fn an_open_server_is_no_first_relay_of_its_callers() {
+    run_seeds(0..4, async |net| {
+        let mut members = net.start_circle(5).await;
+        members.swap(1, 1 + net.seed() as usize);
+        let listener = members[1].handle().clone().without_anonymity().listen("box").await.unwrap();
+        for caller in members[2..].iter().map(Member::handle) {
+            caller.dial(listener.address()).await.unwrap();
+            assert!(!caller.details().await.unwrap().first_relay_nodes.contains(&members[1].peer_id().to_bytes()));
+        }
+    });
+}
