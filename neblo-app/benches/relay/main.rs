@@ -26,7 +26,7 @@
 //! ```
 //!
 //! `connection` in place of `tor` compares a connection of the library with a raw stream, and fails below 0.9 of its speed.
-//! `answers --released PROGRAM` times small requests beside large transfers on home lines.
+//! `answers --released PROGRAM` times small requests beside large transfers on home lines. `full-circle` runs 150 members.
 //!
 //! The benchmark fails if the bytes differ or NEBLO reaches less than 0.6 of the chain's speed without delay. It also
 //! fails if any NEBLO process ever needs 64 MiB or more.
@@ -138,6 +138,9 @@ enum Role {
     /// Time small requests beside large transfers on home lines, in turns with an earlier release
     #[cfg(target_os = "linux")]
     Answers(network::answers::Options),
+    /// Run a circle of 150 members, and measure its leader
+    #[cfg(target_os = "linux")]
+    FullCircle,
 }
 
 fn main() -> anyhow::Result<()> {
@@ -149,6 +152,8 @@ fn main() -> anyhow::Result<()> {
         Some(Role::Connection(options)) => runtime.block_on(connection::run(&options)),
         #[cfg(target_os = "linux")]
         Some(Role::Answers(options)) => runtime.block_on(network::answers::run(&options)),
+        #[cfg(target_os = "linux")]
+        Some(Role::FullCircle) => runtime.block_on(network::full_circle::run()),
         None => match options.lines {
             Lines::Loopback => runtime.block_on(compare::run(&options)),
             #[cfg(target_os = "linux")]

@@ -4,6 +4,8 @@
 pub(crate) mod answers;
 mod folder;
 #[cfg(target_os = "linux")]
+pub(crate) mod full_circle;
+#[cfg(target_os = "linux")]
 mod homes;
 #[cfg(target_os = "linux")]
 pub(crate) mod lines;

@@ -448,7 +448,7 @@ impl<P: Peer> Paths<P> {
         let has_changed = self.avoided.0 != peers;
         if has_changed {
             self.avoided = (peers, ctx.now);
-            self.check_own(ctx);
+            self.leave_former_first_relay(ctx);
         }
         has_changed
     }

@@ -34,6 +34,8 @@ async fn answer_ready(nodes: &mut [Swarm<Behaviour>]) {
     let Command::Status { token } = next_command(nodes).await else { panic!("no request for the status") };
     let ready = Status { address: Some(OverlayAddr(1)), ready: true, anonymity_set: 5, ..Status::default() };
     answer(nodes, token, Answer::Status(Box::new(ready)));
+    let Command::Details { token } = next_command(nodes).await else { panic!("no request for the details") };
+    answer(nodes, token, Answer::Details(Box::default()));
 }
 
 fn hit(key: [u8; 32], subgroup: u128, registration: u64) -> Hit {
