@@ -65,15 +65,24 @@ pub(crate) enum Pause {
     AllTraffic,
 }
 
-/// An [`ExposeRequest`] with later options. All are fields of one JSON object.
+/// All options for exposing a local address.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ExposeOptions {
-    #[serde(flatten)]
-    pub(crate) request: ExposeRequest,
+    /// A port of this machine, an IP address with a port, or `unix:/path`.
+    pub(crate) to: String,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
     /// Without it, an exposed address keeps its choice, and a new one never pauses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) pause: Option<Pause>,
+}
+
+impl From<ExposeRequest> for ExposeOptions {
+    fn from(ExposeRequest { to, allow_weak }: ExposeRequest) -> Self {
+        Self { to, allow_weak, pause: None }
+    }
 }
 
 /// An [`Exposed`] with later facts. All are fields of one JSON object.

@@ -8,7 +8,7 @@ use neblo_platform::socket::IS_UNIX_SOCKET;
 
 use super::{Env, absolute};
 use crate::{
-    frontend::api::{Client, ExposeOptions, ExposeRequest, Exposed, ListedExposure, Pause, UnexposeRequest},
+    frontend::api::{Client, ExposeOptions, Exposed, ListedExposure, Pause, UnexposeRequest},
     problem::Problem,
     streams::tunnel::Endpoint,
 };
@@ -50,8 +50,7 @@ pub(super) struct Expose {
 impl Expose {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let to = parse_endpoint(&self.to.or(self.port).unwrap_or_default())?;
-        let request = ExposeRequest { to: to.to_string(), allow_weak: self.allow_weak };
-        let options = ExposeOptions { request, pause: self.pause };
+        let options = ExposeOptions { to: to.to_string(), allow_weak: self.allow_weak, pause: self.pause };
         let route = if self.pause.is_some() { "/v1/expose/pausing" } else { "/v1/expose" };
         let client = env.client_to_share(self.allow_weak).await?;
         let listed: ListedExposure =

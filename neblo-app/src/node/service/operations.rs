@@ -6,9 +6,9 @@ use tokio::sync::mpsc;
 use super::Service;
 use crate::{
     model::{
-        CommandSearchEvent, CommandStatus, ConnectEvent, ConnectRequest, ExposeOptions, ExposeRequest, Exposed,
-        ExtendedGetRequest, ExtendedPublishRequest, GetEvent, Invitation, InviteRequest, Paths, Publication,
-        PublishEvent, SearchEvent, SearchRequest, Status, Transfer, UnexposeRequest, UnpublishRequest, Unpublished,
+        CommandSearchEvent, CommandStatus, ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedGetRequest,
+        ExtendedPublishRequest, GetEvent, Invitation, InviteRequest, Paths, Publication, PublishEvent, SearchEvent,
+        SearchRequest, Status, Transfer, UnexposeRequest, UnpublishRequest, Unpublished,
     },
     problem::Problem,
 };
@@ -109,7 +109,7 @@ impl Service {
 
     /// Exposes a local address, and returns once a leader knows the service. The same address keeps its link.
     pub async fn expose(&self, request: ExposeRequest) -> Result<Exposed, Problem> {
-        Ok(self.tunnels.expose(ExposeOptions { request, pause: None }).await?.exposed)
+        Ok(self.tunnels.expose(request.into()).await?.exposed)
     }
 
     /// Lists the exposed addresses.

@@ -141,15 +141,14 @@ impl Tunnels {
     }
 
     /// Exposes a local address, and returns once a leader knows the service. The same address keeps its link.
-    pub(crate) async fn expose(&self, options: ExposeOptions) -> Result<ListedExposure, NodeProblem> {
-        let ExposeOptions { request, pause } = options;
+    pub(crate) async fn expose(&self, request: ExposeOptions) -> Result<ListedExposure, NodeProblem> {
         let to: Endpoint = request.to.parse()?;
         if to.port() == Some(0) {
             return Err(NodeProblem::usage("no service has port 0").advise("name the port on which yours listens"));
         }
         let key = to.to_string();
         self.node.check_nodes("expose a service", request.allow_weak).await?;
-        let is_new = self.start_exposing(Exposure::new(&to, request.allow_weak, pause))?;
+        let is_new = self.start_exposing(Exposure::new(&to, request.allow_weak, request.pause))?;
         // Stops exposing the address if this fails, or if the caller goes away.
         let guard = ExposeGuard { tunnels: self, key: &key, keep: !is_new };
         let (offer, stop) = self.offer_exposure(&key).ok_or_else(not_exposed)?;
@@ -311,7 +310,7 @@ mod tests {
             assert!(!is_announced().await);
         }
         let (command, request) = (tunnels.clone(), model::ExposeRequest { to: "8080".into(), allow_weak: true });
-        tasks::spawn(async move { command.expose(ExposeOptions { request, pause: None }).await });
+        tasks::spawn(async move { command.expose(request.into()).await });
         let announced = async { while !is_announced().await {} };
         tokio::time::timeout(Duration::from_secs(20), announced).await.expect("in time");
     }
