@@ -25,6 +25,8 @@ const SLOW_START_EXIT: u32 = 24;
 const VERY_LATE: u32 = 8;
 /// If the round trip is this factor below the target, the path has no queue. The window then grows three times as fast.
 const EMPTY_PATH_HEADROOM: f64 = 1.2;
+/// The weight of one pong in the smoothed round trip, as in TCP.
+const SMOOTHING: f64 = 0.125;
 /// Interval at which it halves the window for one round trip, to learn how much of the queue is its own. BBR has the same.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// If half the window keeps this part of the rate, nobody else takes the room.
@@ -60,13 +62,16 @@ pub(super) struct Window {
     phase: Phase,
     /// The shortest round trip on this path.
     pub(super) min_rtt: Option<Duration>,
-    /// The shortest one since the last probe.
+    /// The moving average.
+    smoothed_rtt: Option<Duration>,
+    /// The last probe's round trip, or the lowest average since. Single pongs would take jitter for a queue, and empty the window.
     recent_rtt: Duration,
 }
 
 impl Default for Window {
     fn default() -> Self {
-        Self { size: INITIAL_WINDOW, phase: Phase::SlowStart(0), min_rtt: None, recent_rtt: Duration::MAX }
+        let phase = Phase::SlowStart(0);
+        Self { size: INITIAL_WINDOW, phase, min_rtt: None, smoothed_rtt: None, recent_rtt: Duration::MAX }
     }
 }
 
@@ -90,7 +95,8 @@ impl Window {
         let (now, in_flight) = (sample.answered, sample.in_flight as f64);
         let rtt = now.saturating_duration_since(sample.sent).max(Duration::from_micros(1));
         let min_rtt = *self.min_rtt.insert(self.min_rtt.unwrap_or(rtt).min(rtt));
-        self.recent_rtt = self.recent_rtt.min(rtt);
+        let smoothed = self.smoothed_rtt.unwrap_or(rtt).mul_f64(1.0 - SMOOTHING) + rtt.mul_f64(SMOOTHING);
+        (self.smoothed_rtt, self.recent_rtt) = (Some(smoothed), self.recent_rtt.min(smoothed));
         let target = find_target(min_rtt, self.recent_rtt);
         let has_queue = find_target(min_rtt, rtt) > find_target(min_rtt, min_rtt);
         let headroom = target.div_duration_f64(rtt).min(2.0);

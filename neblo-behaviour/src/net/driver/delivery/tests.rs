@@ -11,6 +11,8 @@ struct Path {
     /// Bytes a second.
     rate: f64,
     rtt: Duration,
+    /// The longest time for which each of seven links delays a pong, one time in four. Busy computers and Wi-Fi do that.
+    jitter: Duration,
     now: Instant,
     /// When the queue is empty.
     drained: Instant,
@@ -25,7 +27,7 @@ impl Path {
         let (now, mut sender, rng) = (Clock::system().now(), Delivery::default(), StdRng::seed_from_u64(seed));
         sender.begin_path();
         let (rate, rtt) = (megabits * MBIT, Duration::from_millis(rtt));
-        Self { rate, rtt, now, drained: now, pongs: VecDeque::new(), sender, rng }
+        Self { rate, rtt, jitter: Duration::ZERO, now, drained: now, pongs: VecDeque::new(), sender, rng }
     }
 
     fn queue_chunk(&mut self) {
@@ -33,7 +35,12 @@ impl Path {
     }
 
     fn queue_pong(&mut self, value: Option<u32>) {
-        let arrival = self.drained.max(self.now) + self.rtt.mul_f64(self.rng.random_range(1.0..1.05));
+        let mut arrival = self.drained.max(self.now) + self.rtt.mul_f64(self.rng.random_range(1.0..1.05));
+        for _ in 0..7 {
+            if !self.jitter.is_zero() && self.rng.random_bool(0.25) {
+                arrival += self.jitter.mul_f64(self.rng.random());
+            }
+        }
         self.pongs.push_back((arrival, value));
     }
 
@@ -96,6 +103,20 @@ fn the_window_follows_a_line_that_changes_or_stalls() {
         }
         path.drained += Duration::from_secs(3);
         path.assert_full_and_quick_after(8);
+    }
+}
+
+#[test]
+fn jitter_does_not_empty_the_window() {
+    for (megabits, rtt) in [(2.0, 280), (8.0, 280), (30.0, 140), (100.0, 250)] {
+        let shares = (0..10).map(|seed| {
+            let mut path = Path { jitter: Duration::from_millis(100), ..Path::new(seed, megabits, rtt) };
+            path.run(10);
+            path.run(30).0
+        });
+        let shares = Vec::from_iter(shares);
+        let mean = shares.iter().sum::<f64>() / 10.0;
+        assert!(mean > 0.55 && shares.iter().all(|share| *share > 0.3), "{megabits} Mbit/s: {shares:?}");
     }
 }
 
