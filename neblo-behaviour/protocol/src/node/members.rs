@@ -58,6 +58,9 @@ impl<P: Peer> Node<P> {
         self.measure_line(step);
         self.update_connectivity(step);
         self.update_views(step, path_subgroup);
+        if !self.open_servers.is_empty() {
+            self.avoid_first_relays(step);
+        }
         self.review_first_relay(step);
         self.update_guest_place(step, path_subgroup);
         self.keep_all_paths(step, path_subgroup);

@@ -67,11 +67,13 @@ impl<P: Peer> Node<P> {
     /// Takes no first relay from holders, from open servers, nor from those whom the application has named.
     pub(super) fn avoid_first_relays(&mut self, step: &mut Step<'_, P>) {
         let mut peers = self.avoided_by_application.clone();
-        let servers = self.open_servers.iter().copied().filter(|it| self.fellow_members.binary_search(it).is_ok());
-        for peer in self.topics.list_holders().into_iter().chain(servers) {
-            if peer != self.me.peer && !peers.contains(&peer) {
-                peers.push(peer);
-            }
+        let holders = self.topics.list_holders().into_iter();
+        peers.extend(holders.filter(|peer| *peer != self.me.peer && !self.avoided_by_application.contains(peer)));
+        let is_new = |server: &&P| self.fellow_members.binary_search(server).is_ok() && !peers.contains(server);
+        let with_servers = Vec::from_iter(peers.iter().chain(self.open_servers.iter().filter(is_new)).copied());
+        // Anybody can claim to serve. That must not make keepers and holders first relays again.
+        if with_servers.len() > peers.len() && self.paths.can_avoid(&with_servers) {
+            peers = with_servers;
         }
         if part!(self, step, |ctx| self.paths.avoid_first_relays(ctx, peers)) {
             self.refresh_soon(step);

@@ -113,9 +113,13 @@ impl<'a, P: Peer> Candidates<'a, P> {
 
     /// Leaves out the people behind these members, unless they are more than half of all. The others would then be too few to hide among.
     pub(super) fn avoiding(self, avoided: &'a [P]) -> Self {
+        if self.leaves_half(avoided) { Self { avoided, ..self } } else { self }
+    }
+
+    /// Returns whether at least half of the people remain without these members.
+    pub(super) fn leaves_half(&self, avoided: &'a [P]) -> bool {
         let count = |candidates: &Self| self.people.count(candidates.list().map(|relay| relay.peer));
-        let strict = Self { avoided, ..self };
-        if avoided.is_empty() || count(&strict) * 2 >= count(&self).max(1) { strict } else { self }
+        avoided.is_empty() || count(&Self { avoided, ..*self }) * 2 >= count(self).max(1)
     }
 
     pub(super) fn avoids(&self, peer: P) -> bool {

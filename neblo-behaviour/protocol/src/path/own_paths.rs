@@ -497,6 +497,12 @@ impl<P: Peer> Paths<P> {
         }
     }
 
+    /// Returns whether enough first relays remain without these members. Otherwise, avoiding them would avoid nobody.
+    pub(crate) fn can_avoid(&self, peers: &[P]) -> bool {
+        let Some(view) = &self.own_view else { return true };
+        Candidates::new(view, &self.backed_off, &self.people, self.reach).leaves_half(peers)
+    }
+
     /// Moves the paths to the first relay that this peer has just drawn.
     pub(super) fn leave_former_first_relay(&mut self, ctx: &mut PathCtx<'_, P>) {
         let unfinished = self.own.in_use().filter(|path| !path.is_ready() && self.has_former_first_relay(path));
