@@ -9,8 +9,6 @@ use super::policy::PathPolicy;
 
 /// Members at which a subgroup is full by default, as in the paths paper.
 pub(crate) const USUAL_SUBGROUP_SIZE: usize = 75;
-/// The same at most. Such a list still fits a frame with its guests.
-pub(crate) const MAX_SUBGROUP_SIZE: usize = 150;
 /// Idle time before probing a link that carries streams. Their bytes count as signs of life.
 pub(super) const PROBE_BUSY_AFTER: Duration = Duration::from_millis(750);
 
@@ -125,7 +123,7 @@ impl Config {
     }
     /// Sets the number of members at which a subgroup is full (2 to 150).
     pub fn with_subgroup_size(mut self, size: usize) -> Self {
-        self.subgroup_size = size.clamp(2, MAX_SUBGROUP_SIZE);
+        self.subgroup_size = size.clamp(2, crate::circle::MAX_SUBGROUP_SIZE);
         self
     }
     /// Sets the proof of work for an identity, in bits (0 to 30, 0 means none). The whole network must use the same.

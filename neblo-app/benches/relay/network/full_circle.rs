@@ -65,7 +65,7 @@ impl Circle {
             self.nodes.push(node);
         }
         for node in &self.nodes {
-            while !node.status().await?.subgroup.is_some_and(|it| it.members == processes + others) {
+            while node.status().await?.subgroup.is_none_or(|it| it.members != processes + others) {
                 sleep(Duration::from_millis(250)).await;
             }
         }

@@ -6,8 +6,9 @@
 use neblo_behaviour::swarm::circle;
 
 use super::codes::find_known;
+use crate::error::Error;
+use crate::host::{Host, Peer};
 use crate::membership::Circle;
-use crate::{Error, Host};
 
 /// The time of a closing that has none yet. The earliest time of a code counts, so a second closing corrects it.
 const UNDATED: u64 = u64::MAX;
@@ -60,7 +61,7 @@ impl Host {
     async fn read_confirmed_time(&self) -> Option<u64> {
         let status = self.handle().status().await.ok()?;
         // The node compares the clocks once a second.
-        let is_settled = |peer: &&crate::Peer| self.clock().elapsed(peer.since).as_secs() >= 2;
+        let is_settled = |peer: &&Peer| self.clock().elapsed(peer.since).as_secs() >= 2;
         let clocks = self
             .peers()
             .iter()

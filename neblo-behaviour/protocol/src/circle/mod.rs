@@ -35,7 +35,7 @@ pub(crate) use closing::{ClosingList, ClosingMessage, ClosingRecord, CompareClos
 #[doc(hidden)]
 pub use people::{Party, People};
 pub(crate) use roster::{Refused, Roster};
-pub(crate) use size_limit::SizeLimit;
+pub(crate) use size_limit::{MAX_SUBGROUP_SIZE, SizeLimit};
 
 /// The network hash of every circle. Anybody who connects can read it, so it tells them nothing.
 pub const CIRCLE_HASH: &str = "0000000000000000";

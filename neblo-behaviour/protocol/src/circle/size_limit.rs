@@ -2,9 +2,11 @@
 
 use super::chain::Chain;
 use crate::codec::{Blob, record, to_bytes};
-use crate::config::MAX_SUBGROUP_SIZE;
 use crate::context::Peer;
 use crate::seal::Keys;
+
+/// Most members of any subgroup. Such a list still fits a frame with its guests.
+pub(crate) const MAX_SUBGROUP_SIZE: usize = 150;
 
 record! {
     /// Raises the number of members at which a circle is full. The largest one counts.

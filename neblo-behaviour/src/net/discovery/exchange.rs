@@ -7,8 +7,8 @@ use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 use serde::{Deserialize, Serialize};
 
-use crate::Handle;
 use crate::net::{Address, Stream};
+use crate::swarm::Handle;
 
 /// Most addresses of one swarm that are told.
 pub(super) const MAX_ADDRESSES: usize = 4;
