@@ -51,7 +51,7 @@ pub struct ExposeRequest {
     pub allow_weak: bool,
 }
 
-/// What an exposed address stops while fewer than four people are online, unless its user has agreed to share among so few.
+/// How an exposed address pauses while fewer than four people are online. It never pauses if its user allows weak anonymity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "commands", derive(clap::ValueEnum))]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -58,7 +58,7 @@ const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 pub enum Event {
     /// A swarm has answered with these addresses. As with mDNS, only a connection proves its peer id.
     Discovered(Vec<(PeerId, Multiaddr)>),
-    /// It no longer answers with them. That shows after a failed dial or a broken connection, or else within half an hour.
+    /// These addresses are no longer valid. Discovery checks them after a failed dial or a broken connection, and every half hour.
     Expired(Vec<(PeerId, Multiaddr)>),
 }
 

@@ -90,7 +90,7 @@ impl Handle {
 
     /// Watches all listeners of a name: first those that are listed now, and then each change. Watching sends no name to anybody.
     ///
-    /// An instance of your program is found if it listens under that name, and not [unlisted](ListenOptions::unlisted). That tells every
+    /// This finds each listener of that name, unless it is [unlisted](ListenOptions::unlisted). A listed name tells every
     /// member that somebody runs the program, and how many do. A listed address may be this node's own, a stranger's, or that of a
     /// listener that has been off for up to two weeks. So dial it to find out.
     ///

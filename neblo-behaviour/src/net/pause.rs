@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use crate::protocol::interface::Failure;
 use crate::swarm::{State, States};
 
-/// What a listener stops while fewer than four people are online. Among so few, a caller can tell who answers.
+/// How a listener pauses while fewer than four people are online, because a caller could then identify it.
 ///
 /// Nothing pauses if the user has agreed to [weak anonymity](crate::Handle::with_weak_anonymity). To callers, a paused listener looks like
 /// one that is off.

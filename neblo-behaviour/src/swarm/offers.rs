@@ -167,7 +167,7 @@ impl Offers {
         }
     }
 
-    /// Stops serving a publication until [`resume`](Self::resume), as if the node had gone. That also holds for later offers.
+    /// Stops serving a publication until [`resume`](Self::resume), as if the node had gone. Later offers of it are suspended too.
     pub(super) fn suspend(&mut self, id: PublicationId, announcement: Announcement, reason: Failure) {
         if self.suspended.insert(id, reason.clone()).is_none() {
             self.commands.push(Command::Abandon { publication: id });

@@ -41,7 +41,7 @@ pub(super) struct Expose {
     /// Continue even if the subgroup has fewer than 4 members, which hides little
     #[arg(long)]
     allow_weak: bool,
-    /// What to stop while fewer than 4 people are online; the choice is saved [default: never]
+    /// Pause the service while fewer than 4 people are online; this setting is saved [default: never]
     #[arg(long, value_name = "WHAT", num_args = 0..=1, require_equals = true, default_missing_value = "new-callers")]
     #[arg(conflicts_with = "allow_weak")]
     pause: Option<Pause>,

@@ -71,7 +71,7 @@ impl<P: Peer> Node<P> {
         peers.extend(holders.filter(|peer| *peer != self.me.peer && !self.avoided_by_application.contains(peer)));
         let is_new = |server: &&P| self.fellow_members.binary_search(server).is_ok() && !peers.contains(server);
         let with_servers = Vec::from_iter(peers.iter().chain(self.open_servers.iter().filter(is_new)).copied());
-        // Anybody can claim to serve. That must not make keepers and holders first relays again.
+        // A list that is too long is ignored. False `OpenServer` frames must not cause that, because it also names keepers and holders.
         if with_servers.len() > peers.len() && self.paths.can_avoid(&with_servers) {
             peers = with_servers;
         }

@@ -15,7 +15,7 @@ pub(super) const MAX_ADDRESSES: usize = 4;
 /// Longest message in bytes. One with all addresses has about 500.
 const MAX_MESSAGE: usize = 1024;
 
-/// What an instance tells about itself.
+/// The peer id and addresses that an instance advertises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Instance {
     /// The listener at which it answers this exchange.

@@ -22,7 +22,7 @@ const CATCH_UP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum State {
-    /// It looks for the others, or sets up its paths. That also happens for some seconds when a relay or leader leaves.
+    /// The node is finding members or building its paths. It briefly returns to this state when a relay or leader leaves.
     Joining,
     /// Too few are online to hide it. With [weak anonymity](Handle::with_weak_anonymity), it is alone.
     #[non_exhaustive]
