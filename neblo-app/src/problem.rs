@@ -1,6 +1,7 @@
 //! Errors with a cause and a next step, used by the program, its API and its exit codes.
 
 mod next_step;
+mod program;
 
 use std::fmt;
 
@@ -8,6 +9,7 @@ pub(crate) use neblo_platform::shell::quote;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::next_step::{NextStep, NodeProblem};
+pub(crate) use self::program::{ProgramProblem, Reason};
 
 /// Kinds of failure. Each has its own exit code (see [`Code::exit`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -94,16 +94,16 @@ async fn start(number: usize, first: Option<&Multiaddr>, greetings: mpsc::Sender
     }
     let (chess, music) = (swarm.behaviour().chess.handle(), swarm.behaviour().music.handle());
     tokio::spawn(async move {
-        let mut greet = tokio::time::interval(Duration::from_millis(500));
         loop {
-            let event = tokio::select! {
-                event = swarm.select_next_some() => event,
-                _ = greet.tick(), if number == 0 => {
-                    let _nobody_listens_yet = swarm.behaviour_mut().gossipsub.publish(topic(), "hello by gossipsub");
+            let greeting = match swarm.select_next_some().await {
+                SwarmEvent::Behaviour(BehaviourEvent::Gossipsub(gossipsub::Event::Subscribed { .. }))
+                    if number == 0 =>
+                {
+                    if let Err(error) = swarm.behaviour_mut().gossipsub.publish(topic(), "hello by gossipsub") {
+                        eprintln!("cannot greet a newcomer: {error}");
+                    }
                     continue;
                 }
-            };
-            let greeting = match event {
                 SwarmEvent::Behaviour(BehaviourEvent::Kad(kad::Event::OutboundQueryProgressed {
                     result: kad::QueryResult::GetRecord(Ok(kad::GetRecordOk::FoundRecord(found))),
                     ..

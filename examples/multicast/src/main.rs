@@ -42,14 +42,11 @@ async fn deliver(places: &mut [Place], group: OverlayAddr, all: &mut BTreeSet<u6
         publish(&place.node.handle, group, &item).await?;
         all.insert(item.id);
     }
-    until("every message at every member", DEADLINE, async || {
-        for place in places.iter_mut() {
-            place.got.extend(std::iter::from_fn(|| place.messages.try_recv().ok()).map(|item| item.id));
+    for Place { got, messages, .. } in places.iter_mut().filter(|place| place.tree.state().member) {
+        while got.len() < all.len() || !messages.is_empty() {
+            let item = tokio::time::timeout(DEADLINE, messages.recv()).await.ok().flatten();
+            got.push(item.context("a member misses a message")?.id);
         }
-        places.iter().all(|place| !place.tree.state().member || place.got.len() >= all.len())
-    })
-    .await?;
-    for Place { got, .. } in places.iter().filter(|place| place.tree.state().member) {
         let distinct: BTreeSet<u64> = got.iter().copied().collect();
         ensure!(got.len() == all.len() && distinct == *all, "a member got a message twice");
     }

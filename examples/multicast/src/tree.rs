@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use example_nodes::until;
 use neblo_behaviour::{Ask, Delivery, Handle, OverlayAddr, Passage, Responder, Transit};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -182,15 +181,10 @@ impl Tree {
     }
 }
 
-/// Publishes a message, and returns how long it took to reach a root. The publisher need not be a member.
-pub(crate) async fn publish(handle: &Handle, group: OverlayAddr, item: &Item) -> Result<Duration> {
+/// Publishes a message, and returns once a root has it. The publisher need not be a member.
+pub(crate) async fn publish(handle: &Handle, group: OverlayAddr, item: &Item) -> Result<()> {
     ensure!(item.text.len() <= LONGEST, "a message has at most {LONGEST} bytes");
-    until("a root that takes the message", Duration::from_secs(20), async || {
-        // The message's id makes a retry harmless.
-        match handle.request(1, ROOT, group, encode(item), Duration::from_secs(2)).await {
-            Ok(response) => response.wait().await.is_ok(),
-            Err(_) => false,
-        }
-    })
-    .await
+    // The root may get it twice, and knows it by its id.
+    handle.ask(group, ROOT, encode(item)).await?;
+    Ok(())
 }

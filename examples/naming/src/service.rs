@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use example_nodes::{Shelf, ask};
+use example_nodes::Shelf;
 use futures::future::try_join_all;
 use neblo_behaviour::{Ask, Handle, OverlayAddr, Passage, Recipients, Responder, Transit};
 use serde::{Deserialize, Serialize};
@@ -108,7 +108,7 @@ fn answer(shelf: &Shelf, ask: &Ask) -> Option<Vec<u8>> {
 /// Registers a record with all its owners.
 pub(crate) async fn register(handle: &Handle, record: &Record) -> Result<()> {
     let (question, at) = (bytes(&Question::Register(record.clone())), address_of(&record.name));
-    let asked = (0..COPIES).map(|copy| ask(handle, Recipients::Only(copy), PORT, at, &question));
+    let asked = (0..COPIES).map(|copy| handle.ask_copies(Recipients::Only(copy), at, PORT, question.clone()));
     for reply in try_join_all(asked).await.context("no answer from an owner: try again")? {
         if let Reply::Refused(reason) = serde_json::from_slice(&reply)? {
             bail!("not registered: {reason}");
@@ -120,7 +120,7 @@ pub(crate) async fn register(handle: &Handle, record: &Record) -> Result<()> {
 /// Looks up a name. It asks the first owner, so that forwarders can answer, and then all owners.
 pub(crate) async fn resolve(handle: &Handle, name: &str) -> Result<Found> {
     for copies in [1, COPIES] {
-        if let Ok(reply) = ask(handle, copies, PORT, address_of(name), &bytes(&Question::Resolve)).await
+        if let Ok(reply) = handle.ask_copies(copies, address_of(name), PORT, bytes(&Question::Resolve)).await
             && let Ok(Reply::Found(found)) = serde_json::from_slice(&reply)
             && found.record.check(address_of(name)).is_ok()
         {

@@ -1,13 +1,11 @@
 //! Code shared by the examples. It runs many nodes in one process, waits for conditions, and keeps copies of data.
 
-mod ask;
 #[cfg(feature = "testnet")]
 mod losses;
 mod node;
 mod shelf;
 mod wait;
 
-pub use ask::ask;
 #[cfg(feature = "testnet")]
 pub use losses::{Loss, list_seeds, plan_losses};
 pub use node::{Node, Wiring, network, start_network};

@@ -1,12 +1,10 @@
 //! Stores the data of a node's addresses, and maintains all copies while nodes join and leave.
 //!
 //! NEBLO reports which addresses changed their owner or were lost (NEBLO paper §4.3). The application moves the data.
-//! The shelf sends each value as a request, so it knows that the value has arrived before it deletes its own. Failed
-//! requests are repeated.
+//! The shelf sends each value as a request, so it knows that the value has arrived before it deletes its own.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use futures::StreamExt;
 use neblo_behaviour::protocol::messaging::placement;
@@ -14,10 +12,6 @@ use neblo_behaviour::{AddrRange, Failure, Handle, Migration, OverlayAddr, Owners
 
 /// Most values of one range sent at once.
 const AT_ONCE: usize = 8;
-/// Attempts to send a value.
-const TRIES: usize = 6;
-/// Time for the new owner to respond.
-const WAIT: Duration = Duration::from_secs(5);
 
 /// The place of a value: its address and the number of the copy (0 for the primary one).
 type Place = (OverlayAddr, u8);
@@ -114,20 +108,8 @@ impl Shelf {
             self.kept().keys().copied().filter(|(address, copy)| *copy == from && range.contains(*address)).collect();
         let sending = concerned.into_iter().map(|(address, copy)| async move {
             let request = (self.to_request)(&self.get(address, copy)?);
-            self.store(node, address, to, request).await.then_some(address)
+            node.ask_copies(Recipients::Only(to), address, self.port, request).await.is_ok().then_some(address)
         });
         futures::stream::iter(sending).buffer_unordered(AT_ONCE).filter_map(async |sent| sent).collect().await
-    }
-
-    async fn store(&self, node: &Handle, address: OverlayAddr, copy: u8, request: Vec<u8>) -> bool {
-        for again in 0..TRIES {
-            let asked = node.request(Recipients::Only(copy), self.port, address, request.clone(), WAIT).await;
-            let Ok(response) = asked else { return false };
-            if response.wait().await.is_ok() {
-                return true;
-            }
-            tokio::time::sleep(Duration::from_millis(100 << again)).await;
-        }
-        false
     }
 }

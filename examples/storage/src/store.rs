@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use example_nodes::{Shelf, ask};
+use example_nodes::Shelf;
 use futures::future::try_join_all;
 use neblo_behaviour::{Ask, Failure, Handle, OverlayAddr, Recipients, Responder};
 
@@ -51,14 +51,14 @@ fn answer(shelf: &Shelf, ask: &Ask) -> Option<Vec<u8>> {
 pub(crate) async fn put(handle: &Handle, copies: u8, block: &[u8]) -> Result<OverlayAddr> {
     let address = address_of(block);
     let request = put_request(block);
-    let asked = (0..copies).map(|copy| ask(handle, Recipients::Only(copy), PORT, address, &request));
+    let asked = (0..copies).map(|copy| handle.ask_copies(Recipients::Only(copy), address, PORT, request.clone()));
     try_join_all(asked).await.context("a block was not stored: put it once more")?;
     Ok(address)
 }
 
 /// Reads a block from the first owner that has it.
 pub(crate) async fn get(handle: &Handle, copies: u8, address: OverlayAddr) -> Result<Vec<u8>> {
-    let block = ask(handle, copies, PORT, address, &[GET]).await.map_err(|failure| match failure {
+    let block = handle.ask_copies(copies, address, PORT, [GET]).await.map_err(|failure| match failure {
         Failure::Refused => anyhow::anyhow!("no owner has block {address}: is the address right?"),
         other => anyhow::Error::new(other).context(format!("block {address} could not be read; try again")),
     })?;

@@ -14,7 +14,7 @@ use crate::measured::median;
 /// The leader, both ends and six relays.
 const NODES: usize = 9;
 /// Small requests in each run.
-const REQUESTS: usize = 200;
+pub(crate) const REQUESTS: usize = 200;
 /// The default limit of a listener.
 const CALLERS: usize = 200;
 /// The least speed of a connection, as a part of a raw stream's.
@@ -24,22 +24,22 @@ const LEAST_SHARE: f64 = 0.9;
 pub(crate) struct Options {
     /// Bytes to fetch in each run
     #[arg(long, default_value = "256MiB")]
-    size: ByteSize,
+    pub(crate) size: ByteSize,
     /// Number of measurements of each side
     #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u16).range(1..))]
-    runs: u16,
+    pub(crate) runs: u16,
 }
 
 /// One run of one side.
-#[derive(Debug)]
-struct Figures {
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Figures {
     /// Milliseconds until the stream or connection is open.
     connect: f64,
     /// Milliseconds for a small request on an open stream, and on a new one.
-    round_trip: f64,
-    new_stream: f64,
+    pub(crate) round_trip: f64,
+    pub(crate) new_stream: f64,
     /// MiB a second.
-    rate: f64,
+    pub(crate) rate: f64,
 }
 
 /// Measures both sides in turn, and prints the medians.
@@ -62,19 +62,23 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
         let connection = client.dial(&address).await?;
         connections.push(measure(began, size, REQUESTS, async || Ok(connection.open_stream().await?)).await?);
     }
-    println!("{} MiB, medians; times in ms", size >> 20);
-    println!("{:<12}{:>9}{:>12}{:>17}{:>8}", "", "connect", "round trip", "on a new stream", "MiB/s");
-    for (name, runs) in [("raw stream", &raw), ("connection", &connections)] {
-        let (connect, round_trip) = (median(runs, |it| it.connect), median(runs, |it| it.round_trip));
-        let (new_stream, rate) = (median(runs, |it| it.new_stream), median(runs, |it| it.rate));
-        println!("{name:<12}{connect:>9.1}{round_trip:>12.2}{new_stream:>17.2}{rate:>8.1}");
-    }
+    print_figures(size, [("raw stream", &raw), ("connection", &connections)]);
     let pairs: Vec<_> = connections.iter().zip(&raw).collect();
     let share = median(&pairs, |(connection, raw)| connection.rate / raw.rate);
     println!("a connection has {share:.2} of a raw stream's speed");
     fill_listener(server, &nodes[2..]).await?;
     ensure!(share >= LEAST_SHARE, "that is less than {LEAST_SHARE}");
     Ok(())
+}
+
+pub(crate) fn print_figures(size: u64, sides: [(&str, &[Figures]); 2]) {
+    println!("{} MiB, medians; times in ms", size >> 20);
+    println!("{:<12}{:>9}{:>12}{:>17}{:>8}", "", "connect", "round trip", "on a new stream", "MiB/s");
+    for (name, runs) in sides {
+        let (connect, round_trip) = (median(runs, |it| it.connect), median(runs, |it| it.round_trip));
+        let (new_stream, rate) = (median(runs, |it| it.new_stream), median(runs, |it| it.rate));
+        println!("{name:<12}{connect:>9.1}{round_trip:>12.2}{new_stream:>17.2}{rate:>8.1}");
+    }
 }
 
 /// Lets all callers that a listener holds dial at once, and then one more.
@@ -89,7 +93,7 @@ async fn fill_listener(server: &Handle, clients: &[Handle]) -> anyhow::Result<()
 }
 
 /// Measures streams from `open`. The first one was asked for at `began`, and `new_streams` more follow.
-async fn measure<S: AsyncRead + AsyncWrite + Unpin>(
+pub(crate) async fn measure<S: AsyncRead + AsyncWrite + Unpin>(
     began: Instant,
     size: u64,
     new_streams: usize,
@@ -129,7 +133,7 @@ async fn fetch(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), mut size: u64
 }
 
 /// Sends as many bytes as each request names.
-async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> std::io::Result<()> {
+pub(crate) async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> std::io::Result<()> {
     static BYTES: [u8; 64 * 1024] = [7; _];
     loop {
         let mut size = [0; 8];

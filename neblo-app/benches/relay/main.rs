@@ -27,6 +27,7 @@
 //!
 //! `connection` in place of `tor` compares a connection of the library with a raw stream, and fails below 0.9 of its speed.
 //! `answers --released PROGRAM` times small requests beside large transfers on home lines. `full-circle` runs 150 members.
+//! `programs` compares a client of the node's API with an embedded node.
 //!
 //! The benchmark fails if the bytes differ or NEBLO reaches less than 0.6 of the chain's speed without delay. It also
 //! fails if any NEBLO process ever needs 64 MiB or more.
@@ -141,6 +142,13 @@ enum Role {
     /// Run a circle of 150 members, and measure its leader
     #[cfg(target_os = "linux")]
     FullCircle,
+    /// Compare a program that uses a running node with one that embeds it
+    #[cfg(target_os = "linux")]
+    Programs(connection::Options),
+    /// The process of such a program.
+    #[cfg(target_os = "linux")]
+    #[command(hide = true)]
+    Client { address: String, size: u64 },
 }
 
 fn main() -> anyhow::Result<()> {
@@ -154,6 +162,10 @@ fn main() -> anyhow::Result<()> {
         Some(Role::Answers(options)) => runtime.block_on(network::answers::run(&options)),
         #[cfg(target_os = "linux")]
         Some(Role::FullCircle) => runtime.block_on(network::full_circle::run()),
+        #[cfg(target_os = "linux")]
+        Some(Role::Programs(options)) => runtime.block_on(network::programs::run(&options)),
+        #[cfg(target_os = "linux")]
+        Some(Role::Client { address, size }) => runtime.block_on(network::programs::run_client(&address, size)),
         None => match options.lines {
             Lines::Loopback => runtime.block_on(compare::run(&options)),
             #[cfg(target_os = "linux")]

@@ -23,8 +23,18 @@ fn cpu_of(id: u32) -> anyhow::Result<f64> {
 
 /// Peak memory of a process. The kernel records it, so it includes peaks between two samples.
 pub(crate) fn peak(id: u32) -> anyhow::Result<u64> {
+    read_size(id, "VmHWM:")
+}
+
+/// The memory that it has now.
+#[cfg(target_os = "linux")]
+pub(crate) fn read_resident(id: u32) -> anyhow::Result<u64> {
+    read_size(id, "VmRSS:")
+}
+
+fn read_size(id: u32, name: &str) -> anyhow::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{id}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no peak of memory in it")?;
+    let line = status.lines().find_map(|line| line.strip_prefix(name)).context("no such size in it")?;
     let kib: u64 = line.trim().trim_end_matches(" kB").parse()?;
     Ok(kib << 10)
 }

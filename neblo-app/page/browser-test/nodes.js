@@ -12,6 +12,14 @@ import { promisify } from 'node:util';
 /** Time for anything. A busy machine may need much of it. */
 export const DEADLINE = Number(process.env.DEADLINE ?? 90_000);
 
+/** Stands in for Chromium: it uses its profile, and saves the page that it gets through its proxy. */
+const BROWSER = `#!/bin/sh
+[ "$1" = --version ] && exec echo Chromium
+for url; do :; done
+touch "\${1#*=}/Default/History"
+exec curl -qs --socks5-hostname "\${2#*//}" "$url" -o "$HOME/visited"
+`;
+
 export async function waitUntil(what, check) {
   for (const end = Date.now() + DEADLINE; Date.now() < end; await sleep(100)) {
     const found = await check();
@@ -32,7 +40,12 @@ export class Node {
     }
     fs.chmodSync(this.write('bin/systemd-run', '#!/bin/sh\necho "$*" >>"$HOME/units"\nwhile [ "${1#-}" != "$1" ]; do shift; done\nexec "$@"\n'), 0o755);
     this.write('shown', '');
-    this.env = { HOME: home, NEBLO_DATA_DIR: `${home}/data`, PATH: `${home}/bin:${process.env.PATH}` };
+    this.env = { HOME: home, NEBLO_DATA_DIR: `${home}/data`, NEBLO_BROWSER: `${home}/browser`, PATH: `${home}/bin:${process.env.PATH}` };
+  }
+
+  installBrowser() {
+    this.write('visited', '');
+    fs.chmodSync(this.write('browser', BROWSER), 0o755);
   }
 
   /** Lets the program choose the data directories, as it does for people. */

@@ -180,7 +180,13 @@ test('a service is offered on one page, and reached from the other', async () =>
   await getting.getByRole('searchbox').fill(await readClipboard(sharing));
   await click(getting, 'Connect');
   await getting.context().addCookies([{ name: 'login', value: 'of another program', url: 'http://127.0.0.1/' }]);
-  await click(getting, 'Open as web site');
+  // `neblo visit` says so if it has no fitting browser. Then it gets one that fetches the site through its proxy.
+  await click(getting, 'Visit without showing your address');
+  await see(getting, 'is no Chromium, Chrome or Edge');
+  guest.installBrowser();
+  await click(getting, 'Visit without showing your address');
+  await waitUntil('that browser has the site', () => String(guest.read('visited')) === 'the gallery');
+  await click(getting, 'Open in this browser');
   await see(getting, 'its owner learns your IP address');
   const opening = getting.context().waitForEvent('page');
   await getting.getByRole('link', { name: 'Open it anyway' }).click();
@@ -188,7 +194,7 @@ test('a service is offered on one page, and reached from the other', async () =>
   await see(site, 'the gallery');
   assert.equal(await site.evaluate(() => document.cookie), '');
   // It warns only once.
-  assert.equal(await getting.getByRole('link', { name: 'Open as web site' }).getAttribute('href'), site.url());
+  assert.equal(await getting.getByRole('link', { name: 'Open in this browser' }).getAttribute('href'), site.url());
   // The node keeps the service, so it takes none of the page's connections.
   await getting.reload();
   await site.reload();

@@ -25,6 +25,39 @@ pub fn find_downloads() -> Option<PathBuf> {
     dirs::download_dir().or_else(|| Some(find_home()?.join("Downloads")))
 }
 
+/// Lists the usual names and places of Chromium, Chrome and Edge, in that order. They need not exist.
+pub fn list_chromium_programs() -> Vec<PathBuf> {
+    match crate::SYSTEM {
+        crate::System::Linux => {
+            let names = [
+                "chromium",
+                "chromium-browser",
+                "google-chrome",
+                "google-chrome-stable",
+                "microsoft-edge",
+                "microsoft-edge-stable",
+            ];
+            names.map(PathBuf::from).into()
+        }
+        crate::System::MacOs => {
+            let names = ["Chromium", "Google Chrome", "Microsoft Edge"];
+            names.map(|name| format!("/Applications/{name}.app/Contents/MacOS/{name}").into()).into()
+        }
+        crate::System::Windows => {
+            let programs = [
+                r"Chromium\Application\chrome.exe",
+                r"Google\Chrome\Application\chrome.exe",
+                r"Microsoft\Edge\Application\msedge.exe",
+            ];
+            let folders = ["LOCALAPPDATA", "ProgramFiles", "ProgramFiles(x86)"].map(std::env::var_os);
+            programs
+                .iter()
+                .flat_map(|program| folders.iter().flatten().map(move |folder| Path::new(folder).join(program)))
+                .collect()
+        }
+    }
+}
+
 /// Shows a file or folder in the program that the user has chosen for it.
 pub fn show(path: &Path) -> io::Result<()> {
     if crate::process::is_service() { start_outside_service(path) } else { open::that_detached(path) }

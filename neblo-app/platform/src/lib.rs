@@ -10,6 +10,8 @@ pub mod disks;
 pub mod durable;
 pub mod file_id;
 pub mod memory;
+#[cfg(feature = "namespace")]
+pub mod namespace;
 pub mod paths;
 pub mod ports;
 pub mod positioned;

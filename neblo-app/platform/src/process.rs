@@ -98,6 +98,20 @@ pub fn leave_terminal() {
     let _leads_group = rustix::process::setsid();
 }
 
+/// Asks a child to end in order. Returns false if that is not possible, as on Windows.
+pub fn ask_to_end(child: u32) -> bool {
+    #[cfg(unix)]
+    {
+        use rustix::process::{Pid, Signal, kill_process};
+        child.try_into().ok().and_then(Pid::from_raw).is_some_and(|child| kill_process(child, Signal::TERM).is_ok())
+    }
+    #[cfg(windows)]
+    {
+        let _has_no_signals = child;
+        false
+    }
+}
+
 /// Tells the service manager that the program takes commands. Without one, it does nothing.
 pub fn report_ready() {
     #[cfg(unix)]

@@ -10,7 +10,11 @@ pub mod demo;
 mod desktop;
 pub mod files;
 pub(crate) mod foreground;
+mod local_users;
 pub mod output;
 #[cfg(feature = "demo")]
 #[allow(clippy::disallowed_methods, reason = "it draws for a person, in real time")]
 mod progress_bar;
+#[cfg(feature = "commands")]
+#[allow(clippy::disallowed_methods, reason = "it waits for other processes, in real time")]
+mod proxy;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::problem::{NextStep, NodeProblem, Problem, quote};
+use crate::problem::{NextStep, NodeProblem, Problem, ProgramProblem, Reason, quote};
 
 /// A [`Problem`] with its typed next step.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -15,6 +15,12 @@ pub(crate) struct ApiProblem {
     /// The next step, for programs that word it themselves. Later releases may add steps.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "read_known_step")]
     next: Option<NextStep>,
+    /// The cause, in the calls of the framework.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<Reason>,
+    /// Whether such a call can succeed later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    retryable: Option<bool>,
 }
 
 /// Skips a step of a later release. Its `hint` says the same.
@@ -34,7 +40,13 @@ impl ApiProblem {
 
 impl From<NodeProblem> for ApiProblem {
     fn from(problem: NodeProblem) -> Self {
-        Self { next: problem.next.clone(), problem: problem.into() }
+        Self { next: problem.next.clone(), problem: problem.into(), reason: None, retryable: None }
+    }
+}
+
+impl From<ProgramProblem> for ApiProblem {
+    fn from(ProgramProblem { problem, reason, is_retryable }: ProgramProblem) -> Self {
+        Self { reason: Some(reason), retryable: Some(is_retryable), ..problem.into() }
     }
 }
 

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use super::{
-    AddressMessage, AddressRequest, CodeRequest, ConnectRequest, Exposed, Invitation, KeptConnection, UnexposeRequest,
+    AddressMessage, AddressRequest, CodeRequest, ConnectRequest, Exposed, Invitation, KeptConnection, ListedExposure,
+    UnexposeRequest,
 };
 
 /// Implements `Debug` with only the listed fields.
@@ -25,6 +26,7 @@ print_only! {
     Exposed { to, offered, reason, connections, warning }
     Invitation { network, join_cost, path_policy, subgroup_size, reach, peers }
     KeptConnection { at, problem }
+    ListedExposure { exposed, pause, allows_weak }
     UnexposeRequest {}
 }
 

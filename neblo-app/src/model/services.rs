@@ -87,11 +87,14 @@ impl From<ExposeRequest> for ExposeOptions {
 }
 
 /// An [`Exposed`] with later facts. All are fields of one JSON object.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ListedExposure {
     #[serde(flatten)]
     pub(crate) exposed: Exposed,
+    /// The same as its link, in the form of a listener's address.
+    #[serde(default)]
+    pub(crate) address: String,
     #[serde(default)]
     pub(crate) pause: Pause,
     /// Whether its user has agreed to serve among fewer than four. It does not pause then.
@@ -131,7 +134,7 @@ pub struct Exposed {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConnectRequest {
-    /// The link.
+    /// The link, or the address of a listener.
     pub link: String,
     /// A port of this machine (0 takes a free one) or `unix:/path`.
     pub at: String,

@@ -8,6 +8,7 @@
 //! | keeps copies for others | `keeper` |
 //! | searches, and answers searches as a leader | `search` |
 //! | exposes local ports, and connects to those of others | `tunnels` |
+//! | lets other programs dial, listen and post | `programs` |
 //! | shares host, settings and catalogue among these | `context` |
 //! | keeps hash trees and copies | `contents` |
 //! | keeps what it has fetched out of what it shares | `fetched` |
@@ -33,6 +34,7 @@ mod net;
 mod path_locks;
 mod persisted;
 mod presence;
+pub(crate) mod programs;
 mod publications;
 #[cfg(feature = "page")]
 mod released;

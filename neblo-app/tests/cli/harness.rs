@@ -518,21 +518,37 @@ impl Drop for Download {
     }
 }
 
+/// A running command. Dropping it kills the process.
+pub(crate) struct Running(pub(crate) Child);
+
+impl Running {
+    /// Starts a command against the node, and waits for its first line of JSON.
+    pub(crate) fn start(command: &mut Command, node: &Node) -> (Self, Value) {
+        let mut running =
+            Self(command.args(["--json", "--data-dir"]).arg(&node.data_dir).stdout(Stdio::piped()).spawn().unwrap());
+        let mut line = String::new();
+        BufReader::new(running.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        (running, serde_json::from_str(&line).unwrap())
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ended_already = self.0.kill();
+        let _reaped = self.0.wait();
+    }
+}
+
 /// A running `neblo connect`.
 pub(crate) struct Connected {
-    child: Child,
+    command: Running,
     pub(crate) at: String,
 }
 
 impl Connected {
     pub(crate) fn start(node: &Node, link: &str) -> Self {
-        let mut command = neblo();
-        command.args(["connect", link, "--allow-weak", "--json", "--data-dir"]).arg(&node.data_dir);
-        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-        let mut line = String::new();
-        BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
-        let event: Value = serde_json::from_str(&line).unwrap();
-        Self { child, at: event["at"].as_str().unwrap_or_else(|| panic!("{line}")).to_owned() }
+        let (command, event) = Running::start(neblo().args(["connect", link, "--allow-weak"]), node);
+        Self { command, at: event["at"].as_str().unwrap_or_else(|| panic!("{event}")).to_owned() }
     }
 
     /// Sends a request, closes that direction, and returns the answer.
@@ -543,13 +559,6 @@ impl Connected {
         stream.shutdown(Shutdown::Write)?;
         let mut answer = Vec::new();
         stream.read_to_end(&mut answer).map(|_| answer)
-    }
-}
-
-impl Drop for Connected {
-    fn drop(&mut self) {
-        let _ended_already = self.child.kill();
-        let _reaped = self.child.wait();
     }
 }
 

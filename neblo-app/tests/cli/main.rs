@@ -23,6 +23,7 @@ mod memory;
 mod page;
 mod paper;
 mod presence;
+mod programs;
 mod publishing;
 mod restarts;
 mod services;

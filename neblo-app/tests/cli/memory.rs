@@ -14,6 +14,7 @@ use libp2p::core::{Endpoint, Transport, upgrade::Version};
 use libp2p::{Multiaddr, identity::Keypair, noise, quic, tcp, yamux};
 use tempfile::tempdir;
 use tokio::io::AsyncWriteExt as _;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::harness::{Connected, Download, Node, bytes, wait_until};
@@ -27,6 +28,9 @@ const STREAMS: usize = 256;
 const NEGOTIATED: usize = 128;
 /// Connections that two tunnels carry.
 const IN_TUNNELS: usize = 512;
+
+/// Strangers that set up their connections at once. If all did, a busy machine would finish none of them within the node's ten seconds.
+static SETUPS: Semaphore = Semaphore::const_new(2);
 
 fn start(dir: &Path, name: &str, limits: &str, first: Option<&Node>) -> Node {
     let dir = dir.join(name);
@@ -47,6 +51,7 @@ fn measure(node: &Node, name: &str) -> u64 {
 
 /// Connects with a new identity, opens all streams that it may, fills them, and reads nothing. Returns when the connection ends.
 async fn fill_connection(address: String) -> Option<()> {
+    let mut setup = SETUPS.acquire().await.ok();
     let (key, is_quic) = (Keypair::generate_ed25519(), address.contains("quic"));
     let mut transport = if is_quic {
         let transport = quic::tokio::Transport::new(quic::Config::new(&key));
@@ -67,6 +72,7 @@ async fn fill_connection(address: String) -> Option<()> {
     let filling = async {
         let window = vec![0; if is_quic { 1 << 20 } else { 256 << 10 }];
         for (number, stream) in streams.iter_mut().enumerate() {
+            setup.take_if(|_| number > NEGOTIATED);
             // The length of a protocol's name, which never follows.
             stream.write_all(if number < NEGOTIATED { &[19] } else { &window }).await.ok()?;
             tokio::task::yield_now().await;

@@ -10,7 +10,7 @@ use crate::harness::{Connected, Net, Signal, bytes, choose_timeout, wait_until};
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// Starts a service that sends back each byte at once. Returns its port.
-fn start_shell() -> String {
+pub(crate) fn start_shell() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port().to_string();
     std::thread::spawn(move || {

@@ -42,6 +42,8 @@ mod probe;
 #[cfg(target_os = "linux")]
 mod programs;
 #[cfg(target_os = "linux")]
+mod proxy;
+#[cfg(target_os = "linux")]
 mod quick;
 #[cfg(target_os = "linux")]
 mod router;
@@ -53,6 +55,8 @@ mod soak;
 mod space;
 #[cfg(target_os = "linux")]
 mod views;
+#[cfg(target_os = "linux")]
+mod visit;
 #[cfg(target_os = "linux")]
 mod whole;
 #[cfg(target_os = "linux")]
@@ -104,6 +108,9 @@ fn main() -> std::process::ExitCode {
         programs::git_clones_through_a_port_and_through_a_pipe: [Program("git")],
         programs::curl_reads_a_hundred_pages_at_once: [Program("curl")],
         programs::python_publishes_searches_and_downloads: [Program("python3")],
+        proxy::curl_git_and_ssh_reach_their_services_and_nothing_else:
+            [Lab, Program("curl"), Program("git"), Program("/usr/sbin/sshd"), Program("nc.openbsd")],
+        visit::a_site_reaches_the_outside_only_without_visit: [Lab, Program("chromium")],
         friends::friends_start_often: [Lab, Request],
         friends::a_friend_sleeps: [Lab, Request],
         ipfs::twelve_homes_meet: [Lab, KUBO, Request],

@@ -13,7 +13,7 @@ use crate::harness::{Connected, Net, bytes};
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// A git command in `folder` that ignores the user's settings.
-fn git(folder: &Path) -> Command {
+pub(crate) fn git(folder: &Path) -> Command {
     let mut command = Command::new("git");
     command.env("GIT_CONFIG_GLOBAL", "/dev/null").env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_TERMINAL_PROMPT", "0");
     command.arg("-C").arg(folder).stdin(Stdio::null());
@@ -26,34 +26,40 @@ fn run_git(folder: &Path, args: &[&str]) {
     assert!(output.status.success(), "git {args:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Serves the repositories in `folder` with `git daemon`. Returns its port.
-fn start_git_daemon(folder: &Path) -> String {
+/// Runs a command for each connection, which is its input and output. Returns the port.
+pub(crate) fn start_inetd(prepare: impl Fn() -> Command + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port().to_string();
-    let folder = folder.to_owned();
     std::thread::spawn(move || {
         for stream in listener.incoming().map_while(Result::ok) {
             let output = OwnedFd::from(stream.try_clone().unwrap());
-            let mut daemon = git(&folder);
-            daemon.args(["daemon", "--inetd", "--export-all"]).arg(format!("--base-path={}", folder.display()));
-            daemon.stdin(OwnedFd::from(stream)).stdout(output).status().unwrap();
+            prepare().stdin(OwnedFd::from(stream)).stdout(output).status().unwrap();
         }
     });
     port
 }
 
+/// Creates a repository with the file `notes.bin`, and returns its content.
+pub(crate) fn create_notes(notes: &Path) -> Vec<u8> {
+    let content = bytes(2_000_000, 1);
+    fs::create_dir_all(notes).unwrap();
+    fs::write(notes.join("notes.bin"), &content).unwrap();
+    run_git(notes, &["init", "-q"]);
+    run_git(notes, &["add", "."]);
+    run_git(notes, &["-c", "user.name=ann", "-c", "user.email=ann@example.org", "commit", "-qm", "Add notes"]);
+    content
+}
+
 pub(crate) fn git_clones_through_a_port_and_through_a_pipe() {
     let net = Net::start(6, 20);
     net.wait_ready(WITHIN);
-    let (served, content) = (net.path("served"), bytes(2_000_000, 1));
-    let notes = served.join("notes");
-    fs::create_dir_all(&notes).unwrap();
-    fs::write(notes.join("notes.bin"), &content).unwrap();
-    run_git(&notes, &["init", "-q"]);
-    run_git(&notes, &["add", "."]);
-    run_git(&notes, &["-c", "user.name=ann", "-c", "user.email=ann@example.org", "commit", "-qm", "Add notes"]);
-
-    let port = start_git_daemon(&served);
+    let served = net.path("served");
+    let content = create_notes(&served.join("notes"));
+    let port = start_inetd(move || {
+        let mut daemon = git(&served);
+        daemon.args(["daemon", "--inetd", "--export-all"]).arg(format!("--base-path={}", served.display()));
+        daemon
+    });
     let exposed = net.nodes[1].run(&["expose", &port, "--allow-weak", "--json"]).expect(0).json().remove(0);
     let link = exposed["link"].as_str().unwrap();
     let connected = Connected::start(&net.nodes[3], link);
@@ -70,7 +76,7 @@ pub(crate) fn git_clones_through_a_port_and_through_a_pipe() {
 }
 
 /// Starts a web server whose pages all say hello. Returns its port.
-fn start_web_server() -> String {
+pub(crate) fn start_web_server() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port().to_string();
     std::thread::spawn(move || {

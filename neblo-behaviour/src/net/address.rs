@@ -54,12 +54,15 @@ impl Address {
         Self { key, password }
     }
 
-    pub(super) fn key(&self) -> [u8; 32] {
+    /// Returns the key of its publication.
+    #[doc(hidden)]
+    pub fn key(&self) -> [u8; 32] {
         self.key
     }
 
     /// Returns the password. That of a listed service is all zeros.
-    pub(super) fn password(&self) -> Password {
+    #[doc(hidden)]
+    pub fn password(&self) -> Password {
         self.password.unwrap_or_default()
     }
 

@@ -11,6 +11,8 @@ mod homes;
 pub(crate) mod lines;
 mod node;
 mod pair;
+#[cfg(target_os = "linux")]
+pub(crate) mod programs;
 mod transfer;
 mod tunnel;
 

@@ -37,6 +37,7 @@ function connectedRow({ link, at, problem }) {
   const isUnknown = host && host.includes('.localhost') && navigator.vendor.startsWith('Apple');
   const isWarned = localStorage.getItem(WARNED);
   const visit = (label, onclick) => h('a.button', { href: `http://${host}/`, target: '_blank', rel: 'noopener noreferrer', onclick }, label);
+  const visiting = `visit ${link}`;
   const warn = to => () => ((warning = to), redraw());
   const accept = () => (localStorage.setItem(WARNED, 'yes'), setTimeout(warn(null)));
   return row({
@@ -45,14 +46,15 @@ function connectedRow({ link, at, problem }) {
     title: h('span.name', {}, at ? words.friendsAt(at) : words.friends),
     details: facts(at ? words.connected : !problem && words.connecting),
     actions: [
+      at && button(words.visitHidden, () => act(visiting, () => post('/v1/visit', link)), { place: visiting }),
       host && (isWarned && !isUnknown ? visit(words.visit) : button(words.visit, warn(link))),
       problem && button(texts.downloads.retry, () => connect(link), { place: link }),
       button(words.disconnect, () => act(link, () => post('/v1/connections/remove', link)), { look: 'quiet' }),
     ],
-    below: showProblem(problem) ?? (warning === link && h('div.question', { role: 'group', 'aria-label': words.visit },
+    below: [problemAt(visiting), showProblem(problem) ?? (warning === link && h('div.question', { role: 'group', 'aria-label': words.visit },
       h('p', {}, words.visitWarning),
       isUnknown && h('p', {}, words.inSafari(`http://${at}/`, `http://${host}/`)),
-      h('div.buttons', {}, !isUnknown && visit(words.visitAnyway, accept), button(words.visitNot, warn(null))))),
+      h('div.buttons', {}, !isUnknown && visit(words.visitAnyway, accept), button(words.visitNot, warn(null)))))],
   });
 }
 

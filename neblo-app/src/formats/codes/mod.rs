@@ -7,6 +7,7 @@
 //! | `neblo-join:` | a network | `invitation` |
 //! | `neblo-address:`, `neblo-recovery:` | a circle that the user is in already | `circle` |
 //! | `neblo-connect:` | an exposed port | `connect` |
+//! | that, or `….neblo` | an exposed port or a listener | `service` |
 //! | `/ip4/...` | a node | `address` |
 //!
 //! [`Scheme`] tells them apart, so that each command can name the right one. The host's `envelope` writes and reads the binary codes.
@@ -17,6 +18,7 @@ pub(crate) mod connect;
 pub(crate) mod follow;
 pub mod invitation;
 pub mod link;
+pub(crate) mod service;
 
 pub(crate) use neblo_host::code::Scheme;
 

@@ -2,7 +2,7 @@
 //! named pipe takes its place.
 //!
 //! Web sites in the user's browser can reach a local port, but not a socket in the file system. The page reaches the
-//! same calls through the guard of [`neblo_page`]. Long answers are
+//! same calls through the guard of [`neblo_page`]. Programs with a token reach a few of them through `token_port`. Long answers are
 //! streams of JSON, one object a line. The last line is a result or an error.
 //!
 //! A command calls [`Client`]. In the node, `routes` passes the request to [`Service`](crate::node::Service). The module `model` defines
@@ -18,10 +18,12 @@ pub(crate) mod metrics;
 #[cfg(test)]
 mod openapi;
 mod page;
+mod programs;
 pub(crate) mod requests;
 mod responses;
 mod routes;
 mod server;
+mod token_port;
 mod viewing;
 
 use std::path::{Path, PathBuf};

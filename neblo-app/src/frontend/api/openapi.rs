@@ -15,9 +15,10 @@ use serde_json::{Value, json};
 
 use super::{
     PublishOptions,
+    programs::{Caller, PROGRAM_HEADER, STREAM_PROTOCOL, Switching, Upgrade},
     requests::OptionalJson,
     responses::{ErrorEvent, ErrorResponse, Events},
-    routes::{REQUEST_HEADER, describe_routes},
+    routes::{REQUEST_HEADER, describe_framework_routes, describe_owner_routes},
     viewing::{Media, RequestedRange},
 };
 
@@ -85,7 +86,37 @@ impl<T: JsonSchema> Describe for Json<T> {
     }
 
     fn describe_output(operation: &mut Value, schemas: &mut SchemaGenerator) {
-        operation["responses"]["200"] = json!({ "description": "The answer", "content": describe_json::<T>(schemas) });
+        // Some generators of clients fail on the type `null`.
+        operation["responses"]["200"] = match T::schema_id() == <()>::schema_id() {
+            true => json!({ "description": "Done. The body is `null`" }),
+            false => json!({ "description": "The answer", "content": describe_json::<T>(schemas) }),
+        };
+    }
+}
+
+impl Describe for Caller {
+    fn describe_input(operation: &mut Value, _: &mut SchemaGenerator) {
+        let description = "At the socket, any text by which one program's calls belong together";
+        let schema = json!({ "type": "string" });
+        add_parameter(
+            operation,
+            json!({ "name": PROGRAM_HEADER, "in": "header", "description": description, "schema": schema }),
+        );
+        operation["security"] = json!([{}, { "token": [] }]);
+    }
+}
+
+impl Describe for Upgrade {
+    fn describe_input(operation: &mut Value, _: &mut SchemaGenerator) {
+        let schema = json!({ "type": "string", "enum": [STREAM_PROTOCOL] });
+        add_parameter(operation, json!({ "name": "upgrade", "in": "header", "required": true, "schema": schema }));
+    }
+}
+
+impl Describe for Switching {
+    fn describe_output(operation: &mut Value, _: &mut SchemaGenerator) {
+        operation["responses"]["101"] =
+            json!({ "description": "The socket now carries the stream, in the frames of docs/node-api.md" });
     }
 }
 
@@ -189,13 +220,19 @@ pub(super) fn generate() -> Value {
     let settings = SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
     let settings = settings.with_transform(RecursiveTransform(merge_constants));
     let mut document = Document { paths: Value::Null, schemas: settings.into_generator() };
-    describe_routes(&mut document);
+    describe_owner_routes(&mut document);
+    describe_framework_routes(&mut document);
     document.add("post", "/v1/page", "Returns an address that lets one browser into the page", super::page::open_page);
     json!({
         "openapi": "3.1.0",
         "info": { "title": "A NEBLO node", "version": "1", "description": DESCRIPTION },
         "paths": document.paths,
-        "components": { "schemas": document.schemas.take_definitions(true) },
+        "components": {
+            "schemas": document.schemas.take_definitions(true),
+            "securitySchemes": {
+                "token": { "type": "http", "scheme": "bearer", "description": "From `neblo grant`, for the port of 127.0.0.1 that it names" },
+            },
+        },
     })
 }
 

@@ -9,12 +9,13 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
-use futures::{FutureExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::hints::ApiProblem;
-use crate::problem::{Code, NodeProblem};
+use crate::node::programs::EventStream;
+use crate::problem::{Code, NodeProblem, ProgramProblem, Reason};
 use crate::tasks;
 
 /// Events that wait for a slow reader.
@@ -53,9 +54,17 @@ impl<P: Into<NodeProblem>> From<P> for ErrorResponse {
     }
 }
 
+impl From<ProgramProblem> for ErrorResponse {
+    fn from(problem: ProgramProblem) -> Self {
+        Self { error: problem.into() }
+    }
+}
+
 impl IntoResponse for ErrorResponse {
     fn into_response(self) -> Response {
         let status = match self.error.problem.code {
+            _ if self.error.reason == Some(Reason::Forbidden) => StatusCode::FORBIDDEN,
+            _ if self.error.reason == Some(Reason::Limit) => StatusCode::TOO_MANY_REQUESTS,
             Code::Usage => StatusCode::BAD_REQUEST,
             Code::NotFound => StatusCode::NOT_FOUND,
             Code::Unreachable => StatusCode::GATEWAY_TIMEOUT,
@@ -86,6 +95,15 @@ where
             None if work.is_some() => Poll::Pending,
             None => Poll::Ready(failure.take().map(|problem| write_line(&ErrorEvent::Error(problem.into())))),
         }
+    });
+    Events(Body::from_stream(lines), PhantomData)
+}
+
+/// Streams events that are made only when the reader has room for them.
+pub(super) fn forward_events<E: Serialize + 'static>(events: EventStream<E>) -> Events<E> {
+    let lines = events.map(|event| match event {
+        Ok(event) => write_line(&event),
+        Err(problem) => write_line(&ErrorEvent::Error(problem.into())),
     });
     Events(Body::from_stream(lines), PhantomData)
 }

@@ -13,13 +13,13 @@ use super::{
     FolderListing, FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, KeptConnection,
     KnownFiles, LatestRequest, ListedCode, ListedExposure, ListedPublication, ListedTransfer, ListedWish, NodeNeed,
     Paths, Peer, Preferences, PublishEvent, PublishOptions, RefuseRequest, SearchOptions, Transfer, TransferId,
-    UnexposeRequest, UnpublishOptions, chooser, page, requests,
+    UnexposeRequest, UnpublishOptions, chooser, page, programs, requests,
     responses::{Answer, ErrorResponse, Events, stream_events},
     viewing,
 };
 use crate::{
     node::Service,
-    problem::{Code, Problem},
+    problem::{Code, Problem, ProgramProblem},
     tasks,
 };
 
@@ -29,26 +29,57 @@ pub(super) const NO_SUCH_CALL: &str = "the API has no such call";
 pub(super) const REQUEST_HEADER: &str = "neblo-request";
 /// Longest request body, except for published content.
 const MAX_REQUEST: usize = 256 * 1024;
+/// The same at the port for tokens. The longest post takes 11 KiB.
+const MAX_TOKEN_REQUEST: usize = 32 * 1024;
 
+/// Defines a function that adds these routes to a router, and one that describes them.
 macro_rules! routes {
-    ($($method:ident $path:literal $handler:path: $summary:literal,)*) => {
-        pub(crate) fn build_router(service: Service) -> Router {
-            Router::new()
-                $(.route($path, requests::$method($handler)))*
-                .fallback(async || ErrorResponse::from(Problem::new(Code::NotFound, NO_SUCH_CALL)))
-                .method_not_allowed_fallback(refuse_method)
-                .layer(DefaultBodyLimit::max(MAX_REQUEST))
-                .with_state(service)
+    ($add:ident, $describe:ident; $($method:ident $path:literal $handler:path: $summary:literal,)*) => {
+        fn $add(router: Router<Service>) -> Router<Service> {
+            router$(.route($path, requests::$method($handler)))*.method_not_allowed_fallback(refuse_method)
         }
 
         #[cfg(test)]
-        pub(super) fn describe_routes(document: &mut super::openapi::Document) {
+        pub(super) fn $describe(document: &mut super::openapi::Document) {
             $(document.add(stringify!($method), $path, $summary, $handler);)*
         }
     };
 }
 
+pub(crate) fn build_router(service: Service) -> Router {
+    add_owner_routes(add_framework_routes(Router::new()))
+        .fallback(async || ErrorResponse::from(Problem::new(Code::NotFound, NO_SUCH_CALL)))
+        .layer(DefaultBodyLimit::max(MAX_REQUEST))
+        .with_state(service)
+}
+
+/// Builds the routes that a token reaches. Each request must bring its `Caller`.
+pub(super) fn build_token_router(service: Service) -> Router {
+    add_framework_routes(Router::new())
+        .fallback(async || ErrorResponse::from(ProgramProblem::forbidden("a token reaches no such call")))
+        .layer(DefaultBodyLimit::max(MAX_TOKEN_REQUEST))
+        .with_state(service)
+}
+
 routes! {
+    add_framework_routes, describe_framework_routes;
+    get "/v1/framework" programs::describe: "Says that the node offers the framework to programs. An older node refuses this route",
+    post "/v1/states" programs::watch_states: "Reports the node's state, and then each change",
+    post "/v1/dial" programs::dial: "Opens a connection, and holds it until the caller disconnects",
+    post "/v1/listen" programs::listen: "Listens under a name, until the caller disconnects",
+    post "/v1/accept" programs::accept: "Waits for a listener's next connection, and holds it until the caller disconnects",
+    post "/v1/resuming" programs::is_resuming: "Says whether a connection has lost its path, and waits for another one",
+    post "/v1/close" programs::close: "Closes a connection. It succeeds only if all bytes have arrived",
+    post "/v1/streams/open" programs::open_stream: "Opens a stream of a connection",
+    post "/v1/streams/accept" programs::accept_stream: "Waits for the next stream of a connection, or of any caller of a listener",
+    post "/v1/listeners/watch" programs::watch_listeners: "Lists the listeners of a name, and then each change",
+    post "/v1/topics/read" programs::read_topic: "Lists the posts of a topic, and then each change",
+    post "/v1/topics/post" programs::post: "Posts to a topic",
+    post "/v1/topics/withdraw" programs::withdraw: "Withdraws a post",
+}
+
+routes! {
+    add_owner_routes, describe_owner_routes;
     get "/v1/status" status: "Reports the state of the node",
     get "/v1/use" page::describe_use: "Counts who uses the node now",
     post "/v1/stop" stop_node: "Ends the node, and says who used it",
@@ -64,6 +95,10 @@ routes! {
     post "/v1/recovery" write_recovery: "Writes the founder's recovery text",
     post "/v1/addresses" write_addresses: "Writes a message with the circle's present addresses, for its members",
     post "/v1/addresses/accept" accept_addresses: "Takes such a message, and dials its addresses",
+
+    get "/v1/tokens" programs::list_tokens: "Lists the tokens of programs",
+    post "/v1/tokens" programs::grant: "Makes a token, and opens the port for tokens",
+    post "/v1/tokens/revoke" programs::revoke: "Takes a token back. The port closes with the last one",
 
     get "/v1/publications" publications: "Lists the publications",
     post "/v1/publish" publish: "Publishes a file or folder",

@@ -9,7 +9,7 @@ use neblo_platform::socket::{Listener, MAX_PATH, listen_privately};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{build_router, socket_path};
+use super::{build_router, socket_path, token_port::serve_tokens};
 use crate::{
     node::{DataDir, Service},
     problem::Problem,
@@ -44,12 +44,28 @@ pub async fn serve(
     service: Service,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
-    axum::serve(listener, build_router(service)).with_graceful_shutdown(stop).await
+    tokio::select! {
+        ended = axum::serve(listener, build_router(service.clone())).with_graceful_shutdown(stop) => ended,
+        never = serve_tokens(service) => match never {},
+    }
 }
 
-/// Answers requests until `stop` is cancelled. If somebody deletes the socket, it opens another. Programs that clean up
-/// do that.
-pub(crate) async fn keep_serving(data: Arc<DataDir>, mut listener: Listener, router: Router, stop: CancellationToken) {
+/// Answers requests at the socket, and those with tokens at their port, until `stop` is cancelled.
+pub(crate) async fn keep_serving(
+    data: Arc<DataDir>,
+    listener: Listener,
+    router: Router,
+    service: Service,
+    stop: CancellationToken,
+) {
+    tokio::select! {
+        () = serve_socket(data, listener, router, stop) => {}
+        never = serve_tokens(service) => match never {},
+    }
+}
+
+/// If somebody deletes the socket, it opens another. Programs that clean up do that.
+async fn serve_socket(data: Arc<DataDir>, mut listener: Listener, router: Router, stop: CancellationToken) {
     let mut servers = JoinSet::new();
     loop {
         let replaced = stop.child_token();

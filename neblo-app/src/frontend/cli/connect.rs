@@ -1,7 +1,7 @@
 //! `neblo connect`.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{Env, expose::parse_endpoint, input::read_input};
+use super::{Env, data_dir::read_network, expose::parse_endpoint, input::read_input};
 use crate::{
-    formats::codes::connect::ConnectLink,
+    formats::codes::{connect::ConnectLink, service::ServiceAddress},
     frontend::{
         api::{Client, ConnectEvent, ConnectRequest, Lines, cut_off, socket_path},
         output::{STDOUT, check_write},
@@ -34,6 +34,8 @@ const REPORT_WITHIN: Duration = Duration::from_secs(10);
 ///
 /// The port stays open until you press Ctrl-C. If a node on the way goes offline, connections pause for some seconds.
 ///
+/// Other users of this computer can use the port too. `neblo proxy` keeps them out.
+///
 /// On a Unix socket, a broken connection looks like a finished one. With -, the exit code tells you which it was.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -47,7 +49,7 @@ Examples:
 
 Other users of this machine can see your commands, but not standard input.")]
 pub(super) struct Connect {
-    /// Link from `neblo expose`, @FILE to read it from a file, or - for standard input
+    /// Link from `neblo expose` or address of a listener, @FILE to read it from a file, or - for standard input
     #[arg(value_name = "LINK")]
     link: String,
     /// Local port (0 picks a free one), unix:/path, or - for standard input and output
@@ -74,10 +76,10 @@ impl Connect {
     }
 
     /// Reads the link once, because a pipe is empty afterwards. If the port came first, swaps the two.
-    fn take_link(&mut self) -> Result<ConnectLink, Problem> {
-        let first = read_link(&self.link);
+    fn take_link(&mut self) -> Result<ServiceAddress, Problem> {
+        let first = read_service(&self.link);
         if first.is_err()
-            && let Ok(link) = read_link(&self.at)
+            && let Ok(link) = read_service(&self.at)
         {
             std::mem::swap(&mut self.link, &mut self.at);
             return Ok(link);
@@ -87,17 +89,18 @@ impl Connect {
 
     /// Keeps the service open until the node stops. Sets `is_open` once programs can connect to the port.
     async fn open(mut self, env: &Env, is_open: &AtomicBool) -> Result<(), Problem> {
-        let link = match self.take_link() {
+        let service = match self.take_link() {
             Err(_) if self.link == "-" && self.at != "-" => {
-                read_input(env.out, "paste the link and press Enter", 1).await?.concat().parse::<ConnectLink>()?
+                read_input(env.out, "paste the link and press Enter", 1).await?.concat().parse()?
             }
             Err(_) if self.link == "-" => {
                 return Err(Problem::usage("only one of the two can be -, because both would read standard input")
                     .hint("save the link in a file: neblo connect @FILE -"));
             }
-            link => link?,
+            service => service?,
         };
-        let data_dir = env.data_dirs.choose_for_command(Some(&link.network))?;
+        let data_dir = choose_data_dir(env, std::slice::from_ref(&service))?;
+        let link = service.to_link(&read_network(&data_dir));
         let is_pipe = self.at == "-";
         if is_pipe && env.out.json() {
             return Err(Problem::usage(
@@ -153,19 +156,29 @@ fn describe_browsing(at: &str, port: u16, link: &ConnectLink) -> String {
         false => String::new(),
     };
     format!(
-        "note: a web site can tell its owner your IP address, for example through one image; NEBLO cannot prevent that\n  \
-         if you accept that, open http://{host}/ in a private window; at 127.0.0.1 it would get the cookies of your other programs{for_safari}"
+        "note: a web site can tell its owner your IP address, for example through one image; `neblo visit` prevents that\n  \
+         to accept that instead, open http://{host}/ in a private window; at 127.0.0.1 it would get the cookies of your other programs{for_safari}"
     )
 }
 
-/// Parses a link, or reads it from FILE for `@FILE`. Other users of the machine can see a command's arguments.
-pub(super) fn read_link(text: &str) -> Result<ConnectLink, Problem> {
-    let Some(path) = text.strip_prefix('@') else { return Ok(text.parse::<ConnectLink>()?) };
+/// Parses a link or address, or reads it from FILE for `@FILE`. Other users of the machine can see a command's arguments.
+pub(super) fn read_service(text: &str) -> Result<ServiceAddress, Problem> {
+    let Some(path) = text.strip_prefix('@') else { return text.parse() };
     let content = std::fs::File::open(path).and_then(|file| io::read_to_string(io::Read::take(file, 4096)));
     let content = content.map_err(|error| {
         Problem::usage(format!("cannot read {path}: {error}")).hint("name a file with the link from `neblo expose`")
     })?;
-    Ok(content.parse::<ConnectLink>()?)
+    content.parse()
+}
+
+/// Returns the data directory of the network that the links name. Addresses name none.
+pub(super) fn choose_data_dir(env: &Env, services: &[ServiceAddress]) -> Result<PathBuf, Problem> {
+    let mut networks = services.iter().filter_map(|service| service.network.as_deref());
+    let first = networks.next();
+    if networks.any(|other| Some(other) != first) {
+        return Err(Problem::usage("the links belong to different networks").hint("start one proxy for each"));
+    }
+    env.data_dirs.choose_for_command(first.or(env.network.as_deref()))
 }
 
 /// Waits for the node's report. Fails if the connection broke.
@@ -290,8 +303,11 @@ mod tests {
         let path = folder.path().join("link.txt");
         std::fs::write(&path, format!("{link}\n")).unwrap();
         let named = format!("@{}", path.display());
-        assert!(read_link(&named).unwrap() == link && read_link(&link.to_string()).unwrap() == link);
-        assert_eq!(read_link(&format!("{named}.old")).unwrap_err().code, Code::Usage);
+        assert!(
+            read_service(&named).unwrap() == link.clone().into()
+                && read_service(&link.to_string()).unwrap() == link.into()
+        );
+        assert_eq!(read_service(&format!("{named}.old")).unwrap_err().code, Code::Usage);
     }
 
     #[test]
@@ -304,7 +320,7 @@ mod tests {
             let (pipe, port) = (format!("@/dev/fd/{}", reader.as_raw_fd()), "9090".to_owned());
             let (link, at) = if is_first { (pipe, port) } else { (port, pipe) };
             let mut connect = Connect { link, at, allow_weak: false };
-            assert!(connect.take_link().unwrap() == expected);
+            assert!(connect.take_link().unwrap() == expected.clone().into());
             assert_eq!(connect.at, "9090");
         }
     }

@@ -23,6 +23,7 @@ mod new;
 mod open;
 mod other_circle;
 mod peers;
+mod proxy;
 mod publish;
 mod recover;
 mod remove;
@@ -30,11 +31,13 @@ mod running;
 mod search;
 mod status;
 mod stop;
+mod tokens;
 mod transfers;
 mod typed;
 mod unpublish;
 mod up;
 mod verify;
+mod visit;
 mod wanted;
 
 use std::path::{Path, PathBuf};
@@ -98,6 +101,7 @@ Examples:
   neblo get neblo:5f1c.../neblo/1048576-zs7/holiday.mp4 -o videos/
   neblo expose 8080                    print a link to your web server
   neblo connect neblo-connect:aeah... 9090
+  neblo visit neblo-connect:aeah...    open a friend's web site
 
 Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no node running, 4 not found,
 5 no answer in time, 6 wrong content, 7 partly done, 130 interrupted.
@@ -125,6 +129,10 @@ enum Command {
     Get(get::Get),
     Expose(expose::Expose),
     Connect(connect::Connect),
+    Visit(visit::Visit),
+    Proxy(proxy::Proxy),
+    Grant(tokens::Grant),
+    Tokens(tokens::Tokens),
     Status(status::Status),
     Networks(networks::Networks),
     Peers(peers::Peers),
@@ -146,6 +154,7 @@ impl Command {
         match self {
             Self::Publish(_) => Stake::Tells("Share with"),
             Self::Expose(_) => Stake::Tells("Open the port to"),
+            Self::Grant(_) => Stake::Tells("Let the program into"),
             Self::Invite(_) => Stake::Tells("Invite into"),
             Self::Remove(_) => Stake::Tells("Go on in"),
             Self::Recover(recover) if recover.print => Stake::Misleads,
@@ -155,6 +164,7 @@ impl Command {
             | Self::List(_)
             | Self::Unpublish(_)
             | Self::Transfers(_)
+            | Self::Tokens(_)
             | Self::Keep(_) => Stake::Misleads,
             // Links and codes name their network, and the status does too.
             _ => Stake::Nothing,
@@ -235,7 +245,7 @@ impl Env {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
-    if let Some(code) = crate::storage::thumbnails::run_as_decoder() {
+    if let Some(code) = crate::storage::thumbnails::run_as_decoder().or_else(visit::run_as_probe) {
         return code;
     }
     let args = typed::mark_names(std::env::args_os(), &command());
@@ -276,7 +286,10 @@ pub fn main() -> ExitCode {
     code
 }
 
-fn run(cli: Cli, out: Output) -> anyhow::Result<()> {
+fn run(mut cli: Cli, out: Output) -> anyhow::Result<()> {
+    if let Command::Visit(visit) = &mut cli.command {
+        visit.isolate()?;
+    }
     start_log(out);
     let data_dirs = DataDirs::new(cli.data_dir)?;
     let network = cli.network.map(|typed| data_dirs.find_short_name(typed));
@@ -311,6 +324,10 @@ fn run(cli: Cli, out: Output) -> anyhow::Result<()> {
             Command::Expose(command) => interruptible(command.run(&env)).await,
             // Ctrl-C is the usual way to end it.
             Command::Connect(command) => command.run(&env).await,
+            Command::Visit(command) => command.run(&env).await,
+            Command::Proxy(command) => command.run(&env).await,
+            Command::Grant(command) => interruptible(command.run(&env)).await,
+            Command::Tokens(command) => interruptible(command.run(&env)).await,
             Command::Status(command) => interruptible(command.run(&env)).await,
             Command::Peers(command) => interruptible(command.run(&env)).await,
             Command::Paths(command) => interruptible(command.run(&env)).await,

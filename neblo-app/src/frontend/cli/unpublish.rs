@@ -8,7 +8,8 @@ use neblo_platform::shell::END_OF_INPUT;
 use super::{
     Env, absolute,
     batch::Batch,
-    connect::read_link,
+    connect::read_service,
+    data_dir::read_network,
     expose,
     input::{parse_target, read_input},
 };
@@ -73,10 +74,11 @@ async fn withdraw(
     later: Option<bool>,
     published: &mut Option<Vec<Publication>>,
 ) -> Result<(), Problem> {
-    let link = read_link(text);
+    let link = read_service(text);
     if link.is_ok() || ConnectLink::is_meant(text) {
         let link = link?;
-        return expose::stop(env, &env.client_for(&link.network)?, link.to_string()).await;
+        let client = link.network.as_ref().map_or_else(|| env.client(), |network| env.client_for(network))?;
+        return expose::stop(env, &client, link.to_link(&read_network(client.data_dir())).to_string()).await;
     }
     let own = match FollowLink::find(text)? {
         Some(link) => Some(find_followed(env, &link).await?),

@@ -36,16 +36,13 @@ pub(super) struct Fleet {
 impl Fleet {
     /// Starts the nodes. All others join through the first one.
     pub(super) async fn start(options: &Options) -> Result<Self, Problem> {
-        let dir = TempDir::with_prefix("neblo-demo-").map_err(|error| {
-            Problem::failed(format!("cannot make a temporary folder: {error}"))
-                .hint(format!("check that {TEMPORARY_VARIABLE} names a folder with room"))
-        })?;
+        let dir = create_folder()?;
         let mut fleet = Self { nodes: Vec::new(), joiners: Vec::new(), dir, subgroup_size: options.nodes.div_ceil(3) };
         let mut bootstrap = Vec::new();
         for number in 0..options.nodes {
             let config = Config {
                 network: "demo".into(),
-                listen: vec![listen(options.transport, number)?],
+                listen: vec![choose_listen_address(options.transport, number)?],
                 bootstrap: bootstrap.clone(),
                 subgroup_size: fleet.subgroup_size,
                 ..Config::default()
@@ -185,7 +182,14 @@ pub(super) fn is_leader(status: &Status) -> bool {
     status.subgroup.as_ref().is_some_and(|group| group.role == Role::Leader)
 }
 
-fn listen(transport: Transport, number: usize) -> Result<Multiaddr, Problem> {
+pub(crate) fn create_folder() -> Result<TempDir, Problem> {
+    TempDir::with_prefix("neblo-demo-").map_err(|error| {
+        Problem::failed(format!("cannot make a temporary folder: {error}"))
+            .hint(format!("check that {TEMPORARY_VARIABLE} names a folder with room"))
+    })
+}
+
+pub(crate) fn choose_listen_address(transport: Transport, number: usize) -> Result<Multiaddr, Problem> {
     let quic = match transport {
         Transport::Tcp => false,
         Transport::Quic => true,

@@ -14,6 +14,11 @@ use clap::ValueEnum;
 use crate::{frontend::output::Output, problem::Problem};
 
 pub use report::{PathShown, Step};
+#[cfg(feature = "commands")]
+pub(super) use {
+    fleet::{choose_listen_address, create_folder},
+    run::check_descriptors,
+};
 
 /// Options of the demo.
 #[derive(Clone, Debug)]

@@ -81,7 +81,7 @@ pub(super) async fn run(options: Options, out: Output) -> Result<(), Problem> {
 }
 
 /// Refuses more nodes than the system has open files for.
-fn check_descriptors(nodes: usize) -> Result<(), Problem> {
+pub(crate) fn check_descriptors(nodes: usize) -> Result<(), Problem> {
     let needed = u64::try_from(nodes.saturating_mul(DESCRIPTORS_PER_NODE)).unwrap_or(u64::MAX);
     match descriptors::raise_limit() {
         Some(allowed) if allowed < needed => Err(Problem::usage(format!(

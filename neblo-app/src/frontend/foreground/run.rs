@@ -84,8 +84,13 @@ pub(crate) async fn run_with_metrics(
     process::report_ready();
 
     let stop = CancellationToken::new();
-    let mut api =
-        tasks::spawn(api::keep_serving(node.data().clone(), socket, api::add_opening(router, page), stop.clone()));
+    let mut api = tasks::spawn(api::keep_serving(
+        node.data().clone(),
+        socket,
+        api::add_opening(router, page),
+        node.service().clone(),
+        stop.clone(),
+    ));
     let metrics = metrics.map(|listener| tasks::spawn(api::metrics::serve(listener, node.service().clone())));
     let mut joining = node.join(out);
     let ready = tasks::spawn(report_readiness(node.service().clone(), node.net().clone(), node.data().clone(), out));

@@ -22,8 +22,8 @@ use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    contents::Contents, context::Context, downloads::Downloads, failure, keeper::Keeper, publications::Publications,
-    search::Search, served_streams::ServedStreams, tunnels::Tunnels, uploads::Uploads,
+    contents::Contents, context::Context, downloads::Downloads, failure, keeper::Keeper, programs::Programs,
+    publications::Publications, search::Search, served_streams::ServedStreams, tunnels::Tunnels, uploads::Uploads,
 };
 use crate::{
     problem::NodeProblem,
@@ -44,6 +44,7 @@ pub struct Service {
     pub(crate) keeper: Keeper,
     pub(crate) search: Search,
     pub(crate) tunnels: Tunnels,
+    pub(crate) programs: Programs,
     rates: Rates,
     served_streams: Arc<ServedStreams>,
     /// Cancelled when a command asks the node to end.
@@ -71,6 +72,7 @@ impl Service {
             publications,
             search: Search::new(node.clone()),
             tunnels: Tunnels::new(node.clone(), rates.clone()),
+            programs: Programs::open(&node, rates.clone()).await?,
             node: node.clone(),
             rates,
             served_streams,

@@ -45,28 +45,28 @@ struct OpenFailure {
     problem: NodeProblem,
 }
 
-/// The tunnels of this node, by the key of the service.
+/// The tunnels of this node, by key and password. A link with a wrong password must not get the tunnel of the right one.
 #[derive(Debug, Default)]
 pub(super) struct OpenTunnels {
-    by_key: Mutex<BTreeMap<[u8; 32], SharedTunnel>>,
+    by_address: Mutex<BTreeMap<Address, SharedTunnel>>,
     pub(super) connections: Arc<AtomicUsize>,
 }
 
 impl OpenTunnels {
-    /// Returns the tunnel to the service with this key. It may have to be opened first.
-    pub(super) fn for_key(&self, key: [u8; 32]) -> Result<SharedTunnel, NodeProblem> {
-        let mut by_key = self.by_key.lock();
-        if !by_key.contains_key(&key) && by_key.len() >= CLOSE_IDLE_AT {
+    /// Returns the tunnel to the service with this address. It may have to be opened first.
+    pub(super) fn for_address(&self, address: Address) -> Result<SharedTunnel, NodeProblem> {
+        let mut by_address = self.by_address.lock();
+        if !by_address.contains_key(&address) && by_address.len() >= CLOSE_IDLE_AT {
             // The node is opening those that are locked.
-            by_key.retain(|_, link_tunnel| {
+            by_address.retain(|_, link_tunnel| {
                 link_tunnel.try_lock().map_or(true, |it| it.tunnel.as_ref().is_some_and(Tunnel::is_busy))
             });
-            if by_key.len() >= MAX_LINKS {
+            if by_address.len() >= MAX_LINKS {
                 return Err(NodeProblem::failed(format!("this node is connected to {MAX_LINKS} services already"))
                     .next(NextStep::Disconnect));
             }
         }
-        Ok(by_key.entry(key).or_default().clone())
+        Ok(by_address.entry(address).or_default().clone())
     }
 }
 
@@ -107,7 +107,7 @@ impl Tunnels {
         self.node.check_network(&link.network)?;
         let clock = self.node.handle().clock();
         let began = clock.now();
-        let link_tunnel = self.open.for_key(link.key)?;
+        let link_tunnel = self.open.for_address(Address::new(link.key, Some(link.password)))?;
         let mut link_tunnel = link_tunnel.lock().await;
         if let Some(tunnel) = link_tunnel.tunnel.as_ref().filter(|tunnel| tunnel.has_room()) {
             return Ok(tunnel.clone());
@@ -145,6 +145,11 @@ impl Tunnels {
 fn explain_failure(failure: &Failure) -> NodeProblem {
     let problem = match failure {
         Failure::NotFound => NodeProblem::new(Code::NotFound, "nobody exposes this now"),
+        // A service stays silent for a wrong password, so that it tells strangers nothing.
+        Failure::StreamRefused(Refusal::Unreachable) => NodeProblem::new(
+            Code::Unreachable,
+            "the service does not answer: the path broke, or the link's password is wrong",
+        ),
         failure => failure::explain("connect", failure),
     };
     match failure {
@@ -180,13 +185,14 @@ mod tests {
         let (tunnels, mut services) = (OpenTunnels::default(), Vec::new());
         for key in (0..).take(CLOSE_IDLE_AT) {
             let (stream, service) = duplex(1024);
-            tunnels.for_key([key; 32]).unwrap().lock().await.tunnel = Some(Tunnel::new(stream.compat()));
+            tunnels.for_address(Address::new([key; 32], None)).unwrap().lock().await.tunnel =
+                Some(Tunnel::new(stream.compat()));
             services.push(crate::tasks::spawn(crate::streams::tunnel::accept(service.compat(), drop)));
         }
-        let busy = tunnels.for_key([0; 32]).unwrap().lock().await.tunnel.clone().unwrap();
+        let busy = tunnels.for_address(Address::new([0; 32], None)).unwrap().lock().await.tunnel.clone().unwrap();
         let _connection = busy.open().await.unwrap();
-        tunnels.for_key([99; 32]).unwrap();
-        let left: Vec<_> = tunnels.by_key.lock().keys().map(|key| key[0]).collect();
+        tunnels.for_address(Address::new([99; 32], None)).unwrap();
+        let left: Vec<_> = tunnels.by_address.lock().keys().map(|address| address.key()[0]).collect();
         assert_eq!(left, [0, 99]);
         for service in services.iter_mut().skip(1) {
             timeout(Duration::from_secs(20), service).await.expect("in time").unwrap();

@@ -11,7 +11,7 @@ use tokio_util::io::InspectWriter;
 
 use super::server::Counted;
 use crate::{
-    formats::codes::connect::ConnectLink,
+    formats::codes::{connect::ConnectLink, service::ServiceAddress},
     model::{ConnectEvent, ConnectRequest},
     node::tunnels::Tunnels,
     problem::{Code, NextStep, NodeProblem},
@@ -30,7 +30,7 @@ impl Tunnels {
         request: ConnectRequest,
         events: mpsc::Sender<ConnectEvent>,
     ) -> Result<(), NodeProblem> {
-        let link: ConnectLink = request.link.parse()?;
+        let link = request.link.parse::<ServiceAddress>()?.to_link(&self.node.config().network);
         let at: Endpoint = request.at.parse()?;
         let cannot = |error| explain_no_listener(&at, &error);
         let listener = at.listen().await.map_err(cannot)?;
@@ -171,7 +171,8 @@ mod tests {
         let tunnels = &node.service.tunnels;
         let link = ConnectLink { network: tunnels.node.config().network.clone(), key: [1; 32], password: [2; 16] };
         let (here, there) = duplex(1024);
-        tunnels.open.for_key(link.key).unwrap().lock().await.tunnel = Some(Tunnel::new(here.compat()));
+        tunnels.open.for_address(ServiceAddress::from(link.clone()).address).unwrap().lock().await.tunnel =
+            Some(Tunnel::new(here.compat()));
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (to, rates) = (Endpoint::Tcp(listener.local_addr().unwrap()), tunnels.rates.clone());

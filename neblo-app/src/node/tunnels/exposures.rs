@@ -14,7 +14,10 @@ use tokio_util::sync::CancellationToken;
 use super::server::TunnelServer;
 use crate::{
     formats::{
-        codes::connect::{ConnectLink, Password},
+        codes::{
+            connect::{ConnectLink, Password},
+            service::ServiceAddress,
+        },
         metadata::Metadata,
     },
     model::{self, ExposeOptions, ListedExposure, Pause, UnexposeRequest},
@@ -221,8 +224,9 @@ impl Tunnels {
             let state = exposed.offer.as_ref().map(Offer::state);
             let pause = exposed.exposure.pause.unwrap_or_default();
             let allows_weak = exposed.exposure.allow_weak || self.node.allows_weak() == Some(true);
+            let link = exposed.exposure.link(&self.node.config().network);
             let exposed = model::Exposed {
-                link: exposed.exposure.link(&self.node.config().network).to_string(),
+                link: link.to_string(),
                 to: exposed.exposure.to.clone(),
                 offered: state == Some(OfferState::Held),
                 reason: match state {
@@ -232,7 +236,7 @@ impl Tunnels {
                 connections: exposed.server.connections(),
                 warning: None,
             };
-            ListedExposure { exposed, pause, allows_weak }
+            ListedExposure { exposed, address: ServiceAddress::from(link).address.to_string(), pause, allows_weak }
         };
         self.exposures.lock().values().map(describe).collect()
     }

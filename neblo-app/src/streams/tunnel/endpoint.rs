@@ -111,12 +111,7 @@ impl Endpoint {
     pub fn is_unused(&self) -> bool {
         let bind = |address: SocketAddr| std::net::TcpListener::bind(address);
         match self {
-            Self::Localhost(port) => {
-                // A machine without IPv6 refuses the second address for another reason.
-                let is_taken = |error: io::Error| error.kind() == io::ErrorKind::AddrInUse;
-                bind((Ipv4Addr::LOCALHOST, *port).into()).is_ok()
-                    && !bind((Ipv6Addr::LOCALHOST, *port).into()).is_err_and(is_taken)
-            }
+            Self::Localhost(port) => bind((Ipv4Addr::LOCALHOST, *port).into()).is_ok() && !is_used_on_ipv6(*port),
             Self::Tcp(address) => bind(*address).is_ok(),
             Self::Unix(path) => !path.exists(),
         }
@@ -137,7 +132,7 @@ impl Endpoint {
     /// Listens at the address. Other machines cannot connect.
     pub async fn listen(&self) -> io::Result<Listener> {
         Ok(match self {
-            Self::Localhost(port) => Listener::Tcp(TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).await?),
+            Self::Localhost(port) => Listener::Tcp(bind_localhost(*port).await?),
             Self::Tcp(address) if !address.ip().is_loopback() => {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, "others could use it: choose 127.0.0.1"));
             }
@@ -145,6 +140,24 @@ impl Endpoint {
             Self::Unix(path) => Listener::Unix(bind_socket(path).await?, path.clone()),
         })
     }
+}
+
+/// A machine without IPv6 refuses the address for another reason.
+fn is_used_on_ipv6(port: u16) -> bool {
+    std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, port))
+        .is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
+}
+
+/// Opens a port of 127.0.0.1 that is free on `::1` too. Otherwise, `localhost` would lead to another program.
+pub(crate) async fn bind_localhost(port: u16) -> io::Result<TcpListener> {
+    // For port 0, the system chooses another one each time.
+    for _ in 0..if port == 0 { 16 } else { 1 } {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
+        if !is_used_on_ipv6(listener.local_addr()?.port()) {
+            return Ok(listener);
+        }
+    }
+    Err(io::Error::new(io::ErrorKind::AddrInUse, "another program has this port on ::1"))
 }
 
 /// Opens a Unix socket. It replaces one that a crashed program left behind.

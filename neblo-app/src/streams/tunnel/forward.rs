@@ -38,10 +38,19 @@ pub struct Rates {
 ///
 /// After a failed write, that side may still send. So the error follows once the other direction has ended, too.
 pub async fn forward(mut connection: Connection, local: Box<dyn LocalStream>, rates: &Rates) -> io::Result<()> {
+    forward_stream(&mut connection.stream, local, rates).await
+}
+
+/// Does the same for any anonymous stream. That must break if it is dropped unfinished.
+pub(crate) async fn forward_stream(
+    stream: impl AsyncRead + AsyncWrite,
+    local: Box<dyn LocalStream>,
+    rates: &Rates,
+) -> io::Result<()> {
     local.set_reset_on_close(true);
     let mut local = Unfinished { stream: local, is_done: false };
     let ended = {
-        let (mut from_tunnel, mut to_tunnel) = split(&mut connection.stream);
+        let (mut from_tunnel, mut to_tunnel) = split(stream);
         let (mut from_local, mut to_local) = split(&mut local.stream);
         // Callers tell a broken tunnel from a broken local connection by these two kinds.
         let upload = async {

@@ -25,3 +25,5 @@ pub use neblo_behaviour::net::layers::{
     send_token as send_tunnel,
 };
 pub use sides::{Tunnel, accept};
+#[cfg(feature = "commands")]
+pub(crate) use {endpoint::bind_localhost, forward::forward_stream};

@@ -7,7 +7,7 @@ use futures::{FutureExt, StreamExt};
 
 use super::{Handle, RETRY_AFTER};
 use crate::address::OverlayAddr;
-use crate::protocol::interface::Failure;
+use crate::protocol::interface::{Failure, Recipients};
 use crate::swarm::callbacks::{Ask, Responder};
 
 /// Time limit for one answer. Then the question is sent again.
@@ -79,8 +79,27 @@ impl Handle {
         port: u16,
         question: impl Into<Vec<u8>>,
     ) -> Result<Vec<u8>, Failure> {
+        self.ask_copies(1, to, port, question).await
+    }
+
+    /// Asks like [`ask`](Self::ask), but the owners of these copies of the address. It returns the first answer.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`ask`](Self::ask).
+    pub async fn ask_copies(
+        &self,
+        recipients: impl Into<Recipients>,
+        to: impl Into<OverlayAddr>,
+        port: u16,
+        question: impl Into<Vec<u8>>,
+    ) -> Result<Vec<u8>, Failure> {
         let (to, question, mut last) = (to.into(), question.into(), None);
-        match self.clock().timeout(self.deadline, self.keep_asking(to, port, question, &mut last)).await {
+        match self
+            .clock()
+            .timeout(self.deadline, self.keep_asking(recipients.into(), to, port, question, &mut last))
+            .await
+        {
             Ok(answer) => answer,
             Err(_) => Err(match last {
                 Some(failure) => failure,
@@ -91,13 +110,14 @@ impl Handle {
 
     async fn keep_asking(
         &self,
+        recipients: Recipients,
         to: OverlayAddr,
         port: u16,
         question: Vec<u8>,
         last: &mut Option<Failure>,
     ) -> Result<Vec<u8>, Failure> {
         loop {
-            let response = self.request(1, port, to, question.clone(), ANSWER_WITHIN).await?;
+            let response = self.request(recipients, port, to, question.clone(), ANSWER_WITHIN).await?;
             match response.wait().await {
                 Err(Failure::NoRoute) if self.address().await?.is_none() => return Err(Failure::NotSubscribed),
                 Err(failure @ (Failure::NoRoute | Failure::NextHopDied | Failure::TimedOut | Failure::Overloaded)) => {

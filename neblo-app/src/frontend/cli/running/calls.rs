@@ -74,6 +74,7 @@ impl PageCalls {
             .route("/v1/join", post(join))
             .route("/v1/new", post(found))
             .route("/v1/switch", post(switch))
+            .route("/v1/visit", post(visit))
             .route("/v1/leave", post(leave_unless_kept))
             .route("/v1/leave/anyway", post(leave_anyway))
             .with_state(self.clone())
@@ -122,6 +123,10 @@ async fn describe(State(calls): State<Arc<PageCalls>>) -> Answer<Program> {
 
 async fn set_autostart(State(calls): State<Arc<PageCalls>>, Json(is_on): Json<bool>) -> Answer<()> {
     Ok(Json(tasks::spawn_blocking(move || calls.find_autostart()?.switch(is_on)).await.map_err(Problem::from)??))
+}
+
+async fn visit(State(calls): State<Arc<PageCalls>>, Json(link): Json<String>) -> Answer<()> {
+    Ok(Json(Commands::new(&DataDirs::Named(calls.data_dir.clone())).visit(&link).await?))
 }
 
 async fn restart(State(calls): State<Arc<PageCalls>>) -> Answer<()> {

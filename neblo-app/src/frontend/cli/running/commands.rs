@@ -1,10 +1,14 @@
-//! Runs `neblo join`, `neblo recover`, `neblo new` and `neblo open` for a page, and returns the address of the other node's page.
+//! Runs `neblo join`, `neblo recover`, `neblo new`, `neblo open` and `neblo visit` for a page.
 
+use std::io;
 use std::path::PathBuf;
 use std::process::Stdio;
 
 use neblo_platform::process::prepare_independent;
-use tokio::{io::AsyncWriteExt, process::Command};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+    process::{Child, Command},
+};
 
 use crate::{
     formats::{codes::circle::Pasted, network::shorten_title},
@@ -48,29 +52,46 @@ impl Commands {
         serde_json::from_str(&printed).map_err(|error| Problem::failed(error.to_string()))
     }
 
+    /// Returns once the browser is open. The command goes on until that is closed.
+    pub(super) async fn visit(&self, link: &str) -> Result<(), Problem> {
+        let starting = async {
+            let mut child = self.start(&["visit", "-"], link).await?;
+            BufReader::new(child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?)
+                .lines()
+                .next_line()
+                .await?
+                .ok_or(io::ErrorKind::UnexpectedEof.into())
+        };
+        let line =
+            starting.await.map_err(|error: io::Error| Problem::failed(format!("cannot start a browser: {error}")))?;
+        serde_json::from_str::<ErrorObject>(&line).map_or(Ok(()), |object| Err(object.error))
+    }
+
+    async fn start(&self, args: &[&str], input: &str) -> io::Result<Child> {
+        let (args, named): (Vec<String>, _) =
+            (["--json"].iter().chain(args).map(ToString::to_string).collect(), self.named.clone());
+        let preparing = tasks::spawn_blocking(move || {
+            let variables = Vec::from_iter(named.as_ref().map(|dir| (DATA_DIR, dir.as_os_str())));
+            prepare_independent(&Vec::from_iter(args.iter().map(String::as_str)), &variables)
+        });
+        let mut command = Command::from(preparing.await??);
+        // These describe the node that runs this command.
+        for name in [DETACHED, UNDER_LAUNCHD, "NEBLO_NETWORK", "NEBLO_METRICS", "NOTIFY_SOCKET"] {
+            command.env_remove(name);
+        }
+        if self.named.is_none() {
+            command.env_remove(DATA_DIR);
+        }
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+        if let Some(mut stdin) = child.stdin.take() {
+            stdin.write_all(input.as_bytes()).await?;
+        }
+        Ok(child)
+    }
+
     /// Runs a command, and returns its last line of JSON.
     async fn run(&self, args: &[&str], input: &str) -> Result<String, Problem> {
-        let running = async {
-            let (args, named): (Vec<String>, _) =
-                (["--json"].iter().chain(args).map(ToString::to_string).collect(), self.named.clone());
-            let preparing = tasks::spawn_blocking(move || {
-                let variables = Vec::from_iter(named.as_ref().map(|dir| (DATA_DIR, dir.as_os_str())));
-                prepare_independent(&Vec::from_iter(args.iter().map(String::as_str)), &variables)
-            });
-            let mut command = Command::from(preparing.await??);
-            // These describe the node that runs this command.
-            for name in [DETACHED, UNDER_LAUNCHD, "NEBLO_NETWORK", "NEBLO_METRICS", "NOTIFY_SOCKET"] {
-                command.env_remove(name);
-            }
-            if self.named.is_none() {
-                command.env_remove(DATA_DIR);
-            }
-            let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
-            if let Some(mut stdin) = child.stdin.take() {
-                stdin.write_all(input.as_bytes()).await?;
-            }
-            child.wait_with_output().await
-        };
+        let running = async { self.start(args, input).await?.wait_with_output().await };
         let output = running.await.map_err(|error| Problem::failed(format!("cannot start a node: {error}")))?;
         let last = String::from_utf8_lossy(&output.stdout).lines().last().unwrap_or_default().to_owned();
         match serde_json::from_str::<ErrorObject>(&last) {

@@ -3,7 +3,7 @@
 //! | the program | in |
 //! |---|---|
 //! | answers the page's calls for circles, restarts and the start with the computer | `calls` |
-//! | starts the node of another circle | `commands` |
+//! | starts the node of another circle, or a browser | `commands` |
 //! | takes all publications back before it leaves a circle | `leaving` |
 
 mod calls;

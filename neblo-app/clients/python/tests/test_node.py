@@ -1,0 +1,121 @@
+"""Finding the node, its restarts, topics, and the examples."""
+
+import asyncio
+import sys
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+from processes import EXAMPLES, Member, start
+
+import neblo
+
+
+async def read_change(events: AsyncIterator[object]) -> object:
+    return await anext(event async for event in events if not isinstance(event, neblo.CaughtUp))
+
+
+async def wait_for_state(states: AsyncIterator[neblo.State], kind: str) -> neblo.State:
+    return await anext(state async for state in states if state.kind == kind)
+
+
+async def test_only_one_circle_is_found_unasked(
+    circle: list[Member], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("os.environ", {"XDG_DATA_HOME": str(tmp_path)})
+    with pytest.raises(neblo.NotRunning, match="neblo up"):
+        await neblo.find_node()
+    (tmp_path / "neblo-demo").symlink_to(circle[0].data_dir)
+    assert (await wait_for_state((await neblo.find_node()).states(), "ready")).people == 5
+    (tmp_path / "neblo").symlink_to(circle[1].data_dir)
+    with pytest.raises(neblo.Error, match="several circles"):
+        await neblo.find_node()
+
+
+async def test_an_old_node_is_named(tmp_path: Path) -> None:
+    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b'HTTP/1.1 404 Not Found\r\n\r\n{"error":{"code":"not_found","message":"no such call"}}')
+        writer.close()
+
+    async with await asyncio.start_unix_server(answer, tmp_path / "neblo.sock"):
+        with pytest.raises(neblo.NodeTooOld, match="upgrade"):
+            await neblo.find_node(tmp_path)
+
+
+async def test_a_post_is_read_and_withdrawn(circle: list[Member]) -> None:
+    author, reader = [(await member.find()).topic("notes") for member in circle[1:3]]
+    receipt = await author.post(payload := bytes(range(256)) * 32)
+    post = await read_change(reader.read())
+    assert (post.id, post.payload) == (receipt.id, payload)
+    await author.withdraw(receipt.withdrawal_token)
+    withdrawn = await read_change(reader.read(post.cursor))
+    assert isinstance(withdrawn, neblo.Withdrawn) and withdrawn.id == post.id
+    with pytest.raises(neblo.Error, match="8 KiB"):
+        await author.post(payload + b"!")
+    with pytest.raises(neblo.Error, match="holds posts") as refusal:
+        await author.post_later("nobody holds this")
+    assert refusal.value.is_retryable
+
+
+async def test_the_nodes_own_topic_is_refused(circle: list[Member]) -> None:
+    topic = (await circle[1].find()).topic("neblo revocations")
+    for call in (topic.post("forged"), anext(topic.read())):
+        with pytest.raises(neblo.Forbidden):
+            await call
+
+
+async def test_a_program_goes_on_after_its_node_has_stopped_or_died(own_circle: list[Member]) -> None:
+    member, friend = own_circle[4], await own_circle[2].find()
+    node = await neblo.find_node(token=member.grant("all", "--listen", "lasting", "--topic", "news"))
+    listener, posts, states = await node.listen("lasting"), node.topic("news").read(), node.states()
+    seen = set()
+    for end_node in (lambda: member.run("stop"), member.kill, None):
+        await wait_for_state(states, "ready")
+        await listener.ready()
+        _, _writer = await (await friend.dial(listener.address)).open_stream()
+        reader, _far_writer = await listener.accept_stream()
+        receipt = await friend.topic("news").post("again")
+        while (post := await read_change(posts)).id != receipt.id:
+            assert post.id in seen and end_node is None, "only a crash repeats posts"
+        seen.add(post.id)
+        if end_node:
+            end_node()
+            with pytest.raises(ConnectionResetError):
+                await reader.read()
+            await wait_for_state(states, "not_running")
+            with pytest.raises(neblo.NotRunning):
+                await node.topic("news").post("nobody hears this")
+            member.start()
+
+
+async def test_a_listener_waits_for_four_people(own_circle: list[Member]) -> None:
+    node, caller = await own_circle[1].find(), await neblo.find_node(own_circle[2].data_dir, allow_weak=True)
+    for member in own_circle[3:]:
+        member.run("stop")
+    await wait_for_state(node.states(), "too_few_people")
+    listener = await node.listen("patient", unlisted=True)
+    with pytest.raises(neblo.NotFound):
+        await caller.dial(listener.address)
+    own_circle[3].start()
+    await listener.ready()
+    await (await caller.dial(listener.address)).close()
+
+
+async def test_the_examples_call_each_other(circle: list[Member]) -> None:
+    with circle[1].start_program(sys.executable, EXAMPLES / "python/service.py") as service:
+        address = service.stdout.readline().strip()
+        assert await anext((await circle[2].find()).watch_listeners("shout")) == neblo.ListenerEvent("added", address)
+        token = circle[2].grant("examples", "--dial", address)
+        for caller in ([sys.executable, EXAMPLES / "python/call.py"], ["node", EXAMPLES / "javascript/call.mjs"]):
+            for variables in ({"NEBLO_DATA_DIR": str(circle[2].data_dir)}, {"NEBLO_TOKEN": token}):
+                with start(*caller, address, "hello", **variables) as call:
+                    assert (call.stdout.read(), call.wait()) == ("'HELLO'\n", 0)
+    board = [sys.executable, EXAMPLES / "python/board.py"]
+    with circle[3].start_program(*board, "Picnic"), circle[4].start_program(*board) as reader:
+        assert reader.stdout.readline() == "'Picnic'\n"
+
+
+def test_the_readme_shows_the_service() -> None:
+    readme, service = (path.read_text().split() for path in (EXAMPLES / "../README.md", EXAMPLES / "python/service.py"))
+    assert " ".join(service) in " ".join(readme)

@@ -1,0 +1,94 @@
+//! The failures of calls.
+
+use std::fmt;
+use std::io::{self, ErrorKind};
+
+use serde::Deserialize;
+
+/// The cause of an [`Error`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Reason {
+    /// No node runs, or it has stopped during the call.
+    NotRunning,
+    /// The node's release has no calls for programs.
+    NodeTooOld,
+    /// An argument is wrong.
+    #[default]
+    Invalid,
+    /// The token is unknown, or does not allow this.
+    Forbidden,
+    /// This program has reached one of its limits.
+    Limit,
+    /// Nobody listens there, or that node is off.
+    NotFound,
+    /// Too few people are online.
+    TooFewPeople,
+    /// The connection or listener has ended.
+    Ended,
+    /// The connection broke, or bytes may not have arrived.
+    Aborted,
+    /// Another failure of the network. The error's text names it.
+    #[serde(other)]
+    Network,
+}
+
+/// The failure of a call. `?` turns it into an [`io::Error`] of the fitting kind.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Error {
+    #[serde(default)]
+    reason: Reason,
+    message: String,
+    #[serde(default)]
+    retryable: bool,
+}
+
+impl Error {
+    pub(crate) fn new(reason: Reason, message: impl Into<String>) -> Self {
+        Self { reason, message: message.into(), retryable: reason == Reason::NotRunning }
+    }
+
+    pub(crate) fn stopped() -> Self {
+        Self::new(Reason::NotRunning, "the NEBLO node has stopped")
+    }
+
+    pub(crate) fn malformed(error: impl fmt::Display) -> Self {
+        Self::new(Reason::Invalid, format!("cannot understand the node's answer: {error}"))
+    }
+
+    /// Returns the cause.
+    pub fn reason(&self) -> Reason {
+        self.reason
+    }
+
+    /// Returns whether the same call can succeed later.
+    pub fn is_retryable(&self) -> bool {
+        self.retryable
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl From<Error> for io::Error {
+    fn from(error: Error) -> Self {
+        let kind = match error.reason {
+            Reason::NotRunning => ErrorKind::NetworkDown,
+            Reason::NodeTooOld => ErrorKind::Unsupported,
+            Reason::Invalid => ErrorKind::InvalidInput,
+            Reason::Forbidden => ErrorKind::PermissionDenied,
+            Reason::Limit => ErrorKind::QuotaExceeded,
+            Reason::NotFound => ErrorKind::NotFound,
+            Reason::TooFewPeople | Reason::Network => ErrorKind::NetworkUnreachable,
+            Reason::Ended => ErrorKind::NotConnected,
+            Reason::Aborted => ErrorKind::ConnectionAborted,
+        };
+        Self::new(kind, error)
+    }
+}

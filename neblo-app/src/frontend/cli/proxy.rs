@@ -1,0 +1,83 @@
+//! `neblo proxy`.
+
+use clap::Args;
+use neblo_client::Node;
+use neblo_platform::shell::END_OF_INPUT;
+use serde::Serialize;
+
+use super::{
+    Env,
+    connect::{choose_data_dir, read_service},
+    input::read_input,
+};
+use crate::{formats::codes::service::ServiceAddress, frontend::proxy, problem::Problem};
+
+/// The node lets one program dial so many connections.
+const MAX_SERVICES: usize = 64;
+
+/// Let unchanged programs use services, through a proxy that leads nowhere else
+///
+/// The proxy speaks SOCKS5 and HTTP CONNECT on 127.0.0.1, until you press Ctrl-C. Each service gets a host name, and any port of that
+/// name leads to it. The proxy never resolves a name or dials an IP address. Other users of this computer cannot use it.
+///
+/// A proxy alone does not hide a browser's address. Use `neblo visit` for web sites.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  neblo proxy neblo-connect:aeah... --port 1080
+  curl -x socks5h://127.0.0.1:1080 http://HOST/
+  git -c http.proxy=socks5h://127.0.0.1:1080 clone http://HOST/notes.git
+  ssh -o ProxyCommand='nc -x 127.0.0.1:1080 %h %p' user@HOST
+
+Other users of this machine can see your commands, but not standard input.")]
+pub(super) struct Proxy {
+    /// Links from `neblo expose` or addresses of listeners; @FILE reads one from a file, and - reads them from standard input
+    #[arg(value_name = "LINK", required = true)]
+    links: Vec<String>,
+    /// Local port; 0 picks a free one
+    #[arg(long, default_value_t = 0)]
+    port: u16,
+    /// Continue even if fewer than 4 people are online, which hides little
+    #[arg(long)]
+    allow_weak: bool,
+}
+
+#[derive(Serialize)]
+struct Started {
+    proxy: String,
+    /// In the order of the links.
+    hosts: Vec<String>,
+}
+
+impl Proxy {
+    pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
+        let links = match self.links == ["-"] {
+            true => {
+                read_input(env.out, &format!("paste one link a line, then press {END_OF_INPUT}"), usize::MAX).await?
+            }
+            false => self.links,
+        };
+        if links.len() > MAX_SERVICES {
+            return Err(
+                Problem::usage(format!("a proxy leads to {MAX_SERVICES} services at most")).hint("start a second one")
+            );
+        }
+        let services = links.iter().map(|text| read_service(text)).collect::<Result<Vec<_>, _>>()?;
+        let node = Node::open(choose_data_dir(env, &services)?).await?.with_weak_anonymity(self.allow_weak);
+        let proxy = proxy::Proxy::bind(self.port, &node, &services, env.out).await?;
+        let started =
+            Started { proxy: proxy.to_url(), hosts: services.iter().map(ServiceAddress::to_host_name).collect() };
+        env.out.data(&started, |it| format!("proxy: {}\nhost:  {}", it.proxy, it.hosts.join("\nhost:  ")));
+        if let Some(host) = started.hosts.first().filter(|_| !env.out.json()) {
+            env.out.say(format_args!("try: curl -x {} http://{host}/", started.proxy));
+        }
+        if ["no_proxy", "NO_PROXY"].into_iter().any(|name| std::env::var(name).is_ok_and(|it| it.contains("localhost")))
+        {
+            env.out.say("warning: your NO_PROXY names localhost, so programs skip this proxy; run them with no_proxy= NO_PROXY=");
+        }
+        tokio::select! {
+            never = proxy.serve() => match never {},
+            _ = tokio::signal::ctrl_c() => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Dials, listens and accepts for a program. A connection or listener lasts while the program keeps its call open.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::{once, pending, select_all};
+use neblo_behaviour::net::{self, Connection, ListenOptions, Listener, ListenerEvent, Stream};
+use neblo_behaviour::{Failure, Handle};
+
+use super::{
+    forward::{ForwardedStream, Uploads},
+    program::Program,
+    quota::{EventStream, Permit, Resource},
+    registry::Entry,
+};
+use crate::{
+    formats::codes::service::ServiceAddress,
+    model::{ConnectionEvent, DialRequest, ListenEvent, ListenRequest, Pause},
+    problem::{ProgramProblem, Reason},
+};
+
+/// Time to find an address among the listeners that a token names. The catalogue is in memory.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
+/// A program that listens again may be faster than the end of its last call. So a name that is in use is tried for half a second.
+const REBIND_ATTEMPTS: u32 = 10;
+const REBIND_PAUSE: Duration = Duration::from_millis(50);
+
+impl Program {
+    pub(crate) async fn dial(&self, request: DialRequest) -> Result<EventStream<ConnectionEvent>, ProgramProblem> {
+        let service = self.environment.parse_service(&request.address)?;
+        let handle = set_resume_timeout(self.choose_handle(request.allow_weak)?, request.resume_timeout_ms);
+        let permit = self.quota.take(Resource::DialledConnection)?;
+        let checked = self.check_grant("dial that service", |grant| grant.dial.contains(&service.to_host_name()));
+        if checked.is_err() && !self.may_find(&service).await {
+            checked?;
+        }
+        let connection = permit.run(handle.dial(&service.address)).await??;
+        Ok(self.hold_connection(connection, permit))
+    }
+
+    /// Returns whether the catalogue lists the service under a name that the token may find.
+    async fn may_find(&self, service: &ServiceAddress) -> bool {
+        let handle = &self.environment.handle;
+        let names = self.grant.as_ref().map_or(&[][..], |grant| &grant.find);
+        let listeners = select_all(names.iter().filter_map(|name| handle.watch_listeners(name).ok()));
+        let wanted = ListenerEvent::Added(service.address.clone());
+        handle.clock().timeout(LOOKUP_TIMEOUT, listeners.any(|event| ready(event == wanted))).await == Ok(true)
+    }
+
+    /// The call outlasts the connection, so that the program can still accept its last streams, and ask whether its bytes have arrived.
+    fn hold_connection(&self, connection: Connection, permit: Permit) -> EventStream<ConnectionEvent> {
+        let registration = self.registry.add(Entry::Connection(connection.clone(), Uploads::default()));
+        let connected = ConnectionEvent::Connected { id: registration.id.clone() };
+        let end = async move {
+            connection.wait_until_closed().await.map_or(ConnectionEvent::Broken, |()| ConnectionEvent::Closed)
+        };
+        permit.run_stream(once(ready(connected)).chain(once(end)).chain(pending()).map(Ok), registration)
+    }
+
+    pub(crate) async fn listen(&self, request: ListenRequest) -> Result<EventStream<ListenEvent>, ProgramProblem> {
+        self.check_grant("listen under that name", |grant| grant.listen.contains(&request.name))?;
+        let handle = set_resume_timeout(self.choose_handle(request.allow_weak)?, request.resume_timeout_ms);
+        let options = ListenOptions::waiting(match request.pause {
+            None | Some(Pause::NewCallers) => net::Pause::NewCallers,
+            Some(Pause::AllTraffic) => net::Pause::AllTraffic,
+            Some(Pause::Never) => {
+                return Err(ProgramProblem::invalid("a listener pauses for new-callers or all-traffic"));
+            }
+        });
+        let options = if request.unlisted { options.unlisted() } else { options };
+        let permit = self.quota.take(Resource::Listener)?;
+        let listener = permit.run(bind(&handle, &request.name, options)).await??;
+        let address = listener.address().to_string();
+        let listener = Arc::new(tokio::sync::Mutex::new(listener));
+        // An `accept` would otherwise hold the lock until the first caller.
+        let unready = listener.clone().lock_owned().await;
+        let registration = self.registry.add(Entry::Listener(listener));
+        let listening = ListenEvent::Listening { id: registration.id.clone(), address };
+        let readiness = async move { Ok(unready.ready().await.map(|()| ListenEvent::Ready)?) };
+        Ok(permit.run_stream(once(ready(Ok(listening))).chain(once(readiness)).chain(pending()), registration))
+    }
+
+    pub(crate) async fn accept(&self, id: &str) -> Result<EventStream<ConnectionEvent>, ProgramProblem> {
+        self.wait_with(id, |entry| async move {
+            let Entry::Listener(listener) = entry else { return Err(ProgramProblem::invalid("this is no listener")) };
+            let permit = self.quota.wait_for(Resource::AcceptedConnection).await?;
+            let connection = listener.lock().await.accept().await?;
+            Ok(self.hold_connection(connection, permit))
+        })
+        .await
+    }
+
+    pub(crate) async fn open_stream(&self, id: &str) -> Result<ForwardedStream, ProgramProblem> {
+        self.wait_with(id, |entry| async move {
+            let (connection, uploads) = expect_connection(entry)?;
+            let permit = self.quota.take(Resource::Stream)?;
+            Ok(self.prepare_stream(connection.open_stream().await.map_err(explain_end)?, &uploads, permit))
+        })
+        .await
+    }
+
+    /// Waits for the next stream of a connection, or of any caller of a listener.
+    pub(crate) async fn accept_stream(&self, id: &str) -> Result<ForwardedStream, ProgramProblem> {
+        self.wait_with(id, |entry| async move {
+            let permit = self.quota.wait_for(Resource::Stream).await?;
+            let (stream, uploads) = match entry {
+                Entry::Connection(connection, uploads) => {
+                    (connection.accept_stream().await.map_err(explain_end)?, uploads)
+                }
+                Entry::Listener(listener) => (listener.lock().await.accept_stream().await?, Uploads::default()),
+            };
+            Ok(self.prepare_stream(stream, &uploads, permit))
+        })
+        .await
+    }
+
+    pub(crate) async fn is_resuming(&self, id: &str) -> Result<bool, ProgramProblem> {
+        self.registry
+            .run_with(id, |entry| ready(expect_connection(entry).map(|(connection, _)| connection.is_resuming())))
+            .await
+    }
+
+    /// Closes a connection. It succeeds only if the other end has all bytes, also those that were still in the program's sockets.
+    pub(crate) async fn close(&self, id: &str) -> Result<(), ProgramProblem> {
+        self.wait_with(id, |entry| async move {
+            let (connection, uploads) = expect_connection(entry)?;
+            let is_complete = uploads.wait_until_finished(self.environment.handle.clock()).await;
+            connection.close().await.map_err(|error| ProgramProblem::new(Reason::Aborted, error))?;
+            is_complete.then_some(()).ok_or_else(|| {
+                ProgramProblem::new(Reason::Aborted, "a stream ended or stalled before all its bytes were sent")
+            })
+        })
+        .await
+    }
+
+    async fn wait_with<T, W: Future<Output = Result<T, ProgramProblem>>>(
+        &self,
+        id: &str,
+        work: impl FnOnce(Entry) -> W,
+    ) -> Result<T, ProgramProblem> {
+        self.quota.take(Resource::WaitingCall)?.run(self.registry.run_with(id, work)).await?
+    }
+
+    fn prepare_stream(&self, stream: Stream, uploads: &Uploads, permit: Permit) -> ForwardedStream {
+        let clock = self.environment.handle.clock().clone();
+        ForwardedStream::new(stream, uploads, permit, self.environment.rates.clone(), clock)
+    }
+}
+
+async fn bind(handle: &Handle, name: &str, options: ListenOptions) -> Result<Listener, Failure> {
+    for _ in 0..REBIND_ATTEMPTS {
+        match handle.listen_with(name, options.clone()).await {
+            Err(Failure::Invalid(_)) => handle.clock().sleep(REBIND_PAUSE).await,
+            bound => return bound,
+        }
+    }
+    handle.listen_with(name, options).await
+}
+
+fn set_resume_timeout(handle: Handle, milliseconds: Option<u32>) -> Handle {
+    match milliseconds {
+        Some(milliseconds) => handle.with_resume_timeout(Duration::from_millis(milliseconds.into())),
+        None => handle,
+    }
+}
+
+fn expect_connection(entry: Entry) -> Result<(Connection, Uploads), ProgramProblem> {
+    match entry {
+        Entry::Connection(connection, uploads) => Ok((connection, uploads)),
+        Entry::Listener(_) => Err(ProgramProblem::invalid("this is no connection")),
+    }
+}
+
+fn explain_end(error: std::io::Error) -> ProgramProblem {
+    ProgramProblem::new(Reason::Ended, error)
+}
