@@ -164,6 +164,7 @@ impl<P: Peer> Subgroups<P> {
         let by_leader = home.is_led_by(from) && !self.leads();
         let member = home.list.member(self.me).is_some_and(|me| !me.guest);
         if by_leader && member && home.subgroup() == lead.subgroup && home.list.term == lead.term {
+            self.record_predecessor(ctx.now, from);
             self.take_over(ctx, if lead.leaving { FormerLeader::Leaves } else { FormerLeader::Stays });
         }
     }

@@ -101,6 +101,10 @@ impl<P: Peer> Subgroups<P> {
             if place == Place::Home && self.leads() {
                 continue;
             }
+            // A peer that sends members away no longer claims to lead them.
+            self.state_mut(place)
+                .claim
+                .take_if(|claim| claim.claimant.peer == from && claim.subgroup == move_to.subgroup);
             let Some(membership) = &self.state(place).membership else { continue };
             if !membership.is_led_by(from)
                 || membership.subgroup() != move_to.subgroup

@@ -23,6 +23,8 @@ const VOTES_WITHIN: Duration = Duration::from_secs(1);
 const PAUSES: Backoff = Backoff { first: Duration::from_secs(1), longest: Duration::from_secs(1_800) };
 /// Interval at which a member asks one friend for its vote. Most are away, and each dial costs some kilobytes.
 const ASK_FRIEND_EVERY: Duration = Duration::from_secs(600);
+/// Time after a handover for which members may still vote for the former leader. Each asks that one first, for up to 1.5 s.
+const STALE_VOTES_LAST: Duration = Duration::from_secs(10);
 
 /// A subgroup and its leader.
 type Choice<P> = (OverlayAddr, P);
@@ -42,6 +44,8 @@ pub(super) struct Polls<P> {
     voters: BTreeMap<P, Option<Vote<P>>>,
     /// The last effort for each code, and the number of those before it.
     efforts: BTreeMap<(u128, Effort), (Time, u32)>,
+    /// The leader that has handed over to this peer, and when.
+    predecessor: Option<(P, Time)>,
 }
 
 impl<P: Peer> Subgroups<P> {
@@ -65,6 +69,18 @@ impl<P: Peer> Subgroups<P> {
             circle.polls.efforts.clear();
             self.timers.set(ctx, ASK_FRIEND_EVERY, SubgroupTimer::AskFriend);
         }
+    }
+
+    /// Lets polls pass over the leader that has just handed over to this peer. Stepping down for it would leave nobody to lead.
+    pub(super) fn record_predecessor(&mut self, now: Time, peer: P) {
+        if let Some(circle) = &mut self.circle {
+            circle.polls.predecessor = Some((peer, now));
+        }
+    }
+
+    fn is_recent_predecessor(&self, now: Time, peer: P) -> bool {
+        let predecessor = self.circle.as_ref().and_then(|circle| circle.polls.predecessor);
+        self.leads() && predecessor.is_some_and(|(former, at)| former == peer && now.since(at) < STALE_VOTES_LAST)
     }
 
     fn write_vote(&self, asks: bool) -> Vote<P> {
@@ -111,6 +127,10 @@ impl<P: Peer> Subgroups<P> {
     }
 
     pub(super) fn on_vote(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, vote: Vote<P>) {
+        // Its link still works, so nothing else shows that this leader has left its subgroup.
+        if self.home().is_some_and(|home| home.is_led_by(from) && vote.subgroup != Some(home.subgroup())) {
+            self.on_leader_lost(ctx);
+        }
         let (own, is_polling) = (self.write_vote(false), self.timers.get(SubgroupTimer::ConcludePoll).is_some());
         let Some(circle) = &mut self.circle else { return };
         let differs = vote.choice().zip(own.choice()).is_some_and(|(theirs, ours)| theirs != ours);
@@ -153,7 +173,11 @@ impl<P: Peer> Subgroups<P> {
     /// Goes to the leader that most people follow. Equal weights are decided alike by everybody.
     pub(super) fn conclude_poll(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
         let choices = self.count_votes(false).into_iter().filter_map(|(choice, weight)| Some((weight, choice?)));
-        let may_lead = |leader: P| !self.observations.is_deposed(leader) && !self.refuses_as_latecomer(leader);
+        let may_lead = |leader: P| {
+            !self.observations.is_deposed(leader)
+                && !self.refuses_as_latecomer(leader)
+                && !self.is_recent_predecessor(ctx.now, leader)
+        };
         let best = choices.filter(|(_, (_, leader))| may_lead(*leader)).max().map(|(_, best)| best);
         let own = self.write_vote(false).choice();
         let other = best.filter(|best| Some(*best) != own && best.1 != self.me);

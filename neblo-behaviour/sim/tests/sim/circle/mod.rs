@@ -6,6 +6,7 @@ mod homes;
 mod hours;
 mod keepers;
 mod roles;
+mod succession;
 mod tickets;
 mod topic_contract;
 mod topics;
