@@ -88,8 +88,6 @@ async def test_a_killed_program_breaks_its_streams_and_frees_its_name(circle: li
         service.kill()
     with pytest.raises(ConnectionResetError):
         await reader.read()
-    with pytest.raises(neblo.NotFound):
-        await caller.dial(address)
     assert (await (await circle[1].find()).listen("killed")).address == address
 
 

@@ -24,7 +24,7 @@ impl Address {
         env.out.data(&told, |told| told.message.clone());
         if let Some(first) = told.addresses.first() {
             env.out.say(format_args!(
-                "note: friends with release 0.2 run `neblo stop`, and then:\n  neblo up --background --bootstrap {first}"
+                "note: friends with release 0.2.2 or earlier run `neblo stop`, and then:\n  neblo up --background --bootstrap {first}"
             ));
         }
         Ok(())
