@@ -3,8 +3,12 @@
 import functools
 import re
 
+from .claims import Guess, list_claims
+from .names import Names
 from .snapshot import RULE
 from .surface import Surface
+
+FUNCTION = re.compile(r"(?:const |async )?fn ([\w#]+)")
 
 
 def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
@@ -52,7 +56,7 @@ def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
                 breaks[item, claim] = "The macro no longer has this rule."
             elif claim in errors:
                 on_false_claim(claim)
-                label = re.match(r"(?:const |async )?fn ([\w#]+)", claim)
+                label = FUNCTION.match(claim)
                 note = f" (with the features: {' '.join(features) or 'none'})" if isinstance(features, tuple) else ""
                 breaks.setdefault((item, label[1] if label else "the path"), errors[claim] + note)
     return sorted((item, what, why) for (item, what), why in breaks.items())
@@ -74,6 +78,34 @@ def find_rigid_types(build, snapshots):
         for item, paths in load_surface(build).paths.items()
         if item.kind in ("struct", "enum") and item.is_rigid and not any(path in released for _, path in paths)
     )
+
+
+def find_additions(build, snapshots):
+    """Returns the public items that no release has, and the further crates whose types are public now."""
+    surface = load_surface(build)
+    names = Names(build, surface)
+    released = {
+        name
+        for snapshot in snapshots
+        for items in snapshot.sections.values()
+        for item, claims in items.items()
+        for claim in claims
+        for name in (item, name_claim(item, claim))
+    }
+    # An item has claims about its members under only one of its paths, and that may differ between releases.
+    aliases = {path: [other for _, other in paths] for paths in surface.paths.values() for _, path in paths}
+    new_items = {
+        name_claim(aliases[item][0], claim)
+        for _, item, claim in list_claims(surface, names)
+        if not isinstance(claim, Guess) and not any(name_claim(path, claim) in released for path in aliases[item])
+    }
+    tied = {package for snapshot in snapshots for package, _ in snapshot.dependencies}
+    return sorted(new_items), sorted({crate.package for crate in names.used.values()} - tied)
+
+
+def name_claim(item, claim):
+    label = FUNCTION.match(claim)
+    return f"{item}: {label[1]}" if label else item
 
 
 @functools.cache

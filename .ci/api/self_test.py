@@ -5,7 +5,7 @@ import re
 import tempfile
 from pathlib import Path
 
-from .check import find_breaks, find_rigid_types
+from .check import find_additions, find_breaks, find_rigid_types
 from .compiler import Failure, build_libraries
 from .record import record_snapshot
 from .snapshot import Snapshot
@@ -71,14 +71,17 @@ HARMLESS = {
     "grown": "#[non_exhaustive] pub enum E { A, «¦B» } pub struct S { pub a: u8, b: u8, «¦pub c: u8» }",
     "provided_method": "pub trait T { fn f(&self); «¦fn g(&self) {}» }",
     "new_types": "«¦pub struct S(u8); #[non_exhaustive] pub enum E { A } pub(crate) struct Private;»",
+    "new_function": "«¦pub fn f(_: foreign::S) {}»",
     "deprecated": "«¦#[deprecated]» pub fn f() {}",
 }
 PACKAGE = '[package]\nname = "{}"\nversion = "0.1.0"\nedition = "2024"\n'
 FILES = {
     "Cargo.toml": PACKAGE.format("upper")
-    + '[dependencies]\nlower.path = "lower"\n[workspace]\n'
+    + '[dependencies]\nlower.path = "lower"\nforeign.path = "foreign"\n[workspace]\nexclude = ["foreign"]\n'
     + '[features]\ndefault = [«"dropped"¦»]\ndropped = []\nextra = []\n«gone = []¦»\n',
     "src/lib.rs": "\n".join(f"pub mod {name} {{ {code} }}" for name, code in (BREAKS | RIGID | HARMLESS).items()),
+    "foreign/Cargo.toml": PACKAGE.format("foreign"),
+    "foreign/src/lib.rs": "pub struct S;",
     "lower/Cargo.toml": PACKAGE.format("lower"),
     "lower/src/lib.rs": "pub struct Stays(u8); «¦pub struct Moved(pub u8);»",
 }
@@ -99,6 +102,10 @@ def run():
             breaks = [name_case(item) or what for item, what, _ in find_breaks(build, snapshot)]
             expect("breaks", breaks, [*BREAKS, "the feature gone"])
             expect("rigid types", map(name_case, find_rigid_types(build, [snapshot])), RIGID)
+            new_items, new_crates = find_additions(build, [snapshot])
+            expect("foreign crates", new_crates, ["foreign"])
+            unchanged = {"hidden", "moved", "deprecated"}
+            expect("new items", set(map(name_case, new_items)) & {"new_function", *unchanged}, ["new_function"])
 
         file.write_text(file.read_text("utf-8").replace("u8", "u16"), "utf-8")
         try:

@@ -8,7 +8,7 @@ const UNITS = ['byte', 'kilobyte', 'megabyte', 'gigabyte', 'terabyte'];
 /** Kinds of files by their endings. A publisher can claim any media type, but the ending decides what a click on the file does. */
 const ENDINGS = {
   program: 'exe msi msix bat cmd com scr pif cpl hta lnk reg ps1 vbs vbe js jse wsf jar apk app dmg pkg command deb rpm appimage desktop run sh py',
-  photo: 'jpg jpeg png gif webp heic heif avif bmp tif tiff',
+  photo: 'jpg jpeg png gif webp heic heif hif avif bmp tif tiff',
   video: 'mp4 m4v mkv mov avi webm mpg mpeg wmv 3gp mts m2ts',
   music: 'mp3 m4a flac ogg opus wav aac',
   document: 'pdf txt md rtf doc docx odt xls xlsx ods csv ppt pptx odp epub',
@@ -16,7 +16,7 @@ const ENDINGS = {
 };
 /** Endings that the page shows itself. The node has the same list, and refuses all others. */
 const SHOWN = {
-  img: 'jpg jpeg png gif webp avif bmp heic heif',
+  img: 'jpg jpeg png gif webp avif bmp heic heif hif',
   video: 'mp4 m4v mov webm mkv',
   audio: 'mp3 m4a aac flac ogg opus wav',
   pdf: 'pdf',

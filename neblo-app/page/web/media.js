@@ -10,7 +10,7 @@ const [FIRST_PAUSE, LONGEST_PAUSE] = [3000, 60_000];
 const locate = (call, target) => state.media && `${state.media}/v1/${call}?${new URLSearchParams({ target })}`;
 export const locateFile = target => locate('view', target);
 /** Few browsers show HEIC, so the node decodes it. */
-export const locateShown = ({ name, target }) => locate(['heic', 'heif'].includes(findEnding(name)) ? 'picture' : 'view', target);
+export const locateShown = ({ name, target }) => locate(['heic', 'heif', 'hif'].includes(findEnding(name)) ? 'picture' : 'view', target);
 
 const missing = new Set();
 let pause = FIRST_PAUSE;

@@ -2,17 +2,16 @@
 //!
 //! The tiles are decoded one by one, so only the finished pixels are in memory together.
 
+#[cfg(not(any(target_arch = "arm", target_arch = "riscv32", target_arch = "riscv64")))]
+mod av1;
+
 use heic_rs::{
-    Brand, ChromaFormat, MatrixCoefficients, Mirror, Nclx, PixelLayout, Range, Rotation, Transform,
-    context::Context,
-    ftyp::FileType,
-    hevc::{self, Frame},
-    props::ItemProps,
-    transform::crop_rect,
+    Brand, ChromaFormat, MatrixCoefficients, Mirror, Nclx, PixelLayout, Range, Rotation, Transform, context::Context,
+    ftyp::FileType, hevc, props::ItemProps, transform::crop_rect,
 };
 use image::{GenericImageView, RgbImage, imageops, metadata::Orientation};
 use moxcms::ColorProfile;
-use re_rav1d::{Decoder, PlanarImageComponent, Settings, pixel};
+use scuffle_h265::SpsNALUnit;
 
 use crate::{Decoded, blend_with_white};
 
@@ -21,7 +20,10 @@ const TILE_COST: u64 = 9;
 /// Codes of primary colours in ITU-T H.273.
 const BT_2020: u16 = 9;
 const DISPLAY_P3: u16 = 12;
-/// An iPhone names neither in the container, and uses those of JPEG.
+/// Its codes of the transfer curves for HDR.
+const PQ: u16 = 16;
+const HLG: u16 = 18;
+/// That of JPEG, for a file that names none.
 const USUAL_CODING: Coding = (MatrixCoefficients::Bt601, Range::Full);
 
 /// Says how the planes of a frame give red, green and blue.
@@ -64,12 +66,22 @@ fn name_turn(transform: Transform) -> Orientation {
 }
 
 fn read_profile(properties: &ItemProps) -> Option<ColorProfile> {
-    match (properties.icc, properties.nclx.map(|it| it.primaries)) {
-        (Some(icc), _) => ColorProfile::new_from_slice(icc).ok(),
-        (None, Some(DISPLAY_P3)) => Some(ColorProfile::new_display_p3()),
-        (None, Some(BT_2020)) => Some(ColorProfile::new_bt2020()),
-        _ => None,
+    if let Some(icc) = properties.icc {
+        return ColorProfile::new_from_slice(icc).ok();
     }
+    let nclx = properties.nclx?;
+    let hdr = match nclx.transfer {
+        PQ => ColorProfile::new_bt2020_pq().cicp,
+        HLG => ColorProfile::new_bt2020_hlg().cicp,
+        _ => None,
+    };
+    let mut profile = match nclx.primaries {
+        DISPLAY_P3 => ColorProfile::new_display_p3(),
+        BT_2020 => ColorProfile::new_bt2020(),
+        _ => hdr.map(|_| ColorProfile::new_srgb())?,
+    };
+    profile.cicp = hdr.or(profile.cicp);
+    Some(profile)
 }
 
 fn decode_item(context: &Context, item: u32, max_memory: u64) -> Option<RgbImage> {
@@ -93,58 +105,31 @@ fn decode_tile(context: &Context, item: u32, nclx: Option<Nclx>, max_memory: u64
         Some(config) => {
             let sets = config.parameter_sets();
             hevc::probe(&sets).ok().filter(|it| u64::from(it.width) * u64::from(it.height) <= max_pixels)?;
-            (hevc::decode_still(&sets, &config.split_nals(&data).ok()?).ok()?, USUAL_CODING)
+            let frame = hevc::decode_still(&sets, &config.split_nals(&data).ok()?).ok()?;
+            // A plane of transparency always has the full range.
+            let coding = read_hevc_coding(&sets).filter(|_| frame.chroma != ChromaFormat::Monochrome);
+            (frame, coding.unwrap_or(USUAL_CODING))
         }
-        None if &context.meta.item(item)?.item_type == b"av01" => decode_av1(data.into_owned(), max_pixels)?,
+        #[cfg(not(any(target_arch = "arm", target_arch = "riscv32", target_arch = "riscv64")))]
+        None if &context.meta.item(item)?.item_type == b"av01" => av1::decode(data.into_owned(), max_pixels)?,
         None => return None,
     };
-    let (matrix, range) = match nclx.or(properties.nclx) {
-        Some(Nclx { matrix: MatrixCoefficients::Unspecified, range, .. }) => (coding.0, range),
-        stated => stated.map_or(coding, |it| (it.matrix, it.range)),
-    };
+    // The container overrules the stream.
+    let (matrix, range) = nclx.or(properties.nclx).map_or(coding, |it| (it.matrix, it.range));
+    let matrix =
+        [matrix, coding.0].into_iter().find(|it| *it != MatrixCoefficients::Unspecified).unwrap_or(USUAL_CODING.0);
     frame.validate().ok()?;
     let nclx = Nclx { matrix, range, ..Nclx::default() };
     let image = heic_rs::color::convert(&frame, None, nclx, PixelLayout::Rgb8, max_pixels, None).ok()?;
     RgbImage::from_raw(image.width, image.height, image.data)
 }
 
-fn decode_av1(data: Vec<u8>, max_pixels: u64) -> Option<(Frame, Coding)> {
-    if data.is_empty() {
-        return None;
-    }
-    let mut settings = Settings::new();
-    settings.set_n_threads(1);
-    settings.set_max_frame_delay(1);
-    settings.set_all_layers(false);
-    // Zero would mean no limit.
-    settings.set_frame_size_limit(u32::try_from(max_pixels).unwrap_or(u32::MAX).max(1));
-    let mut decoder = Decoder::with_settings(&settings).ok()?;
-    decoder.send_data(data, None, None, None).or_else(|it| if it.is_again() { Ok(()) } else { Err(it) }).ok()?;
-    let picture = decoder.get_picture().ok()?;
-    let chroma = match picture.pixel_layout() {
-        re_rav1d::PixelLayout::I400 => ChromaFormat::Monochrome,
-        re_rav1d::PixelLayout::I420 => ChromaFormat::Yuv420,
-        re_rav1d::PixelLayout::I422 => ChromaFormat::Yuv422,
-        re_rav1d::PixelLayout::I444 => ChromaFormat::Yuv444,
-    };
-    let bit_depth = u8::try_from(picture.bit_depth()).ok()?;
-    let read_plane = |component| -> (Vec<u16>, u32) {
-        if chroma == ChromaFormat::Monochrome && component != PlanarImageComponent::Y {
-            return (Vec::new(), 0);
-        }
-        let (plane, stride) = (picture.plane(component), picture.stride(component));
-        match bit_depth {
-            8 => (plane.iter().map(|&it| it.into()).collect(), stride),
-            _ => (plane.as_chunks().0.iter().map(|&it| u16::from_ne_bytes(it)).collect(), stride / 2),
-        }
-    };
-    let [(y, y_stride), (cb, c_stride), (cr, _)] =
-        [PlanarImageComponent::Y, PlanarImageComponent::U, PlanarImageComponent::V].map(read_plane);
-    let matrix = match picture.matrix_coefficients() {
-        pixel::MatrixCoefficients::Unspecified => USUAL_CODING.0,
-        stated => MatrixCoefficients::from_code(stated as u16),
-    };
-    let range = if picture.color_range() == pixel::YUVRange::Full { Range::Full } else { Range::Limited };
-    let (width, height) = (picture.width(), picture.height());
-    Some((Frame { width, height, bit_depth, chroma, y, cb, cr, y_stride, c_stride }, (matrix, range)))
+/// Reads the coding that a stream of HEVC states in its sequence parameters.
+fn read_hevc_coding(parameter_sets: &[&[u8]]) -> Option<Coding> {
+    let sequence = parameter_sets.iter().find_map(|set| SpsNALUnit::parse(*set).ok())?;
+    let signal = sequence.rbsp.vui_parameters?.video_signal_type;
+    Some((
+        MatrixCoefficients::from_code(signal.matrix_coeffs.into()),
+        if signal.video_full_range_flag { Range::Full } else { Range::Limited },
+    ))
 }

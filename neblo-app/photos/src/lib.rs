@@ -1,11 +1,12 @@
 //! Turns a photo into a small, upright JPEG in sRGB. None of its metadata gets there.
 //!
-//! It reads JPEG, PNG, GIF and WebP. The feature `heif` adds HEIC and AVIF.
+//! It reads JPEG, PNG, GIF and WebP. The feature `heif` adds HEIC, and AVIF except on 32-bit ARM and RISC-V.
 
 #![deny(missing_docs)]
 
 #[cfg(feature = "heif")]
 mod heif;
+mod tone_mapping;
 
 use std::io::Cursor;
 
@@ -122,6 +123,9 @@ fn blend_with_white(value: u8, alpha: u8) -> u8 {
 fn convert_to_srgb(picture: &RgbImage, profile: &ColorProfile) -> Option<RgbImage> {
     if profile.color_space != DataColorSpace::Rgb {
         return None;
+    }
+    if let Some(mapped) = tone_mapping::map_tones(picture, profile) {
+        return Some(mapped);
     }
     let (srgb, mut converted) = (ColorProfile::new_srgb(), RgbImage::new(picture.width(), picture.height()));
     let transform = profile.create_transform_8bit(Layout::Rgb, &srgb, Layout::Rgb, TransformOptions::default()).ok()?;

@@ -66,7 +66,16 @@ mod heif {
 
     #[test]
     fn photos_are_upright_and_in_their_colours() {
-        for name in ["turned.heic", "turned.avif", "mirrored.heic", "mirrored.avif", "grid.heic"] {
+        for name in [
+            "turned.heic",
+            "turned.avif",
+            "mirrored.heic",
+            "mirrored.avif",
+            "grid.heic",
+            "limited.heic",
+            "pq.heic",
+            "hlg.heic",
+        ] {
             check_quarters(name, &read(name), QUARTERS);
             assert_eq!(render(&read(name), Size::Thumbnail, 192 * 128 * 3), None, "{name} needs more memory");
         }

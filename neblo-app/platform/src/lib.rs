@@ -22,6 +22,8 @@ mod refusals;
 pub mod rename;
 #[cfg(feature = "desktop")]
 pub mod rights;
+#[cfg(feature = "sandbox")]
+pub mod sandbox;
 pub mod shell;
 pub mod signals;
 pub mod socket;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use neblo_behaviour::Clock;
 use neblo_platform::process::{find_program, hide_console, limit_self};
+use neblo_platform::sandbox::confine_thread;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -58,7 +59,7 @@ impl Size {
 pub(crate) fn is_photo(name: &str, len: u64) -> bool {
     let is_read = match extension_of(name).as_str() {
         "jpg" | "jpeg" | "png" | "gif" | "webp" => cfg!(feature = "thumbnails"),
-        "heic" | "heif" | "avif" => cfg!(feature = "heif") && PROGRAM.get().is_some(),
+        "heic" | "heif" | "hif" | "avif" => cfg!(feature = "heif") && PROGRAM.get().is_some(),
         _ => false,
     };
     is_read && (1..=MAX_LEN).contains(&len)
@@ -72,20 +73,25 @@ pub(crate) fn run_as_decoder() -> Option<ExitCode> {
     let mut photo = Vec::new();
     let read = io::stdin().take(MAX_LEN).read_to_end(&mut photo);
     photo.shrink_to_fit();
-    limit_self(MemoryShares::measure().pixels.saturating_add(OVERHEAD + photo.len() as u64), DECODE_WITHIN);
-    let written = read.ok().and_then(|_| render(&photo, size)).map(|jpeg| io::stdout().write_all(&jpeg));
+    let max_memory = MemoryShares::measure().pixels;
+    limit_self(max_memory.saturating_add(OVERHEAD + photo.len() as u64), DECODE_WITHIN);
+    let written = read
+        .and_then(|_| confine_thread())
+        .ok()
+        .and_then(|()| render(&photo, size, max_memory))
+        .map(|jpeg| io::stdout().write_all(&jpeg));
     Some(if matches!(written, Some(Ok(()))) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 #[cfg(feature = "thumbnails")]
-fn render(photo: &[u8], size: Size) -> Option<Vec<u8>> {
+fn render(photo: &[u8], size: Size, max_memory: u64) -> Option<Vec<u8>> {
     let size = if size == Size::Screen { neblo_photos::Size::Screen } else { neblo_photos::Size::Thumbnail };
     let is_safe = PROGRAM.get().is_some() || !neblo_photos::is_heif(photo);
-    is_safe.then(|| neblo_photos::render(photo, size, MemoryShares::measure().pixels))?
+    is_safe.then(|| neblo_photos::render(photo, size, max_memory))?
 }
 
 #[cfg(not(feature = "thumbnails"))]
-fn render(_: &[u8], _: Size) -> Option<Vec<u8>> {
+fn render(_: &[u8], _: Size, _: u64) -> Option<Vec<u8>> {
     None
 }
 
@@ -138,7 +144,7 @@ async fn decode_in_process(
 async fn decode_in_thread(photo: Vec<u8>, size: Size, turn: impl Send + 'static) -> io::Result<Option<Vec<u8>>> {
     let (sender, made) = oneshot::channel();
     // The runtime would wait for a thread of its own when the node stops.
-    let decode = move || drop((sender.send(render(&photo, size)), turn));
+    let decode = move || drop((sender.send(render(&photo, size, MemoryShares::measure().pixels)), turn));
     std::thread::Builder::new().name("thumbnail".to_owned()).spawn(decode)?;
     Ok(made.await.ok().flatten())
 }

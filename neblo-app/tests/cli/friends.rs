@@ -72,7 +72,7 @@ fn one_photo_is_taken_from_a_folder(net: &Net, founder: &Node, guest: &Node) {
     assert!(get(guest, &format!("{link}/none.jpg"), &into).expect(4).stderr.contains("there is no none.jpg"));
 
     // Numbers belong to the last search from a terminal.
-    assert!(get(guest, "1", &into).expect(4).stderr.contains("nobody has searched"));
+    assert!(get(guest, "1", &into).expect(4).stderr.contains("a piped list has no numbers"));
     let search = json!({"query": "*", "limit": 9, "timeout_ms": 7000, "allow_weak": true, "numbered": true});
     wait_until(SOON, "it is found", || (ask(guest, "/v1/search", &search)["hits"] == 1).then_some(()));
     guest.run(&["search", "nothing", "--allow-weak"]).expect(4);

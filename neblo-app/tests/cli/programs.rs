@@ -167,7 +167,7 @@ fn a_program_with_a_token_goes_on_after_its_node_was_killed() {
         let (node, friend) = (neblo_client::Node::open_with_token(&token).await?, circle.open(2).await);
         assert_eq!(node.listen("other").await.unwrap_err().reason(), Reason::Forbidden);
         let (mut listener, mut posts) = (node.listen("lasting").await?, node.topic("news").read());
-        listener.ready().await?;
+        friend.watch_listeners("lasting").next().await?;
         let _near = friend.dial(listener.address()).await?.open_stream().await?;
         let far = listener.accept_stream().await?;
         let receipt = node.topic("news").post("before").await?;

@@ -4,7 +4,7 @@ import json
 from collections.abc import AsyncIterator, Iterator
 
 import pytest
-from processes import NEBLO, Member, start
+from processes import NEBLO, Member, dial_new, start
 
 import neblo
 
@@ -35,4 +35,4 @@ async def ends(circle: list[Member], request: pytest.FixtureRequest) -> AsyncIte
     """Both ends of a connection."""
     async with await (await circle[1].find()).listen(request.node.name) as listener:
         await listener.ready()
-        yield [await (await circle[2].find()).dial(listener.address), await listener.accept()]
+        yield [await dial_new(await circle[2].find(), listener.address), await listener.accept()]

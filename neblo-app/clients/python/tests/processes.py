@@ -3,7 +3,7 @@
 import json
 import os
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from subprocess import PIPE, Popen, check_output
 from typing import Any
@@ -22,6 +22,13 @@ def start(*command: str | Path, **variables: str) -> Iterator[Popen[str]]:
             yield process
         finally:
             process.terminate()
+
+
+async def dial_new(node: neblo.Node, address: str) -> neblo.Connection:
+    """Dials a listener that has just started. On a busy machine, the caller's catalogue may not have it yet."""
+    while True:
+        with suppress(neblo.NotFound):
+            return await node.dial(address)
 
 
 class Member:

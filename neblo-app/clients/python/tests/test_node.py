@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
-from processes import EXAMPLES, Member, start
+from processes import EXAMPLES, Member, dial_new, start
 
 import neblo
 
@@ -73,7 +73,7 @@ async def test_a_program_goes_on_after_its_node_has_stopped_or_died(own_circle: 
     for end_node in (lambda: member.run("stop"), member.kill, None):
         await wait_for_state(states, "ready")
         await listener.ready()
-        _, _writer = await (await friend.dial(listener.address)).open_stream()
+        _, _writer = await (await dial_new(friend, listener.address)).open_stream()
         reader, _far_writer = await listener.accept_stream()
         receipt = await friend.topic("news").post("again")
         while (post := await read_change(posts)).id != receipt.id:
@@ -99,7 +99,7 @@ async def test_a_listener_waits_for_four_people(own_circle: list[Member]) -> Non
         await caller.dial(listener.address)
     own_circle[3].start()
     await listener.ready()
-    await (await caller.dial(listener.address)).close()
+    await (await dial_new(caller, listener.address)).close()
 
 
 async def test_the_examples_call_each_other(circle: list[Member]) -> None:

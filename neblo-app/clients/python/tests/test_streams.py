@@ -5,7 +5,7 @@ import os
 import sys
 
 import pytest
-from processes import Member
+from processes import Member, dial_new
 
 import neblo
 
@@ -81,7 +81,7 @@ async def test_a_killed_program_breaks_its_streams_and_frees_its_name(circle: li
     caller = await circle[2].find()
     with circle[1].start_program(sys.executable, "-c", program) as service:
         address = service.stdout.readline().strip()
-        reader, _writer = await (await caller.dial(address)).open_stream()
+        reader, _writer = await (await dial_new(caller, address)).open_stream()
         assert await reader.readexactly(4) == b"half"
         with pytest.raises(neblo.Error, match="already"):
             await (await circle[1].find()).listen("killed")

@@ -9,7 +9,7 @@ from contextlib import closing
 from http.client import HTTPConnection
 
 import pytest
-from processes import EXAMPLES, Member
+from processes import EXAMPLES, Member, dial_new
 
 import neblo
 
@@ -28,7 +28,7 @@ async def test_a_token_reaches_only_what_it_names(circle: list[Member]) -> None:
     await asyncio.gather(named.ready(), found.ready(), other.ready())
     token = circle[3].grant("narrow", "--dial", named.address, "--find", "found", "--listen", "own", "--topic", "own")
     node, weak = await neblo.find_node(token=token), await neblo.find_node(token=token, allow_weak=True)
-    await node.dial(named.address)
+    await dial_new(node, named.address)
     await node.dial((await anext(node.watch_listeners("found"))).address)
     await node.listen("own")
     await node.topic("own").post("allowed")
@@ -84,7 +84,7 @@ async def test_revoking_ends_streams_and_the_last_token_closes_the_port(circle: 
     listener = await (await neblo.find_node(token=token)).listen("brief")
     await listener.ready()
     streams = [
-        await (await (await circle[2].find()).dial(listener.address)).open_stream(),
+        await (await dial_new(await circle[2].find(), listener.address)).open_stream(),
         await listener.accept_stream(),
     ]
     circle[4].run("tokens", "--revoke", "brief")

@@ -3,6 +3,7 @@
 Upright, each is 192 by 128 pixels. Its quarters are red and green above, and blue and grey below.
 """
 
+import math
 from pathlib import Path
 
 import pillow_heif
@@ -31,3 +32,25 @@ for ending in ["heic", "avif"]:
 # As an iPhone writes it: in tiles, and without a word on how its colours are coded.
 write("grid.heic", upright, tile_size=64, save_nclx_profile=False)
 write("p3.heic", upright, color_primaries=12, transfer_characteristics=13, matrix_coefficients=1, full_range_flag=0)
+
+# Only its stream says that its range is limited, because the container's box is renamed.
+write("limited.heic", upright, color_primaries=1, transfer_characteristics=13, matrix_coefficients=6, full_range_flag=0)
+(HERE / "limited.heic").write_bytes((HERE / "limited.heic").read_bytes().replace(b"colrnclx", b"freenclx"))
+
+
+def to_nits(value):
+    return 203 * ((value / 255 + 0.055) / 1.055) ** 2.4
+
+
+def encode_pq(value):
+    power = (to_nits(value) / 10_000) ** 0.1593017578125
+    return round(255 * ((0.8359375 + 18.8515625 * power) / (1 + 18.6875 * power)) ** 78.84375)
+
+
+def encode_hlg(value):
+    light = 12 * (to_nits(value) / 1000) ** (1 / 1.2)
+    return round(255 * (math.sqrt(light) / 2 if light <= 1 else 0.17883277 * math.log(light - 0.28466892) + 0.55991073))
+
+
+for name, curve, encode in [("pq.heic", 16, encode_pq), ("hlg.heic", 18, encode_hlg)]:
+    write(name, upright.point(encode), color_primaries=1, transfer_characteristics=curve, matrix_coefficients=6, full_range_flag=1)

@@ -159,7 +159,7 @@ impl Autostart {
         if is_on != switched.is_ok() {
             delete(file)?;
         }
-        switched
+        switched.map(drop)
     }
 }
 
@@ -181,17 +181,16 @@ impl Service {
                     env.out.say("your node is running: it stops, and starts again as a service");
                     stop_node(&Client::new(&data_dir)).await?;
                 }
-                if let Err(problem) = run_steps(env.out, &(MANAGER.install)(&file, &unit)) {
-                    if was_running {
-                        background::start(env, &data_dir, unit.args.iter().map(Into::into)).await?;
-                    }
-                    return Err(problem);
+                let installed = run_steps(env.out, &(MANAGER.install)(&file, &unit));
+                if installed.is_err() && was_running {
+                    background::start(env, &data_dir, unit.args.iter().map(Into::into)).await?;
                 }
+                let when = installed?;
                 let state = match wait_for_socket(&data_dir, MANAGER.starts_within).await {
                     true => "runs",
                     false => "does not answer yet",
                 };
-                env.out.say(format_args!("your node {state}, and starts {} ({})", MANAGER.when, file.display()));
+                env.out.say(format_args!("your node {state}, and starts {when} ({})", file.display()));
                 if !reach.is_empty() {
                     env.out.say(format_args!("it keeps the options of its last start: {}", reach.join(" ")));
                 }
@@ -266,7 +265,9 @@ fn delete(file: &Path) -> Result<(), Problem> {
     std::fs::remove_file(file).map_err(|error| Problem::failed(format!("cannot delete {}: {error}", file.display())))
 }
 
-fn run_steps(out: Output, steps: &[Step]) -> Result<(), Problem> {
+/// Returns when the node starts, if these steps install it.
+fn run_steps(out: Output, steps: &[Step]) -> Result<&'static str, Problem> {
+    let mut when = MANAGER.when;
     for Step { command, on_failure } in steps {
         let Some((program, args)) = command.split_first() else { continue };
         let run = || Command::new(program).args(args).output();
@@ -290,12 +291,13 @@ fn run_steps(out: Output, steps: &[Step]) -> Result<(), Problem> {
                     .hint("if this computer has no such service manager, run `neblo up --background` at each login"));
             }
             OnFailure::Warn => {
-                out.say(format_args!("warning: {message}\n  next: the node starts when you log in, not before"))
+                out.say(format_args!("warning: {message}\n  next: ask an administrator to run that for you, so that the node needs no login"));
+                when = "when you log in";
             }
             OnFailure::Ignore => {}
         }
     }
-    Ok(())
+    Ok(when)
 }
 
 #[cfg(test)]

@@ -12,7 +12,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{Env, data_dir::read_network, expose::parse_endpoint, input::read_input};
+use super::{
+    Env,
+    data_dir::read_network,
+    expose::parse_endpoint,
+    input::{read_input, read_text},
+};
 use crate::{
     formats::codes::{connect::ConnectLink, service::ServiceAddress},
     frontend::{
@@ -164,7 +169,7 @@ fn describe_browsing(at: &str, port: u16, link: &ConnectLink) -> String {
 /// Parses a link or address, or reads it from FILE for `@FILE`. Other users of the machine can see a command's arguments.
 pub(super) fn read_service(text: &str) -> Result<ServiceAddress, Problem> {
     let Some(path) = text.strip_prefix('@') else { return text.parse() };
-    let content = std::fs::File::open(path).and_then(|file| io::read_to_string(io::Read::take(file, 4096)));
+    let content = std::fs::File::open(path).and_then(|file| read_text(io::Read::take(file, 4096)));
     let content = content.map_err(|error| {
         Problem::usage(format!("cannot read {path}: {error}")).hint("name a file with the link from `neblo expose`")
     })?;

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
+use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 use neblo_platform::paths::decode_file_address;
 use percent_encoding::percent_decode_str;
 
@@ -51,14 +52,35 @@ pub(super) async fn read_input(out: Output, asking: &str, count: usize) -> Resul
 
 fn read_lines(input: impl BufRead, count: usize) -> Result<Vec<String>, Problem> {
     let mut input = input.take(MAX_INPUT + 1);
-    let is_empty = |line: &io::Result<String>| line.as_ref().is_ok_and(|line| line.trim().is_empty());
-    let lines = input.by_ref().lines().filter(|line| !is_empty(line)).take(count).collect::<io::Result<Vec<_>>>();
+    let lines = decode_lines(&mut input, count);
     if input.limit() == 0 {
         let limit = human(MAX_INPUT);
         return Err(Problem::usage(format!("standard input has more than {limit}"))
             .hint("give it only the text with the links or the code"));
     }
     lines.map_err(|error| Problem::failed(format!("cannot read standard input: {error}")))
+}
+
+fn decode_lines(mut input: impl BufRead, count: usize) -> io::Result<Vec<String>> {
+    // In UTF-16, the byte of a line break also occurs inside other characters.
+    if Encoding::for_bom(input.fill_buf()?).is_some_and(|(encoding, _)| encoding != UTF_8) {
+        return Ok(read_text(input)?
+            .lines()
+            .filter(|line| !line.trim().is_empty())
+            .take(count)
+            .map(str::to_owned)
+            .collect());
+    }
+    let lines = input.split(b'\n').filter(|line| !line.as_ref().is_ok_and(|line| line.trim_ascii().is_empty()));
+    lines.take(count).map(|line| Ok(read_text(&*line?)?.trim_end_matches('\r').to_owned())).collect()
+}
+
+/// Reads UTF-8, or what Windows saves: UTF-16 with a byte-order mark, or Windows-1252.
+pub(super) fn read_text(mut input: impl Read) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    input.read_to_end(&mut bytes)?;
+    let without_mark = if std::str::from_utf8(&bytes).is_ok() { UTF_8 } else { WINDOWS_1252 };
+    Ok(without_mark.decode(&bytes).0.into_owned())
 }
 
 /// Parses a link or root.
@@ -87,6 +109,16 @@ mod tests {
             assert!(problem.message.contains("more than 8.0 MiB"), "{problem}");
         }
         assert_eq!(read_lines(&b"\none\r\ntwo\n"[..], 1).unwrap(), ["one"]);
+    }
+
+    #[test]
+    fn text_is_read_as_windows_saves_it() {
+        let text = "\u{feff}Grüße\r\n\r\n5 €\r\n";
+        let [little, big] =
+            [u16::to_le_bytes, u16::to_be_bytes].map(|order| Vec::from_iter(text.encode_utf16().flat_map(order)));
+        for bytes in [text.as_bytes(), &little, &big, b"Gr\xfc\xdfe\r\n5 \x80"] {
+            assert_eq!(read_lines(bytes, 9).unwrap(), ["Grüße", "5 €"]);
+        }
     }
 
     #[test]

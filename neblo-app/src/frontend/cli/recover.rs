@@ -104,19 +104,48 @@ async fn read_text(out: Output) -> Result<RecoveryText, Problem> {
     if !std::io::stdin().is_terminal() {
         return parse_recovery(&read_input(out, "pass the recovery text", usize::MAX).await?.join("\n"));
     }
-    let (mut typed, mut number) = (String::new(), 1);
+    let mut typed = TypedLines { accepted: String::new(), unfinished: String::new(), number: 1 };
     loop {
-        let line = read_input(out, &format!("type line {number} of your recovery text:"), 1).await?.concat();
-        let longer = format!("{typed}{line}\n");
-        match longer.parse::<RecoveryText>() {
-            Err(CodeError::Line(next)) if next > number => (typed, number) = (longer, next),
-            Err(CodeError::Line(_)) if Scheme::find(&line).is_some() => {}
-            // An earlier line has passed its own check by chance.
-            Err(CodeError::Line(earlier)) if earlier < number => return parse_recovery(&longer),
-            Err(CodeError::Line(_) | CodeError::Foreign(None)) => {
-                out.say("that line is wrong; it has eight groups of four characters");
-            }
-            _ => return parse_recovery(&longer),
+        let line = read_input(out, &format!("type line {} of your recovery text:", typed.number), 1).await?.concat();
+        if let Some(text) = typed.add(&line) {
+            return parse_recovery(&text);
         }
+        if !typed.unfinished.is_empty() {
+            out.say("that line is wrong or incomplete; type its rest, or all eight groups of four characters again");
+        }
+    }
+}
+
+/// The input of a terminal so far. A mail or a narrow paper breaks the lines at other places than the printed text.
+struct TypedLines {
+    accepted: String,
+    /// Input after that, which has completed no line.
+    unfinished: String,
+    /// The printed line that is due.
+    number: usize,
+}
+
+impl TypedLines {
+    /// Returns all input, once more of it would change nothing.
+    fn add(&mut self, line: &str) -> Option<String> {
+        self.unfinished.push_str(&format!("{line}\n"));
+        // The user may have begun the line again with any of these inputs.
+        let starts = std::iter::once(0).chain(self.unfinished.match_indices('\n').map(|(at, _)| at + 1));
+        for text in Vec::from_iter(starts.map(|start| format!("{}{}", self.accepted, &self.unfinished[start..]))) {
+            match text.parse::<RecoveryText>() {
+                Err(CodeError::Line(next)) if next > self.number => {
+                    *self = Self { accepted: text, unfinished: String::new(), number: next };
+                    return None;
+                }
+                // An earlier line has passed its own check by chance.
+                Err(CodeError::Line(earlier)) if earlier < self.number => return Some(text),
+                Err(CodeError::Line(_) | CodeError::Foreign(None)) => {}
+                _ => return Some(text),
+            }
+        }
+        if line.trim_end().ends_with(Scheme::Recovery.prefix()) {
+            self.accepted.push_str(&std::mem::take(&mut self.unfinished));
+        }
+        None
     }
 }

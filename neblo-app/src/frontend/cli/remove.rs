@@ -35,8 +35,11 @@ impl Remove {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let client = env.client()?;
         if self.code.is_empty() {
+            let status: api::CommandStatus = client.get("/v1/status").await?;
+            // A node that has no list of members yet cannot tell who is here.
+            let counts_present = status.subgroup.as_ref().is_some_and(|subgroup| subgroup.members > 1);
             let codes: Vec<ListedCode> = client.get("/v1/codes").await?;
-            codes.iter().for_each(|code| env.out.data(code, describe));
+            codes.iter().for_each(|code| env.out.data(code, |code| describe(code, counts_present)));
             env.out.say(match codes.is_empty() {
                 true => "you have invited nobody",
                 false => "to take one back: neblo remove NUMBER; to close one, so that its people stay: neblo invite --close NUMBER",
@@ -79,10 +82,13 @@ fn count_computers(count: usize) -> String {
     format!("{count} computer{}", if count == 1 { "" } else { "s" })
 }
 
-fn describe(code: &ListedCode) -> String {
+fn describe(code: &ListedCode, counts_present: bool) -> String {
     let state = match code.computers {
         _ if code.is_removed => "taken back".to_owned(),
         0 => "nobody seen yet".to_owned(),
+        computers if code.here == 0 && !counts_present => {
+            format!("{}, not in touch with this one now", count_computers(computers))
+        }
         computers => format!("{}, {} here", count_computers(computers), code.here),
     };
     let state = match code {

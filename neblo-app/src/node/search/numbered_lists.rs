@@ -36,8 +36,10 @@ impl NumberedLists {
         let lists = self.0.lock();
         let Some((_, hits)) = lists.iter().find(|(other, _)| terminal.is_none() || *other == terminal) else {
             return refuse(match terminal {
-                Some(_) => "nobody has searched in this terminal since the node started",
-                None => "nobody has searched since this node started",
+                Some(_) => {
+                    "this terminal has shown no numbered list since the node started; a piped list has no numbers"
+                }
+                None => "no terminal has shown a numbered list since the node started; a piped list has no numbers",
             });
         };
         let hits = hits.lock();

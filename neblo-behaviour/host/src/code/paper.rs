@@ -24,6 +24,10 @@ const LINE: usize = 8 * GROUP;
 const DATA: usize = LINE - GROUP;
 /// Bytes of the length and the checksum.
 const OVERHEAD: usize = 5;
+/// Symbols that look alike in handwriting.
+const SIMILAR: [[u8; 2]; 3] = [*b"2Z", *b"8B", *b"6G"];
+/// Most of those in a line whose combinations are tried. A line has six on average, and each try may fit its check by chance.
+const MAX_SIMILAR: usize = 13;
 
 type Line = [u8; LINE];
 
@@ -116,11 +120,16 @@ fn find_line(number: u8, symbols: &[u8], starts: &[usize]) -> Option<(Line, Vec<
 
 /// Finds a line with one slip. A slip at its end may be of any kind, so it returns each position at which the line may end.
 fn repair_line(number: u8, symbols: &[u8], starts: &[usize]) -> Option<(Line, Vec<usize>)> {
+    let is_right = |line: &Line| is_line(number, line);
     let mut found = Vec::new();
     for start in starts {
         for length in LINE - 1..=LINE + 1 {
             let typed = symbols.get(*start..start + length).unwrap_or_default();
-            found.extend(undo_slip(typed, |line| is_line(number, line)).map(|line| (line, start + length)));
+            found.extend(
+                undo_slip(typed, is_right)
+                    .or_else(|| undo_misreading(typed, is_right))
+                    .map(|line| (line, start + length)),
+            );
         }
     }
     let (line, _) = *found.first()?;
@@ -148,12 +157,34 @@ fn undo_slip(typed: &[u8], is_right: impl Fn(&Line) -> bool) -> Option<Line> {
     })
 }
 
+/// Tries each line that differs from `typed` only in symbols that look alike.
+fn undo_misreading(typed: &[u8], is_right: impl Fn(&Line) -> bool) -> Option<Line> {
+    let find_pair = |symbol: u8| SIMILAR.into_iter().find(|pair| pair.contains(&symbol));
+    let typed = Line::try_from(typed).ok()?;
+    let count = typed.into_iter().filter_map(find_pair).count();
+    let mut lines = (0..1_u32 << count.min(MAX_SIMILAR)).map(|mut swaps| {
+        typed.map(|symbol| {
+            let Some([digit, letter]) = find_pair(symbol) else { return symbol };
+            let is_swapped = swaps & 1 == 1;
+            swaps >>= 1;
+            if is_swapped == (symbol == digit) { letter } else { digit }
+        })
+    });
+    lines.find(is_right)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn list_bytes() -> Vec<u8> {
         (0..64u8).map(|at| at.wrapping_mul(37)).collect()
+    }
+
+    #[test]
+    fn symbols_that_look_alike_may_be_misread_throughout() {
+        let misread = write_lines().join("\n").replace('Z', "2").replace('8', "B").replace('G', "6");
+        assert_eq!(read(Scheme::Recovery, &misread), Ok(list_bytes()));
     }
 
     fn write_lines() -> Vec<String> {

@@ -11,8 +11,8 @@ const MIN_WINDOW: f64 = 32.0 * 1024.0;
 const INITIAL_WINDOW: f64 = 128.0 * 1024.0;
 /// The most that a connection keeps for sending again.
 const MAX_WINDOW: f64 = crate::net::segments::MAX_KEPT as f64;
-/// The target, in round trips of the empty path. The rest up to 1.5 is for a small request's own bytes and losses.
-const TARGET_GAIN: f64 = 1.4;
+/// The target, in round trips of the empty path. Requests take up to a tenth longer, and must stay below 1.5.
+const TARGET_GAIN: f64 = 1.35;
 /// Where others keep a queue, the target counts that this many times. Above 4/3, two connections in one queue would drive each other up.
 const SHARED_QUEUE_GAIN: f64 = 1.32;
 /// It then counts the empty path only this many times, because jitter looks like a short queue of others.

@@ -3,8 +3,8 @@
 //! | a program | in |
 //! |---|---|
 //! | joins and leaves a network | `membership`, `ready`, `known_peers` |
-//! | listens for connections, and dials | `connections` |
-//! | posts to a circle, and reads its posts | `topics` |
+//! | listens for connections, and dials | `crate::net` |
+//! | posts to a circle, and reads its posts | `crate::topic`, `posts` |
 //! | serves a name or link, and opens others | `service`, `service_link`, `open` |
 //! | finds a publisher that answers | `finder`, `race` |
 //! | sends messages, and answers them | `questions`, `messages`, `response`, `receivers`, `handlers` |

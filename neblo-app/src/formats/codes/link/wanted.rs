@@ -8,6 +8,9 @@ use percent_encoding::percent_decode_str;
 
 use super::{Kind, Link, LinkError, Target, has_root, read, short::Part};
 
+/// Most signs between a link and the next word, as in `(**LINK**).`
+const MAX_CLOSING_SIGNS: usize = 5;
+
 /// The content that a user wants.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Wanted {
@@ -80,6 +83,20 @@ impl Inside {
             }
             _ => None,
         }
+    }
+
+    /// The paths that the user may mean if the link stands in a sentence: its first word, with ever fewer closing signs.
+    pub(crate) fn readings_in_sentence(&self) -> Vec<String> {
+        let is_sign = |sign: char| ".,;:!?'*_~`|/)]}…”’»«“".contains(sign);
+        let mut paths = Vec::new();
+        // A command encodes the pasted text once more. Any further decoding would split a name that has a space.
+        for pasted in self.readings().take(2) {
+            let word = pasted.split(|sign: char| sign.is_whitespace() || "<>\"".contains(sign)).next();
+            for path in iter::successors(word, |word| word.strip_suffix(is_sign)).take(MAX_CLOSING_SIGNS + 1) {
+                paths.extend(Self { folder: self.folder.clone(), path: path.to_owned() }.readings());
+            }
+        }
+        paths
     }
 
     /// The paths that the user may mean. The first is the path as typed, the others are percent-decoded.
@@ -167,6 +184,12 @@ mod tests {
 
     #[test]
     fn a_path_that_was_copied_is_decoded() {
+        for sentence in
+            ["My%20a.txt.", "My%20a.txt is nice", "My%20a.txt), see", "My%20a.txt\">here</a>", "My%20a.txt**!"]
+        {
+            let readings = Inside::read(&inside(sentence).to_string()).unwrap().readings_in_sentence();
+            assert!(readings.contains(&"My a.txt".into()) && !readings.contains(&"My".into()), "{readings:?}");
+        }
         let readings: Vec<_> = inside("My%20photo%2525.jpg").readings().collect();
         assert_eq!(readings, ["My%20photo%2525.jpg", "My photo%25.jpg", "My photo%.jpg"]);
     }

@@ -124,7 +124,7 @@ pub(super) fn decode_list(list: Vec<u8>) -> Result<Manifest, NodeProblem> {
 
 /// Finds a path in the list. Returns it as the publisher spells it, and its file; `None` stands for a folder.
 fn find_path(manifest: &Manifest, inside: Inside) -> Result<(Inside, Option<ManifestEntry>), NodeProblem> {
-    for reading in inside.readings() {
+    for reading in inside.readings().chain(inside.readings_in_sentence()) {
         let (depth, wanted) = (reading.matches('/').count(), compose(&reading));
         let found = manifest.files().iter().find_map(|file| {
             let end = file.path.match_indices('/').nth(depth).map_or(file.path.len(), |(at, _)| at);
