@@ -10,7 +10,7 @@ import neblo
 
 
 def run_circle(size: int) -> Iterator[list[Member]]:
-    with start(NEBLO, "demo", "--circle", "--json", "--transport", "tcp", "--nodes", str(size)) as demo:
+    with start(NEBLO, "demo", "--circle", "--json", "--nodes", str(size)) as demo:
         members = [Member(member["data_dir"]) for member in json.loads(demo.stdout.readline())["members"]]
         yield members
         for member in members:

@@ -35,8 +35,8 @@ pub(super) struct Demo {
     /// File to publish [default: this program]
     #[arg(long, value_name = "PATH")]
     file: Option<PathBuf>,
-    /// Transport between the nodes
-    #[arg(long, value_enum, default_value_t = Transport::Both)]
+    /// Transport between the nodes; with --circle, tcp by default
+    #[arg(long, value_enum, default_value_t = Transport::Both, default_value_if("circle", "true", "tcp"))]
     transport: Transport,
     /// Keep a circle running until Ctrl-C, and print how to reach each member
     #[arg(long, conflicts_with = "file")]

@@ -93,6 +93,9 @@ impl Visit {
             browser.wait_until_started().await?;
             env.out.data(&Opened { url, isolated: self.is_isolated }, |opened| format!("opened {}", opened.url));
             env.out.say("this browser reaches only that site; close it to end the visit, which deletes its profile");
+            env.out.say(
+                "note: it may warn of the flag --host-resolver-rules, which stops the site from asking name servers",
+            );
             tokio::select! {
                 ended = browser.wait_until_closed() => ended,
                 never = proxy.serve() => match never {},
