@@ -30,7 +30,7 @@
 //! `programs` compares a client of the node's API with an embedded node.
 //!
 //! The benchmark fails if the bytes differ or NEBLO reaches less than 0.6 of the chain's speed without delay. It also
-//! fails if any NEBLO process ever needs 64 MiB or more.
+//! fails if any NEBLO process ever needs 64 MiB or more, without the mapped program.
 
 #![allow(clippy::disallowed_methods, reason = "it measures real time")]
 

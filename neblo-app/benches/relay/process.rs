@@ -26,6 +26,11 @@ pub(crate) fn peak(id: u32) -> anyhow::Result<u64> {
     read_size(id, "VmHWM:")
 }
 
+/// The same without the mapped program. All processes share that, and the system can drop its pages at any time.
+pub(crate) fn read_own_peak(id: u32) -> anyhow::Result<u64> {
+    Ok(peak(id)?.saturating_sub(read_size(id, "RssFile:")?))
+}
+
 /// The memory that it has now.
 #[cfg(target_os = "linux")]
 pub(crate) fn read_resident(id: u32) -> anyhow::Result<u64> {

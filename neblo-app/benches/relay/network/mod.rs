@@ -102,7 +102,7 @@ impl Network {
     pub(crate) fn peak(&self) -> anyhow::Result<u64> {
         let mut peak = 0;
         for node in &self.nodes {
-            peak = peak.max(process::peak(node.id()?)?);
+            peak = peak.max(process::read_own_peak(node.id()?)?);
         }
         Ok(peak)
     }
