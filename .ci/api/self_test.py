@@ -77,11 +77,11 @@ HARMLESS = {
 PACKAGE = '[package]\nname = "{}"\nversion = "0.1.0"\nedition = "2024"\n'
 FILES = {
     "Cargo.toml": PACKAGE.format("upper")
-    + '[dependencies]\nlower.path = "lower"\nforeign.path = "foreign"\n[workspace]\nexclude = ["foreign"]\n'
+    + '[dependencies]\nlower.path = "lower"\nforeign.path = "outside"\n[workspace]\nexclude = ["outside"]\n'
     + '[features]\ndefault = [«"dropped"¦»]\ndropped = []\nextra = []\n«gone = []¦»\n',
     "src/lib.rs": "\n".join(f"pub mod {name} {{ {code} }}" for name, code in (BREAKS | RIGID | HARMLESS).items()),
-    "foreign/Cargo.toml": PACKAGE.format("foreign"),
-    "foreign/src/lib.rs": "pub struct S;",
+    "outside/Cargo.toml": PACKAGE.format("foreign"),
+    "outside/src/lib.rs": "pub struct S;",
     "lower/Cargo.toml": PACKAGE.format("lower"),
     "lower/src/lib.rs": "pub struct Stays(u8); «¦pub struct Moved(pub u8);»",
 }
