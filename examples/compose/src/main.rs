@@ -38,8 +38,7 @@ fn behaviour(key: &Keypair, relay_client: relay::client::Behaviour) -> Result<Be
     let mut kad = kad::Behaviour::new(id, MemoryStore::new(id));
     kad.set_mode(Some(kad::Mode::Server));
     let signed = gossipsub::MessageAuthenticity::Signed(key.clone());
-    let mut gossipsub = gossipsub::Behaviour::new(signed, Default::default()).map_err(anyhow::Error::msg)?;
-    gossipsub.subscribe(&topic())?;
+    let gossipsub = gossipsub::Behaviour::new(signed, Default::default()).map_err(anyhow::Error::msg)?;
     Ok(Behaviour {
         chess: Neblo::new(key, Config::default().with_network("chess")),
         music: Neblo::new(key, Config::default().with_network("music").with_subgroups(false)), // only messages
@@ -80,6 +79,8 @@ async fn start(number: usize, first: Option<&Multiaddr>, greetings: mpsc::Sender
             break address.with_p2p(*swarm.local_peer_id()).ok().context("an address of another peer")?;
         }
     };
+    // The loop above drops other events, so the node subscribes after it.
+    swarm.behaviour_mut().gossipsub.subscribe(&topic())?;
     let key = kad::RecordKey::new(&"greeting");
     match first.and_then(|first| Some((first, first.iter().last()?))) {
         Some((first, Protocol::P2p(peer))) => {
