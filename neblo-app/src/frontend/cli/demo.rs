@@ -29,7 +29,7 @@ Examples:
   neblo demo --circle")]
 pub(super) struct Demo {
     /// Number of nodes: 12 to 200. With --circle, 4 to 75, and 5 by default
-    #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u16).range(4..=200))]
+    #[arg(long, value_name = "N", default_value_t = 16)]
     #[arg(default_value_if("circle", "true", "5"))]
     nodes: u16,
     /// File to publish [default: this program]
