@@ -2,6 +2,8 @@
 //!
 //! The library keeps a port for seconds after its last connection, and for as long as a program holds one of its streams.
 
+mod batches;
+
 use std::io::{self, ErrorKind, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 use std::num::NonZeroUsize;
@@ -16,6 +18,8 @@ use noq::udp::{RecvMeta, Transmit};
 use noq::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpSender};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
+
+use self::batches::SinglePeerBatches;
 
 /// A runtime for QUIC that can close all its sockets. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -70,7 +74,7 @@ impl Runtime for UdpSockets {
     }
 
     fn wrap_udp_socket(&self, socket: UdpSocket) -> io::Result<Box<dyn AsyncUdpSocket>> {
-        Ok(Box::new(self.track(Some(TokioRuntime.wrap_udp_socket(socket)?))))
+        Ok(Box::new(self.track(Some(SinglePeerBatches::new(TokioRuntime.wrap_udp_socket(socket)?)))))
     }
 
     fn now(&self) -> Instant {
@@ -78,7 +82,7 @@ impl Runtime for UdpSockets {
     }
 }
 
-impl AsyncUdpSocket for Closable<Box<dyn AsyncUdpSocket>> {
+impl AsyncUdpSocket for Closable<SinglePeerBatches> {
     fn create_sender(&self) -> Pin<Box<dyn UdpSender>> {
         Box::pin(self.sockets.track(self.inner.lock().as_ref().map(|socket| socket.create_sender())))
     }
