@@ -18,8 +18,6 @@ mod invitations;
 mod keepers;
 mod kills;
 mod losses;
-#[cfg(target_os = "linux")]
-mod memory;
 mod page;
 mod paper;
 mod presence;

@@ -1,4 +1,12 @@
 //! Tests that others cannot fill more of a node's memory than `limits.memory` allows.
+//!
+//! The strangers keep two cores busy. Cargo runs test programs in turn, so here they slow no other test, and none slows them.
+
+#![cfg(target_os = "linux")]
+#![allow(clippy::disallowed_methods, reason = "processes run in real time")]
+
+#[path = "cli/harness.rs"]
+mod harness;
 
 use std::fs;
 use std::future::poll_fn;
