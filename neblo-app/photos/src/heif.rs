@@ -23,7 +23,7 @@ const DISPLAY_P3: u16 = 12;
 /// Its codes of the transfer curves for HDR.
 const PQ: u16 = 16;
 const HLG: u16 = 18;
-/// That of JPEG, for a file that names none.
+/// JPEG's default applies if a file names none.
 const USUAL_CODING: Coding = (MatrixCoefficients::Bt601, Range::Full);
 
 /// Says how the planes of a frame give red, green and blue.

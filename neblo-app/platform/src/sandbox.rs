@@ -4,7 +4,7 @@ use std::io;
 
 /// Lets this thread only compute, take memory, and use the descriptors that it has. It can open no file and no socket afterwards.
 ///
-/// That holds on Linux, on x86-64, ARM64 and RISC-V 64. Elsewhere, the call does nothing.
+/// The sandbox works on Linux, on x86-64, ARM64 and RISC-V 64. Elsewhere, the call does nothing.
 pub fn confine_thread() -> io::Result<()> {
     #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64", target_arch = "riscv64")))]
     {

@@ -48,7 +48,7 @@ impl Connection {
         Stream::request(self.api.clone(), path, json!({ "id": *self.id }), self.closing.clone())
     }
 
-    /// Opens a stream. That takes no round trip to the other end. The call waits while you hold 256 streams of this connection.
+    /// Opens a stream, without a round trip to the other end. The call waits while you hold 256 streams of this connection.
     pub async fn open_stream(&self) -> Result<Stream, Error> {
         self.request_stream("/v1/streams/open").await.map(Stream::claim)
     }

@@ -23,7 +23,7 @@ impl ServiceAddress {
         ConnectLink { network, key: self.address.key(), password: self.address.password() }
     }
 
-    /// Returns its name at a proxy. That holds no password, because a program without the proxy may send it to a name server.
+    /// Returns its name at a proxy. The name has no password, because a program without the proxy may send it to a name server.
     pub(crate) fn to_host_name(&self) -> String {
         format!("{}.localhost", BASE32_NOPAD.encode(&self.address.key()).to_ascii_lowercase())
     }

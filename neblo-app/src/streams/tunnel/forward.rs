@@ -41,7 +41,7 @@ pub async fn forward(mut connection: Connection, local: Box<dyn LocalStream>, ra
     forward_stream(&mut connection.stream, local, rates).await
 }
 
-/// Does the same for any anonymous stream. That must break if it is dropped unfinished.
+/// Does the same for any anonymous stream. The stream must break if it is dropped unfinished.
 pub(crate) async fn forward_stream(
     stream: impl AsyncRead + AsyncWrite,
     local: Box<dyn LocalStream>,

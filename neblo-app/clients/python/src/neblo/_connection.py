@@ -28,7 +28,7 @@ class Connection:
         self._lease.add_done_callback(lambda _: call.close())
 
     async def open_stream(self) -> tuple[Reader, Writer]:
-        """Opens a stream. That takes no round trip to the other end. It waits while you hold 256 streams."""
+        """Opens a stream, without a round trip to the other end. It waits while you hold 256 streams."""
         return await self._streams.request("/v1/streams/open", self._id)
 
     async def accept_stream(self) -> tuple[Reader, Writer]:
