@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::harness::{Net, Node, Signal, bytes, pick_ends, wait_until};
+use crate::harness::{Net, Node, Signal, bytes, finish, neblo, pick_ends, wait_until};
 
 const SOON: Duration = Duration::from_secs(90);
 const CONFIG: &str = "join_cost = 3\n[paths]\nreturn_within = 0\n";
@@ -60,6 +60,14 @@ fn a_friend_browses_finds_a_file_inside_a_folder_and_gets_it_without_any_lookup(
     let one = net.path("one.jpg");
     requester.run(&["get", hit["link"].as_str().unwrap(), "--allow-weak", "-o", one.to_str().unwrap()]).expect(0);
     assert_eq!(fs::read(one).unwrap(), bytes(48, 877));
+    // A mail program has broken the link right after the folder's slash.
+    let (mail, wrapped) = (net.path("mail.txt"), net.path("wrapped.jpg"));
+    let link = hit["link"].as_str().unwrap().replace("/coast/", "/\n> coast/");
+    fs::write(&mail, format!("> See {link}, the best one.")).unwrap();
+    let mut get = neblo();
+    get.args(["get", "-", "--allow-weak", "-o"]).arg(&wrapped).arg("--data-dir").arg(&requester.data_dir);
+    finish(get.stdin(fs::File::open(mail).unwrap()).output().unwrap()).expect(0);
+    assert_eq!(fs::read(wrapped).unwrap(), bytes(48, 877));
     requester.run(&["search", "nothing like it", "--allow-weak"]).expect(4);
     assert_eq!(requester.status()["counters"]["swarm_lookups"], 0);
 

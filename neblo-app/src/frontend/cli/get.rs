@@ -15,7 +15,7 @@ use neblo_platform::{paths::ends_in_separator, shell::END_OF_INPUT, signals::Sig
 use tokio::time::{Instant, timeout};
 
 use self::{
-    pasted_links::find_links,
+    pasted_links::{find_links, guess_wrapped_path},
     printer::Printer,
     user_folder::{Destination, is_there},
     writer::Writer,
@@ -24,7 +24,7 @@ use super::{
     Env, absolute,
     batch::Batch,
     input::{parse_target, read_input},
-    wanted::{read_wanted, split_number},
+    wanted::{fetch_listing, read_wanted, split_number},
 };
 use crate::{
     formats::codes::{
@@ -108,6 +108,16 @@ impl Get {
             let asking = &format!("paste links, one per line, then press {END_OF_INPUT}");
             let lines = read_input(env.out, asking, usize::MAX).await?;
             (texts, targets) = find_links(&lines)?;
+            for target in &mut targets {
+                let Some(guess) = guess_wrapped_path(&lines, target) else { continue };
+                match fetch_listing(env, &guess, self.allow_weak).await {
+                    Ok(_) => *target = guess,
+                    Err(problem) if problem.code == Code::Interrupted => return Err(problem),
+                    Err(_) => {
+                        env.out.say("note: the line after a link was not found in its folder, so you get all of it")
+                    }
+                }
+            }
         }
         if self.follow {
             return match (texts.as_slice(), targets.is_empty()) {

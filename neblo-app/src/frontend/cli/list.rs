@@ -10,14 +10,14 @@ use super::{
     input::explain_target,
     publish::has_changed,
     search::find_today,
-    wanted::{read_wanted, split_number},
+    wanted::{fetch_listing, read_wanted, split_number},
 };
 use crate::{
     formats::{
-        codes::link::{Inside, Kind, Link, Target},
+        codes::link::{Inside, Kind, Link},
         units::{describe_day, describe_moment, human},
     },
-    frontend::api::{CommandStatus, Exposed, FolderListing, FolderRequest, ListedPublication, PublicationState},
+    frontend::api::{CommandStatus, Exposed, FolderListing, ListedPublication, PublicationState},
     problem::{Code, Problem, quote},
 };
 
@@ -70,14 +70,7 @@ struct FileInFolder {
 /// Lists the files in a folder, before any of them is fetched.
 pub(super) async fn list_folder(env: &Env, text: &str, allow_weak: bool) -> Result<(), Problem> {
     let wanted = read_wanted(env, text, allow_weak).await?;
-    let client = match wanted.publication() {
-        Target::Link(link) => env.client_for(&link.network)?,
-        Target::Root(_) => env.client()?,
-    };
-    env.ask_about_small_circle(&client, allow_weak).await?;
-    let request = FolderRequest { target: wanted.to_string(), allow_weak };
-    let listed = client.post("/v1/folder", &request);
-    let FolderListing { link, files } = env.say_if_slow("waiting for somebody who shares it", listed).await?;
+    let FolderListing { link, files } = fetch_listing(env, &wanted, allow_weak).await?;
     let folder: Link = link.parse().map_err(explain_target)?;
     let (count, size) = (files.len(), human(files.iter().map(|(_, size)| size).sum()));
     let show = |file: &FileInFolder| env.out.data(file, |file| format!("{:>10}  {}", human(file.size), file.path));

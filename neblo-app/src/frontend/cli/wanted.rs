@@ -4,8 +4,11 @@ use std::path::Path;
 
 use super::{Env, input::explain_target};
 use crate::{
-    formats::codes::{follow::FollowLink, link::Wanted},
-    frontend::api::LatestRequest,
+    formats::codes::{
+        follow::FollowLink,
+        link::{Target, Wanted},
+    },
+    frontend::api::{FolderListing, FolderRequest, LatestRequest},
     problem::{Code, Problem},
 };
 
@@ -42,6 +45,17 @@ async fn find_latest(env: &Env, link: &FollowLink, allow_weak: bool) -> Result<W
     env.ask_about_small_circle(&client, allow_weak).await?;
     let latest: String = client.post("/v1/latest", &LatestRequest { link: link.to_string(), allow_weak }).await?;
     Wanted::read(&latest).map_err(explain_target)
+}
+
+/// Asks the node for the files in a folder, or below a path in it.
+pub(super) async fn fetch_listing(env: &Env, wanted: &Wanted, allow_weak: bool) -> Result<FolderListing, Problem> {
+    let client = match wanted.publication() {
+        Target::Link(link) => env.client_for(&link.network)?,
+        Target::Root(_) => env.client()?,
+    };
+    env.ask_about_small_circle(&client, allow_weak).await?;
+    let request = FolderRequest { target: wanted.to_string(), allow_weak };
+    env.say_if_slow("waiting for somebody who shares it", client.post("/v1/folder", &request)).await
 }
 
 /// Splits a number from the path after it. `None` if the text is something else.

@@ -6,7 +6,7 @@ use super::is_follow_link;
 use crate::{
     formats::codes::{
         follow::FollowLink,
-        link::{Target, Wanted, has_root},
+        link::{Inside, Kind, Link, Target, Wanted, has_root},
     },
     frontend::cli::input::explain_target,
     problem::Problem,
@@ -44,6 +44,20 @@ pub(super) fn find_links(lines: &[String]) -> Result<(Vec<String>, Vec<Wanted>),
         found.push(Wanted::read(first).map_err(explain_target)?);
     }
     Ok((followed, remove_repeats(found)))
+}
+
+/// Returns what a folder's link means if a mail program has moved its path to the next line. Only the folder's list can confirm that.
+pub(super) fn guess_wrapped_path(lines: &[String], wanted: &Wanted) -> Option<Wanted> {
+    let Wanted::Whole(Target::Link(folder @ Link { kind: Kind::Collection, .. })) = wanted else { return None };
+    let link = folder.short().to_string();
+    let at = lines.iter().position(|line| line.trim_end().ends_with(&link))?;
+    let next = lines.get(at + 1)?.trim_start_matches(['>', ' ']).trim_end();
+    let word = next.split(' ').next()?.trim_end_matches(|sign: char| !sign.is_alphanumeric());
+    // A plain word is more likely prose, and a line with columns is the next hit of `neblo search`.
+    if !word.contains(['.', '/']) || word.contains(':') || next.contains("  ") {
+        return None;
+    }
+    Inside::read(&format!("{link}{next}")).map(Wanted::Inside)
 }
 
 /// Gives each of several links in a line a line of its own. Such a link ends with its word.
@@ -114,10 +128,7 @@ fn remove_repeats(all: Vec<Wanted>) -> Vec<Wanted> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        formats::codes::link::{Kind, Link},
-        problem::Code,
-    };
+    use crate::problem::Code;
 
     fn find(text: &str) -> Result<Vec<String>, Code> {
         let (followed, found) =
@@ -149,6 +160,19 @@ mod tests {
         }
         assert_eq!(find(&format!("see 1/2: {a}")).unwrap(), [&*a]);
         assert_eq!(find(&a.replace("trip", "trap")), Err(Code::Usage), "the name is damaged");
+    }
+
+    #[test]
+    fn only_a_line_that_looks_like_a_path_may_continue_a_folders_link() {
+        let folder = Link { network: "n".into(), root: [7; 32], len: 99, name: "trip".into(), kind: Kind::Collection };
+        let (link, whole) = (folder.short().to_string(), Wanted::Whole(Target::Link(folder)));
+        let continues = |next: &str| guess_wrapped_path(&[format!("see {link}"), next.into()], &whole).is_some();
+        for next in ["a.jpg", "> day/a.jpg is nice", "a.jpg)."] {
+            assert!(continues(next), "{next}");
+        }
+        for next in ["Thanks.", "Yours, Ann", "a.jpg  1 B  image/jpeg", "https://example.org/", &link] {
+            assert!(!continues(next), "{next}");
+        }
     }
 
     #[test]
