@@ -21,7 +21,7 @@ const PAYLOAD: usize = 64;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Lookups in a batch.
 const LOOKUPS: usize = 6_000;
-/// Unmeasured lookups at the start. They open the connections that nodes keep under this load.
+/// Unmeasured lookups in each round of the warm-up. They open the connections that nodes keep under this load.
 const WARM: usize = 2_000;
 /// Nodes that join at once, the peers that each knows, and its attempts.
 const JOINING: usize = 4;
@@ -36,7 +36,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(4);
 /// A node that still looks for fingers sends more than ten a second. Afterwards it sends one in three seconds.
 const MAX_RATE: f64 = 1.0;
 /// Time to replace short fingers. A node gets them from peers that have no fingers yet, and replaces one every half minute (sim
-/// `ring::routes_have_their_expected_length`).
+/// `ring::minutes_after_many_joins_routes_have_their_expected_length`).
 const REPLACE_FINGERS: Duration = Duration::from_secs(120);
 /// How long maintenance is measured.
 const REST: Duration = Duration::from_secs(60);
@@ -170,6 +170,36 @@ impl Network {
         }
     }
 
+    /// Whether a node routes around one of its neighbours.
+    async fn has_detour(&self) -> anyhow::Result<bool> {
+        let avoids_neighbour = |swarm: &mut libp2p::Swarm<Behaviour>| {
+            let (ring, fingers) = (swarm.behaviour().node().ring(), swarm.behaviour().node().fingers());
+            ring.successors().iter().chain(ring.predecessor()).any(|it| fingers.is_backed_off(it.contact.peer))
+        };
+        for node in &self.nodes {
+            if node.host.with(avoids_neighbour).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Looks things up until the ring is in its steady state under this load.
+    ///
+    /// Idle connections close during the rest, and a node avoids such a peer for a while. The simulator's mean has no such detours.
+    async fn warm_up(&mut self) -> anyhow::Result<()> {
+        let began = Instant::now();
+        loop {
+            for _ in 0..WARM {
+                self.look_up().await?;
+            }
+            if !self.has_detour().await? {
+                return Ok(());
+            }
+            ensure!(began.elapsed() < SETTLE_TIMEOUT, "nodes still avoid their neighbours");
+        }
+    }
+
     async fn fingers(&self) -> anyhow::Result<f64> {
         let mut sum = 0;
         for node in &self.nodes {
@@ -212,9 +242,9 @@ pub(crate) async fn measure(n: usize, lazy: bool) -> anyhow::Result<Figures> {
     let idle = Sent { messages: (after.messages - before.messages) / rest, bytes: (after.bytes - before.bytes) / rest };
     figures.set("rest_connections", connections_of(&network).await?);
 
-    for _ in 0..WARM {
-        network.look_up().await?;
-    }
+    let began = Instant::now();
+    network.warm_up().await?;
+    figures.set("warm_up_s", began.elapsed().as_secs_f64());
     let found = lookups::run(&mut network, LOOKUPS, idle).await?;
     figures.set("request.hops", found.get("messages") / 2.0);
     figures.extend("request", found);
