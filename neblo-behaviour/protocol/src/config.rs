@@ -24,8 +24,8 @@ pub struct Config {
     pub subgroup_size: usize,
     /// Proof of work that each identity needs every week to join subgroups, in leading zero bits of a hash.
     ///
-    /// It takes 2^`join_cost` hashes. All members of a network must require the same. Default 20, tuned by hand: 0.3 s of a busy
-    /// core. Nobody has to wait, but a thousand places cost a thousand times that each week ([`cost`](super::cost)).
+    /// It takes 2^`join_cost` hashes. All members of a network must require the same. The default of 20 takes about a million.
+    /// Nobody has to wait, but a thousand places cost a thousand times that each week ([`cost`](super::cost)).
     pub join_cost: u8,
     /// Whether the node joins subgroups, and so has anonymous paths. Default true.
     ///

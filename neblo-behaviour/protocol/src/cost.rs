@@ -9,7 +9,7 @@ use crate::hashing::{finish, hasher};
 
 /// How long a proof is valid, in seconds. All statements that expire in one week share a proof.
 pub const WEEK: u64 = 7 * 24 * 3600;
-/// Default cost in bits. Tuned by hand: 0.3 s of a busy core.
+/// Default cost in bits. It takes about a million hashes, which a start can afford.
 pub const USUAL_JOIN_COST: u8 = 20;
 /// Highest cost in bits. Tuned by hand: some minutes of a processor.
 pub const MAX_JOIN_COST: u8 = 30;

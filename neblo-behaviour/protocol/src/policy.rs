@@ -62,8 +62,8 @@ pub struct PathPolicy {
     /// The times are random, up to twice the mean. A request starts its path earlier, and a replaced path stays open for a random
     /// time.
     ///
-    /// With `None`, all paths start when a peer joins, and stay. Its leader can then link 0.56 of searching paths with the same
-    /// peer's publishing path, against 0.03 by chance (`docs/threat-model.md`).
+    /// With `None`, all paths start when a peer joins, and stay. Its leader can then often link a searching path with the same
+    /// peer's publishing path, because both began at the same time.
     ///
     /// The first search and the first download wait for path setup, about one round trip for each link. Each replacement needs path
     /// setup and a sealed record of 1 KiB on each link. Both purposes together take 9 KiB an hour. It shows the owner to nobody

@@ -71,7 +71,7 @@ impl<P: Peer> Node<P> {
             part!(self, step, |ctx| self.subgroups.ask_for_pass(ctx, from));
             return None;
         }
-        // Members of release 0.2 would let a latecomer in, and the circle would disagree about its members. So it stays out by itself.
+        // Members before 0.2.3 would let a latecomer in, and the circle would disagree about its members. So it stays out by itself.
         (!self.subgroups.is_latecomer() || is_about_admission(&frame)).then_some(frame)
     }
 
