@@ -1,0 +1,54 @@
+"""Checks that this package still has all names and parameters of its releases. `record` adds a release."""
+
+import sys
+from collections.abc import Iterator
+from importlib.metadata import version
+from pathlib import Path
+
+import griffe
+
+HERE = Path(__file__).parent
+RELEASED = HERE / "released"
+# Programs use these through Python's syntax. Only the package itself calls its constructors.
+PROTOCOLS = {"__aenter__", "__aexit__", "__aiter__", "__anext__"}
+
+
+def list_promises(path: str, item: griffe.Object) -> Iterator[str]:
+    """Yields one line for each fact that a program can rely on. A new optional parameter changes none of them."""
+    if isinstance(item, griffe.Function):
+        required = ", ".join(parameter.name for parameter in item.parameters if parameter.required)
+        yield f"{'async ' if 'async' in item.labels else ''}def {path}({required}) -> {item.returns}"
+        for position, parameter in enumerate(item.parameters):
+            how = "by keyword" if parameter.kind is griffe.ParameterKind.keyword_only else f"at position {position}"
+            if parameter.annotation:
+                default = "" if parameter.required else f" = {parameter.default}"
+                yield f"{path} takes {parameter.name}: {parameter.annotation}{default} {how}"
+    elif isinstance(item, griffe.Class):
+        yield f"class {path}"
+        yield from (f"{path} inherits {base}" for base in item.bases)
+        for name, member in item.all_members.items():
+            if name in PROTOCOLS or not name.startswith("_"):
+                yield from list_promises(f"{path}.{name}", resolve(member))
+    else:
+        yield f"attribute {path}"
+
+
+def resolve(member: griffe.Object | griffe.Alias) -> griffe.Object:
+    return member.final_target if isinstance(member, griffe.Alias) else member
+
+
+def main() -> None:
+    package = griffe.load("neblo", search_paths=[HERE / "src"])
+    names = map(str, package.exports or [])
+    promises = [line for name in names for line in list_promises(name, resolve(package[name]))]
+    if sys.argv[1:] == ["record"]:
+        with (RELEASED / f"{version('neblo')}.txt").open("x") as snapshot:
+            snapshot.writelines(f"{line}\n" for line in promises)
+    for file in sorted(RELEASED.iterdir()):
+        released = file.read_text().splitlines()
+        if lost := [line for line in released if line not in promises]:
+            sys.exit("\n    ".join([f"Python programs for {file.stem} lose:", *lost]))
+        print(f"All {len(released)} promises of the Python client {file.stem} hold.")
+
+
+main()
