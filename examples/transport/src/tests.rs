@@ -280,3 +280,10 @@ fn a_listener_cannot_pose_as_the_swarm_to_which_it_passes_a_handshake() {
         }
     });
 }
+
+#[test]
+fn the_program_runs_by_itself() {
+    let output = example_nodes::capture_output(main);
+    assert!(output.contains("a swarm hears HELLO"), "{output}");
+    assert!(include_str!("main.rs").lines().count() <= 70, "a newcomer reads it at a glance");
+}

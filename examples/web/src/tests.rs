@@ -123,3 +123,10 @@ fn a_request_to_a_crashed_server_fails_by_the_deadline() {
         });
     }
 }
+
+#[test]
+fn the_program_runs_by_itself() {
+    let output = example_nodes::capture_output(main);
+    assert!(output.contains("says: You cannot see where this comes from."), "{output}");
+    assert!(include_str!("main.rs").lines().count() <= 50, "a newcomer reads it at a glance");
+}

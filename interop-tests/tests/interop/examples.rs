@@ -1,4 +1,4 @@
-//! The examples of both libraries are short and complete, so users can copy them.
+//! The examples of the libraries are short and complete, so users can copy them.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::path::Path;
 fn each_example_is_one_short_file_without_helper_crates() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut count = 0;
-    for folder in ["neblo-behaviour/examples", "neblo-app/examples"] {
+    for folder in ["neblo-behaviour/examples", "neblo-behaviour/host/examples", "neblo-app/examples"] {
         for entry in fs::read_dir(root.join(folder)).unwrap() {
             let path = entry.unwrap().path();
             let code = fs::read_to_string(&path).unwrap();
@@ -16,7 +16,7 @@ fn each_example_is_one_short_file_without_helper_crates() {
             count += 1;
         }
     }
-    assert!(count >= 5, "{count} examples");
+    assert_eq!(count, 4, "chat, circle_chat, and share in two languages");
 }
 
 /// rustdoc ignores these blocks, because only together they make a program.

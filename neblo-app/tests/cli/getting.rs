@@ -328,14 +328,14 @@ fn a_download_that_is_interrupted_stops(pair: &Pair) {
     let folder = pair.net.path("stopped");
     let target = folder.join("long.bin");
     fs::create_dir(&folder).unwrap();
-    for signal in ["-INT", "-TERM"] {
+    for signal in [Signal::Interrupt, Signal::Terminate] {
         let get = pair.command(&folder, &[&link]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let kept = folder.join("long.bin.neblo-ranges");
         wait_until(SOON, "it runs", || {
             let all = pair.net.nodes[pair.requester].run(&["transfers", "--json"]).expect(0).json();
             (kept.exists() && all.last()?["state"] == "running").then_some(())
         });
-        assert!(Command::new("kill").args([signal, &get.id().to_string()]).status().unwrap().success());
+        signal.send_to(get.id());
         let stopped = finish(get.wait_with_output().unwrap()).expect(130);
         assert!(stopped.stderr.contains("is stopped"), "{stopped:?}");
         let last = pair.net.nodes[pair.requester].run(&["transfers", "--json"]).expect(0).json().pop().unwrap();

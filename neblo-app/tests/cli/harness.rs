@@ -12,6 +12,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use rustix::process;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -95,15 +96,16 @@ pub(crate) enum Signal {
 }
 
 impl Signal {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Interrupt => "-INT",
-            Self::Terminate => "-TERM",
-            Self::HangUp => "-HUP",
-            Self::Kill => "-KILL",
-            Self::Stop => "-STOP",
-            Self::Continue => "-CONT",
-        }
+    pub(crate) fn send_to(self, process_id: u32) {
+        let signal = match self {
+            Self::Interrupt => process::Signal::INT,
+            Self::Terminate => process::Signal::TERM,
+            Self::HangUp => process::Signal::HUP,
+            Self::Kill => process::Signal::KILL,
+            Self::Stop => process::Signal::STOP,
+            Self::Continue => process::Signal::CONT,
+        };
+        process::kill_process(process::Pid::from_raw(process_id.try_into().unwrap()).unwrap(), signal).unwrap();
     }
 }
 
@@ -201,9 +203,7 @@ impl Node {
 
     /// Sends a signal.
     pub(crate) fn signal(&self, signal: Signal) {
-        let id = self.child.id().to_string();
-        let sent = Command::new("kill").args([signal.name(), &id]).status().unwrap();
-        assert!(sent.success());
+        signal.send_to(self.child.id());
     }
 
     /// Whether the process is still running.
@@ -376,8 +376,10 @@ pub(crate) fn pick_ends(statuses: &[Value]) -> (usize, usize) {
 
 /// Bytes that rarely repeat and differ for each seed.
 pub(crate) fn bytes(len: usize, seed: u32) -> Vec<u8> {
-    let words = (0..u32::try_from(len / 4).unwrap()).map(|word| word.wrapping_add(seed).wrapping_mul(2_654_435_761));
-    words.flat_map(u32::to_le_bytes).collect()
+    // Tests are not optimised, so a loop of their own would take a second for two megabytes.
+    let mut bytes = vec![0; len];
+    blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut bytes);
+    bytes
 }
 
 /// A running `neblo get`. Dropping it kills the command, but the node continues the download.

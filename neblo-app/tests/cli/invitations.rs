@@ -35,13 +35,13 @@ impl User {
     /// Runs a command that must end by itself.
     fn run(&self, args: &[&str]) -> Finished {
         let child = self.command(args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let id = child.id().to_string();
+        let id = child.id();
         let (sender, ended) = sync_channel(1);
         std::thread::spawn(move || sender.send(child.wait_with_output().unwrap()));
         match ended.recv_timeout(choose_timeout(SOON)) {
             Ok(output) => finish(output),
             Err(_) => {
-                Command::new("kill").arg(id).status().unwrap();
+                Signal::Terminate.send_to(id);
                 panic!("it still runs: {args:?}");
             }
         }

@@ -23,6 +23,7 @@ mod paper;
 mod presence;
 mod programs;
 mod publishing;
+mod released;
 mod restarts;
 mod services;
 mod tunnels;

@@ -102,8 +102,7 @@ fn a_node_whose_output_stands_still_works_and_ends() {
         said.push_str(&String::from_utf8_lossy(&buffer[..read]));
     }
     fill(&output);
-    let killed = Command::new("kill").arg(node.0.id().to_string()).status().unwrap();
-    assert!(killed.success());
+    Signal::Terminate.send_to(node.0.id());
     let ended = wait_until(Duration::from_secs(10), "it ends", || node.0.try_wait().unwrap());
     assert_eq!(ended.code(), Some(0));
 }

@@ -67,5 +67,8 @@ pub(crate) fn run(tests: &[Test]) -> ExitCode {
         };
         Trial::test(name, run).with_ignored_flag(is_on_request || is_skipped)
     };
+    if !arguments.list && arguments.filter.is_none() {
+        eprintln!("cargo runs no test of the page or the Python client: see CONTRIBUTING.md for their scripts");
+    }
     libtest_mimic::run(&arguments, tests.iter().map(prepare).collect()).exit_code()
 }

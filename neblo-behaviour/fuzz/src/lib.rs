@@ -1,5 +1,8 @@
 //! Fuzzes parsers with random bytes and damaged samples.
 
+#[cfg(fuzzing_libfuzzer)]
+mod guided;
+
 use std::time::{Duration, Instant};
 
 use rand::rngs::Xoshiro256PlusPlus;
@@ -53,6 +56,9 @@ impl Run {
             let _shown = Shown(sample);
             assert!(check(sample), "{parser}: a valid sample is refused");
         }
+        #[cfg(fuzzing_libfuzzer)]
+        guided::fuzz_if_chosen(parser, samples, check);
+        #[cfg(not(fuzzing_libfuzzer))]
         self.repeat(parser, |inputs| {
             let input = inputs.draw(samples);
             let _shown = Shown(&input);

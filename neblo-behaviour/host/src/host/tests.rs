@@ -1,4 +1,4 @@
-//! Helpers for tests of the host's parts. Whole hosts are tested in `tests/hosts.rs`.
+//! Helpers for tests of the host's parts. Whole hosts are tested in the crate `neblo-testing`.
 
 use neblo_behaviour::Config;
 use tempfile::{TempDir, tempdir};

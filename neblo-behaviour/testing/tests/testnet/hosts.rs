@@ -9,7 +9,8 @@ use neblo_host::{Builder, Error, Folder, Host, JoinCode, Joined};
 use neblo_testing::{Machine, Testnet, run};
 use tempfile::{TempDir, tempdir};
 
-const MINUTE: Duration = Duration::from_secs(60);
+use super::MINUTE;
+
 /// Time in which a host saves what it knows of its circle.
 const SAVED_WITHIN: Duration = Duration::from_secs(5);
 
