@@ -4,13 +4,14 @@ use std::fs;
 use std::path::Path;
 
 /// The words before the names of tests, and where these tests are.
-const FOLDERS: [(&str, &str); 9] = [
+const FOLDERS: [(&str, &str); 10] = [
     ("sim", "neblo-behaviour/sim/tests/sim"),
     ("simulation", "examples/simulation/tests"),
     ("swarm", "neblo-behaviour/tests/swarm"),
     ("protocol", "neblo-behaviour/protocol/src"),
     ("lib", "neblo-behaviour/src"),
     ("host", "neblo-behaviour/host"),
+    ("testnet", "neblo-behaviour/testing/tests/testnet"),
     ("app", "neblo-app/src"),
     ("cli", "neblo-app/tests/cli"),
     ("interop", "interop-tests/tests/interop"),

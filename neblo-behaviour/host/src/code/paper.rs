@@ -159,18 +159,17 @@ fn undo_slip(typed: &[u8], is_right: impl Fn(&Line) -> bool) -> Option<Line> {
 
 /// Tries each line that differs from `typed` only in symbols that look alike.
 fn undo_misreading(typed: &[u8], is_right: impl Fn(&Line) -> bool) -> Option<Line> {
-    let find_pair = |symbol: u8| SIMILAR.into_iter().find(|pair| pair.contains(&symbol));
-    let typed = Line::try_from(typed).ok()?;
-    let count = typed.into_iter().filter_map(find_pair).count();
-    let mut lines = (0..1_u32 << count.min(MAX_SIMILAR)).map(|mut swaps| {
-        typed.map(|symbol| {
-            let Some([digit, letter]) = find_pair(symbol) else { return symbol };
-            let is_swapped = swaps & 1 == 1;
-            swaps >>= 1;
-            if is_swapped == (symbol == digit) { letter } else { digit }
-        })
-    });
-    lines.find(is_right)
+    let find_difference = |(at, symbol): (usize, &u8)| {
+        SIMILAR.iter().find(|pair| pair.contains(symbol)).map(|[digit, letter]| (at, digit ^ letter))
+    };
+    let mut line = Line::try_from(typed).ok()?;
+    let swaps: Vec<_> = typed.iter().enumerate().filter_map(find_difference).take(MAX_SIMILAR).collect();
+    // A Gray code visits all combinations, and swaps only one symbol in each step.
+    (1..1_usize << swaps.len()).find_map(|step| {
+        let (at, difference) = swaps.get(step.trailing_zeros() as usize)?;
+        *line.get_mut(*at)? ^= difference;
+        is_right(&line).then_some(line)
+    })
 }
 
 #[cfg(test)]

@@ -125,7 +125,7 @@ fn an_attacker_with_50_nodes_counts_as_one() {
 
 #[test]
 fn an_attacker_with_500_nodes_counts_as_one() {
-    measure(500, all_seeds(4_220..4_223));
+    measure(500, seeds(4_220..4_223));
 }
 
 #[test]
