@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use neblo_platform::stdio;
@@ -34,6 +34,8 @@ const LINGER: Duration = Duration::from_secs(1);
 const BUFFER: usize = 64 * 1024;
 /// Time for the node to report how the connection ended. A service that stops reading could delay it forever.
 const REPORT_WITHIN: Duration = Duration::from_secs(10);
+/// Least time between two equal warnings. A broken tunnel ends all its streams at once.
+const REPEAT_WARNING_AFTER: Duration = Duration::from_secs(1);
 
 /// Make somebody's service available on a local port
 ///
@@ -118,6 +120,7 @@ impl Connect {
             ConnectRequest { link: link.to_string(), at: at.to_string(), allow_weak: self.allow_weak, once: is_pipe };
         let mut events = Client::new(data_dir).lines("/v1/connect", &request).await?;
         let mut next = env.say_if_slow("looking for the service", events.next()).await?;
+        let (mut last_warning, mut warned_at) = (String::new(), Instant::now());
         while let Some(event) = next {
             match event {
                 ConnectEvent::Warning { message } => env.out.say(format_args!("warning: {message}")),
@@ -138,7 +141,13 @@ impl Connect {
                         env.out.say(describe_browsing(at, port, &link));
                     }
                 }
-                ConnectEvent::Failed(problem) => env.out.say(format_args!("warning: {problem}")),
+                ConnectEvent::Failed(problem) => {
+                    let warning = format!("warning: {problem}");
+                    if warning != last_warning || warned_at.elapsed() >= REPEAT_WARNING_AFTER {
+                        env.out.say(&warning);
+                        (last_warning, warned_at) = (warning, Instant::now());
+                    }
+                }
                 ConnectEvent::Error(problem) => return Err(problem),
             }
             next = events.next().await?;
