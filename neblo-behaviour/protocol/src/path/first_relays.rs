@@ -366,6 +366,8 @@ impl<P: Peer> FirstRelays<P> {
     }
 
     /// Retries doubtful relays when no good one is left. If all are dead, it picks the one that died first.
+    ///
+    /// An avoided member is no substitute for one that is still listed. Otherwise, one failed dial would show the owner to a keeper.
     fn retry_doubted(&mut self, candidates: &Candidates<'_, P>) -> Option<Contact<P>> {
         self.relays.iter_mut().for_each(|relay| relay.doubted = false);
         let listed =
@@ -374,6 +376,7 @@ impl<P: Peer> FirstRelays<P> {
         let chosen = chosen.or_else(|| {
             listed()
                 .filter(|_| candidates.owner.is_none() && candidates.left_out.is_empty())
+                .filter(|relay| !candidates.avoids(relay.peer))
                 .min_by_key(|relay| relay.died)
         });
         chosen.and_then(|relay| relay.contact.clone())

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use neblo_protocol::interface::{Announcement, Failure, Hit, Purpose, Token};
+use neblo_protocol::node::Input;
 use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -102,7 +103,7 @@ fn a_keeper_is_not_the_first_relay_of_those_whom_it_serves() {
     let [server] = Vec::from_iter(refused)[..] else { panic!("not exactly one member is its first relay") };
     let row = describe(&format!("film {server}"));
     assert!(is_open(open(&mut friends.sim, 7, &row, Some(server), true)));
-    // A yes to fewer than four is no yes to this.
+    // Consent to a circle of fewer than four does not cover a keeper as first relay.
     friends.sim.command(7, |_| Command::AllowWeak);
     let answer = open(&mut friends.sim, 7, &row, Some(server), false);
     assert!(matches!(answer, Some(Answer::Failed(Failure::ServerIsFirstRelay))), "{answer:?}");
@@ -144,6 +145,25 @@ fn among_four_streams_reach_the_keeper_over_every_kind_of_path() {
             }
         }
         assert_eq!(kinds, BTreeSet::from([(1, false), (2, false), (2, true)]));
+    }
+}
+
+/// Among four, only one member besides the keeper can be a first relay. A dial to it can fail, for example just after its restart.
+#[test]
+fn among_four_a_failed_dial_does_not_make_the_keeper_the_first_relay() {
+    let (keeper, reader, other) = (1, 2, 3);
+    for seed in all_seeds(5_860..5_868) {
+        let (mut sim, row) = (Friends::gather(seed, 4, Config::default()).sim, describe("film"));
+        // The reader draws its first relays before the keeper is one.
+        sim.run(Duration::from_secs(30));
+        assert!(find(&mut sim, reader, &row).is_none());
+        assert!(sim.node(reader).paths().first_relays().all().iter().any(|(_, peer)| *peer == keeper));
+        sim.command(reader, |_| Command::AvoidFirstRelays { peers: vec![keeper] });
+        serve_openly(&mut sim, keeper, &row);
+        assert!(is_open(open(&mut sim, reader, &row, Some(keeper), false)), "seed {seed}");
+        sim.hand_in(reader, Input::Unreachable(other));
+        let answer = open(&mut sim, reader, &row, Some(keeper), false);
+        assert!(matches!(answer, Some(Answer::Ok)), "seed {seed}: {answer:?}");
     }
 }
 
