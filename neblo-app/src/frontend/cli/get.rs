@@ -114,7 +114,7 @@ impl Get {
                     Ok(_) => *target = guess,
                     Err(problem) if problem.code == Code::Interrupted => return Err(problem),
                     Err(_) => {
-                        env.out.say("note: the line after a link was not found in its folder, so you get all of it")
+                        env.out.say("note: could not confirm that the line after a link is a path in its folder, so you get the whole folder")
                     }
                 }
             }
