@@ -112,22 +112,22 @@ impl Keeper {
                 }
             }
             tokio::select! {
-                            Some(Ok((id, result))) = jobs.join_next() => self.record_result(&mut rounds, id, result),
-                            _ = changes.changed() => {}
-                            () = self.shared.wake.notified() => {}
-                            () = clock.sleep_until(next_round) => {
-                                let began = clock.now();
-                                if let Err(problem) = self.run_round(&mut rounds).await {
-                                    tracing::debug!(target: "neblo", %problem, "a keeper's round has failed");
-                                }
-                                earliest = clock.now() + clock.elapsed(began).saturating_mul(4).clamp(LEAST_PAUSE, ROUND_EVERY);
-                                let has_work = self.is_on() || !self.copies().list_leftovers().is_empty();
-                                let is_idle = !has_work && !self.state().offered.has_stale();
-                                let interval = if is_idle { IDLE_ROUND_EVERY } else { ROUND_EVERY };
-            next_round = (began + interval).max(earliest);
-                                continue;
-                            }
-                        }
+                Some(Ok((id, result))) = jobs.join_next() => self.record_result(&mut rounds, id, result),
+                _ = changes.changed() => {}
+                () = self.shared.wake.notified() => {}
+                () = clock.sleep_until(next_round) => {
+                    let began = clock.now();
+                    if let Err(problem) = self.run_round(&mut rounds).await {
+                        tracing::debug!(target: "neblo", %problem, "a keeper's round has failed");
+                    }
+                    earliest = clock.now() + clock.elapsed(began).saturating_mul(4).clamp(LEAST_PAUSE, ROUND_EVERY);
+                    let has_work = self.is_on() || !self.copies().list_leftovers().is_empty();
+                    let is_idle = !has_work && !self.state().offered.has_stale();
+                    let interval = if is_idle { IDLE_ROUND_EVERY } else { ROUND_EVERY };
+                    next_round = (began + interval).max(earliest);
+                    continue;
+                }
+            }
             next_round = next_round.min(earliest);
         }
     }
