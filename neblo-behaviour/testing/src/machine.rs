@@ -80,7 +80,7 @@ impl Machine {
 
     /// Starves it from now on for this time, like a busy computer: its timers come late, and it reads nothing. Its connections stay open.
     ///
-    /// A call of its handle still wakes its node.
+    /// A call of its handle still wakes its node, and so does a real timer of libp2p.
     pub fn stall(&self, time: Duration) {
         self.endpoint.clock.stall(time);
     }

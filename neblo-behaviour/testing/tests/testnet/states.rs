@@ -93,6 +93,8 @@ fn a_node_that_wakes_is_ready_only_with_what_it_has_missed() {
         sleeper.stall(90 * SECOND);
         net.advance(30 * SECOND).await;
         let _listener = members[4].handle().listen("news").await.unwrap();
+        // The real timer of AutoNAT may have woken the node meanwhile. A jump of the wall clock always shows a sleep.
+        sleeper.set_clock_offset(30);
         let first = wait_for_state(sleeper.handle(), |_| true).await;
         assert_eq!(first, State::CatchingUp);
         wait_for_state(sleeper.handle(), is_ready_with(5)).await;
