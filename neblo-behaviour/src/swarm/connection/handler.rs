@@ -34,9 +34,11 @@ use crate::swarm::shared::Shared;
 use crate::swarm::stream::header::{self, HeaderError};
 use crate::swarm::stream::{StreamRequest, Substream, Substreams};
 
-/// Maximum frames, and bytes of frames, in one event to the behaviour.
+/// Maximum frames in one event to the behaviour.
 const BATCH_FRAMES: usize = 64;
-const BATCH_BYTES: usize = 256 * 1024;
+/// A batch ends once it has this many bytes. That is a quarter of Yamux's first window, so that the behaviour can answer the first frames
+/// while the others arrive. With a whole window in each batch, two nodes often wait for each other.
+const BATCH_BYTES: usize = 64 * 1024;
 /// Streams on one connection whose header we are reading or whose refusal we are sending.
 const MAX_HANDSHAKES: usize = 32;
 /// How long the remote may take to answer our Hello with its own.
