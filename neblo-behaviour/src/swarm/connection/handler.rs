@@ -36,8 +36,7 @@ use crate::swarm::stream::{StreamRequest, Substream, Substreams};
 
 /// Maximum frames in one event to the behaviour.
 const BATCH_FRAMES: usize = 64;
-/// A batch ends once it has this many bytes. That is a quarter of Yamux's first window, so that the behaviour can answer the first frames
-/// while the others arrive. With a whole window in each batch, two nodes often wait for each other.
+/// Size at which a batch is full. Keep it well below Yamux's initial window, so that the behaviour handles frames while more arrive.
 const BATCH_BYTES: usize = 64 * 1024;
 /// Streams on one connection whose header we are reading or whose refusal we are sending.
 const MAX_HANDSHAKES: usize = 32;
