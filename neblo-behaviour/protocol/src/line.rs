@@ -22,12 +22,15 @@ const ECHOED_WITHIN: Duration = Duration::from_secs(3);
 /// Longest pause before a measurement that checks the last one, in milliseconds. It is random, because two nodes that measure each other
 /// at once delay each other's echoes.
 const CONFIRM_WITHIN: usize = 1_000;
-/// Pauses after the first speed, which may have met a busy line, and after later ones.
-const MEASURE_AGAIN_AFTER: Duration = Duration::from_secs(600);
+/// Pauses before the measurements that check the first stated speed. Computer and line are often busy while a node starts, and a speed
+/// that is too low slows every stream that the node relays.
+const RECHECK_DELAYS: &[Duration] = &[Duration::from_secs(15), Duration::from_secs(45), Duration::from_secs(600)];
+/// Interval of all later measurements.
 const MEASURE_EVERY: Duration = Duration::from_secs(3 * 86_400);
 /// Pause after a peer has sent no echo.
 const RETRY_AFTER: Duration = Duration::from_secs(20);
 /// Measurements that the node keeps. The fastest counts, because a busy line makes one slower.
+/// The measurements of its start count as one, because a single download can keep the line busy during all rechecks.
 const KEPT_MEASUREMENTS: usize = 3;
 /// The speeds that a node states, in KiB a second: 1.75 to 56 Mbit/s. Usual lines of 5, 10, 20, 40 and 50 Mbit/s lie well between two.
 const STATED_SPEEDS: [u32; 6] = [214, 427, 854, 1_709, 3_418, 6_836];
@@ -96,6 +99,8 @@ pub struct Line<P> {
     frames: u32,
     /// Whether the node has stated a speed.
     has_stated: bool,
+    /// Pauses before the rechecks that have not ended yet.
+    rechecks: &'static [Duration],
     /// Percent of the line for relaying.
     share: u64,
     watched: Vec<Watched<P>>,
@@ -121,6 +126,7 @@ impl<P: Peer> Line<P> {
             speeds: known.map(|speed| (u64::from(speed) * 1024, false)).into_iter().collect(),
             frames: FIRST_BURST,
             has_stated: known.is_some(),
+            rechecks: RECHECK_DELAYS,
             share: RELAY_SHARE,
             watched: Vec::new(),
             watch: None,
@@ -205,12 +211,20 @@ impl<P: Peer> Line<P> {
         let is_confirmed = self.has_stated || may_be_faster || self.speed().is_some_and(|best| speed < best + best / 4);
         self.speeds.insert(0, (speed, may_be_faster));
         self.speeds.truncate(KEPT_MEASUREMENTS);
+        if !self.rechecks.is_empty() {
+            self.speeds = self.speeds.iter().max().copied().into_iter().collect();
+        }
         if !is_confirmed {
             let pause = below(ctx.rng, CONFIRM_WITHIN);
             return self.schedule(ctx, Duration::from_millis(pause as u64));
         }
-        let is_settled = std::mem::replace(&mut self.has_stated, true) || may_be_faster;
-        self.schedule(ctx, if is_settled { MEASURE_EVERY } else { MEASURE_AGAIN_AFTER });
+        if may_be_faster {
+            self.rechecks = &[];
+        } else if self.has_stated {
+            self.rechecks = self.rechecks.get(1..).unwrap_or_default();
+        }
+        self.has_stated = true;
+        self.schedule(ctx, self.rechecks.first().copied().unwrap_or(MEASURE_EVERY));
         let fastest = self.speed().unwrap_or(speed) / 1024;
         let stated = STATED_SPEEDS.into_iter().rfind(|stated| u64::from(*stated) <= fastest);
         ctx.out.emit(LineEvent::Speed(stated.unwrap_or(1)));
@@ -284,18 +298,22 @@ mod tests {
         sent.iter().find_map(|(_, message)| if let LineMessage::Burst(burst) = message { burst.id } else { None })
     }
 
+    fn measure(mbits: u64, late: Duration) -> (Vec<LineEvent>, usize) {
+        measure_when_due(&mut Line::new(None), mbits, late)
+    }
+
     /// Measures a line of so many Mbit/s until the node states a speed. The first echo of a burst comes `late`. Returns the events, and the
     /// bytes that the node has sent.
-    fn measure(mbits: u64, mut late: Duration) -> (Vec<LineEvent>, usize) {
-        let (mut line, mut now, mut sent) = (Line::new(None), Time(1), 0);
+    fn measure_when_due(line: &mut Line<u32>, mbits: u64, mut late: Duration) -> (Vec<LineEvent>, usize) {
+        let (mut now, mut sent) = (line.due, 0);
         loop {
-            let mut out = run(&mut line, now, |line, ctx| line.measure(ctx, 9));
+            let mut out = run(line, now, |line, ctx| line.measure(ctx, 9));
             while let Some(id) = find_id(&out.sent) {
                 let bytes = (out.sent.len() - 1) * MAX_PADDING;
                 sent += bytes;
                 now = now + ROUND_TRIP + Duration::from_micros(bytes as u64 * 8 / mbits);
                 now = now + if bytes > 0 { std::mem::take(&mut late) } else { Duration::ZERO };
-                out = run(&mut line, now, |line, ctx| line.on_message(ctx, 9, &LineMessage::Echo(Echo { id })));
+                out = run(line, now, |line, ctx| line.on_message(ctx, 9, &LineMessage::Echo(Echo { id })));
             }
             if !out.events.is_empty() {
                 return (out.events, sent);
@@ -306,6 +324,28 @@ mod tests {
     #[test]
     fn one_late_echo_does_not_make_a_line_slow() {
         assert_eq!(measure(20, Duration::from_millis(400)).0[0], LineEvent::Speed(1_709));
+    }
+
+    #[test]
+    fn a_busy_start_limits_relaying_only_for_seconds() {
+        let mut line = Line::new(None);
+        assert_eq!(measure_when_due(&mut line, 2, Duration::ZERO).0[0], LineEvent::Speed(214));
+        assert!(line.is_due(Time(0) + Duration::from_secs(20)));
+        let (events, _) = measure_when_due(&mut line, 1_000, Duration::ZERO);
+        assert_eq!(events, [LineEvent::Speed(6_836), LineEvent::RelayRate(None)]);
+        assert!(!line.is_due(Time(0) + MEASURE_EVERY), "a line without a limit needs no recheck");
+    }
+
+    #[test]
+    fn a_speed_falls_only_if_the_line_stays_slow_for_days() {
+        let mut line = Line::new(None);
+        measure_when_due(&mut line, 20, Duration::ZERO);
+        let stated = [(); 6].map(|()| {
+            let day = line.due.since(Time(0)).as_secs() / 86_400;
+            (day, measure_when_due(&mut line, 5, Duration::ZERO).0[0])
+        });
+        let (fast, slow) = (LineEvent::Speed(1_709), LineEvent::Speed(427));
+        assert_eq!(stated, [(0, fast), (0, fast), (0, fast), (3, fast), (6, fast), (9, slow)]);
     }
 
     #[test]
