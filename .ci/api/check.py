@@ -22,6 +22,13 @@ def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
         if not found:
             breaks[package, f"version {versions}"] = "Its types are part of the API, so it must stay in that version."
 
+    build.compile_variants(
+        (package, features)
+        for package, feature_sets in snapshot.sections
+        if package in build.libraries and len(feature_sets) > 1
+        for features in feature_sets
+    )
+
     # Sections that meet the same libraries are compiled together.
     batches = {}
     for (package, feature_sets), items in snapshot.sections.items():

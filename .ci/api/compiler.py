@@ -16,6 +16,9 @@ CARGO_CHECK = ["cargo", "check", "--workspace", "--lib", "--examples", "--all-fe
 # The statements for one call of rustc. The calls use all cores.
 BATCH_SIZE = 500
 
+# Checking `neblo-app` with one set of features takes 1.4 GB of memory.
+MAX_VARIANTS_AT_ONCE = 4
+
 
 class Failure(Exception):
     """A message for the user."""
@@ -100,20 +103,34 @@ class Build:
 
     def select_features(self, package, wanted):
         """Returns all libraries, and among them `package` with only the `wanted` features and those that they imply."""
+        self.compile_variants([(package, wanted)])
+        variant = self.variants[package, self.expand_features(package, wanted)]
+        return list({**self.libraries, package: variant}.values())
+
+    def compile_variants(self, selections):
+        """Compiles each new pair of a package and its wanted features. The calls of rustc use all cores."""
+        keys = dict.fromkeys((package, self.expand_features(package, wanted)) for package, wanted in selections)
+        new = [key for key in keys if key not in self.variants]
+        with ThreadPoolExecutor(min(os.cpu_count(), MAX_VARIANTS_AT_ONCE)) as pool:
+            self.variants.update(zip(new, pool.map(lambda key: self.compile_variant(*key), new)))
+
+    def compile_variant(self, package, features):
+        library = self.libraries[package]
+        if features | {"default"} >= set(self.features[package]):
+            return library
+        file = Path(tempfile.mkdtemp(dir=self.scratch), f"lib{library.name}.rmeta")
+        self.repeat_call("rustc", package, features, ["--emit=metadata", "-o", file])
+        return Crate(package, library.version, library.name, file)
+
+    def expand_features(self, package, wanted):
+        """Returns the `wanted` features and those that they imply, without the name `default`."""
         table, enabled, wanted = self.features[package], set(), list(wanted)
         while wanted:
             feature = wanted.pop().split("/")[0]
             if feature in table and feature not in enabled:
                 enabled.add(feature)
                 wanted += table[feature]
-        if enabled | {"default"} >= set(table):
-            return list(self.libraries.values())
-        library, key = self.libraries[package], (package, frozenset(enabled - {"default"}))
-        if key not in self.variants:
-            file = self.scratch / f"lib{library.name}-{len(self.variants)}.rmeta"
-            self.repeat_call("rustc", package, enabled, ["--emit=metadata", "-o", file])
-            self.variants[key] = Crate(package, library.version, library.name, file)
-        return list({**self.libraries, package: self.variants[key]}.values())
+        return frozenset(enabled - {"default"})
 
     def repeat_call(self, program, package, features, options, **env):
         call = json.loads((self.scratch / f"{package}.call").read_text())
