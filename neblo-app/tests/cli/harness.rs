@@ -397,6 +397,8 @@ pub(crate) struct Download {
     streams: u64,
     /// Reasons for broken streams.
     broke: Vec<Value>,
+    /// Reasons for which the download has waited.
+    delays: Vec<Value>,
 }
 
 /// Effect of a failure on a download.
@@ -437,7 +439,7 @@ impl Download {
                 }
             }
         });
-        Self { child, events, done: 0, resumed: None, error: None, streams: 0, broke: Vec::new() }
+        Self { child, events, done: 0, resumed: None, error: None, streams: 0, broke: Vec::new(), delays: Vec::new() }
     }
 
     /// The next event; `None` after the last.
@@ -453,11 +455,15 @@ impl Download {
             Ok(event) => event,
             Err(std::sync::mpsc::RecvTimeoutError::Disconnected) => return Ok(None),
             Err(std::sync::mpsc::RecvTimeoutError::Timeout) => {
-                return Err(format!("nothing more came after {} bytes; streams broke: {:?}", self.done, self.broke));
+                let Self { done, broke, delays, .. } = self;
+                return Err(format!(
+                    "nothing more came after {done} bytes; streams broke: {broke:?}; delays: {delays:?}"
+                ));
             }
         };
         match event["event"].as_str() {
             Some("started") => self.resumed = event["resumed"].as_u64(),
+            Some("waiting") => self.delays.push(event["reason"].clone()),
             Some("retrying") => self.broke.push(event["reason"].clone()),
             Some("progress") => {
                 self.done = event["done"].as_u64().unwrap();
