@@ -16,7 +16,9 @@ from neblo_client.api import default
 from neblo_client.types import File
 
 program, work = sys.argv[1], Path(sys.argv[2])
-calls = {it.name: importlib.import_module(f"{default.__name__}.{it.name}") for it in pkgutil.iter_modules(default.__path__)}
+calls = {
+    it.name: importlib.import_module(f"{default.__name__}.{it.name}") for it in pkgutil.iter_modules(default.__path__)
+}
 
 
 def start(stack: ExitStack, name: str, *args: str) -> tuple[Client, str]:
@@ -27,7 +29,9 @@ def start(stack: ExitStack, name: str, *args: str) -> tuple[Client, str]:
     node = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
     stack.callback(node.kill)
     address = json.loads(node.stdout.readline())["bootstrap"][0]
-    return Client("http://neblo", httpx_args={"transport": httpx.HTTPTransport(uds=str(work / name / "neblo.sock"))}), address
+    return Client(
+        "http://neblo", httpx_args={"transport": httpx.HTTPTransport(uds=str(work / name / "neblo.sock"))}
+    ), address
 
 
 def call(name: str, client: Client, **request):
@@ -56,9 +60,13 @@ with ExitStack() as stack:
 
     (work / "holiday.txt").write_text("See you on Sunday")
     read_events(call("post_publish", mine, body=models.PublishOptions(path=str(work / "holiday.txt"))))
-    read_events(call("post_publish_bytes", mine, body=File(io.BytesIO(b"bytes")), neblo_request='{"name": "notes.txt"}'))
+    read_events(
+        call("post_publish_bytes", mine, body=File(io.BytesIO(b"bytes")), neblo_request='{"name": "notes.txt"}')
+    )
     search = models.SearchOptions(query="holiday", limit=10, timeout_ms=5000)
-    hits = wait_for(lambda: [it for it in read_events(call("post_search", theirs, body=search)) if it["event"] == "hit"])
+    hits = wait_for(
+        lambda: [it for it in read_events(call("post_search", theirs, body=search)) if it["event"] == "hit"]
+    )
     link = hits[0]["link"]
     assert call("get_view", theirs, target=link, range_="bytes=4-6").payload.read() == b"you"
     read_events(call("post_get", theirs, body=models.GetOptions(target=link, output=str(work / "got.txt"))))

@@ -262,7 +262,7 @@ class Writer:
             members = [member for member in map(self.item.get, impl.inner["items"]) if member.is_defined]
             if not impl.inner["trait"]:
                 for member in members:
-                    yield from self.write_member_claims(member, lambda: self.open_impl(impl))
+                    yield from self.write_member_claims(member, lambda impl=impl: self.open_impl(impl))
             elif name_trait(impl) not in IGNORED_TRAITS and not self.is_claimed_by_type(impl):
                 try:
                     scope, _ = self.open_impl(impl)

@@ -179,7 +179,7 @@ class Build:
         while remaining := [statement for statement in statements if statement not in errors]:
             source.write_text("".join(f"const _: () = {{ {statement} }};\n" for statement in remaining), "utf-8")
             result = subprocess.run(
-                [*command, "--out-dir", source.parent, source], capture_output=True, encoding="utf-8"
+                [*command, "--out-dir", source.parent, source], check=False, capture_output=True, encoding="utf-8"
             )
             if result.returncode == 0:
                 break
@@ -197,7 +197,9 @@ class Build:
 
 
 def run(command, cwd, env=None):
-    result = subprocess.run(command, cwd=cwd, env=os.environ | (env or {}), capture_output=True, encoding="utf-8")
+    result = subprocess.run(
+        command, cwd=cwd, env=os.environ | (env or {}), check=False, capture_output=True, encoding="utf-8"
+    )
     if result.returncode != 0:
         raise Failure(f"{command[0]} failed:\n{result.stderr}")
     return result.stdout

@@ -8,9 +8,33 @@ from .syntax import Unnameable
 
 PRELUDE = {
     f"std::{path}": path.split("::")[1]
-    for path in """boxed::Box clone::Clone cmp::Eq cmp::Ord cmp::PartialEq cmp::PartialOrd convert::AsRef convert::From convert::Into
-    default::Default future::Future iter::IntoIterator iter::Iterator marker::Copy marker::Send marker::Sized marker::Sync marker::Unpin
-    ops::Fn ops::FnMut ops::FnOnce option::Option result::Result string::String vec::Vec""".split()
+    for path in [
+        "boxed::Box",
+        "clone::Clone",
+        "cmp::Eq",
+        "cmp::Ord",
+        "cmp::PartialEq",
+        "cmp::PartialOrd",
+        "convert::AsRef",
+        "convert::From",
+        "convert::Into",
+        "default::Default",
+        "future::Future",
+        "iter::IntoIterator",
+        "iter::Iterator",
+        "marker::Copy",
+        "marker::Send",
+        "marker::Sized",
+        "marker::Sync",
+        "marker::Unpin",
+        "ops::Fn",
+        "ops::FnMut",
+        "ops::FnOnce",
+        "option::Option",
+        "result::Result",
+        "string::String",
+        "vec::Vec",
+    ]
 }
 
 

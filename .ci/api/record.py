@@ -30,7 +30,7 @@ def record_snapshot(build):
         if not values:
             raise Failure("\n".join(["Found no value for a constant in:", *(claim for _, _, claim in open_claims)]))
         claims = [
-            (*place, type(claim)(re.sub(NUMBER, lambda found: values.get(found[0], found[0]), claim)))
+            (*place, type(claim)(re.sub(NUMBER, lambda found, values=values: values.get(found[0], found[0]), claim)))
             for *place, claim in claims
         ]
 

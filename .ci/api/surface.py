@@ -146,9 +146,30 @@ class Surface:
         return [(name, item) for name, item in dict.fromkeys(children) if name != "_"]
 
 
-KEYWORDS = set(
-    "as async await box do dyn final fn for gen in loop match mod move ref static try type use where yield".split()
-)
+KEYWORDS = {
+    "as",
+    "async",
+    "await",
+    "box",
+    "do",
+    "dyn",
+    "final",
+    "fn",
+    "for",
+    "gen",
+    "in",
+    "loop",
+    "match",
+    "mod",
+    "move",
+    "ref",
+    "static",
+    "try",
+    "type",
+    "use",
+    "where",
+    "yield",
+}
 
 
 def is_value(item):
