@@ -22,6 +22,7 @@ def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
         if not found:
             breaks[package, f"version {versions}"] = "Its types are part of the API, so it must stay in that version."
 
+    # Compiles ahead, in parallel. A section with a single set of features gains nothing from that.
     build.compile_variants(
         (package, features)
         for package, feature_sets in snapshot.sections

@@ -108,7 +108,7 @@ class Build:
         return list({**self.libraries, package: variant}.values())
 
     def compile_variants(self, selections):
-        """Compiles each new pair of a package and its wanted features. The calls of rustc use all cores."""
+        """Compiles each new pair of a package and its wanted features, several at once."""
         keys = dict.fromkeys((package, self.expand_features(package, wanted)) for package, wanted in selections)
         new = [key for key in keys if key not in self.variants]
         with ThreadPoolExecutor(min(os.cpu_count(), MAX_VARIANTS_AT_ONCE)) as pool:
