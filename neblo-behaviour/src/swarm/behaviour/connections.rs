@@ -427,6 +427,7 @@ impl Behaviour {
                 false => self.fail_request(request, Refusal::Unreachable),
             }
         }
+        self.start_fallback_dials(now);
         self.refuse_late_requests(now);
     }
 }

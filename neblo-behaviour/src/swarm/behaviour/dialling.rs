@@ -8,7 +8,7 @@ use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p_swarm::{ConnectionId, DialError, ToSwarm};
 
 use super::Behaviour;
-use super::peer::{Dial, PeerKind, PeerState};
+use super::peer::{Dial, Fallback, PeerKind, PeerState};
 use crate::protocol::context::{Contact, Time};
 use crate::protocol::interface::Refusal;
 use crate::protocol::node::{Hello, Input};
@@ -22,6 +22,10 @@ const MAX_DIALLING: usize = 1024;
 /// Two peers may dial each other at once from their listening ports. They then share one TCP connection, and both act as its dialler. A
 /// new port avoids that.
 const RETRY_WITHIN: Duration = Duration::from_secs(5);
+/// Time before a peer's relays are dialled beside its direct addresses.
+///
+/// A dial to a silent address fails only after 5 to 10 s, but the node declares a silent peer dead after 2 to 3 s.
+const DIRECT_HEAD_START: Duration = Duration::from_millis(500);
 
 impl Behaviour {
     /// Dials the peer unless it is connected or being dialled. False if it cannot be reached.
@@ -58,14 +62,46 @@ impl Behaviour {
         if self.with_deadlines.len() >= MAX_DIALLING && !self.with_deadlines.contains(&peer) {
             return false;
         }
-        let since = self.timers.now();
+        let Some((circuits, direct)) = self.split_addresses(peer) else { return false };
+        let over_relays = !circuits.is_empty() && (is_retry || direct.is_empty());
+        let (addresses, fallback) = if over_relays { (circuits, Fallback::Spent) } else { (direct, Fallback::Waiting) };
+        let connection = self.request_dial(peer, addresses, is_retry && !over_relays);
+        if let Some(state) = self.peers.get_mut(&peer) {
+            state.dial = Some(Dial { connection, since: self.timers.now(), is_blocked: false, is_retry, fallback });
+        }
+        self.with_deadlines.insert(peer);
+        true
+    }
+
+    /// Dials the relays of each peer whose direct dial has had its head start. The direct dial goes on.
+    pub(super) fn start_fallback_dials(&mut self, now: Time) {
+        let head_start = DIRECT_HEAD_START + self.timers.grace(now);
+        let find_due = |peer: &PeerId| {
+            let dial = self.peers.get(peer)?.dial.as_ref()?;
+            (dial.fallback == Fallback::Waiting && now.since(dial.since) >= head_start).then_some(*peer)
+        };
+        for peer in self.with_deadlines.iter().filter_map(find_due).collect::<Vec<_>>() {
+            let Some((circuits, _)) = self.split_addresses(peer).filter(|(circuits, _)| !circuits.is_empty()) else {
+                continue;
+            };
+            let connection = self.request_dial(peer, circuits, false);
+            if let Some(dial) = self.peers.get_mut(&peer).and_then(|state| state.dial.as_mut()) {
+                dial.fallback = Fallback::Running(connection);
+            }
+        }
+    }
+
+    /// Returns the addresses at which this node may dial a peer: those over relays, and the direct ones.
+    fn split_addresses(&self, peer: PeerId) -> Option<(Vec<Multiaddr>, Vec<Multiaddr>)> {
+        let stated = self.peers.get(&peer)?.addresses.iter();
+        Some(stated.filter(|address| self.addresses.may_dial(address)).cloned().partition(is_circuit))
+    }
+
+    /// Asks the swarm to dial a peer.
+    fn request_dial(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, from_new_port: bool) -> ConnectionId {
         // Dial even while an old connection is closing. Closing takes forever if the peer does not read.
         let is_closing = self.closing.values().any(|closing| *closing == peer);
-        let Some(state) = self.peers.get_mut(&peer) else { return false };
-        // Try relays only if the peer has no direct address or the direct dial failed.
-        let stated = state.addresses.iter().filter(|address| self.addresses.may_dial(address));
-        let (circuits, direct): (Vec<_>, Vec<_>) = stated.cloned().partition(is_circuit);
-        let over_relays = !circuits.is_empty() && (is_retry || direct.is_empty());
+        let over_relays = addresses.iter().any(is_circuit);
         // A dial over relays does not wait for another dial. That may be a hole punch, which takes 10 s if the routers let none through.
         let condition = match (is_closing, over_relays) {
             (false, false) => PeerCondition::DisconnectedAndNotDialing,
@@ -73,15 +109,13 @@ impl Behaviour {
             (true, false) => PeerCondition::NotDialing,
             (true, true) => PeerCondition::Always,
         };
-        let addresses = if over_relays { circuits } else { direct };
         let opts =
             DialOpts::peer_id(peer).condition(condition).addresses(addresses).extend_addresses_through_behaviour();
-        let opts = if is_retry && !over_relays { opts.allocate_new_port().build() } else { opts.build() };
-        state.dial = Some(Dial { connection: opts.connection_id(), since, is_blocked: false, is_retry });
-        self.with_deadlines.insert(peer);
+        let opts = if from_new_port { opts.allocate_new_port().build() } else { opts.build() };
+        let connection = opts.connection_id();
         count(&self.shared.counters.dials);
         self.events.push_back(ToSwarm::Dial { opts });
-        true
+        connection
     }
 
     pub(super) fn on_dial_failed(&mut self, peer: PeerId, connection: ConnectionId, error: &DialError) {
@@ -92,6 +126,17 @@ impl Behaviour {
             return;
         }
         let Some(dial) = &mut state.dial else { return };
+        if let Fallback::Running(fallback) = dial.fallback {
+            // Of two running dials, the one that fails last decides.
+            if connection == fallback {
+                dial.fallback = Fallback::Spent;
+                return;
+            }
+            if connection == dial.connection {
+                (dial.connection, dial.is_retry, dial.fallback) = (fallback, true, Fallback::Spent);
+                return;
+            }
+        }
         if dial.connection != connection {
             // Another dial to this peer has failed.
             if dial.is_blocked && !self.dial(peer, false) {

@@ -52,6 +52,17 @@ pub(super) struct Dial {
     pub(super) is_blocked: bool,
     /// Our first dial has failed.
     pub(super) is_retry: bool,
+    pub(super) fallback: Fallback,
+}
+
+/// The dial over relays that runs beside a slow direct dial.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fallback {
+    /// It starts after the direct dial's head start, if the peer has relays.
+    Waiting,
+    Running(ConnectionId),
+    /// It has failed, or the dial itself goes over relays.
+    Spent,
 }
 
 /// A peer that is connected, being dialled, or held.

@@ -1,5 +1,7 @@
 //! Peers that reach each other through a relay (libp2p circuits).
 
+use std::sync::atomic::Ordering;
+
 use futures::StreamExt;
 use libp2p::{noise, relay, yamux};
 use libp2p_core::{Multiaddr, multiaddr::Protocol};
@@ -103,6 +105,46 @@ fn frames_leave_a_circuit_for_a_direct_connection_as_soon_as_there_is_one() {
         let circuit = one.behaviour().neblo.peers[&peer].any_circuit();
         assert!(circuit.is_none_or(|circuit| !one.behaviour().neblo.uses(&peer, circuit)));
     });
+}
+
+/// The peer may have another IP version, or its router may have forgotten a forwarded port.
+#[test]
+fn a_peer_whose_direct_address_is_silent_is_reached_before_it_counts_as_dead() {
+    neblo_testing::run(async |net| {
+        let (mut relay, mut one, mut other, relayed) = start_apart(&net, false).await;
+        let silent = net.add_machine();
+        net.isolate(&silent);
+        let contact = Contact::new(relayed.peer, vec![silent.address().to_vec()]).with_addresses_of(&relayed);
+        // The second time, the first direct dial is still running, so the swarm refuses another.
+        for nonce in 1..=2 {
+            let began = net.elapsed();
+            send_probe(&mut one, &contact, nonce);
+            run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other).contains(&nonce)).await;
+            // On a link with streams, three probes take 2.1 s.
+            let took = net.elapsed() - began;
+            assert!(took < Duration::from_millis(1_500), "{took:?}");
+            let circuit = one.behaviour().neblo.peers[&contact.peer].any_circuit().unwrap();
+            one.close_connection(circuit);
+            run_apart((&mut relay, &mut one, &mut other), |one, _| !one.is_connected(&contact.peer)).await;
+        }
+    });
+}
+
+#[test]
+fn a_direct_dial_needs_no_relay_and_survives_the_failure_of_one() {
+    for (delay, dials) in [(Duration::from_millis(5), 1), (Duration::from_secs(1), 2)] {
+        neblo_testing::run(async |net| {
+            net.set_delay(delay);
+            let (mut one, other) = (home(&net, false).await, home(&net, true).await);
+            let nowhere: Multiaddr = format!("/memory/1/p2p/{}/p2p-circuit", PeerId::random()).parse().unwrap();
+            let addresses = other.listeners().chain([&nowhere]).map(Multiaddr::to_vec).collect();
+            send_probe(&mut one, &Contact::new(*other.local_peer_id(), addresses), 1);
+            let mut both = (one, other);
+            until(&mut both, |both, cx| both.0.turn(cx) | both.1.turn(cx), |both| list_nonces(&both.1) == [1]).await;
+            let counters = &both.0.behaviour().neblo.shared.counters;
+            assert_eq!([&counters.dials, &counters.dials_failed].map(|it| it.load(Ordering::Relaxed)), [dials, 0]);
+        });
+    }
 }
 
 #[test]
