@@ -143,7 +143,8 @@ pub(crate) fn build_behaviour(builder: &Builder) -> Result<(Behaviour, relay::cl
         // Off until others can dial this node.
         relay: RelayServer::new(peer, relay_config(connections, builder.relay_rate)),
         dcutr: PublicOnly::new(HolePunching::new(peer, clock.clone())),
-        autonat: DialTests::new(clock.clone()),
+        // In a simulated network, its real timer would change the order of tasks, and a seed would not repeat its test.
+        autonat: DialTests::new(clock.clone(), builder.uses_sockets || builder.seed.is_none()),
         dial_back: DialBack::new(clock.clone()),
         dht: meets.then(|| PublicOnly::new(build_dht(peer))).into(),
         mdns: mdns.into(),

@@ -265,7 +265,8 @@ impl Builder {
         self
     }
 
-    /// Lets the random choices of host and protocol follow from `seed`. Give each start of a node another one.
+    /// Lets the random choices of host and protocol follow from `seed`. Give each start of a node another one. The host then
+    /// calls its storage without another thread, so that the order of events repeats too.
     ///
     /// **Only for tests.** Anybody who guesses the seed knows the node's relays, its codes, and the secret of a circle that it founds.
     pub fn with_insecure_seed(mut self, seed: u64) -> Self {

@@ -6,9 +6,11 @@
 //! | polls its swarm, and keeps a snapshot of it | `task`, `events`, `state` |
 //! | joins its network | `join` |
 //! | saves the posts of its circle | `posts` |
+//! | waits for its storage | `blocking` |
 //! | stays in reach of its circle | `circle_watch` |
 //! | frees its storage and ports | `stop` |
 
+mod blocking;
 mod circle_watch;
 mod events;
 mod join;
@@ -33,6 +35,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
+use self::blocking::Blocking;
 pub use self::join::Joined;
 use self::listen::{is_any_v6, listen};
 pub use self::state::Peer;
@@ -79,6 +82,7 @@ struct Inner {
     uses_mdns: bool,
     budget: MemoryBudget,
     rng: Mutex<StdRng>,
+    blocking: Blocking,
     shared: Arc<Shared>,
     requests: mpsc::Sender<Request>,
     task: AbortHandle,
@@ -144,8 +148,9 @@ impl Host {
             reach.announce(&mut *swarm, address);
         }
         let (peer_id, handle) = (*swarm.local_peer_id(), swarm.behaviour().neblo.handle());
+        let blocking = if builder.seed.is_some() { Blocking::InPlace } else { Blocking::OnThread };
         if protocol.has_topics() {
-            posts::attach_storage(&handle, &storage).await;
+            posts::attach_storage(&handle, &storage, blocking).await;
         }
         let (requests, received) = mpsc::channel(4);
         let running =
@@ -165,6 +170,7 @@ impl Host {
             uses_mdns,
             budget,
             rng: rng.into(),
+            blocking,
             shared,
             requests,
             task,

@@ -30,18 +30,20 @@ pub(crate) struct DialTests {
     tests: usize,
     since: Instant,
     clock: Clock,
+    /// If not, the client starts no test, and its real timer never wakes the swarm.
+    is_enabled: bool,
 }
 
 impl DialTests {
-    pub(crate) fn new(clock: Clock) -> Self {
+    pub(crate) fn new(clock: Clock, is_enabled: bool) -> Self {
         let config = client::Config::default().with_probe_interval(PROBE_EVERY);
         let client = Inner::new(rand::make_rng(), config);
-        Self { client, connections: BTreeSet::new(), tests: 0, since: clock.now(), clock }
+        Self { client, connections: BTreeSet::new(), tests: 0, since: clock.now(), clock, is_enabled }
     }
 
     /// Starts a new client that tests these addresses. It asks only peers that this node dials from now on.
     pub(crate) fn restart<'a>(&mut self, addresses: impl Iterator<Item = &'a Multiaddr>) {
-        *self = Self::new(self.clock.clone());
+        *self = Self::new(self.clock.clone(), self.is_enabled);
         for addr in addresses {
             self.client.on_swarm_event(FromSwarm::NewExternalAddrCandidate(NewExternalAddrCandidate { addr }));
         }
@@ -79,6 +81,9 @@ impl NetworkBehaviour for DialTests {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
+        if !self.is_enabled {
+            return Poll::Pending;
+        }
         loop {
             match self.client.poll(cx) {
                 // The client waits for the result, so it does not test this address again.
@@ -98,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_test_that_always_breaks_is_not_repeated_for_ever() {
-        let mut tests = DialTests::new(Clock::system());
+        let mut tests = DialTests::new(Clock::system(), true);
         let now = tests.since;
         assert_eq!((0..1_000).filter(|_| tests.count_test(now)).count(), MAX_TESTS);
         assert!(tests.count_test(now + HOUR));
@@ -112,7 +117,7 @@ mod tests {
             role_override: Endpoint::Dialer,
             port_use: PortUse::Reuse,
         };
-        let (peer_id, mut tests) = (PeerId::random(), DialTests::new(Clock::system()));
+        let (peer_id, mut tests) = (PeerId::random(), DialTests::new(Clock::system(), true));
         let [old, new] = [0, 1].map(ConnectionId::new_unchecked);
         let open = |tests: &mut DialTests, connection_id| {
             tests.on_swarm_event(FromSwarm::ConnectionEstablished(ConnectionEstablished {

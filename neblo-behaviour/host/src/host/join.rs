@@ -136,7 +136,7 @@ impl Host {
         }
         let host = self.clone();
         let record = move || host.change_membership(|membership| Ok(std::mem::take(&mut membership.is_only_invited)));
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(record).await {
+        if let Ok(Err(error)) = self.0.blocking.run(record).await {
             tracing::warn!(target: "neblo", %error, "cannot record that the node has joined");
         }
     }

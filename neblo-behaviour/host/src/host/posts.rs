@@ -4,21 +4,21 @@ use std::io;
 use std::sync::Arc;
 
 use neblo_behaviour::Handle;
-use tokio::task::spawn_blocking;
 
+use super::blocking::Blocking;
 use super::stop::HeldStorage;
 use crate::error::Error;
 
 /// Passes the saved posts to the node, and saves its changes from now on.
-pub(super) async fn attach_storage(handle: &Handle, storage: &Arc<HeldStorage>) {
+pub(super) async fn attach_storage(handle: &Handle, storage: &Arc<HeldStorage>, blocking: Blocking) {
     let loading = storage.clone();
-    let Ok(Some(saved)) = spawn_blocking(move || loading.load_posts()).await else { return };
+    let Ok(Some(saved)) = blocking.run(move || loading.load_posts()).await else { return };
     // A host that has stopped must hold no lock on its folder.
     let storage = Arc::downgrade(storage);
     let save = move |records: Vec<_>| {
         let storage = storage.clone();
         async move {
-            let saving = spawn_blocking(move || storage.upgrade().ok_or(Error::Stopped)?.save_posts(&records));
+            let saving = blocking.run(move || storage.upgrade().ok_or(Error::Stopped)?.save_posts(&records));
             saving.await?.map_err(io::Error::other)
         }
     };
