@@ -76,6 +76,11 @@ fn send_probe(from: &mut Swarm<Home>, to: &Contact<PeerId>, nonce: u64) {
     from.behaviour_mut().neblo.execute(Output::Send { to: to.clone(), lane: Lane::Urgent, frame });
 }
 
+fn count_dials_and_failures(node: &Swarm<Home>) -> [u64; 2] {
+    let counters = &node.behaviour().neblo.shared.counters;
+    [&counters.dials, &counters.dials_failed].map(|it| it.load(Ordering::Relaxed))
+}
+
 fn list_nonces(node: &Swarm<Home>) -> Vec<u64> {
     let nonce = |input: &Input<PeerId>| match input {
         Input::Received { frame, .. } => match &**frame {
@@ -141,10 +146,27 @@ fn a_direct_dial_needs_no_relay_and_survives_the_failure_of_one() {
             send_probe(&mut one, &Contact::new(*other.local_peer_id(), addresses), 1);
             let mut both = (one, other);
             until(&mut both, |both, cx| both.0.turn(cx) | both.1.turn(cx), |both| list_nonces(&both.1) == [1]).await;
-            let counters = &both.0.behaviour().neblo.shared.counters;
-            assert_eq!([&counters.dials, &counters.dials_failed].map(|it| it.load(Ordering::Relaxed)), [dials, 0]);
+            assert_eq!(count_dials_and_failures(&both.0), [dials, 0]);
         });
     }
+}
+
+#[test]
+fn a_dial_over_a_relay_survives_the_failure_of_the_direct_dial() {
+    neblo_testing::run(async |net| {
+        net.set_delay(Duration::from_millis(20));
+        let (mut relay, mut one, mut other, relayed) = start_apart(&net, false).await;
+        let closed = net.add_machine();
+        net.isolate(&closed);
+        let contact = Contact::new(relayed.peer, vec![closed.address().to_vec()]).with_addresses_of(&relayed);
+        send_probe(&mut one, &contact, 1);
+        run_apart((&mut relay, &mut one, &mut other), |one, _| count_dials_and_failures(one) == [2, 0]).await;
+
+        // Nothing listens there, so the direct dial is refused before the circuit is open.
+        net.reconnect(&closed);
+        run_apart((&mut relay, &mut one, &mut other), |_, other| list_nonces(other) == [1]).await;
+        assert_eq!(count_dials_and_failures(&one), [2, 0]);
+    });
 }
 
 #[test]
