@@ -6,6 +6,7 @@ mod memory;
 mod released;
 pub(crate) mod settings;
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use libp2p::Multiaddr;
@@ -49,6 +50,8 @@ pub(crate) struct Settings {
     pub(crate) bootstrap: Vec<Multiaddr>,
     #[serde(deserialize_with = "address::deserialize_all")]
     pub(crate) announce: Vec<Multiaddr>,
+    /// The only network interface that the node uses.
+    pub(crate) interface: Option<String>,
     pub(crate) lan: bool,
     pub(crate) subgroup_size: usize,
     pub(crate) join_cost: u8,
@@ -65,6 +68,7 @@ impl Default for Settings {
             listen: default_listen(),
             bootstrap: Vec::new(),
             announce: Vec::new(),
+            interface: None,
             lan: false,
             subgroup_size: USUAL_SUBGROUP_SIZE,
             join_cost: neblo_behaviour::protocol::cost::USUAL_JOIN_COST,
@@ -256,6 +260,11 @@ impl Settings {
             bootstrap_peer(address)?;
         }
         self.announce.iter().try_for_each(check_announce)?;
+        self.interface.as_deref().map_or(Ok(()), check_interface)?;
+        if self.interface.is_some() && self.lan {
+            return Err(Problem::usage("a node that is tied to one interface cannot search the home network")
+                .hint(format!("leave out --lan or --interface, or delete one of the two in {CONFIG_FILE}")));
+        }
         if !(0.0..=0.95).contains(&self.paths.p) {
             return Err(Problem::usage(format!("paths.p = {} is not allowed", self.paths.p))
                 .hint("choose paths.p from 0 to 0.95, the default is 0.7"));
@@ -298,6 +307,15 @@ impl Settings {
     }
 }
 
+/// Checks the name of an interface. That need not exist yet, because a VPN may start later.
+pub(crate) fn check_interface(name: &str) -> Result<(), Problem> {
+    if name.is_empty() || name.trim() != name || name.contains(char::is_control) || name.parse::<IpAddr>().is_ok() {
+        return Err(Problem::usage(format!("{name:?} is not the name of a network interface"))
+            .hint("use a name such as wg0; while a VPN is on, `neblo status` shows it"));
+    }
+    Ok(())
+}
+
 fn explain_error(text: &str, path: &Path, error: &toml::de::Error) -> Problem {
     Problem::usage(format!("config {}: {}", path.display(), error.to_string().trim_end())).hint(next_step(text, error))
 }
@@ -332,7 +350,9 @@ fn find_place(name: &str) -> Option<&'static str> {
         "meet" => Some("move it below a line `[ipfs]`"),
         _ if is_in("limits") => Some("move it below a line `[limits]`"),
         _ if is_in("paths") => Some("move it below a line `[paths]`"),
-        _ if all.get(name).is_some() => Some("move it to the top, above the first line in brackets"),
+        _ if name == "interface" || all.get(name).is_some() => {
+            Some("move it to the top, above the first line in brackets")
+        }
         _ => None,
     }
 }

@@ -143,7 +143,10 @@ impl Settings {
         let checked = settings.and_then(|settings| settings.check_meeting().map(|()| settings));
         checked.unwrap_or_else(|_| {
             tracing::warn!(target: "neblo", "the node does not use {CONFIG_FILE}, because the settings have an error");
-            Self::default().replace_released(config)
+            // Without its interface, the node would give its user away. No interface has an empty name, so it stays silent.
+            let text = file::read(&path).ok().flatten().unwrap_or_default();
+            let interface = text.lines().any(|line| line.trim_start().starts_with("interface")).then(String::new);
+            Self { interface, ..Self::default() }.replace_released(config)
         })
     }
 

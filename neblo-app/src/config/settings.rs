@@ -69,6 +69,11 @@ pub(crate) fn save_announce(path: &Path, announce: &[Multiaddr]) -> Result<(), P
     change_file(path, |document| set_value(document, "announce", addresses.into()))
 }
 
+/// Saves the only network interface that the node uses.
+pub(crate) fn save_interface(path: &Path, name: &str) -> Result<(), Problem> {
+    change_file(path, |document| set_value(document, "interface", name.into()))
+}
+
 /// Changes the file at `path`. Other settings and comments stay.
 fn change_file(path: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<(), Problem> {
     // Two requests at once would otherwise undo each other's change.

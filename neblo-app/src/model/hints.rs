@@ -6,6 +6,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::problem::{NextStep, NodeProblem, Problem, ProgramProblem, Reason, quote};
 
+/// A node cannot tell this cause from a friend who is away.
+const WEB_PORTS_ONLY: &str =
+    "If others get in, your network may block the port, as hotels do: your friend can also offer TCP 443";
+
 /// A [`Problem`] with its typed next step.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -81,7 +85,7 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
             "join with a code from `neblo invite` there: it has the network's name and settings".into()
         }
         NextStep::AskWhetherRunning { port: Some(port) } => format!(
-            "ask your friend whether NEBLO runs there, and whether router and firewall let {port} in: `neblo status` there tells both"
+            "ask your friend whether NEBLO runs there, and whether router and firewall let {port} in: `neblo status` there tells both. {WEB_PORTS_ONLY}"
         ),
         NextStep::AskWhetherRunning { port: None } => {
             "ask your friend whether NEBLO runs there; `neblo status` tells on both sides whether IPFS answers".into()
@@ -92,7 +96,7 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         }
         NextStep::SendAddress => "send all your friends the message that `neblo address` prints".into(),
         NextStep::AskForAddress => "ask any friend for the message that `neblo address` prints, or for a code, and run `neblo join MESSAGE`; if only your old computer was reachable, send your friends that message from here".into(),
-        NextStep::WaitForFriends => "check this computer's network connection. If it works, the friend whose computer connects you is away, and your node joins the others by itself when it is back. If that computer has a new address, its user sends the message of `neblo address`, and the others run `neblo join MESSAGE`".into(),
+        NextStep::WaitForFriends => format!("check this computer's network connection. If it works, the friend whose computer connects you is away, and your node joins the others by itself when it is back. If that computer has a new address, its user sends the message of `neblo address`, and the others run `neblo join MESSAGE`. {WEB_PORTS_ONLY}"),
         NextStep::RestoreIdentity => "stop the node, and restore the file `identity` from a backup; or ask for a new code: neblo join CODE; a founder takes the recovery text: neblo recover".into(),
         NextStep::ListCodes => {
             "`neblo remove` lists your codes with numbers, and takes a code that you sent; `neblo unpublish` stops sharing a file".into()

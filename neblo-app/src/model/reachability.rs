@@ -1,8 +1,13 @@
 //! Words for users how others reach their node.
 
-use neblo_host::reachability::{Advice, IpfsState, Lease, Port, Reachability, Reached, RouterAnswer, Shortage};
+use neblo_host::reachability::{
+    AddressReason, Advice, IpfsState, Lease, Obstacle, OwnAddress, Port, Reachability, Reached, RouterAnswer, Shortage,
+};
 
+use super::hints::write_warning;
+use crate::config::CONFIG_FILE;
 use crate::model;
+use crate::problem::{Code, NextStep, NodeProblem};
 
 /// The way out for friends who cannot open a port.
 const MEET: &str =
@@ -30,7 +35,60 @@ pub(crate) fn describe(facts: &Reachability, could_meet: bool) -> model::Reachab
     }
 }
 
+/// Words an obstacle, with the step that removes it.
+pub(crate) fn explain_obstacle(obstacle: &Obstacle) -> Option<NodeProblem> {
+    let (message, text) = match obstacle {
+        Obstacle::Offline => {
+            let problem = NodeProblem::new(Code::Unreachable, "this computer has no network connection");
+            return Some(problem.advise("connect it to a network; the node then joins the others by itself"));
+        }
+        Obstacle::InterfaceDown(name) => (
+            format!("the node may use only the interface {name}, which is down or missing, so it sends nothing"),
+            format!("turn on that VPN or network; or correct or delete `interface` in {CONFIG_FILE}, and restart the node"),
+        ),
+        Obstacle::UnknownName(name) => (
+            format!("your announced name {name} has no address"),
+            "check your internet connection, the name's spelling, and DynDNS in your router".to_owned(),
+        ),
+        Obstacle::StaleAnnouncement(announced, actual) => (
+            format!("your address has changed to {actual}, and the announced {announced} leads elsewhere"),
+            "wait some minutes for DynDNS if you use it; otherwise restart the node with the new address in --announce, and send your \
+             friends the message from `neblo address`".to_owned(),
+        ),
+        _ => return None,
+    };
+    Some(NodeProblem::new(Code::Unreachable, message).next(NextStep::RunCommand { text }))
+}
+
+/// Says why the node tells an address, or withholds it.
+pub(crate) fn describe_address(own: &OwnAddress) -> Option<model::AddressUse> {
+    let reason = match own.reason {
+        AddressReason::Announced => "you announce it",
+        AddressReason::Mapped => "the router forwards it",
+        AddressReason::Tested => "another node has got in there",
+        AddressReason::Presumed => "public",
+        AddressReason::Contradicted => "you announce it, but the router names another address",
+        AddressReason::Home => "for the home network",
+        AddressReason::Overlay => "for friends in the same VPN",
+        AddressReason::Untested => "public, but a firewall may block it",
+        AddressReason::Secondary => "for another network of this computer",
+        AddressReason::HomeBesideVpn => "beside the VPN, so only for housemates",
+        AddressReason::Temporary => "temporary, so only for hole punching",
+        AddressReason::Deprecated => "no longer in use",
+        AddressReason::Container => "only for containers",
+        AddressReason::Loopback => "only for this computer",
+        AddressReason::BesideVpn => "beside the VPN, so never told",
+        _ => return None,
+    };
+    // People paste their status into chats.
+    let address = (own.reason != AddressReason::BesideVpn).then(|| own.address.to_string());
+    Some(model::AddressUse { address, reason: reason.to_owned() })
+}
+
 fn advise(facts: &Reachability) -> Option<String> {
+    if let Some(NodeProblem { message, next: Some(next), .. }) = facts.obstacle.as_ref().and_then(explain_obstacle) {
+        return Some(write_warning(&message, &next));
+    }
     let is_refusing = matches!(facts.router_v4, RouterAnswer::Given(_, _, Some(_)));
     let switch = if is_refusing { "allow this computer to open ports" } else { "turn on UPnP" };
     Some(match facts.advice.as_ref()? {
@@ -40,7 +98,7 @@ fn advise(facts: &Reachability) -> Option<String> {
         }
         Advice::ForwardAndAnnounce(host, port) => format!(
             "to invite people from elsewhere, {switch} in your router, or forward TCP {port} to {host} there, look up \
-             PUBLIC-IP on its status page, and restart the node (`neblo stop`, `neblo up`) with --announce /ip4/PUBLIC-IP/tcp/{port}"
+             PUBLIC-IP on its status page (for a server, on the provider's), and restart the node (`neblo stop`, `neblo up`) with --announce /ip4/PUBLIC-IP/tcp/{port}"
         ),
         Advice::OpenFirewall(ports) => {
             format!("let {} through the firewall of this machine or its network, and restart the node", list(ports))
@@ -50,13 +108,32 @@ fn advise(facts: &Reachability) -> Option<String> {
             list(ports)
         ),
         Advice::CheckForwarding(host, ports) => {
-            format!("if friends elsewhere cannot join, check that your router forwards {} to {host}", list(ports))
+            let check = format!(
+                "if friends elsewhere cannot join, check that your router forwards {} to {host}, and that this computer's firewall lets that in",
+                list(ports)
+            );
+            check + advise_on_announcement(facts)
         }
         Advice::CheckFirewall(ports) => {
             format!("if friends elsewhere cannot join, check that your firewall lets {} in", list(ports))
         }
+        Advice::LeaveVpn => "nobody can join through your VPN: let another friend open a port, or turn it off, which shows friends your home's address".to_owned(),
         _ => return None,
     })
+}
+
+/// Names the faults of an announced address that a node cannot see by itself.
+fn advise_on_announcement(facts: &Reachability) -> &'static str {
+    match facts.router_v4 {
+        _ if facts.addresses.iter().all(|own| own.reason != AddressReason::Announced) => "",
+        _ if facts.vpn.is_some() => "; your VPN may also take the answers to them",
+        RouterAnswer::Private(_) | RouterAnswer::NoAddress(_) => {
+            "; the router has no public address, so an outer one must forward it too"
+        }
+        _ => {
+            "; if your home has a new public address, correct DynDNS or --announce, and send the message from `neblo address`"
+        }
+    }
 }
 
 fn name_transport(port: &Port) -> &'static str {

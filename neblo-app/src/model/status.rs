@@ -77,6 +77,12 @@ pub(crate) struct CommandStatus {
     /// The answer of the home router, in words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) router: Option<String>,
+    /// The interface of the VPN that carries the node's traffic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) vpn: Option<String>,
+    /// All addresses of the node, the best first.
+    #[serde(default)]
+    pub(crate) address_uses: Vec<AddressUse>,
     /// A lack of places at relays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) places: Option<String>,
@@ -92,6 +98,17 @@ pub(crate) struct CommandStatus {
     /// Connections and tunnels that were cut off since the start, because those buffers were full.
     #[serde(default)]
     pub(crate) memory_cuts: u64,
+}
+
+/// An address of the node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct AddressUse {
+    /// Missing if it would give the home away beside a VPN.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) address: Option<String>,
+    /// Why the node tells it or withholds it, in words.
+    pub(crate) reason: String,
 }
 
 impl CommandStatus {

@@ -2,8 +2,9 @@
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::protocol::{circle::CIRCLE_HASH, client::AnonymitySet, cost::MAX_JOIN_COST};
-use neblo_behaviour::swarm::address::{ip, is_circuit, is_loopback};
+use neblo_behaviour::swarm::address::{ip, is_circuit};
 use neblo_host::DialCause;
+use neblo_host::reachability::{Obstacle, Reached, Veto};
 
 use super::{
     datadir::{DataDir, IDENTITY_FILE},
@@ -12,43 +13,104 @@ use super::{
 use crate::{
     config::{CONFIG_FILE, PathSettings, Policy, Settings, bootstrap_peer},
     formats::codes::address::Reach,
-    model::Computers,
+    model::{Computers, reachability::explain_obstacle},
     problem::{Code, NextStep, NodeProblem, quote},
 };
 
 /// Explains what cuts this node off, if it knows that.
 pub(crate) fn diagnose(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
-    diagnose_locally(net, data, config).or_else(|| find_other_settings(net, data, config)).or_else(|| {
+    diagnose_locally(net, data).or_else(|| find_other_settings(net, data, config)).or_else(|| {
         if net.connected() > 0 {
             return None;
         }
-        if data.remembered().known.get(&config.network).is_none_or(Vec::is_empty) {
-            return find_closed_door(net, config);
+        let known = data.remembered().known.get(&config.network).cloned().unwrap_or_default();
+        let obstacle = net.host().reachability().obstacle.as_ref().and_then(explain_obstacle);
+        if known.is_empty() {
+            return find_closed_door(net, config).or(obstacle);
         }
-        let alone = unreachable("none of your friends can be reached");
-        if net.host().membership().circle.is_some() {
-            return Some(alone.next(NextStep::WaitForFriends));
-        }
-        Some(alone.advise(
-            "check this computer's network connection. If it works, the friend whose computer connects you is away: your node joins the others by \
-             itself once one of them can be reached",
-        ))
+        obstacle.or_else(|| Some(explain_lost_friends(net, &[&config.bootstrap[..], &known].concat())))
     })
+}
+
+/// Explains why a member is connected to nobody. It knows its friends at these addresses.
+fn explain_lost_friends(net: &Net, known: &[Multiaddr]) -> NodeProblem {
+    let facts = net.host().reachability();
+    let farthest = known.iter().filter_map(Reach::of).max();
+    let ways_in: Vec<_> =
+        known.iter().filter(|address| !is_circuit(address) && Reach::of(address) == farthest).collect();
+    if ways_in.is_empty() && facts.ipfs.is_none() {
+        let message = match facts.state {
+            Reached::Public | Reached::Forwarded => "your friends join through this computer, and none of them is here",
+            _ if facts.vpn.is_some() => "your friends join through this computer, but its VPN keeps them out",
+            _ => "your friends join through this computer, but nobody can reach it from outside",
+        };
+        let next = net.reachability().to_do.map(|text| NextStep::RunCommand { text });
+        return unreachable(message).next(next.unwrap_or(NextStep::WaitForFriends));
+    }
+    let failure = net.find_dial_failure(ways_in.into_iter().filter_map(|address| bootstrap_peer(address).ok()));
+    let alone = match failure.and_then(|failure| Some((name_host(&failure.address?), failure.cause))) {
+        Some((host, cause)) => match explain_untried(&host, &cause) {
+            Some(problem) => return problem,
+            None => unreachable(&format!("none of your friends can be reached ({host}: {cause})")),
+        },
+        None => unreachable("none of your friends can be reached"),
+    };
+    if net.host().membership().circle.is_some() {
+        return alone.next(NextStep::WaitForFriends);
+    }
+    alone.advise(
+        "check this computer's network connection. If it works, the friend whose computer connects you is away: your node joins the others by \
+         itself once one of them can be reached",
+    )
 }
 
 /// Explains why a newcomer cannot reach the node through which it joins. It names the address that works in most places.
 fn find_closed_door(net: &Net, config: &Settings) -> Option<NodeProblem> {
-    let failed = config
-        .bootstrap
-        .iter()
-        .filter_map(|address| Some((address, net.find_dial_cause(&bootstrap_peer(address).ok()?)?)));
-    let (address, why) = failed.rev().max_by_key(|(address, _)| Reach::of(address))?;
-    let reach = config.bootstrap.iter().filter_map(Reach::of).max();
-    Some(explain_closed_door(address, reach, &why))
+    let failure =
+        net.find_dial_failure(config.bootstrap.iter().rev().filter_map(|address| bootstrap_peer(address).ok()))?;
+    let farthest = config.bootstrap.iter().rev().max_by_key(|address| Reach::of(address))?;
+    // Silence is the same at all addresses, and the code's first one is the one to ask about.
+    let address = failure.address.as_ref().filter(|_| failure.cause != DialCause::NoAnswer).unwrap_or(farthest);
+    Some(explain_closed_door(address, Reach::of(farthest), &failure.cause))
+}
+
+/// Explains why no packet has left for a friend's computer.
+fn explain_untried(host: &str, why: &DialCause) -> Option<NodeProblem> {
+    let advice = match why {
+        DialCause::UnknownName => {
+            "check that this computer can look up other names; if so, your friend must repair the DynDNS name"
+        }
+        DialCause::Vetoed(Veto::Private) => {
+            "sign in to this network if it asks for that; otherwise your friend must repair the DynDNS name"
+        }
+        DialCause::Vetoed(Veto::NoIpv4) => {
+            "your friend has only IPv4: use another network, or ask a friend with IPv6 to open a port"
+        }
+        DialCause::Vetoed(Veto::NoIpv6) => {
+            "your friend has only IPv6: use another network, or ask a friend with IPv4 to open a port"
+        }
+        DialCause::Vetoed(Veto::BesideVpn) => {
+            "let your VPN carry that address and IPv6 too, or turn it off: your friends then see your home's address"
+        }
+        _ => return None,
+    };
+    Some(unreachable(&format!("your friend's computer at {host} cannot be reached ({why})")).advise(advice))
+}
+
+fn name_host(address: &Multiaddr) -> String {
+    match address.iter().next() {
+        // A member has chosen the name, and it may contain anything.
+        Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) | Protocol::Dnsaddr(name)) => {
+            name.escape_default().to_string()
+        }
+        _ => ip(address).map(|ip| ip.to_string()).unwrap_or_default(),
+    }
 }
 
 fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &DialCause) -> NodeProblem {
-    if reach == Some(Reach::Lan) && *why == DialCause::NoAnswer {
+    // Only a computer that refuses is known to be in this home.
+    let is_refused = matches!(why, DialCause::Other(cause) if cause.contains("refused"));
+    if reach == Some(Reach::Lan) && !is_refused {
         return unreachable("your code works only in the home network of the friend who made it")
             .next(NextStep::AskForReachableCode);
     }
@@ -56,14 +118,11 @@ fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &DialCaus
         return unreachable("your friend's computer is not at the relay that your code names")
             .next(NextStep::AskWhetherRunning { port: None });
     }
-    let mut parts = address.iter();
-    let host = match parts.next() {
-        Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) | Protocol::Dnsaddr(name)) => {
-            name.into_owned()
-        }
-        _ => ip(address).map(|ip| ip.to_string()).unwrap_or_default(),
-    };
-    let port = match parts.next() {
+    let host = name_host(address);
+    if let Some(problem) = explain_untried(&host, why) {
+        return problem;
+    }
+    let port = match address.iter().nth(1) {
         Some(Protocol::Tcp(port)) => format!("TCP {port}"),
         Some(Protocol::Udp(port)) => format!("UDP {port}"),
         _ => "its port".to_owned(),
@@ -109,12 +168,11 @@ fn hash_network(config: &Settings, join_cost: u8, policy: Policy) -> String {
 }
 
 /// The same for causes on this computer alone.
-pub(crate) fn diagnose_locally(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
-    find_duplicate_id(net, data).or_else(|| {
-        (net.connected() == 0 && is_offline(&config.listen, &net.addresses())).then(|| {
-            unreachable("this computer has no network connection")
-                .advise("connect it to a network; the node then joins the others by itself")
-        })
+pub(crate) fn diagnose_locally(net: &Net, data: &DataDir) -> Option<NodeProblem> {
+    find_duplicate_id(net, data).or_else(|| match net.host().reachability().obstacle? {
+        obstacle @ Obstacle::InterfaceDown(_) => explain_obstacle(&obstacle),
+        obstacle @ Obstacle::Offline if net.connected() == 0 => explain_obstacle(&obstacle),
+        _ => None,
     })
 }
 
@@ -127,12 +185,6 @@ pub(crate) fn find_duplicate_id(net: &Net, data: &DataDir) -> Option<NodeProblem
              again: it gets a new one. In a circle, it then needs a new code"
         ))
     })
-}
-
-/// Whether the computer has lost all addresses but those that only itself can reach.
-fn is_offline(wanted: &[Multiaddr], now: &[Multiaddr]) -> bool {
-    let is_local = |address: &Multiaddr| is_loopback(address) || ip(address).is_none();
-    !wanted.iter().all(is_local) && now.iter().all(is_local)
 }
 
 fn unreachable(message: &str) -> NodeProblem {
@@ -179,11 +231,8 @@ mod tests {
     }
 
     #[test]
-    fn only_a_node_that_wants_a_network_can_be_offline() {
-        let parse = |all: &[&str]| all.iter().map(|address| address.parse().unwrap()).collect::<Vec<Multiaddr>>();
-        let (any, loopback) = (parse(&["/ip4/0.0.0.0/tcp/0", "/ip6/::/tcp/0"]), parse(&["/ip4/127.0.0.1/tcp/1"]));
-        assert!(is_offline(&any, &loopback) && is_offline(&any, &[]));
-        assert!(!is_offline(&loopback, &loopback));
-        assert!(!is_offline(&any, &parse(&["/ip4/127.0.0.1/tcp/1", "/ip4/192.168.1.7/tcp/1"])));
+    fn a_members_name_stays_text() {
+        let address = Multiaddr::empty().with(Protocol::Dns4("a\u{1b}[2J\nb".into()));
+        assert!(!name_host(&address).contains(char::is_control));
     }
 }

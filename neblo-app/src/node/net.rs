@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::protocol::{interface::Purpose, subgroup::Resources};
-use neblo_host::{Builder, DialCause, Host, OwnBehaviour};
+use neblo_behaviour::swarm::address::is_circuit;
+use neblo_host::{Builder, DialCause, DialFailure, Host, OwnBehaviour};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -48,6 +49,9 @@ impl Net {
             .with_memory_limit(
                 config.limits.memory.bytes().and_then(|bytes| bytes.try_into().ok()).unwrap_or(usize::MAX),
             );
+        if let Some(interface) = &config.interface {
+            builder = builder.with_interface(interface);
+        }
         if config.ipfs.is_on() {
             builder = builder.with_ipfs(config.ipfs.bootstrap.clone());
         }
@@ -114,14 +118,17 @@ impl Net {
 
     /// The reason why the last dial of `peer` failed.
     pub fn dial_error(&self, peer: &PeerId) -> Option<String> {
-        self.find_dial_cause(peer).map(|cause| cause.to_string())
+        self.find_dial_failure([*peer]).map(|failure| failure.cause.to_string())
     }
 
-    /// Returns why the last dial of `peer` failed. Of several addresses, it takes the one that works in most places.
-    pub(super) fn find_dial_cause(&self, peer: &PeerId) -> Option<DialCause> {
-        let failures = self.host.dial_failures(peer).into_iter();
-        let best = failures.max_by_key(|it| (it.address.as_ref().and_then(Reach::of), it.cause != DialCause::NoAnswer));
-        best.map(|failure| failure.cause)
+    /// Returns the most telling failure among the last dials of `peers`: one that was tried, at an address that works in most places.
+    pub(super) fn find_dial_failure(&self, peers: impl IntoIterator<Item = PeerId>) -> Option<DialFailure> {
+        let rank = |DialFailure { address, cause, .. }: &DialFailure| {
+            let is_direct = !address.as_ref().is_some_and(is_circuit);
+            let was_tried = !matches!(cause, DialCause::Vetoed(_));
+            (address.as_ref().and_then(Reach::of), is_direct, was_tried, *cause != DialCause::NoAnswer)
+        };
+        peers.into_iter().flat_map(|peer| self.host.dial_failures(&peer)).max_by_key(rank)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::swarm::address::{is_loopback, is_undialable, prefix};
+use neblo_behaviour::swarm::address_policy::{Scope, classify};
 use serde::{Deserialize, Serialize};
 
 /// The place from which an address is reachable.
@@ -22,20 +22,14 @@ pub enum Reach {
 impl Reach {
     /// Judges an address by its form. `None` if it reaches nothing by itself.
     pub fn of(address: &Multiaddr) -> Option<Self> {
-        match address.iter().next()? {
-            _ if is_undialable(address) => None,
-            _ if is_loopback(address) => Some(Self::Machine),
-            Protocol::Ip4(_) | Protocol::Ip6(_) => {
-                Some(if prefix(address).is_some() { Self::Internet } else { Self::Lan })
-            }
-            Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) | Protocol::Dnsaddr(name) => {
-                Some(match name.rsplit('.').next() {
-                    Some("localhost") => Self::Machine,
-                    Some("local" | "lan" | "home") => Self::Lan,
-                    _ => Self::Internet,
-                })
-            }
-            _ => None,
+        classify(address).map(Self::from_scope)
+    }
+
+    pub(crate) fn from_scope(scope: Scope) -> Self {
+        match scope {
+            Scope::Machine => Self::Machine,
+            Scope::Internet => Self::Internet,
+            _ => Self::Lan,
         }
     }
 }
@@ -81,14 +75,6 @@ fn is_direct(parts: &[Protocol<'_>]) -> bool {
         },
         _ => false,
     }
-}
-
-/// Returns whether an address begins with a host name. Such an address survives a move.
-pub(crate) fn is_named(address: &Multiaddr) -> bool {
-    matches!(
-        address.iter().next(),
-        Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_) | Protocol::Dnsaddr(_))
-    )
 }
 
 /// Returns the peer at the end of any address.

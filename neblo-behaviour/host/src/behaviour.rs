@@ -9,8 +9,7 @@
 //! | relays for others, and tells them whether they are dialable | `relay_server`, `relay_limits`, `dial_back` |
 //! | replaces circuits by direct connections | `hole_punching` |
 //! | dials from another port if its listen port is refused | `shared_port` |
-//! | looks up host names through the system | `host_names` |
-//! | dials no private address that a stranger names | `public_only`, `host_names` |
+//! | dials no private address that a stranger names | `public_only` |
 //! | calls libp2p's behaviours where it changes nothing | `delegate` |
 
 #[macro_use]
@@ -20,7 +19,6 @@ mod autonat;
 mod circuit_queue;
 mod dial_back;
 mod hole_punching;
-mod host_names;
 mod public_only;
 mod relay_client;
 mod relay_limits;
@@ -49,7 +47,6 @@ use crate::{builder::Builder, error::Error};
 
 pub(crate) use self::circuit_queue::CircuitQueue;
 pub(crate) use self::circuit_queue::find_relay;
-pub(crate) use self::host_names::HostNames;
 pub(crate) use self::relay_client::write_bridge_address;
 pub(crate) use self::shared_port::SharedPort;
 

@@ -15,6 +15,8 @@ use rand::{RngExt, SeedableRng};
 use crate::address::default_listen;
 use crate::code::network::{Network, NetworkSecret, is_network_name, is_title};
 use crate::membership::{Consent, Membership};
+use crate::name_lookup::ResolvedNames;
+use crate::network_monitor::NetworkMonitor;
 use crate::udp_sockets::UdpSockets;
 use crate::{
     code::{AddressMessage, JoinCode, RecoveryText},
@@ -35,6 +37,7 @@ pub struct Builder {
     pub(crate) saved: SavedState,
     pub(crate) listen: Vec<Multiaddr>,
     pub(crate) announce: Vec<Multiaddr>,
+    pub(crate) interface: Option<String>,
     pub(crate) uses_mdns: bool,
     /// The hosts that lead into the DHT, if this node meets its friends there.
     pub(crate) ipfs: Option<Vec<Multiaddr>>,
@@ -51,6 +54,8 @@ pub struct Builder {
     pub(crate) transport: Option<Mutex<OwnTransport>>,
     pub(crate) uses_sockets: bool,
     pub(crate) udp_sockets: UdpSockets,
+    pub(crate) monitor: NetworkMonitor,
+    pub(crate) resolved_names: ResolvedNames,
 }
 
 impl Builder {
@@ -64,6 +69,7 @@ impl Builder {
             storage,
             listen: default_listen(),
             announce: Vec::new(),
+            interface: None,
             uses_mdns: false,
             ipfs: None,
             relays: true,
@@ -76,6 +82,8 @@ impl Builder {
             transport: None,
             uses_sockets: true,
             udp_sockets: UdpSockets::default(),
+            monitor: NetworkMonitor::default(),
+            resolved_names: ResolvedNames::default(),
         })
     }
 
@@ -219,6 +227,15 @@ impl Builder {
         self
     }
 
+    /// Ties the node to the network interface with this name, such as that of a VPN. Default: the system's routes choose.
+    ///
+    /// While the interface is down or missing, the node sends nothing, and [`Reachability::obstacle`](crate::reachability::Reachability)
+    /// says so. The start fails with [mDNS](Self::with_mdns) or [your own transport](Self::with_transport), which would use other interfaces.
+    pub fn with_interface(mut self, name: impl Into<String>) -> Self {
+        self.interface = Some(name.into());
+        self
+    }
+
     /// Sets whether to find nodes on the home network. It shows this node's peer id to everybody there. Default: no.
     pub fn with_mdns(mut self, is_on: bool) -> Self {
         self.uses_mdns = is_on;
@@ -288,6 +305,11 @@ impl Builder {
     /// Whether this node listens only on its own machine.
     pub(crate) fn is_local(&self) -> bool {
         self.listen.iter().all(is_loopback)
+    }
+
+    /// Whether this node depends on the machine's interfaces and routers.
+    pub(crate) fn uses_network(&self) -> bool {
+        self.uses_sockets && (!self.is_local() || self.interface.is_some())
     }
 
     /// Puts network and circle into the options of the protocol.

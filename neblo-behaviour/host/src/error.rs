@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 
 use libp2p::{Multiaddr, TransportError, swarm::DialError};
+use neblo_behaviour::swarm::address_policy::Veto;
 use neblo_behaviour::swarm::circle::MAX_STEPS;
 
 /// A failure of a host.
@@ -111,6 +112,12 @@ pub enum DialCause {
     /// Another cause, in the words of the system or of libp2p.
     #[error("{0}")]
     Other(String),
+    /// The lookup of a host name has found nothing.
+    #[error("the name has no address")]
+    UnknownName,
+    /// This node cannot use the address, or must not.
+    #[error("{0}")]
+    Vetoed(Veto),
 }
 
 /// Lists what has failed at each address.
@@ -132,6 +139,12 @@ pub(crate) fn list_failures(error: &DialError) -> Vec<DialFailure> {
 fn read_transport_error(error: &TransportError<std::io::Error>) -> DialCause {
     let TransportError::Other(error) = error else { return DialCause::Unsupported };
     let cause = find_cause(error);
+    // libp2p wraps an error in types that nobody can name, so only its words tell which it is.
+    let vetoes = [Veto::Undialable, Veto::Private, Veto::NoIpv4, Veto::NoIpv6, Veto::BesideVpn, Veto::InterfaceDown];
+    let mut own = vetoes.map(DialCause::Vetoed).into_iter().chain([DialCause::UnknownName, DialCause::Unsupported]);
+    if let Some(own) = own.find(|own| own.to_string() == cause) {
+        return own;
+    }
     // Each transport has words of its own for that.
     if cause.contains("timed out") || cause.contains("Timeout") { DialCause::NoAnswer } else { DialCause::Other(cause) }
 }

@@ -2,20 +2,22 @@
 //!
 //! | a host | in |
 //! |---|---|
-//! | opens its listeners | `listen` |
+//! | opens its listeners | `listen`, `bound_listeners` |
 //! | polls its swarm, and keeps a snapshot of it | `task`, `events`, `state` |
 //! | joins its network | `join` |
 //! | saves the posts of its circle | `posts` |
 //! | waits for its storage | `blocking` |
-//! | stays in reach of its circle | `circle_watch` |
+//! | stays in reach of its circle | `circle_watch`, `reconnect` |
 //! | frees its storage and ports | `stop` |
 
 mod blocking;
+mod bound_listeners;
 mod circle_watch;
 mod events;
 mod join;
 mod listen;
 mod posts;
+mod reconnect;
 pub(crate) mod start;
 mod state;
 mod stop;
@@ -23,11 +25,14 @@ mod task;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use libp2p::{Multiaddr, PeerId, identity::Keypair, multiaddr::Protocol};
+use neblo_behaviour::swarm::address_policy::Facts;
 use neblo_behaviour::{Clock, Handle};
 use parking_lot::Mutex;
 use rand::{RngExt, rngs::StdRng};
@@ -36,18 +41,18 @@ use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
 use self::blocking::Blocking;
+use self::bound_listeners::BoundListener;
 pub use self::join::Joined;
 use self::listen::{is_any_v6, listen};
 pub use self::state::Peer;
 use self::state::{Shared, SwarmState};
 use self::stop::{HeldStorage, close_sockets_after, watch_stop};
-use self::task::{Request, run_swarm};
+use self::task::{Request, record_reach, run_swarm};
 use crate::address::find_dialable_peer;
 use crate::budget::PeerAccounts;
 use crate::membership::Membership;
-use crate::reach::{AddressManager, Meeting};
+use crate::reach::AddressManager;
 use crate::reachability::Reachability;
-use crate::router::Router;
 use crate::swarm::AnySwarm;
 use crate::{
     budget::MemoryBudget,
@@ -80,6 +85,7 @@ struct Inner {
     identity: Keypair,
     membership: Mutex<Membership>,
     uses_mdns: bool,
+    uses_network: bool,
     budget: MemoryBudget,
     rng: Mutex<StdRng>,
     blocking: Blocking,
@@ -115,46 +121,58 @@ impl Host {
         membership: Membership,
         mut swarm: Box<dyn AnySwarm>,
     ) -> Result<Self, Error> {
-        // A node that listens only on loopback needs no port forwarding.
-        let has_router = builder.uses_sockets && !builder.is_local();
-        let router = has_router.then(|| Router::start(&builder.identity, builder.clock.clone()));
+        let mut reach = AddressManager::new(&builder);
+        let uses_network = builder.uses_network();
         let Builder { identity, protocol, storage, saved, uses_mdns, budget, clock, rng, .. } = builder;
-        let meeting = builder
-            .ipfs
-            .map(|ipfs| Meeting::new(&protocol.network, [ipfs, saved.ipfs_hosts.clone()].concat(), clock.clone()));
         let friends = membership.bootstrap.iter().chain(&saved.known).filter_map(find_dialable_peer);
         let state = SwarmState {
             networks: friends.map(|peer| (peer, None)).collect(),
-            reachability: Reachability {
-                awaits_address: router.is_some() || meeting.is_some(),
-                ..Reachability::default()
-            },
-            meets: meeting.is_some(),
+            meets: builder.ipfs.is_some(),
             ..SwarmState::default()
         };
         let first_relays = saved.first_relays.clone();
         let (guard, stopped) = watch_stop();
         let storage = HeldStorage::new(storage, &guard);
-        let shared = Arc::new(Shared::new(state, saved, Arc::downgrade(&storage), clock.clone()));
-        let mut reach = AddressManager::new(builder.relays, router, meeting, clock);
+        let shared = Arc::new(Shared::new(state, saved, Arc::downgrade(&storage), builder.monitor, clock));
+        let mut bound_listeners = Vec::new();
         for (before, address) in builder.listen.iter().enumerate() {
-            let listening = listen(&mut *swarm, &shared, &mut reach, address, builder.uses_sockets).await;
+            let listening = if builder.interface.is_some() {
+                let mut listener = BoundListener::new(address.clone());
+                let listening = listener.maintain(&mut *swarm, &shared, &shared.monitor.snapshot());
+                bound_listeners.push(listener);
+                listening
+            } else {
+                listen(&mut *swarm, &shared, &mut reach, address, builder.uses_sockets).await
+            };
             // A host without IPv6 still works over IPv4.
             if !is_any_v6(address) || before == 0 {
                 listening?;
             }
         }
-        for address in builder.announce {
-            reach.announce(&mut *swarm, address);
+        // The program may ask for addresses before the task has run.
+        while !bound_listeners.is_empty()
+            && let Some(event) = poll_fn(|cx| swarm.poll_event(cx)).now_or_never()
+        {
+            reach.on_swarm_event(&mut *swarm, &event);
+            events::record_event(&shared, event);
         }
+        reach.maintain(&mut *swarm);
+        record_reach(&shared, &mut reach);
         let (peer_id, handle) = (*swarm.local_peer_id(), swarm.behaviour().neblo.handle());
         let blocking = if builder.seed.is_some() { Blocking::InPlace } else { Blocking::OnThread };
         if protocol.has_topics() {
             posts::attach_storage(&handle, &storage, blocking).await;
         }
         let (requests, received) = mpsc::channel(4);
-        let running =
-            run_swarm(swarm, shared.clone(), reach, PeerAccounts::new(budget.clone()), received, builder.uses_sockets);
+        let running = run_swarm(
+            swarm,
+            shared.clone(),
+            reach,
+            bound_listeners,
+            PeerAccounts::new(budget.clone()),
+            received,
+            builder.uses_sockets,
+        );
         let swarm_task = tokio::spawn(async move {
             let _storage = storage;
             running.await;
@@ -168,6 +186,7 @@ impl Host {
             identity,
             membership: membership.into(),
             uses_mdns,
+            uses_network,
             budget,
             rng: rng.into(),
             blocking,
@@ -217,6 +236,10 @@ impl Host {
         self.0.shared.save_membership(&membership)?;
         *saved = membership;
         Ok(result)
+    }
+
+    pub(crate) fn address_facts(&self) -> Arc<Facts> {
+        self.0.shared.lock().address_facts.clone()
     }
 
     pub(crate) fn copy_saved(&self) -> SavedState {

@@ -14,6 +14,7 @@ mod host;
 mod membership;
 mod muxer;
 mod name_lookup;
+mod network_monitor;
 mod own_behaviour;
 mod ports;
 mod post_files;

@@ -2,20 +2,24 @@
 //!
 //! libp2p's own transport would ask the name servers of the network in which the node started. A laptop may be in another one by now.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs, UdpSocket};
+use std::collections::VecDeque;
+use std::net::{IpAddr, Ipv4Addr, ToSocketAddrs};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use hickory_resolver::{TokioResolver, proto::rr::RData};
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::Clock;
+use neblo_behaviour::swarm::address_policy::{Network, serves_version, translate_for_nat64};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::address::find_dialable_peer;
 
 /// Time limit of a lookup.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Most addresses of one name.
+/// Most addresses of one name, for each IP version.
 const MAX_ADDRESSES: usize = 4;
 /// Lookups that may wait for the system at once. Each blocks a thread, and strangers choose the names. Further ones wait their turn.
 static LOOKUPS: Semaphore = Semaphore::const_new(16);
@@ -27,8 +31,33 @@ const MAX_LOOKUPS: usize = 32;
 /// Most addresses to take from one list, and from all lists behind one address, as in libp2p.
 const MAX_LISTED: usize = 16;
 
-/// Looks up the names in `addresses`, and returns the addresses that they stand for.
-pub(crate) async fn look_up_names(clock: &Clock, addresses: &[Multiaddr]) -> Vec<Multiaddr> {
+/// Most dials whose results wait for the swarm. The oldest makes way.
+const MAX_RESOLVED: usize = 64;
+/// A name that has only IPv4 addresses. An IPv6 address for it comes from DNS64 (RFC 7050).
+const NAT64_PROBE: &str = "ipv4only.arpa.";
+
+/// The addresses at which the latest dials of names have connected. The swarm reports only the name.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ResolvedNames(Arc<Mutex<VecDeque<(Multiaddr, Multiaddr)>>>);
+
+impl ResolvedNames {
+    pub(crate) fn record(&self, named: Multiaddr, resolved: Multiaddr) {
+        let mut latest = self.0.lock();
+        latest.truncate(MAX_RESOLVED - 1);
+        latest.push_front((named, resolved));
+    }
+
+    /// Replaces the name in the address of a new connection.
+    pub(crate) fn resolve(&self, address: &Multiaddr) -> Multiaddr {
+        self.0.lock().iter().find(|(named, _)| named == address).map_or(address, |(_, resolved)| resolved).clone()
+    }
+}
+
+/// Looks up the names in `addresses`, and returns the addresses that they stand for. A node that must be silent finds none.
+pub(crate) async fn look_up_names(clock: &Clock, network: &Network, addresses: &[Multiaddr]) -> Vec<Multiaddr> {
+    if network.is_silenced() {
+        return Vec::new();
+    }
     // Only `/dnsaddr` needs the resolver. Host names work without it.
     let has_lists = addresses.iter().any(|address| matches!(address.iter().next(), Some(Protocol::Dnsaddr(_))));
     let resolver = has_lists.then(|| TokioResolver::builder_tokio().and_then(|builder| builder.build()).ok()).flatten();
@@ -84,13 +113,30 @@ fn read_list(address: &Multiaddr, records: impl Iterator<Item = String>) -> Vec<
 }
 
 async fn look_up_host(clock: &Clock, address: &Multiaddr) -> Vec<Multiaddr> {
-    let (name, v4, v6) = match address.iter().next() {
-        Some(Protocol::Dns(name)) => (name, true, true),
-        Some(Protocol::Dns4(name)) => (name, true, false),
-        Some(Protocol::Dns6(name)) => (name, false, true),
-        _ => return Vec::new(),
+    let Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name)) = address.iter().next() else {
+        return Vec::new();
     };
-    let name = name.into_owned();
+    let mut found = ask_system(clock, name.into_owned()).await;
+    // Behind NAT64, a system may return only the translated addresses.
+    if !serves_version(address, false) || found.iter().any(IpAddr::is_ipv4) {
+        found.retain(|host| serves_version(address, host.is_ipv6()));
+    }
+    found.into_iter().filter_map(|host| address.replace(0, |_| Some(host.into()))).collect()
+}
+
+/// Returns the IPv6 address that leads to an IPv4 host, if this network has NAT64.
+pub(crate) async fn look_up_nat64(clock: &Clock, host: Ipv4Addr) -> Option<IpAddr> {
+    ask_system(clock, NAT64_PROBE.to_owned()).await.into_iter().find_map(|discovered| match discovered {
+        IpAddr::V6(discovered) => translate_for_nat64(host, discovered).map(IpAddr::from),
+        IpAddr::V4(_) => None,
+    })
+}
+
+async fn ask_system(clock: &Clock, name: String) -> Vec<IpAddr> {
+    // No such name exists (RFC 6761), so no name server needs to hear of it.
+    if name.ends_with(".invalid") {
+        return Vec::new();
+    }
     let asking = async {
         let turn = LOOKUPS.acquire().await.ok()?;
         let ask = move || {
@@ -100,16 +146,8 @@ async fn look_up_host(clock: &Clock, address: &Multiaddr) -> Vec<Multiaddr> {
         tokio::task::spawn_blocking(ask).await.ok()?.ok()
     };
     let Ok(Some(found)) = clock.timeout(LOOKUP_TIMEOUT, asking).await else { return Vec::new() };
-    let found = found.map(|at| at.ip()).filter(|ip| if ip.is_ipv4() { v4 } else { v6 });
-    found.take(MAX_ADDRESSES).filter_map(|ip| address.replace(0, |_| Some(ip.into()))).collect()
-}
-
-/// Returns the own address from which this machine would connect to `to`. This chooses a route, and sends nothing.
-pub(crate) fn find_source(to: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((to, 1)).ok()?;
-    Some(socket.local_addr().ok()?.ip())
+    let (v4, v6): (Vec<_>, Vec<_>) = found.map(|at| at.ip()).partition(IpAddr::is_ipv4);
+    [v4, v6].into_iter().flat_map(|hosts| hosts.into_iter().take(MAX_ADDRESSES)).collect()
 }
 
 #[cfg(test)]
@@ -155,9 +193,12 @@ mod tests {
     async fn the_system_knows_the_addresses_behind_names() {
         let parse = |address: &str| address.parse::<Multiaddr>().unwrap();
         let addresses = ["/dns4/localhost/tcp/1", "/ip4/203.0.113.7/tcp/2"].map(parse);
-        assert_eq!(look_up_names(&Clock::system(), &addresses).await, [parse("/ip4/127.0.0.1/tcp/1")]);
+        assert_eq!(
+            look_up_names(&Clock::system(), &Network::default(), &addresses).await,
+            [parse("/ip4/127.0.0.1/tcp/1")]
+        );
         // Some machines have no IPv6 address for it.
-        let found = look_up_names(&Clock::system(), &[parse("/dns6/localhost/tcp/3")]).await;
+        let found = look_up_names(&Clock::system(), &Network::default(), &[parse("/dns6/localhost/tcp/3")]).await;
         assert!(found.is_empty() || found == [parse("/ip6/::1/tcp/3")], "{found:?}");
     }
 

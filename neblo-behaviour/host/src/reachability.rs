@@ -4,6 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use libp2p::PeerId;
+#[doc(inline)]
+pub use neblo_behaviour::swarm::address_policy::{AddressReason, Obstacle, OwnAddress, Veto};
 
 /// How others reach a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,6 +37,14 @@ pub struct Reachability {
     pub cut_off: usize,
     /// Whether the router or IPFS may soon give this node a better address.
     pub awaits_address: bool,
+    /// Whether a peer from another network has dialled this node directly, and is still connected.
+    pub has_callers: bool,
+    /// A fault of this machine's network, or of an announced address.
+    pub obstacle: Option<Obstacle>,
+    /// The interface of the VPN that carries this node's traffic.
+    pub vpn: Option<String>,
+    /// All addresses of this node, each with the reason why it is told or withheld. Do not pass them on.
+    pub addresses: Vec<OwnAddress>,
 }
 
 /// The way in which others reach a host.
@@ -68,10 +78,12 @@ pub enum Advice {
     OpenFirewall(Vec<Port>),
     /// The router has no public address. Ask the provider for one, or forward these ports in the outer router too.
     GetPublicAddress(Vec<Port>),
-    /// Nobody has used the forwarded ports yet. If others cannot join, check them.
+    /// Nobody comes in at the forwarded ports. If others cannot join, check them, and this machine's firewall.
     CheckForwarding(IpAddr, Vec<Port>),
-    /// Nobody has used the public address yet. If others cannot join, check the firewall.
+    /// Nobody comes in at the public address. If others cannot join, check the firewall.
     CheckFirewall(Vec<Port>),
+    /// A VPN keeps others out. Turn it off, or let a friend be the reachable one.
+    LeaveVpn,
 }
 
 /// A port on which a host listens.

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::OverlayAddr;
 use neblo_behaviour::swarm::address::is_circuit;
+use neblo_behaviour::swarm::address_policy::choose_forgotten;
 
-use crate::address::{find_peer, is_named};
+use crate::address::find_peer;
 
 /// Most remembered peers, and addresses of each.
 const MAX_KNOWN: usize = 32;
@@ -49,9 +50,7 @@ impl SavedState {
         let (mut its, others): (Vec<_>, Vec<_>) = known.drain(..).partition(|known| find_peer(known) == peer);
         its.push(address);
         while its.len() > MAX_ADDRESSES {
-            // The oldest goes. But a host name outlasts the peer's IP addresses.
-            let name = its.iter().rposition(|address| is_named(address) && !is_circuit(address));
-            its.remove(usize::from(name == Some(0)));
+            its.remove(choose_forgotten(&its));
         }
         *known = others;
         while count_peers(known) >= MAX_KNOWN {

@@ -1,6 +1,9 @@
 //! The transports of a node: QUIC, TCP and circuits, to IP addresses and host names.
 
+mod bound_tcp;
+mod guarded;
 mod quic;
+mod socket;
 
 use std::io;
 use std::time::Duration;
@@ -11,8 +14,10 @@ use libp2p::core::{Transport, muxing::StreamMuxerBox, upgrade::Version};
 use libp2p::{PeerId, noise, relay, tcp};
 use neblo_behaviour::swarm::QuicWindows;
 
+use self::bound_tcp::BoundTcp;
+use self::guarded::GuardedTransport;
 use self::quic::{QuicConfig, QuicTransport};
-use crate::behaviour::{CircuitQueue, HostNames, SharedPort};
+use crate::behaviour::{CircuitQueue, SharedPort};
 use crate::budget::QuicMuxer;
 use crate::builder::Builder;
 use crate::muxer::MuxerConfig;
@@ -36,14 +41,15 @@ pub(crate) fn build_transport(
     if let Some(own) = own {
         return Ok(join(circuits, own));
     }
-    let tcp = tcp::Config::default().nodelay(true);
+    let tcp = match builder.interface {
+        Some(_) => build_tcp(BoundTcp::new(builder.monitor.clone()), builder)?,
+        None => build_tcp(SharedPort::new(tcp::Config::default().nodelay(true)), builder)?,
+    };
     let windows = QuicWindows::of(&builder.protocol);
-    let quic = QuicConfig::new(&builder.identity, windows, builder.clock.clone(), builder.udp_sockets.clone())?;
-    let by_name = join(build_tcp(tcp::tokio::Transport::new(tcp.clone()), builder)?, build_quic(builder, quic.clone()));
-    let by_name = HostNames::new(by_name, builder.is_local(), builder.clock.clone()).boxed();
-    let by_number = join(build_quic(builder, quic), build_tcp(SharedPort::new(tcp), builder)?);
-    // TCP and QUIC leave circuits and names to the others.
-    let all = join(by_number, join(circuits, by_name));
+    let mut quic = QuicConfig::new(&builder.identity, windows, builder.clock.clone(), builder.udp_sockets.clone())?;
+    quic.monitor = builder.monitor.clone();
+    let sockets = GuardedTransport::new(join(build_quic(builder, quic), tcp), builder);
+    let all = join(sockets.boxed(), circuits);
     Ok(TransportTimeout::new(all, CONNECTS_WITHIN).boxed())
 }
 

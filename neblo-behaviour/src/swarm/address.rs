@@ -1,6 +1,6 @@
 //! Reads transport addresses: their host, and whether it is public.
 //!
-//! Strangers state many of the addresses that a node dials. The binding checks them with these functions, and so can your transports.
+//! Strangers state many of the addresses that a node dials. Your transports can check them with these functions.
 
 use std::net::{IpAddr, Ipv4Addr};
 

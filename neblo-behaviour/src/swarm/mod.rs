@@ -20,7 +20,7 @@
 //! | `behaviour` | runs the node, and carries out its decisions |
 //! | `connection` | reads and writes frames on one connection, and starts its streams |
 //! | `stream` | encrypts, relays and decrypts the bytes of streams |
-//! | `address` | says what a transport address is |
+//! | `address`, `address_policy` | read transport addresses, and make all decisions about them |
 //! | `clock` | is the only source of time and timers |
 //! | `tasks`, `open_connections` | run the background work of [connections](crate::net), and close them when the node leaves |
 //! | `multicast` | connects leaders by gossipsub |
@@ -28,6 +28,8 @@
 //! Code that cannot wait, such as `drop`, leaves a note for the behaviour in `shared`.
 
 pub mod address;
+#[doc(hidden)]
+pub mod address_policy;
 mod behaviour;
 mod callbacks;
 mod catalogue;

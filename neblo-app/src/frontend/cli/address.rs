@@ -22,6 +22,9 @@ impl Address {
         let told: api::AddressMessage = env.client()?.post("/v1/addresses", &()).await?;
         env.out.say("your friends run `neblo join MESSAGE` with this message, or paste it into their page:");
         env.out.data(&told, |told| told.message.clone());
+        if let Some(warning) = &told.warning {
+            env.out.say(format_args!("warning: {warning}"));
+        }
         if let Some(first) = told.addresses.first() {
             env.out.say(format_args!(
                 "note: friends with release 0.2.2 or earlier run `neblo stop`, and then:\n  neblo up --background --bootstrap {first}"

@@ -18,7 +18,7 @@ use super::{
     last_start::{save_reach_args, write_reach_args},
     running::run_node,
     stop::stop_node,
-    up::{ReachArgs, save_announced, save_meeting},
+    up::{ReachArgs, save_meeting},
 };
 use crate::{
     config::{Overrides, Settings},
@@ -91,6 +91,7 @@ impl Join {
             Pasted::Invitation(_) => is_here && client.get("/v1/status").await.is_ok_and(|status| is_cut_off(&status)),
         };
         if is_here && only_needs_addresses {
+            self.reach.check_restart(&data_dir)?;
             let told: api::AcceptedAddresses =
                 client.post("/v1/addresses/accept", &api::AddressRequest { text }).await?;
             env.out.data(&told, |_| "your node has the new address".to_owned());
@@ -105,7 +106,7 @@ impl Join {
             save_meeting(env, &data_dir)?;
         }
         let starts_in_background = self.reach.starts_in_background();
-        save_announced(&data_dir, self.reach.announced())?;
+        self.reach.save(&data_dir)?;
         let over = Overrides { network: Some(network.clone()), ..self.reach.overrides() };
         env.out.say(format_args!(
             "joining network {network}; next time, run: {}",

@@ -10,7 +10,7 @@ use super::{
     data_dir::{claim, is_running},
     invite::Invite,
     join::write_node_args,
-    up::{ReachArgs, save_announced, save_meeting},
+    up::{ReachArgs, save_meeting},
 };
 use crate::{
     config::{Overrides, Settings},
@@ -65,7 +65,7 @@ impl New {
         Settings::load(&data_dir, Overrides::default())?;
         claim(&data_dir, name)?;
         found_circle(&data_dir, &title)?;
-        save_announced(&data_dir, self.reach.announced())?;
+        self.reach.save(&data_dir)?;
         if self.reach.meet_through_ipfs {
             save_meeting(env, &data_dir)?;
         }

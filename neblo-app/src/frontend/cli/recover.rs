@@ -10,7 +10,7 @@ use super::{
     data_dir::{claim, is_running},
     input::read_input,
     join::{accept, check_network_option, report_entry, stop_newcomer, write_node_args},
-    up::{ReachArgs, save_announced, save_meeting},
+    up::{ReachArgs, save_meeting},
 };
 use crate::{
     config::{Overrides, Settings},
@@ -74,7 +74,7 @@ impl Recover {
         if meets {
             save_meeting(env, &data_dir)?;
         }
-        save_announced(&data_dir, self.reach.announced())?;
+        self.reach.save(&data_dir)?;
         background::start(env, &data_dir, write_node_args(&data_dir, &network, &self.reach.overrides())).await?;
         env.out.say(format_args!("this computer is the founder of {network} now"));
         env.out.say("note: the old computer stays a founder too; if it was stolen, found a new circle");

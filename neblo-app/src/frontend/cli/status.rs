@@ -19,6 +19,7 @@ use crate::{
             readiness::{describe_circle, explain_wait},
         },
     },
+    model::AddressUse,
     problem::{Code, Problem},
 };
 
@@ -96,8 +97,14 @@ fn describe(status: &api::CommandStatus) -> String {
     text.extend(status.observers.iter().map(describe_observer));
     text.extend(status.next_batch.map(describe_batch));
     text.push_str(describe_trust(status));
+    let is_said = status
+        .reachability
+        .to_do
+        .as_ref()
+        .zip(status.next_step.as_ref())
+        .is_some_and(|(to_do, next)| to_do.contains(next));
     // While everything works, an open port is no task. `neblo invite` names it to those who need it.
-    text.push_str(&format!("\n{}", describe_reachability(status, !status.ready)));
+    text.push_str(&format!("\n{}", describe_reachability(status, !status.ready && !is_said)));
     text.push_str(&describe_clock(status.clock_ahead));
     text.push_str(&super::keep::describe_keeping(status.keeping.as_ref()));
     if let Some(trouble) = status.trouble.as_ref().filter(|trouble| !text.contains(*trouble)) {
@@ -182,6 +189,9 @@ fn describe_details(status: &api::CommandStatus) -> String {
     let mut text = format!("{state}\npeer        {}\nnetwork     {}\n", status.peer_id, status.network);
     for address in &status.listen_addrs {
         text.push_str(&format!("address     {address}\n"));
+    }
+    for AddressUse { address, reason } in &status.address_uses {
+        text.push_str(&format!("use         {}: {reason}\n", address.as_deref().unwrap_or("an address")));
     }
     match &status.ring {
         Some(ring) => text.push_str(&format!(
@@ -290,7 +300,17 @@ fn describe_reachability(status: &api::CommandStatus, advises: bool) -> String {
         Reached::Unreachable => "by nobody who is not connected already".to_owned(),
     };
     let mut text = format!("reachable   {how}");
-    let lines = [("router", &status.router), ("relays", &status.places), ("IPFS", &status.ipfs), ("to do", &to_do)];
+    let vpn = status
+        .vpn
+        .as_ref()
+        .map(|name| format!("{name} carries your traffic; only --announce tells a public address beside it"));
+    let lines = [
+        ("VPN", &vpn),
+        ("router", &status.router),
+        ("relays", &status.places),
+        ("IPFS", &status.ipfs),
+        ("to do", &to_do),
+    ];
     for (name, line) in lines {
         text.extend(line.iter().map(|line| format!("\n{name:<12}{line}")));
     }

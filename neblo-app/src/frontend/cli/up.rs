@@ -8,12 +8,12 @@ use libp2p::Multiaddr;
 use super::{
     Env,
     background::{self, is_detached},
-    data_dir::{claim, find_default_network},
+    data_dir::{claim, find_default_network, is_running},
     last_start::{save_reach_args, write_reach_args},
     running::run_node,
 };
 use crate::{
-    config::{CONFIG_FILE, Overrides, Policy, Settings, settings},
+    config::{CONFIG_FILE, Overrides, Policy, Settings, check_interface, settings},
     formats::codes::address::{self, bootstrap_peer, check_announce, check_listen},
     problem::Problem,
 };
@@ -41,6 +41,7 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
             \"/ip6/::/tcp/0\", \"/ip6/::/udp/0/quic-v1\"]
   bootstrap = []
   announce = []                  # addresses where others reach this node
+  interface = \"...\"              # use only this network interface
   lan = false                    # find nodes on the home network
   subgroup_size = 75
   join_cost = 20                 # weekly proof of work, 0 to 30 bits; must
@@ -92,7 +93,7 @@ pub(super) struct Up {
     #[arg(long, value_name = "POLICY")]
     path_policy: Option<Policy>,
     /// Settings file to use instead of <data dir>/neblo.toml
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", conflicts_with = "interface")]
     config: Option<PathBuf>,
     /// Serve counts for Prometheus at this port of 127.0.0.1, under /metrics; every user of this computer can read them
     #[arg(long, env = "NEBLO_METRICS", value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
@@ -112,6 +113,9 @@ pub(super) struct ReachArgs {
     /// Address where others reach this node, such as a forwarded port of your router; the node remembers it
     #[arg(long, value_name = "MULTIADDR", value_parser = announced_address)]
     announce: Vec<Multiaddr>,
+    /// Use only this network interface, such as a VPN's, and stay silent while it is down; the node remembers it
+    #[arg(long, value_name = "NAME", value_parser = parse_interface, conflicts_with = "lan")]
+    interface: Option<String>,
     /// Find nodes on the home network; everybody there can see that you run NEBLO
     #[arg(long)]
     lan: bool,
@@ -129,14 +133,31 @@ impl ReachArgs {
         self.background && !is_detached()
     }
 
-    /// The announced addresses.
-    pub(super) fn announced(&self) -> &[Multiaddr] {
-        &self.announce
+    /// Saves the announced addresses and the interface for the next start. Without these options, the settings stay.
+    pub(super) fn save(&self, data_dir: &Path) -> Result<(), Problem> {
+        let file = data_dir.join(CONFIG_FILE);
+        if !self.announce.is_empty() {
+            settings::save_announce(&file, &self.announce)?;
+        }
+        self.interface.as_ref().map_or(Ok(()), |name| settings::save_interface(&file, name))
+    }
+
+    /// Refuses an interface for a node that runs already, and would go on using all others.
+    pub(super) fn check_restart(&self, data_dir: &Path) -> Result<(), Problem> {
+        if self.interface.is_some() && is_running(data_dir) {
+            return Err(Problem::usage("a running node cannot take another interface").hint("run `neblo stop` first"));
+        }
+        Ok(())
     }
 
     /// The settings that these options override.
-    pub(super) fn overrides(self) -> Overrides {
-        Overrides { listen: self.listen, announce: self.announce, lan: self.lan, ..Overrides::default() }
+    pub(super) fn overrides(&self) -> Overrides {
+        Overrides {
+            listen: self.listen.clone(),
+            announce: self.announce.clone(),
+            lan: self.lan,
+            ..Overrides::default()
+        }
     }
 }
 
@@ -150,7 +171,7 @@ impl Up {
         let starts_in_background = self.reach.starts_in_background();
         let data_dir = env.data_dirs.choose_for_node(named.as_deref())?;
         let network = named.map_or_else(|| find_default_network(&data_dir), Ok)?;
-        let announced = if self.config.is_none() { self.reach.announced().to_vec() } else { Vec::new() };
+        self.reach.check_restart(&data_dir)?;
         let (meets, is_own_file) = (self.reach.meet_through_ipfs, self.config.is_none());
         let file = self.config.clone().unwrap_or_else(|| data_dir.join(CONFIG_FILE));
         let reach = self.reach.overrides();
@@ -165,12 +186,16 @@ impl Up {
         };
         let mut config = Settings::load(&data_dir, over.clone())?;
         config.ipfs.meet = meets.then_some(true).or(config.ipfs.meet);
+        config.interface = self.reach.interface.clone().or(config.interface);
+        config.check()?;
         config.check_meeting()?;
         claim(&data_dir, &config.network)?;
         if meets && is_own_file {
             settings::save_meeting(&file, true)?;
         }
-        save_announced(&data_dir, &announced)?;
+        if is_own_file {
+            self.reach.save(&data_dir)?;
+        }
         save_reach_args(&data_dir, &reach_args)?;
         if starts_in_background {
             return background::start(env, &data_dir, std::env::args_os().skip(1)).await;
@@ -186,12 +211,9 @@ pub(super) fn save_meeting(env: &Env, data_dir: &Path) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Saves announced addresses for the next start. Without any, those in the settings stay.
-pub(super) fn save_announced(data_dir: &Path, announced: &[Multiaddr]) -> Result<(), Problem> {
-    if announced.is_empty() {
-        return Ok(());
-    }
-    settings::save_announce(&data_dir.join(CONFIG_FILE), announced)
+fn parse_interface(text: &str) -> Result<String, String> {
+    check_interface(text).map_err(|problem| problem.to_string())?;
+    Ok(text.to_owned())
 }
 
 fn listen_address(text: &str) -> Result<Multiaddr, String> {

@@ -84,8 +84,11 @@ impl Joiner {
 
     /// Explains why the node waits. A former member's friends get some time to answer first.
     fn explain_wait(&self) -> Option<Problem> {
-        let find = if self.net.host().was_member() { diagnose_locally } else { diagnose };
-        find(&self.net, &self.data, &self.config).map(Problem::from)
+        let trouble = match self.net.host().was_member() {
+            true => diagnose_locally(&self.net, &self.data),
+            false => diagnose(&self.net, &self.data, &self.config),
+        };
+        trouble.map(Problem::from)
     }
 
     /// Names the likely cause of a long wait.

@@ -8,7 +8,7 @@ use neblo_behaviour::protocol::client::AnonymitySet;
 use super::circle_notices::list_warnings;
 use crate::{
     frontend::{
-        api::{CommandStatus, Computers},
+        api::{CommandStatus, Computers, Reached},
         output::Output,
     },
     node::{
@@ -120,15 +120,22 @@ pub(crate) fn explain_wait(status: &CommandStatus) -> Problem {
     if let (Some(trouble), Some(next)) = (&status.trouble, &status.next_step) {
         return Problem::new(Code::Unreachable, trouble).hint(next);
     }
+    if status.reachability.state == Reached::Unreachable {
+        let cause = status.places.as_deref().unwrap_or("no friend with an open port relays for it");
+        let own_step = status.reachability.to_do.as_ref().map(|to_do| format!("; or {to_do}")).unwrap_or_default();
+        return Problem::new(Code::Unreachable, format!("further friends cannot reach this computer: {cause}")).hint(
+            format!("ask the friend with an open port to run NEBLO, with --announce and limits.relay = true{own_step}"),
+        );
+    }
     let needed = needed_nodes(status);
     let (message, next) = match count_nodes(status) {
         None => (
             format!("the node is not connected to the others yet{}", describe_trouble(status)),
-            "wait a little longer; if it stays like this, check that a friend's node is running",
+            "joining takes up to a minute; after that, check that a friend's node is running, and what its status says",
         ),
         Some(nodes) if nodes < needed && knows_more(nodes, status) => (
             format!("{} other computers are here, but not in one network with this one yet", status.connections),
-            "wait a little longer; if it stays like this, compare the network's name in `neblo status`",
+            "meeting takes up to a minute; after that, compare the network's name in `neblo status`",
         ),
         Some(nodes) if nodes < needed => {
             return explain_few(status.computers.as_ref().unwrap_or(&Computers { here: nodes, away: Vec::new() }))
@@ -141,7 +148,7 @@ pub(crate) fn explain_wait(status: &CommandStatus) -> Problem {
         }
         Some(_) => (
             "the node is still finding ways to the others".to_owned(),
-            "wait a little longer; `neblo paths` shows which are being built",
+            "that takes up to a minute, and `neblo paths` shows it; after that, some friends cannot reach each other, and one more of you must open a port",
         ),
     };
     Problem::new(Code::Unreachable, message).hint(next)
@@ -168,6 +175,9 @@ mod tests {
         assert!(with_successors(2).contains("--allow-weak"));
         assert!(with_successors(3).contains("neblo paths"));
         let joining = CommandStatus { ring: Some(Ring::default()), connections: 5, ..CommandStatus::default() };
-        assert!(explain_wait(&joining).to_string().contains("wait a little longer"));
+        assert!(explain_wait(&joining).to_string().contains("up to a minute"));
+        let mut unreachable = joining;
+        unreachable.reachability.state = Reached::Unreachable;
+        assert!(explain_wait(&unreachable).to_string().contains("no friend with an open port"));
     }
 }

@@ -86,7 +86,15 @@ impl Service {
     pub(crate) async fn write_address_message(&self) -> Result<model::AddressMessage, NodeProblem> {
         let host = self.node.net.host().clone();
         let message = run_blocking(move || host.write_address_message().map_err(explain_without_circle)).await?;
-        Ok(model::AddressMessage { message: message.to_string(), addresses: write_addresses(&message.addresses()) })
+        let reachability = self.node.net.reachability();
+        let warning = reachability.to_do.filter(|_| reachability.state == Reached::Local);
+        let warning =
+            warning.map(|to_do| format!("this message may lead to you only within your own network; {to_do}"));
+        Ok(model::AddressMessage {
+            warning,
+            message: message.to_string(),
+            addresses: write_addresses(&message.addresses()),
+        })
     }
 
     /// Takes the addresses in a member's message or code.

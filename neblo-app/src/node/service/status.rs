@@ -88,6 +88,8 @@ impl Service {
             connections: net.connected(),
             reachability: net.reachability(),
             router: reachability::describe_router(&facts),
+            vpn: facts.vpn.clone(),
+            address_uses: facts.addresses.iter().filter_map(reachability::describe_address).collect(),
             places: reachability::describe_shortage(&facts),
             ipfs: reachability::describe_ipfs(&facts),
             is_pending: facts.awaits_address,

@@ -18,7 +18,7 @@ use libp2p::swarm::{
 };
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address::is_public;
+use neblo_behaviour::swarm::address_policy::is_public_endpoint;
 
 /// Time for a client's address to answer. Libp2p's client waits for less than 10 s.
 ///
@@ -68,7 +68,7 @@ impl NetworkBehaviour for DialBack {
         local: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        if !self.serves || !is_public(remote) {
+        if !self.serves || !is_public_endpoint(remote) {
             return Ok(Either::Left(Either::Right(dummy::ConnectionHandler)));
         }
         self.server.handle_established_inbound_connection(connection, peer, local, remote)
@@ -81,7 +81,7 @@ impl NetworkBehaviour for DialBack {
         addresses: &[Multiaddr],
         _: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
-        if self.dials.contains_key(&connection) && !addresses.iter().all(is_public) {
+        if self.dials.contains_key(&connection) && !addresses.iter().all(is_public_endpoint) {
             return Err(ConnectionDenied::new(io::Error::other("not a public address")));
         }
         Ok(Vec::new())

@@ -13,10 +13,14 @@ use libp2p::swarm::{
     ConnectionDenied, ConnectionId, DialFailure, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, ToSwarm,
 };
 use libp2p::{Multiaddr, PeerId};
-use neblo_behaviour::swarm::address::has_public_host;
+use neblo_behaviour::swarm::address_policy::judge_stranger;
 
 /// Most addresses of a peer to dial. libp2p's hole punching names no more.
 const MAX_STATED: usize = 20;
+
+fn is_allowed(address: &Multiaddr) -> bool {
+    judge_stranger(address).is_ok()
+}
 
 /// A behaviour that dials only public addresses.
 pub(crate) struct PublicOnly<B> {
@@ -59,9 +63,9 @@ impl<B: NetworkBehaviour> NetworkBehaviour for PublicOnly<B> {
         addresses: &[Multiaddr],
         role: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
-        let may_dial = addresses.len() <= MAX_STATED && addresses.iter().all(has_public_host);
+        let may_dial = addresses.len() <= MAX_STATED && addresses.iter().all(is_allowed);
         if self.dials.remove(&connection) && !may_dial {
-            let public = addresses.iter().filter(|address| has_public_host(address));
+            let public = addresses.iter().filter(|address| is_allowed(address));
             let public: Vec<_> = public.take(MAX_STATED).cloned().collect();
             if let Some(peer) = peer.filter(|_| !public.is_empty()) {
                 self.replace(connection, peer, public, role);
@@ -69,7 +73,7 @@ impl<B: NetworkBehaviour> NetworkBehaviour for PublicOnly<B> {
             return Err(ConnectionDenied::new(io::Error::other("not a public address")));
         }
         let mut known = self.inner.handle_pending_outbound_connection(connection, peer, addresses, role)?;
-        known.retain(has_public_host);
+        known.retain(is_allowed);
         known.truncate(MAX_STATED);
         Ok(known)
     }

@@ -6,7 +6,7 @@ use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::swarm::circle;
 
 use super::Membership;
-use super::peers::{choose_invited_peers, list_own_addresses};
+use super::peers::choose_invited_peers;
 use crate::address::{Reach, find_peer};
 use crate::code::AddressMessage;
 use crate::membership::own_addresses::{Company, OwnAddresses, find_reach};
@@ -59,7 +59,8 @@ impl Host {
     /// The node is no member of a circle, knows no address, or the storage fails.
     pub fn write_address_message(&self) -> Result<AddressMessage, Error> {
         let Membership { network, bootstrap, .. } = self.membership();
-        let ((_, peers), sent) = (choose_invited_peers(self, &bootstrap, self.copy_saved()), list_own_addresses(self));
+        let ((_, peers), sent) =
+            (choose_invited_peers(self, &bootstrap, self.copy_saved()), self.address_facts().list_ways_in());
         self.change_circle(|own| {
             if peers.is_empty() {
                 return Err(Error::NoAddress);
@@ -110,7 +111,7 @@ impl Host {
 
     /// Lists this node's addresses, if friends dial it there. Its address at home is no way into a circle that spans the internet.
     pub(crate) fn list_ways_in(&self) -> Vec<Multiaddr> {
-        let (own, membership, saved) = (list_own_addresses(self), self.membership(), self.copy_saved());
+        let (own, membership, saved) = (self.address_facts().list_ways_in(), self.membership(), self.copy_saved());
         let before = membership.circle.iter().flat_map(|circle| &circle.addresses.known);
         let needed = find_reach(membership.bootstrap.iter().chain(&saved.known).chain(before));
         if find_reach(&own) >= needed { own } else { Vec::new() }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::swarm::address::{ip, is_circuit, is_tcp};
+use libp2p::{Multiaddr, PeerId};
+use neblo_behaviour::swarm::address::ip;
+use neblo_behaviour::swarm::address_policy::{Scope, choose_for_code};
 
-use crate::address::{Reach, is_named};
+use crate::address::{Reach, find_peer};
 use crate::code::{InvitedPeer, MAX_ADDRESSES, MAX_PEERS};
 use crate::reachability::Reached;
 use crate::{host::Host, saved_state::SavedState};
@@ -14,8 +15,18 @@ use crate::{host::Host, saved_state::SavedState};
 #[derive(Clone, Debug)]
 struct Candidate {
     id: PeerId,
-    /// Its addresses, each with the place from which it is reachable.
-    addresses: Vec<(Reach, Multiaddr)>,
+    /// The place from which it is reachable.
+    scope: Scope,
+    /// Its addresses, the best first.
+    addresses: Vec<Multiaddr>,
+}
+
+impl Candidate {
+    fn new(id: PeerId, known: &[Multiaddr]) -> Option<Self> {
+        let (scope, mut addresses) = choose_for_code(known)?;
+        addresses.truncate(MAX_ADDRESSES);
+        Some(Self { id, scope, addresses })
+    }
 }
 
 /// Chooses the peers of an invitation, and returns from where they are reachable. This node comes first if others can
@@ -26,41 +37,30 @@ pub(super) fn choose_invited_peers(
     bootstrap: &[Multiaddr],
     saved: SavedState,
 ) -> (Option<Reach>, Vec<InvitedPeer>) {
-    let first_relays = &saved.first_relays.iter().map(|(_, peer)| *peer).collect();
-    let state = host.reachability().state;
-    let mut own = judge_own(host.addresses(), &host.public_addresses());
-    if state == Reached::Local {
-        // Nobody is here who could tell whether these addresses still work.
-        own.extend(judge(saved.public_addresses));
-    }
-    // They come first, because this node has them only if few friends could dial it.
-    own.splice(..0, host.public_circuits().into_iter().map(|circuit| (Reach::Internet, circuit)));
-    let mut candidates = vec![Candidate { id: host.peer_id(), addresses: own }];
-    for address in list_current(bootstrap, host.relays()).iter().chain(saved.known.iter().rev()) {
-        let Some(Protocol::P2p(id)) = address.iter().last() else { continue };
-        let judged = judge([address.clone()]);
-        match candidates.iter_mut().find(|candidate| candidate.id == id) {
-            Some(candidate) => candidate.addresses.extend(judged),
-            None => candidates.push(Candidate { id, addresses: judged.collect() }),
+    let mut others = Vec::<(PeerId, Vec<Multiaddr>)>::new();
+    for address in list_current(bootstrap, host.relays()).into_iter().chain(saved.known.into_iter().rev()) {
+        let Some(id) = find_peer(&address).filter(|id| *id != host.peer_id()) else { continue };
+        match others.iter_mut().find(|(other, _)| *other == id) {
+            Some((_, known)) => known.push(address),
+            None => others.push((id, vec![address])),
         }
     }
     let connected: BTreeSet<_> = host.peers().into_iter().map(|peer| peer.id).collect();
-    let is_away = |candidate: &Candidate| candidate.id != host.peer_id() && !connected.contains(&candidate.id);
-    candidates.sort_by_key(is_away);
-    let (reach, mut peers) = choose_discreetly(candidates, first_relays);
-    if state == Reached::Forwarded
-        && let Some(own) = peers.iter_mut().find(|peer| peer.id == host.peer_id())
-    {
-        add_home_address(own, host.addresses());
-    }
-    (reach, peers)
+    others.sort_by_key(|(id, _)| !connected.contains(id));
+    let others = others.iter().filter_map(|(id, known)| Candidate::new(*id, known));
+    let candidates = describe_own(host, &saved.public_addresses).into_iter().chain(others).collect();
+    choose_discreetly(candidates, &saved.first_relays.iter().map(|(_, peer)| *peer).collect())
 }
 
-/// Lists those addresses of this node that work from farthest away.
-pub(super) fn list_own_addresses(host: &Host) -> Vec<Multiaddr> {
-    let own = judge_own(host.addresses(), &host.public_addresses());
-    let farthest = own.iter().map(|(reach, _)| *reach).max();
-    own.into_iter().filter(|(reach, _)| Some(*reach) == farthest).map(|(_, address)| address).collect()
+fn describe_own(host: &Host, earlier: &[Multiaddr]) -> Option<Candidate> {
+    // Otherwise, somebody is here who could tell whether these addresses still work.
+    let earlier = if host.reachability().state == Reached::Local { earlier } else { &[] };
+    let own = host.address_facts().choose_own_for_code(earlier, MAX_ADDRESSES);
+    // They come first, because this node has them only if few friends could dial it.
+    let mut addresses = host.public_circuits();
+    let scope = if addresses.is_empty() { own.as_ref()?.0 } else { Scope::Internet };
+    addresses.extend(own.into_iter().filter(|(own, _)| *own == scope).flat_map(|(_, direct)| direct));
+    Some(Candidate { id: host.peer_id(), scope, addresses })
 }
 
 /// Returns the addresses of bootstrap peers and relays. A relay states its current addresses, so older ones are left out.
@@ -72,15 +72,6 @@ fn list_current(bootstrap: &[Multiaddr], relays: Vec<Multiaddr>) -> Vec<Multiadd
     kept.into_iter().chain(relays).collect()
 }
 
-/// Adds this node's address on the home network. Many routers let nobody at home dial the port that they forward.
-fn add_home_address(own: &mut InvitedPeer, addresses: Vec<Multiaddr>) {
-    let home = judge(addresses).find(|(reach, address)| *reach == Reach::Lan && is_tcp(address));
-    if let Some((_, home)) = home {
-        own.addresses.truncate(MAX_ADDRESSES - 1);
-        own.addresses.push(home);
-    }
-}
-
 /// Leaves out this node's first relays, because they know which paths are its own. It names them only if fewer than two peers would remain.
 fn choose_discreetly(
     mut candidates: Vec<Candidate>,
@@ -89,47 +80,20 @@ fn choose_discreetly(
     let all = choose_peers(candidates.clone());
     candidates.retain(|candidate| !first_relays.contains(&candidate.id));
     let others = choose_peers(candidates);
-    if others.0 == all.0 && others.1.len() >= 2 { others } else { all }
+    if others.0 == all.0 && others.1.iter().any(|peer| peer.id != others.1[0].id) { others } else { all }
 }
 
-/// Chooses the peers reachable from farthest away, and the best addresses of each.
-fn choose_peers(candidates: Vec<Candidate>) -> (Option<Reach>, Vec<InvitedPeer>) {
-    let addresses = candidates.iter().flat_map(|candidate| &candidate.addresses);
-    let Some(farthest) = addresses.map(|(reach, _)| *reach).max() else { return (None, Vec::new()) };
-    let peers = candidates.into_iter().map(|Candidate { id, addresses }| {
-        let mut handy: Vec<Multiaddr> = Vec::new();
-        for (_, address) in addresses.into_iter().filter(|(reach, _)| *reach == farthest) {
-            if !handy.contains(&address) {
-                handy.push(address);
-            }
-        }
-        // TCP passes more firewalls than UDP. A host name survives a move.
-        handy.sort_by_key(|address| (address.iter().any(|part| matches!(part, Protocol::Udp(_))), !is_named(address)));
-        handy.truncate(MAX_ADDRESSES);
-        InvitedPeer { id, addresses: handy }
-    });
-    (Some(farthest), peers.filter(|peer| !peer.addresses.is_empty()).take(MAX_PEERS).collect())
-}
-
-/// Judges from where others reach each address of this node. A router or firewall may block those that are not in `public`.
-fn judge_own(addresses: Vec<Multiaddr>, public: &[Multiaddr]) -> Vec<(Reach, Multiaddr)> {
-    let judged = judge(addresses).map(|(reach, address)| {
-        let is_public = public.contains(&address);
-        (if is_public { reach } else { reach.min(Reach::Lan) }, address)
-    });
-    judged.collect()
-}
-
-/// Judges from its form where each address is reachable. Leaves out unusable and relayed addresses.
-fn judge(addresses: impl IntoIterator<Item = Multiaddr>) -> impl Iterator<Item = (Reach, Multiaddr)> {
-    addresses.into_iter().filter_map(|address| {
-        let reach = Reach::of(&address).filter(|_| !is_circuit(&address))?;
-        Some((reach, without_peer(&address)))
-    })
-}
-
-fn without_peer(address: &Multiaddr) -> Multiaddr {
-    address.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect()
+/// Chooses the peers reachable from farthest away. A peer with more addresses than fit is named again, if there is room.
+fn choose_peers(mut candidates: Vec<Candidate>) -> (Option<Reach>, Vec<InvitedPeer>) {
+    let farthest = candidates.iter().map(|candidate| candidate.scope).max();
+    candidates.retain(|candidate| Some(candidate.scope) == farthest);
+    let list_entries = |round: usize| {
+        candidates.iter().filter_map(move |candidate| {
+            let addresses = candidate.addresses.chunks(MAX_ADDRESSES).nth(round)?;
+            Some(InvitedPeer { id: candidate.id, addresses: addresses.to_vec() })
+        })
+    };
+    (farthest.map(Reach::from_scope), (0..2).flat_map(list_entries).take(MAX_PEERS).collect())
 }
 
 #[cfg(test)]
@@ -137,8 +101,8 @@ mod tests {
     use super::*;
 
     fn candidate(addresses: &[&str]) -> Candidate {
-        let addresses = judge(addresses.iter().map(|address| address.parse().unwrap())).collect();
-        Candidate { id: PeerId::random(), addresses }
+        let known: Vec<_> = addresses.iter().map(|address| address.parse().unwrap()).collect();
+        Candidate::new(PeerId::random(), &known).unwrap()
     }
 
     fn chosen(peer: &InvitedPeer) -> Vec<String> {
@@ -166,27 +130,13 @@ mod tests {
     fn a_node_behind_a_router_names_the_public_peers_that_it_dialled() {
         let own = candidate(&["/ip4/192.168.1.2/tcp/1"]);
         let id = PeerId::random();
-        let relayed = candidate(&[&format!("/ip4/203.0.113.9/tcp/1/p2p/{id}/p2p-circuit")]);
+        let circuit = format!("/ip4/203.0.113.9/tcp/1/p2p/{id}/p2p-circuit").parse().unwrap();
+        assert!(Candidate::new(id, &[circuit]).is_none());
         let public = candidate(&[&format!("/dns4/example.org/tcp/1/p2p/{id}"), "/ip4/203.0.113.9/tcp/1"]);
-        let (reach, peers) = choose_peers(vec![own, relayed, public.clone()]);
+        let (reach, peers) = choose_peers(vec![own, public.clone()]);
         assert_eq!(reach, Some(Reach::Internet));
         assert_eq!(peers.iter().map(|peer| peer.id).collect::<Vec<_>>(), [public.id]);
         assert_eq!(chosen(&peers[0]), ["/dns4/example.org/tcp/1", "/ip4/203.0.113.9/tcp/1"]);
-    }
-
-    #[test]
-    fn an_address_that_a_router_or_firewall_blocks_invites_nobody_from_the_internet() {
-        let addresses = ["/ip4/203.0.113.9/tcp/1", "/ip6/2001:db8::7/tcp/1", "/ip4/127.0.0.1/tcp/1"]
-            .map(|address| address.parse::<Multiaddr>().unwrap());
-        let [v4, v6, _] = addresses.clone();
-        let judge = |public: &[Multiaddr]| {
-            let own = judge_own(addresses.to_vec(), public);
-            own.into_iter().map(|(reach, _)| reach).collect::<Vec<_>>()
-        };
-        assert_eq!(judge(&[v4.clone(), v6.clone()]), [Reach::Internet, Reach::Internet, Reach::Machine]);
-        assert_eq!(judge(&[v4]), [Reach::Internet, Reach::Lan, Reach::Machine]);
-        assert_eq!(judge(&[v6]), [Reach::Lan, Reach::Internet, Reach::Machine]);
-        assert_eq!(judge(&[]), [Reach::Lan, Reach::Lan, Reach::Machine]);
     }
 
     #[test]
@@ -201,12 +151,12 @@ mod tests {
     }
 
     #[test]
-    fn a_node_behind_a_forwarded_port_can_be_reached_from_its_home_too() {
-        let Candidate { id, addresses } = candidate(&["/ip4/203.0.113.9/tcp/1", "/ip4/203.0.113.9/udp/1/quic-v1"]);
-        let mut own = InvitedPeer { id, addresses: addresses.into_iter().map(|(_, address)| address).collect() };
-        let here = ["/ip4/127.0.0.1/tcp/1", "/ip4/192.168.1.2/udp/1/quic-v1", "/ip4/192.168.1.2/tcp/1"];
-        add_home_address(&mut own, here.map(|address| address.parse::<Multiaddr>().unwrap()).into());
-        assert_eq!(chosen(&own), ["/ip4/203.0.113.9/tcp/1", "/ip4/192.168.1.2/tcp/1"]);
+    fn a_peer_with_three_addresses_is_named_twice_in_a_valid_code() {
+        let mut own = candidate(&["/dns4/example.org/tcp/1", "/ip6/2001:db8::7/tcp/1"]);
+        own.addresses.push("/ip4/192.168.1.2/tcp/1".parse().unwrap());
+        own.id = libp2p::identity::Keypair::generate_ed25519().public().to_peer_id();
+        let code = crate::code::JoinCode::new(crate::circle::Network::new("club"), choose_peers(vec![own]).1);
+        assert_eq!(code.to_string().parse::<crate::code::JoinCode>().unwrap().bootstrap().len(), 3);
     }
 
     #[test]
@@ -227,6 +177,6 @@ mod tests {
         let (reach, peers) = choose_peers(vec![own]);
         assert_eq!(reach, Some(Reach::Lan));
         assert_eq!(chosen(&peers[0]), ["/ip4/192.168.1.2/tcp/1", "/ip4/192.168.1.2/udp/1/quic-v1"]);
-        assert_eq!(choose_peers(vec![candidate(&[])]), (None, vec![]));
+        assert_eq!(choose_peers(Vec::new()), (None, vec![]));
     }
 }

@@ -3,12 +3,12 @@
 //! The new computer keeps its own identity. It signs itself a code with the founder's key, as for a further computer of the founder. So
 //! the old computer keeps a peer id of its own, and members of all releases accept the new one.
 
-use libp2p::{Multiaddr, identity::Keypair};
+use libp2p::identity::Keypair;
+use neblo_behaviour::swarm::address_policy::choose_for_recovery;
 use neblo_behaviour::swarm::circle;
 
 use super::peers::choose_invited_peers;
 use super::{Circle, Membership};
-use crate::address::is_named;
 use crate::code::{FounderKey, RecoveryText};
 use crate::{error::Error, host::Host, saved_state::SavedState};
 
@@ -81,10 +81,7 @@ impl Host {
         let Membership { network, bootstrap, .. } = self.membership();
         let (_, peers) = choose_invited_peers(self, &bootstrap, self.copy_saved());
         let friends = peers.into_iter().filter(|peer| peer.id != self.peer_id());
-        // A host name lasts longest. IPv6 would take a whole line.
-        let rank = |address: &Multiaddr| (!is_named(address), address.len());
-        let mut addresses: Vec<_> = friends.filter_map(|peer| peer.addresses.into_iter().min_by_key(rank)).collect();
-        addresses.sort_by_key(rank);
+        let addresses = choose_for_recovery(friends.map(|peer| peer.addresses));
         self.change_circle(|own| {
             let key = own.find_founder_key(self.identity()).and_then(FounderKey::from_keypair);
             let (key, title) = (key.ok_or(Error::NoFounderKey)?, own.title.clone());

@@ -6,7 +6,7 @@ use neblo_behaviour::swarm::address::is_circuit;
 
 use super::state::{Peer, Shared, SwarmState};
 use crate::behaviour::BehaviourEvent;
-use crate::error::list_failures;
+use crate::error::{DialFailure, list_failures};
 
 /// Most remembered nodes on the home network.
 const MAX_NEIGHBOURS: usize = 64;
@@ -15,10 +15,6 @@ const MAX_NEIGHBOURS: usize = 64;
 pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
     let mut state = shared.lock();
     match event {
-        // A circuit address reaches only this node. Newcomers join through the relay itself, which is a member too.
-        SwarmEvent::NewListenAddr { address, .. } if !state.listen.contains(&address) && !is_circuit(&address) => {
-            state.listen.push(address);
-        }
         SwarmEvent::Behaviour(BehaviourEvent::Mdns(mdns::Event::Discovered(found))) => {
             let room = MAX_NEIGHBOURS.saturating_sub(state.neighbours.len());
             state
@@ -30,8 +26,7 @@ pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
                 state.neighbours.remove(&address);
             }
         }
-        SwarmEvent::ExpiredListenAddr { address, .. } => state.listen.retain(|it| *it != address),
-        SwarmEvent::ConnectionEstablished { peer_id, endpoint, num_established, .. } => {
+        SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, num_established, .. } => {
             state.dial_failures.remove(&peer_id);
             if !state.meets {
                 state.connected_at = Some(shared.clock.now());
@@ -43,6 +38,10 @@ pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
             };
             if state.anonymous_addresses.contains(&address) {
                 state.introduce(address.clone().with(Protocol::P2p(peer_id)));
+            }
+            if state.redials.remove(&connection_id).is_some() {
+                state.reunions = state.reunions.wrapping_add(1);
+                state.reunited.extend(address.clone().with_p2p(peer_id).map(|address| (peer_id, address)));
             }
             let known = state.peers.entry(peer_id);
             let connected = known.or_insert_with(|| Peer {
@@ -69,14 +68,17 @@ pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
                 }
             }
         },
-        SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, .. } => {
+        SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, connection_id } => {
+            let guesses = state.redials.remove(&connection_id).unwrap_or_default();
             tracing::debug!(target: "neblo", %peer, %error, "dial failed");
             // Kept to tell the user why a bootstrap peer does not answer. At most 64 peers, because many dials fail.
             if state.dial_failures.len() < 64
                 || state.dial_failures.contains_key(&peer)
                 || state.networks.contains_key(&peer)
             {
-                state.dial_failures.insert(peer, list_failures(&error));
+                let mut failures = list_failures(&error);
+                failures.retain(|failure| failure.address.as_ref().is_none_or(|address| !guesses.contains(address)));
+                replace_failures(state.dial_failures.entry(peer).or_default(), failures);
             }
         }
         SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. })) => {
@@ -94,6 +96,14 @@ pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
         }
         _ => {}
     }
+}
+
+/// Keeps the failures at a peer's own addresses if only its relays were dialled. Those say more about the cause.
+fn replace_failures(kept: &mut Vec<DialFailure>, latest: Vec<DialFailure>) {
+    let is_relayed = |failure: &DialFailure| failure.address.as_ref().is_some_and(is_circuit);
+    let has_only_relays = latest.iter().all(is_relayed);
+    kept.retain(|failure| has_only_relays && !is_relayed(failure));
+    kept.extend(latest);
 }
 
 /// Reads the hash of a network from the name of a protocol.

@@ -9,10 +9,9 @@ use libp2p::Multiaddr;
 use neblo_behaviour::swarm::address::is_circuit;
 use neblo_behaviour::{Failure, Handle, State};
 
-use super::{Host, Request, Shared, circle_watch::watch_circle};
+use super::{Host, Request, Shared, circle_watch::watch_circle, reconnect::keep_reconnecting};
 use crate::address::find_peer;
 use crate::error::Error;
-use crate::name_lookup::look_up_names;
 
 /// Interval between checks for new addresses and peers.
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -85,11 +84,14 @@ impl Host {
         let naming = name_new_peers(self.handle().clone(), shared.clone(), bootstrap.clone());
         tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(naming));
         tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(watch_circle(Arc::downgrade(&self.0))));
+        if self.0.uses_network {
+            tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(keep_reconnecting(Arc::downgrade(&self.0))));
+        }
         let mut pause = FIRST_PAUSE;
         loop {
             let mut targets = self.wait_for_targets().await;
             let knows_nobody = targets.is_empty();
-            targets.extend(look_up_names(self.clock(), bootstrap).await);
+            targets.extend(shared.look_up_names(bootstrap).await);
             if !knows_nobody {
                 // Members dial a newcomer as soon as it joins.
                 self.request(|reply| Request::MakeReachable(targets.clone(), reply)).await;
@@ -151,7 +153,7 @@ impl Host {
     async fn wait_for_another_address(&self, pause: Duration) -> bool {
         let list = || {
             let state = self.0.shared.lock();
-            (state.list_addresses(), state.list_found())
+            (state.list_addresses(), state.list_found(), state.reunions)
         };
         let (until, before) = (self.clock().now() + pause, list());
         while self.clock().now() < until {
@@ -178,7 +180,7 @@ impl Host {
     }
 
     /// Lists the bootstrap peers, the nodes that this one has found, and then remembered members, dialable and recent ones first.
-    fn list_targets(&self) -> Vec<Multiaddr> {
+    pub(super) fn list_targets(&self) -> Vec<Multiaddr> {
         let mut known = self.0.shared.copy_saved().known;
         known.reverse();
         known.sort_by_key(is_circuit);
@@ -208,12 +210,14 @@ async fn name_new_peers(handle: Handle, shared: Arc<Shared>, bootstrap: Vec<Mult
         checks.tick().await;
         let mut found = shared.lock().list_found();
         if shared.lock().list_peers().next().is_none() && clock.elapsed(looked_up) > LONGEST_PAUSE {
-            found.extend(look_up_names(clock, &bootstrap).await);
+            found.extend(shared.look_up_names(&bootstrap).await);
             looked_up = clock.now();
         }
-        if found.iter().all(|address| named.contains(address)) {
+        let reunited = std::mem::take(&mut shared.lock().reunited);
+        if reunited.is_empty() && found.iter().all(|address| named.contains(address)) {
             continue;
         }
+        found.splice(..0, reunited.into_values());
         match handle.add_known_peers(found.clone()).await {
             Ok(()) => named = found,
             Err(Failure::Closed) => return,

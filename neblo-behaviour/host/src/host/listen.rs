@@ -66,7 +66,7 @@ pub(super) async fn listen(
 }
 
 /// Whether another program has a port that the node once had. Windows also keeps changing ranges of ports for itself.
-fn is_taken(error: &str) -> bool {
+pub(super) fn is_taken(error: &str) -> bool {
     matches!(find_error_kind(error), Some(ErrorKind::AddrInUse | ErrorKind::PermissionDenied))
 }
 
@@ -79,7 +79,7 @@ async fn listen_on(
     uses_sockets: bool,
 ) -> Result<Option<u16>, String> {
     // Two addresses of this node may share a port.
-    if uses_sockets && !shared.lock().listen.iter().any(|own| find_port(own) == find_port(&address)) {
+    if uses_sockets && !reach.listening().iter().any(|own| find_port(own) == find_port(&address)) {
         check_free(&address).map_err(|error| error.to_string())?;
     }
     let within = if is_any_v6(&address) { LISTEN_V6_WITHIN } else { LISTEN_WITHIN };
@@ -115,19 +115,19 @@ async fn listen_on(
 
 /// Refuses a TCP port on which another program listens. libp2p dials from its listen port, so it sets `SO_REUSEPORT`.
 /// The system would then let two nodes of one user share the port, and split the connections between them.
-fn check_free(address: &Multiaddr) -> std::io::Result<()> {
+pub(super) fn check_free(address: &Multiaddr) -> std::io::Result<()> {
     let (Some(ip), Some(Protocol::Tcp(port @ 1..))) = (ip(address), address.iter().nth(1)) else { return Ok(()) };
     ports::check_free(SocketAddr::new(ip, port))
 }
 
-fn find_port(address: &Multiaddr) -> Option<u16> {
+pub(super) fn find_port(address: &Multiaddr) -> Option<u16> {
     address.iter().find_map(|part| match part {
         Protocol::Tcp(port) | Protocol::Udp(port) => Some(port),
         _ => None,
     })
 }
 
-fn set_port(address: &Multiaddr, port: u16) -> Multiaddr {
+pub(super) fn set_port(address: &Multiaddr, port: u16) -> Multiaddr {
     let parts = address.iter().map(|part| match part {
         Protocol::Tcp(_) => Protocol::Tcp(port),
         Protocol::Udp(_) => Protocol::Udp(port),

@@ -9,6 +9,7 @@ use neblo_behaviour::Config;
 
 use super::Host;
 use crate::behaviour::{Behaviour, build_behaviour};
+use crate::network_monitor::NetworkMonitor;
 use crate::own_behaviour::{Both, OwnBehaviour};
 use crate::transport::{BoxedTransport, MAX_STREAMS_PER_NEIGHBOUR, build_transport};
 use crate::{builder::Builder, error::Error};
@@ -54,6 +55,12 @@ pub(crate) struct Parts {
 }
 
 pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
+    if builder.interface.is_some() && (builder.uses_mdns || !builder.uses_sockets) {
+        return Err(Error::Transport("neither mDNS nor a program's own transport can be tied to an interface".into()));
+    }
+    if builder.uses_network() {
+        builder.monitor = NetworkMonitor::start(builder.interface.clone(), builder.clock.clone());
+    }
     // The default fits libp2p's transports.
     if builder.uses_sockets && builder.protocol.max_streams_per_neighbour == Config::default().max_streams_per_neighbour
     {
@@ -61,7 +68,8 @@ pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
     }
     let own = builder.transport.take().map(parking_lot::Mutex::into_inner);
     let (own_transport, own_config) = own.map(|own| (own.transport, own.config)).unzip();
-    let (behaviour, circuits) = build_behaviour(builder)?;
+    let (mut behaviour, circuits) = build_behaviour(builder)?;
+    behaviour.neblo.set_network(builder.monitor.snapshot());
     let config = own_config.unwrap_or_else(|| {
         libp2p::swarm::Config::with_tokio_executor()
             .with_idle_connection_timeout(IDLE)

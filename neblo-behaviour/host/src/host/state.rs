@@ -1,17 +1,19 @@
 //! The state that the swarm's task shares with other tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
-use libp2p::{Multiaddr, PeerId};
+use libp2p::{Multiaddr, PeerId, swarm::ConnectionId};
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address::{ip, is_at, is_link_local, is_loopback};
+use neblo_behaviour::swarm::address::is_loopback;
+use neblo_behaviour::swarm::address_policy::Facts;
 use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
 use super::stop::HeldStorage;
+use crate::name_lookup::look_up_names;
+use crate::network_monitor::NetworkMonitor;
 use crate::reachability::Reachability;
 use crate::{
     error::{DialFailure, Error},
@@ -45,13 +47,17 @@ pub struct Peer {
 /// A snapshot of the swarm, readable without waiting for its task.
 #[derive(Debug, Default)]
 pub(super) struct SwarmState {
-    pub(super) listen: Vec<Multiaddr>,
+    pub(super) address_facts: Arc<Facts>,
     /// Addresses at which others dial this node directly.
     pub(super) public_addresses: Vec<Multiaddr>,
     /// Dialable addresses of connected peers that relay.
     pub(super) relays: Vec<Multiaddr>,
-    /// This machine's address on the home network.
-    pub(super) home: Option<Ipv4Addr>,
+    /// Running dials of friends that this node has lost, each with the spare ports that it guesses.
+    pub(super) redials: BTreeMap<ConnectionId, Vec<Multiaddr>>,
+    /// The number of those that have succeeded.
+    pub(super) reunions: u64,
+    /// Their addresses, until the protocol has heard of them.
+    pub(super) reunited: BTreeMap<PeerId, Multiaddr>,
     pub(super) peers: BTreeMap<PeerId, Peer>,
     pub(super) dial_failures: BTreeMap<PeerId, Vec<DialFailure>>,
     /// The network's hash of each peer that this node joins through, once it has told it. Strangers have no entry.
@@ -86,10 +92,7 @@ impl SwarmState {
 
     /// Lists this node's addresses: public ones, then the one on the home network, and loopback last.
     pub(super) fn list_addresses(&self) -> Vec<Multiaddr> {
-        let is_other = |own: &&Multiaddr| !self.public_addresses.contains(own) && !ip(own).is_some_and(is_link_local);
-        let mut others: Vec<_> = self.listen.iter().filter(is_other).cloned().collect();
-        others.sort_by_key(|address| !is_at(address, self.home));
-        let mut addresses = [self.public_addresses.clone(), others].concat();
+        let mut addresses: Vec<_> = self.address_facts.list_usable().into_iter().map(|own| own.address).collect();
         addresses.sort_by_key(is_loopback);
         addresses
     }
@@ -112,12 +115,23 @@ pub(super) struct Shared {
     saved: Mutex<SavedState>,
     /// The swarm's task owns it. So a host that has stopped holds no lock on a folder.
     storage: Weak<HeldStorage>,
+    pub(super) monitor: NetworkMonitor,
     pub(super) clock: Clock,
 }
 
 impl Shared {
-    pub(super) fn new(state: SwarmState, saved: SavedState, storage: Weak<HeldStorage>, clock: Clock) -> Self {
-        Self { state: state.into(), saved: saved.into(), storage, clock }
+    pub(super) fn new(
+        state: SwarmState,
+        saved: SavedState,
+        storage: Weak<HeldStorage>,
+        monitor: NetworkMonitor,
+        clock: Clock,
+    ) -> Self {
+        Self { state: state.into(), saved: saved.into(), storage, monitor, clock }
+    }
+
+    pub(super) async fn look_up_names(&self, addresses: &[Multiaddr]) -> Vec<Multiaddr> {
+        look_up_names(&self.clock, &self.monitor.snapshot(), addresses).await
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, SwarmState> {
@@ -140,23 +154,5 @@ impl Shared {
         if let Some(storage) = self.storage.upgrade().filter(|_| *saved != before) {
             storage.save(&saved);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_home_network_comes_before_those_of_containers() {
-        let parse = |all: &[&str]| all.iter().map(|address| address.parse().unwrap()).collect::<Vec<Multiaddr>>();
-        let state = SwarmState {
-            listen: parse(&["/ip4/127.0.0.1/tcp/1", "/ip4/172.17.0.1/tcp/1", "/ip4/192.168.1.7/tcp/1"]),
-            public_addresses: parse(&["/ip4/203.0.113.7/tcp/1"]),
-            home: Some([192, 168, 1, 7].into()),
-            ..SwarmState::default()
-        };
-        let hosts = state.list_addresses().into_iter().map(|address| ip(&address).unwrap().to_string());
-        assert!(hosts.eq(["203.0.113.7", "192.168.1.7", "172.17.0.1", "127.0.0.1"]));
     }
 }

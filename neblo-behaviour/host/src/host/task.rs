@@ -1,14 +1,20 @@
 //! The task that owns the swarm.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::net::IpAddr;
+use std::num::NonZeroU8;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, swarm::SwarmEvent};
+use neblo_behaviour::swarm::address_policy::with_spare_port;
+use rand::seq::IteratorRandom;
 use tokio::sync::{mpsc, oneshot};
 
+use super::bound_listeners::BoundListener;
 use super::events::record_event;
 use super::state::Shared;
 use crate::address::find_peer;
@@ -23,6 +29,10 @@ const POLL_EVERY: Duration = Duration::from_millis(500);
 const IDLE_POLL_EVERY: Duration = Duration::from_secs(30);
 /// Bytes of frames for one peer that end the idle time, so that the memory budget learns of them. It is more than an idle node sends.
 const BACKLOG: usize = 16 * 1024;
+/// Most friends to dial for one request. They are drawn anew each time.
+const MAX_DIALLED: usize = 16;
+/// Addresses of a lost friend that are dialled at once. Old ones stay silent for 10 s, and must not hold up the others.
+const DIALLED_AT_ONCE: NonZeroU8 = NonZeroU8::new(24).unwrap();
 
 /// A request to the task. It drops the sender when it is done.
 #[derive(Debug)]
@@ -31,6 +41,10 @@ pub(super) enum Request {
     MakeReachable(Vec<Multiaddr>, oneshot::Sender<()>),
     /// Dial each of these addresses once. It need not name its peer.
     Dial(Vec<Multiaddr>, oneshot::Sender<()>),
+    /// The same, but only for members. Somebody who was removed must not learn where this node is now.
+    DialMembers(Vec<Multiaddr>, oneshot::Sender<()>),
+    /// Record where the announced names lead.
+    RecordLookups(Vec<(Multiaddr, Vec<IpAddr>)>, oneshot::Sender<()>),
     /// Close the ports that the router forwards.
     ClosePorts(oneshot::Sender<()>),
     /// Close all connections.
@@ -42,6 +56,7 @@ pub(super) async fn run_swarm(
     mut swarm: Box<dyn AnySwarm>,
     shared: Arc<Shared>,
     mut reach: AddressManager,
+    mut bound_listeners: Vec<BoundListener>,
     mut accounts: PeerAccounts,
     mut requests: mpsc::Receiver<Request>,
     uses_sockets: bool,
@@ -58,7 +73,13 @@ pub(super) async fn run_swarm(
             biased;
             Some(request) = requests.recv() => match request {
                 Request::MakeReachable(peers, reply) => reach.make_reachable(swarm, peers, reply),
-                Request::Dial(addresses, _done) => dial_each(swarm, addresses),
+                Request::Dial(addresses, _done) => dial_each(swarm, &shared, addresses),
+                Request::DialMembers(mut addresses, _done) => {
+                    let node = swarm.behaviour().neblo.node();
+                    addresses.retain(|address| find_peer(address).is_some_and(|peer| node.admits(peer)));
+                    dial_each(swarm, &shared, addresses);
+                }
+                Request::RecordLookups(lookups, _done) => reach.record_lookups(lookups),
                 Request::ClosePorts(reply) => reach.close_ports(reply),
                 Request::Disconnect(reply) => {
                     disconnect_all(swarm);
@@ -81,6 +102,11 @@ pub(super) async fn run_swarm(
             reach.ask_again();
         }
         reach.maintain(swarm);
+        for listener in &mut bound_listeners {
+            if let Err(error) = listener.maintain(swarm, &shared, &shared.monitor.snapshot()) {
+                tracing::debug!(target: "neblo", %error, "cannot listen on the interface yet");
+            }
+        }
         accounts.update(swarm, reach.list_members());
         record_reach(&shared, &mut reach);
         is_idle = !uses_sockets && reach.is_idle() && !has_backlog(swarm);
@@ -104,14 +130,16 @@ fn has_backlog(swarm: &dyn AnySwarm) -> bool {
     swarm.behaviour().neblo.list_queued().any(|(_, bytes)| bytes > BACKLOG)
 }
 
-fn record_reach(shared: &Shared, reach: &mut AddressManager) {
+pub(super) fn record_reach(shared: &Shared, reach: &mut AddressManager) {
     let mut state = shared.lock();
     state.reachability = reach.describe();
     let public = reach.list_public();
     if state.reachability.is_tested && !public.is_empty() && state.public_addresses != public {
         shared.save(|saved| saved.public_addresses.clone_from(&public));
     }
-    (state.public_addresses, state.relays, state.home) = (public, reach.list_relays(), reach.report.home);
+    state.public_addresses = public;
+    state.relays = reach.list_relays();
+    state.address_facts = reach.facts();
     let (relays, answered) = (reach.list_public_relay_addresses(), reach.take_ipfs_hosts());
     if state.public_relays != relays || !answered.is_empty() {
         shared.save(|saved| [&answered, &relays].into_iter().for_each(|hosts| saved.add_ipfs_hosts(hosts)));
@@ -119,16 +147,26 @@ fn record_reach(shared: &Shared, reach: &mut AddressManager) {
     (state.public_relays, state.found) = (relays, reach.list_found());
 }
 
-fn dial_each(swarm: &mut dyn AnySwarm, addresses: Vec<Multiaddr>) {
+fn dial_each(swarm: &mut dyn AnySwarm, shared: &Shared, addresses: Vec<Multiaddr>) {
+    let mut by_peer = BTreeMap::<_, Vec<_>>::new();
     for address in addresses {
-        let dial = match find_peer(&address) {
-            // A dial to the peer's old address may still be waiting.
-            Some(peer) => {
-                DialOpts::peer_id(peer).condition(PeerCondition::Disconnected).addresses(vec![address]).build()
-            }
-            None => address.into(),
-        };
-        let _is_connected = swarm.dial(dial);
+        match find_peer(&address) {
+            Some(peer) => by_peer.entry(peer).or_default().push(address),
+            None => _ = swarm.dial(address.into()),
+        }
+    }
+    for (peer, mut addresses) in by_peer.into_iter().sample(&mut rand::rng(), MAX_DIALLED) {
+        let spares = addresses.iter().filter_map(with_spare_port);
+        let spares: Vec<_> = spares.filter(|spare| !addresses.contains(spare)).collect();
+        addresses.extend_from_slice(&spares);
+        // A dial to the peer's old address may still be waiting.
+        let dial = DialOpts::peer_id(peer).condition(PeerCondition::Disconnected).addresses(addresses);
+        // The peer's machine and the routers may still hold a dead connection from the listener's port.
+        let dial = dial.allocate_new_port().override_dial_concurrency_factor(DIALLED_AT_ONCE).build();
+        let connection = dial.connection_id();
+        if swarm.dial(dial).is_ok() {
+            shared.lock().redials.insert(connection, spares);
+        }
     }
 }
 

@@ -1,9 +1,10 @@
 //! Notices that friends know only an old address of this node.
 
-use libp2p::{Multiaddr, multiaddr::Protocol};
+use libp2p::Multiaddr;
+use neblo_behaviour::swarm::address_policy;
 use serde::{Deserialize, Serialize};
 
-use crate::address::{Reach, is_named};
+use crate::address::Reach;
 
 /// This node's addresses, as its friends know them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,29 +30,20 @@ pub(crate) enum Company {
 impl OwnAddresses {
     /// Records the addresses in a new code. Its friend may come and go before the next review.
     pub(crate) fn record_told(&mut self, now: Vec<Multiaddr>) {
-        if !now.is_empty() && !is_elsewhere(&self.known, &now) {
+        if !now.is_empty() && !address_policy::has_moved(&self.known, &now) {
             self.known = now;
         }
     }
 
     pub(crate) fn review(&self, now: Vec<Multiaddr>, company: Company) -> Self {
-        let has_moved = is_elsewhere(&self.known, &now);
-        let has_sent = !self.sent.is_empty() && !is_elsewhere(&self.sent, &now);
+        let has_moved = address_policy::has_moved(&self.known, &now);
+        let has_sent = !self.sent.is_empty() && !address_policy::has_moved(&self.sent, &now);
         let is_known = company == Company::Enough || company == Company::Some && (has_sent || !has_moved);
         match (is_known || self.known.is_empty()) && !now.is_empty() {
             true => Self { known: now, ..Self::default() },
             false => Self { has_moved, ..self.clone() },
         }
     }
-}
-
-/// Returns whether friends who know the addresses `before` cannot reach a node that has those of `now`.
-fn is_elsewhere(before: &[Multiaddr], now: &[Multiaddr]) -> bool {
-    let is_v4 = |address: &Multiaddr| matches!(address.iter().next(), Some(Protocol::Ip4(_)));
-    // Many friends have no IPv6. And IPv6 addresses change daily, while the IPv4 address stays.
-    let needs_v4 = before.iter().any(is_v4) && now.iter().any(is_v4);
-    let still_works = |address: &Multiaddr| now.contains(address) && (!needs_v4 || is_v4(address) || is_named(address));
-    !now.is_empty() && find_reach(before) == find_reach(now) && !before.iter().any(still_works)
 }
 
 pub(crate) fn find_reach<'a>(addresses: impl IntoIterator<Item = &'a Multiaddr>) -> Option<Reach> {
@@ -84,7 +76,7 @@ mod tests {
             (&[OLD], &[], false),
             (&[], &[NEW], false),
         ] {
-            assert_eq!(is_elsewhere(&parse(before), &parse(now)), has_moved, "{before:?} to {now:?}");
+            assert_eq!(address_policy::has_moved(&parse(before), &parse(now)), has_moved, "{before:?} to {now:?}");
         }
     }
 

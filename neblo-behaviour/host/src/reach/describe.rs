@@ -1,11 +1,11 @@
 //! States how others reach this node, and what would improve that.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
-use neblo_behaviour::swarm::address::{ip, is_public, is_tcp, is_v6, port};
+use neblo_behaviour::swarm::address::{ip, is_tcp, is_v6, port};
 
-use super::{AddressManager, is_public_tcp_v4};
+use super::AddressManager;
 use crate::reachability::{Advice, IpfsState, Reachability, Reached, RouterAnswer, Shortage};
 use crate::router::list_ports;
 
@@ -27,7 +27,9 @@ impl AddressManager {
         };
         let direct = peers(false);
         let far = self.connections.values().any(|connection| connection.network.is_some());
-        let on_host = self.public_addresses.iter().any(|own| self.is_on_host(own));
+        let on_host = self.public_addresses.iter().filter_map(ip).any(|own| self.facts.listens_at(own));
+        let has_callers =
+            self.connections.values().any(|connection| !connection.is_outbound && connection.network.is_some());
         let asks_relay =
             !self.reservations.is_empty() || self.meeting.as_ref().is_some_and(|it| !it.reservations.is_empty());
         let state = match (self.is_public(), relays.len()) {
@@ -39,8 +41,7 @@ impl AddressManager {
             (false, 0) => Reached::Unreachable,
         };
         // If the router changes ports, each peer sees this node at a different one. Routers leave IPv6 ports as they are.
-        let dialled = self.connections.values().filter(|it| it.is_outbound && it.network.is_some());
-        let observed = dialled.filter_map(|it| it.observed.as_ref());
+        let observed = self.facts.observed.iter();
         let over_udp = observed.filter(|address| !is_v6(address) && !is_tcp(address));
         let ports: BTreeSet<_> = over_udp.filter_map(port).map(|port| port.to_string()).collect();
         let (ipfs, cut_off) = (self.describe_meeting(), self.bridges.count_cut_off(self.clock.now()));
@@ -55,9 +56,12 @@ impl AddressManager {
             advice: match state {
                 // Its user has chosen IPFS instead of a port.
                 Reached::Relayed if self.needs_public_relays() && cut_off == 0 => None,
+                Reached::Relayed | Reached::Unreachable | Reached::Local if self.plan.vpn.is_some() => {
+                    Some(Advice::LeaveVpn)
+                }
                 Reached::Relayed | Reached::Unreachable => self.advise(),
                 Reached::Local => self.advise_first_node(),
-                Reached::Public | Reached::Forwarded if !self.was_reached => self.advise_untested(on_host),
+                Reached::Public | Reached::Forwarded if !self.was_reached || !far => self.advise_untested(on_host),
                 _ => None,
             },
             router_v4: self.report.v4.describe(),
@@ -65,9 +69,17 @@ impl AddressManager {
             shortage: self.find_shortage(!relays.is_empty()),
             ipfs,
             cut_off,
-            awaits_address: self.report.v4 == RouterAnswer::Awaited || awaits_reservation,
+            awaits_address: self.awaits_router() || awaits_reservation,
+            has_callers,
+            obstacle: self.plan.obstacle.clone(),
+            vpn: self.plan.vpn.clone(),
+            addresses: self.plan.ranked.clone(),
             relays,
         }
+    }
+
+    fn awaits_router(&self) -> bool {
+        self.report.v4 == RouterAnswer::Awaited || self.report.v6 == RouterAnswer::Awaited && !self.is_public()
     }
 
     fn find_shortage(&self, has_reservation: bool) -> Option<Shortage> {
@@ -90,21 +102,23 @@ impl AddressManager {
         })
     }
 
-    /// Advises the user of a node with a public address that nobody has used yet.
+    /// Advises the user of a node with a public address that nobody uses.
     fn advise_untested(&self, on_host: bool) -> Option<Advice> {
-        match self.find_home().map(IpAddr::from) {
-            Some(home) if !on_host => Some(Advice::CheckForwarding(home, list_ports(&self.listening, Some(home)))),
-            _ => Some(Advice::CheckFirewall(list_ports(&self.listening, Some(self.find_public()?)))),
+        match self.find_home() {
+            Some(home) if !on_host => {
+                Some(Advice::CheckForwarding(home, list_ports(&self.facts.listening, Some(home))))
+            }
+            _ => Some(Advice::CheckFirewall(list_ports(&self.facts.listening, Some(self.find_public()?)))),
         }
     }
 
     /// Advises the user how to make this node dialable.
     fn advise(&self) -> Option<Advice> {
-        let home = self.find_home().map(IpAddr::from);
+        let home = self.find_home();
         // Without a private address, there is no port to forward. Only a firewall can block IPv6.
         let firewalled = self.find_firewalled().or(self.find_public().filter(|_| home.is_none()));
         let host = firewalled.or(home)?;
-        let ports = list_ports(&self.listening, Some(host));
+        let ports = list_ports(&self.facts.listening, Some(host));
         Some(match firewalled {
             Some(_) => Advice::OpenFirewall(ports),
             None if self.report.lacks_public_address() => Advice::GetPublicAddress(ports),
@@ -117,34 +131,33 @@ impl AddressManager {
         if self.report.lacks_public_address() || self.find_firewalled().is_some() {
             return self.advise();
         }
-        let home = self.find_home()?;
-        let tcp = list_ports(&self.listening, Some(home.into())).into_iter().find(|port| port.is_tcp)?;
+        let Some(IpAddr::V4(home)) = self.find_home() else { return self.advise() };
+        let tcp = list_ports(&self.facts.listening, Some(home.into())).into_iter().find(|port| port.is_tcp)?;
         Some(Advice::ForwardAndAnnounce(home, tcp.inside.port()))
     }
 
     fn find_public(&self) -> Option<IpAddr> {
-        self.listening.iter().find(|own| is_public(own)).and_then(ip)
+        self.facts.list_public_listeners().iter().filter_map(ip).min()
     }
 
     /// Finds a public address of this host that a firewall keeps others from dialling.
     fn find_firewalled(&self) -> Option<IpAddr> {
-        self.listening.iter().find(|own| self.firewall.is_closed() && is_public_tcp_v4(own)).and_then(ip)
+        self.plan.firewall_probes.first().filter(|_| self.firewall.is_closed()).and_then(ip)
     }
 
     /// Finds the address to which the router should forward ports.
-    fn find_home(&self) -> Option<Ipv4Addr> {
-        let private = self.listening.iter().filter_map(|own| match ip(own)? {
-            IpAddr::V4(ip) if ip.is_private() => Some(ip),
-            _ => None,
-        });
-        private.min_by_key(|ip| self.report.home != Some(*ip))
+    fn find_home(&self) -> Option<IpAddr> {
+        self.facts.find_forwarding_target()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
     use super::super::Report;
     use super::super::observed::tests::connect;
+    use super::super::tests::listen_on;
     use neblo_behaviour::Clock;
 
     use super::*;
@@ -159,25 +172,19 @@ mod tests {
     #[test]
     fn nobody_is_told_to_forward_a_port_in_a_router_without_a_public_address() {
         let listening = ["/ip4/192.168.1.7/tcp/1", "/ip4/192.168.1.7/udp/2/quic-v1"];
-        let listening = listening.iter().map(|address| address.parse().unwrap()).collect();
-        let mut reach = AddressManager { listening, ..AddressManager::default() };
+        let mut reach = listen_on(&listening);
         let (home, ports) = (Ipv4Addr::new(192, 168, 1, 7), list_both("192.168.1.7"));
         assert_eq!(reach.advise(), Some(Advice::ForwardPorts(home.into(), ports.clone())));
         reach.report = Report::private();
         assert_eq!(reach.advise(), Some(Advice::GetPublicAddress(ports.clone())));
         reach.report = Report::default();
         assert_eq!(reach.advise_first_node(), Some(Advice::ForwardAndAnnounce(home, 1)));
-        // After the machine has moved, its new address comes after those of containers.
-        reach.listening.insert(0, "/ip4/172.17.0.1/tcp/1".parse().unwrap());
-        reach.report.home = Some(home);
-        assert_eq!(reach.advise(), Some(Advice::ForwardPorts(home.into(), ports)));
     }
 
     #[test]
     fn the_user_of_a_firewalled_host_learns_which_ports_to_open() {
         let listening = ["/ip4/172.17.0.1/tcp/1", "/ip4/203.0.113.7/tcp/1", "/ip4/203.0.113.7/udp/2/quic-v1"];
-        let listening = listening.iter().map(|address| address.parse().unwrap()).collect();
-        let mut reach = AddressManager { listening, ..AddressManager::default() };
+        let mut reach = listen_on(&listening);
         (0..2).for_each(|_| reach.firewall.record_test(false, Clock::system().now()));
         for advice in [reach.advise(), reach.advise_first_node()] {
             assert_eq!(advice, Some(Advice::OpenFirewall(list_both("203.0.113.7"))));
@@ -187,8 +194,7 @@ mod tests {
     #[test]
     fn the_user_of_a_host_with_ipv6_alone_learns_which_ports_to_open() {
         let listening = ["/ip6/::1/tcp/1", "/ip6/2001:db8::7/tcp/1", "/ip6/2001:db8::7/udp/2/quic-v1"];
-        let listening = listening.iter().map(|address| address.parse().unwrap()).collect();
-        let reach = AddressManager { listening, ..AddressManager::default() };
+        let reach = listen_on(&listening);
         assert_eq!(reach.advise(), Some(Advice::OpenFirewall(list_both("2001:db8::7"))));
     }
 
@@ -212,11 +218,14 @@ mod tests {
     #[test]
     fn a_public_address_counts_as_tested_once_somebody_has_used_it() {
         let address: libp2p::Multiaddr = "/ip4/203.0.113.7/tcp/1".parse().unwrap();
-        let public_addresses = [address.clone()].into();
-        let mut reach = AddressManager { listening: vec![address], public_addresses, ..AddressManager::default() };
+        let mut reach = listen_on(&[&address.to_string()]);
+        reach.public_addresses.insert(address);
+        connect(&mut reach, 1, "/ip4/203.0.113.7/tcp/1");
         let before = reach.describe();
         assert!(!before.is_tested && matches!(before.advice, Some(Advice::CheckFirewall(ports)) if ports.len() == 1));
         reach.was_reached = true;
         assert_eq!((reach.describe().is_tested, reach.describe().advice), (true, None));
+        reach.connections.clear();
+        assert!(reach.describe().advice.is_some(), "a firewall may have come since");
     }
 }

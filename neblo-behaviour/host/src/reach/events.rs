@@ -1,13 +1,14 @@
 //! Records what the swarm reports about addresses, connections and peers.
 
-use libp2p::core::ConnectedPoint;
+use libp2p::core::{ConnectedPoint, transport::PortUse};
 use libp2p::swarm::{ConnectionId, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, autonat, identify, ping, relay};
 use neblo_behaviour::swarm::Event;
-use neblo_behaviour::swarm::address::{is_circuit, is_public, is_tcp, is_v6, prefix};
+use neblo_behaviour::swarm::address::{ip, is_circuit, prefix};
+use neblo_behaviour::swarm::address_policy::list_relay_addresses;
 
-use super::firewall::Firewall;
-use super::{AddressManager, Connection, is_public_tcp_v4, is_supported};
+use super::reservations::Offer;
+use super::{AddressManager, Connection};
 use crate::behaviour::{BehaviourEvent, find_relay};
 use crate::router::Router;
 use crate::swarm::AnySwarm;
@@ -19,18 +20,15 @@ impl AddressManager {
         match event {
             SwarmEvent::NewListenAddr { listener_id, address } => {
                 if !self.list_reservations().any(|all| all.grant(*listener_id)) && !is_circuit(address) {
-                    self.listening.push(address.clone());
-                    if is_public_tcp_v4(address) {
-                        self.firewall = Firewall::default();
-                        self.test_firewall(swarm);
-                    }
+                    self.add_address(address);
                 }
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 self.leave_ipfs_hosts(swarm, address);
                 self.remove_address(address);
             }
-            SwarmEvent::ListenerClosed { listener_id, reason, .. } => {
+            SwarmEvent::ListenerClosed { listener_id, reason, addresses } => {
+                addresses.iter().for_each(|address| self.remove_address(address));
                 // The transports wrap the relay's answer in types that nobody can name.
                 let is_full = format!("{reason:?}").contains("ResourceLimitExceeded");
                 self.list_reservations().for_each(|all| all.on_closed(*listener_id, is_full, now));
@@ -39,18 +37,18 @@ impl AddressManager {
             SwarmEvent::ExternalAddrConfirmed { address } if !is_circuit(address) => {
                 // The swarm advertises it from now on.
                 self.public_addresses.insert(address.clone());
-                self.external.add_tested(address.clone());
+                self.facts.evidence.add_tested(address.clone());
             }
             SwarmEvent::Behaviour(BehaviourEvent::Autonat(autonat::v2::client::Event {
                 tested_addr, result, ..
             })) => {
                 self.was_reached |= result.is_ok();
-                if is_public_tcp_v4(tested_addr) && self.listening.contains(tested_addr) {
+                if self.plan.firewall_probes.contains(tested_addr) {
                     self.firewall.record_test(result.is_ok(), now);
                 }
             }
             SwarmEvent::IncomingConnection { local_addr, send_back_addr, .. }
-                if self.firewall.is_closed() && is_public_tcp_v4(local_addr) =>
+                if self.firewall.is_closed() && self.plan.firewall_probes.contains(local_addr) =>
             {
                 let network = prefix(send_back_addr);
                 if network.is_some() && network != prefix(local_addr) {
@@ -62,7 +60,7 @@ impl AddressManager {
             }
             SwarmEvent::ExternalAddrExpired { address } => {
                 self.public_addresses.remove(address);
-                self.external.expire(address);
+                self.facts.evidence.expire(address);
             }
             SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
                 self.on_connected(swarm, *peer_id, *connection_id, endpoint);
@@ -103,18 +101,22 @@ impl AddressManager {
         true
     }
 
+    fn add_address(&mut self, address: &Multiaddr) {
+        if !self.facts.listening.contains(address) {
+            self.facts.listening.push(address.clone());
+            self.monitor.refresh();
+        }
+    }
+
     /// Removes an address that this host no longer has.
     pub(super) fn remove_address(&mut self, address: &Multiaddr) {
-        if self.listening.contains(address) {
+        if self.facts.listening.contains(address) {
+            self.monitor.refresh();
             // Another home network may use the same addresses.
             self.router.iter().for_each(Router::ask_again);
         }
-        self.listening.retain(|own| own != address);
-        self.external.remove(address);
-        if !self.listening.iter().any(is_public_tcp_v4) {
-            // The machine has moved behind a router, so there is nothing left to test.
-            self.firewall = Firewall::default();
-        }
+        self.facts.listening.retain(|own| own != address);
+        self.facts.evidence.expire(address);
     }
 
     pub(super) fn on_connected(
@@ -124,13 +126,14 @@ impl AddressManager {
         connection: ConnectionId,
         endpoint: &ConnectedPoint,
     ) {
-        let network = prefix(endpoint.get_remote_address());
+        let remote = self.resolved_names.resolve(endpoint.get_remote_address());
+        let network = prefix(&remote);
         let is_stranger = self.connections.values().all(|connection| connection.peer != peer);
         let (is_circuit, is_outbound) = (endpoint.is_relayed(), endpoint.is_dialer());
-        if let ConnectedPoint::Listener { send_back_addr, .. } = endpoint
+        if let ConnectedPoint::Listener { local_addr, send_back_addr } = endpoint
             && is_stranger
         {
-            self.on_stranger(send_back_addr);
+            self.facts.record_arrival(local_addr, send_back_addr);
             self.was_reached |= !is_circuit && network.is_some();
         }
         if is_outbound && network.is_some() {
@@ -140,7 +143,18 @@ impl AddressManager {
         if is_limited_relay {
             swarm.behaviour_mut().neblo.spare_circuit(&peer, connection);
         }
-        let connected = Connection { peer, is_circuit, is_limited_relay, is_outbound, network, observed: None, since };
+        let connected = Connection {
+            peer,
+            is_circuit,
+            is_limited_relay,
+            is_outbound,
+            uses_listen_port: matches!(endpoint, ConnectedPoint::Dialer { port_use: PortUse::Reuse, .. }),
+            remote: ip(&remote),
+            is_identified: false,
+            network,
+            observed: None,
+            since,
+        };
         self.connections.insert(connection, connected);
     }
 
@@ -155,19 +169,6 @@ impl AddressManager {
         if self.connections.values().all(|other| other.peer != *peer) {
             self.relay_clients.remove(peer);
             self.meeting.iter_mut().for_each(|meeting| meeting.on_disconnected(peer));
-        }
-    }
-
-    /// Handles a stranger's connection. If it came over IPv6 from another network, no router blocks incoming connections.
-    fn on_stranger(&mut self, from: &Multiaddr) {
-        let network = prefix(from);
-        if network.is_none() || !is_v6(from) {
-            return;
-        }
-        let is_reached =
-            |own: &&Multiaddr| is_public(own) && is_v6(own) && is_tcp(own) == is_tcp(from) && prefix(own) != network;
-        for own in self.listening.iter().filter(is_reached) {
-            self.external.add_given(own.clone());
         }
     }
 
@@ -188,10 +189,12 @@ impl AddressManager {
 
     fn on_identified(&mut self, peer: PeerId, connection: ConnectionId, info: &identify::Info) {
         let Some(connection) = self.connections.get_mut(&connection).filter(|it| !it.is_circuit) else { return };
-        connection.observed = Some(info.observed_addr.clone());
-        // Hosts of IPFS also listen on transports that this node lacks.
-        let dialable = info.listen_addrs.iter().filter(|address| is_public(address) && is_supported(address));
-        let addresses: Vec<_> = dialable.take(8).cloned().collect();
+        // libp2p repeats the first observation with each later answer.
+        if !std::mem::replace(&mut connection.is_identified, true) || connection.observed.is_some() {
+            connection.observed = Some(info.observed_addr.clone());
+        }
+        let connected_at = connection.remote;
+        let addresses = list_relay_addresses(&info.listen_addrs);
         let (relays, is_ipfs_host) = (info.protocols.contains(&relay::HOP_PROTOCOL_NAME), self.is_ipfs_host(&peer));
         if relays && addresses.is_empty() && !is_ipfs_host {
             self.bridges.offers.insert(peer);
@@ -203,7 +206,7 @@ impl AddressManager {
             _ => &mut self.reservations,
         };
         if relays && !addresses.is_empty() {
-            reservations.add_offer(peer, addresses);
+            reservations.add_offer(peer, Offer { addresses, connected_at });
         } else {
             reservations.remove_offer(&peer);
         }

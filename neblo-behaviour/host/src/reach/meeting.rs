@@ -14,10 +14,11 @@ use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::Clock;
 use neblo_behaviour::protocol::backoff::Backoff;
-use neblo_behaviour::swarm::address::{has_public_host, is_public, is_tcp};
+use neblo_behaviour::swarm::address::is_tcp;
+use neblo_behaviour::swarm::address_policy::{judge_stranger, list_relay_addresses};
 
 use self::note::Note;
-use super::{is_supported, reservations::Reservations};
+use super::reservations::Reservations;
 use crate::behaviour::Dht;
 use crate::swarm::AnySwarm;
 
@@ -193,7 +194,7 @@ impl Meeting {
     /// Records where a peer that speaks NEBLO says it is. Notes of nodes that are off thus never reach the protocol.
     pub(super) fn record_member(&mut self, peer: PeerId, stated: &[Multiaddr]) {
         if self.dialled.contains(&peer) && self.found.len() < MAX_DIALLED {
-            let usable = stated.iter().filter(|address| has_public_host(address)).take(MAX_ADDRESSES);
+            let usable = stated.iter().filter(|address| judge_stranger(address).is_ok()).take(MAX_ADDRESSES);
             self.found.insert(peer, usable.filter_map(|address| address.clone().with_p2p(peer).ok()).collect());
         }
     }
@@ -213,9 +214,9 @@ fn list_connected_hosts(dht: &mut Dht) -> Vec<Multiaddr> {
     let mut hosts = Vec::new();
     for bucket in dht.kbuckets() {
         for entry in bucket.iter().filter(|entry| entry.status == kad::NodeStatus::Connected) {
-            let usable = entry.node.value.iter().filter(|address| is_public(address) && is_supported(address));
+            let usable = list_relay_addresses(entry.node.value.iter()).into_iter();
             let best = usable.min_by_key(|address| !is_tcp(address));
-            hosts.extend(best.and_then(|address| address.clone().with_p2p(*entry.node.key.preimage()).ok()));
+            hosts.extend(best.and_then(|address| address.with_p2p(*entry.node.key.preimage()).ok()));
         }
     }
     hosts.truncate(MAX_REMEMBERED);

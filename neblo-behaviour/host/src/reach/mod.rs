@@ -8,7 +8,8 @@
 //! | a node | in |
 //! |---|---|
 //! | records what its swarm reports | `events` |
-//! | finds the addresses at which others dial it | `external`, `firewall` |
+//! | asks the address policy what its facts mean | `plan` |
+//! | tests whether its own firewall lets others in | `firewall` |
 //! | reserves slots at relays if nobody can dial it | `reservations` |
 //! | relays only for members, and fairly | `relay_clients` |
 //! | meets its friends through IPFS if nobody can be dialled | `meeting`, `public_relays`, `bridges` |
@@ -21,10 +22,10 @@
 mod bridges;
 mod describe;
 mod events;
-mod external;
 mod firewall;
 mod meeting;
 mod observed;
+mod plan;
 mod public_relays;
 mod relay_clients;
 mod reservations;
@@ -32,33 +33,31 @@ mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ConnectionId;
-use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
+use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::{Multiaddr, PeerId};
-use neblo_behaviour::swarm::address::{ip, is_public, is_tcp, is_v6};
+use neblo_behaviour::swarm::address::ip;
+use neblo_behaviour::swarm::address_policy::{Evidence, Facts, serves_version};
 use neblo_behaviour::{Clock, protocol::prefix::Prefix};
-use rand::seq::IndexedRandom;
 use tokio::sync::oneshot;
 
 use self::bridges::Bridges;
-use self::external::ExternalAddresses;
 use self::firewall::Firewall;
+use self::meeting::Meeting;
+use self::plan::Plan;
 use self::relay_clients::RelayClients;
-use self::reservations::{Need, Over, Reservations};
+use self::reservations::Reservations;
 use self::waiting::Callers;
-use crate::address::can_listen;
+use crate::builder::Builder;
+use crate::name_lookup::ResolvedNames;
+use crate::network_monitor::NetworkMonitor;
 use crate::router::{Report, Router};
 use crate::swarm::AnySwarm;
 
-pub(crate) use self::meeting::Meeting;
-
-/// Reservations of a node that others cannot dial, as in go-libp2p.
-const RELAYS: usize = 2;
-/// IPv6 addresses that a node advertises, each for TCP and QUIC.
-const MAX_V6: usize = 2;
 /// Time for both sides to move their frames from a circuit to a new direct connection.
 const CIRCUIT_KEPT: Duration = Duration::from_secs(15);
 /// The same at a public relay, which allows a node only 16 circuits. Frames move within 5 s.
@@ -74,6 +73,12 @@ struct Connection {
     is_limited_relay: bool,
     /// Whether this node dialled the peer.
     is_outbound: bool,
+    /// Whether it has dialled from a listener's port.
+    uses_listen_port: bool,
+    /// The other end of a direct connection.
+    remote: Option<IpAddr>,
+    /// Whether the peer has answered identify.
+    is_identified: bool,
     /// The peer's network, if it is on the internet, outside this machine and home network.
     network: Option<Prefix>,
     /// This node's address as the peer sees it.
@@ -92,19 +97,20 @@ pub(crate) struct AddressManager {
     /// Number of reservations at this node's relay.
     max_reservations: usize,
     relay_clients: RelayClients,
-    /// Addresses of this host, the latest last.
-    listening: Vec<Multiaddr>,
-    external: ExternalAddresses,
+    monitor: NetworkMonitor,
+    resolved_names: ResolvedNames,
+    facts: Facts,
+    plan: Plan,
     firewall: Firewall,
-    /// Addresses that the user announces.
-    announced_addresses: BTreeSet<Multiaddr>,
     /// Addresses at which others dial this node directly. It advertises them.
     public_addresses: BTreeSet<Multiaddr>,
     /// The same and those at relays, as connected peers know them.
     stated_addresses: BTreeSet<Multiaddr>,
     router: Option<Router>,
     /// The router's answers.
-    pub(crate) report: Report,
+    report: Report,
+    /// Whether a peer on the internet is connected.
+    is_online: bool,
     /// Whether this node has ever reached the internet.
     was_online: bool,
     /// Whether anybody from another network has ever reached this node directly.
@@ -117,12 +123,42 @@ pub(crate) struct AddressManager {
 }
 
 impl AddressManager {
-    pub(crate) fn new(relays: bool, router: Option<Router>, meeting: Option<Meeting>, clock: Clock) -> Self {
-        Self { relays, router, meeting, clock, ..Self::default() }
+    pub(crate) fn new(builder: &Builder) -> Self {
+        let clock = &builder.clock;
+        let meet = |hosts: &Vec<Multiaddr>| {
+            Meeting::new(&builder.protocol.network, [&hosts[..], &builder.saved.ipfs_hosts].concat(), clock.clone())
+        };
+        let mut facts = Facts::default();
+        facts.network = builder.monitor.snapshot();
+        facts.announced.clone_from(&builder.announce);
+        Self {
+            relays: builder.relays,
+            router: builder.uses_network().then(|| Router::start(&builder.identity, clock.clone())),
+            meeting: builder.ipfs.as_ref().map(meet),
+            monitor: builder.monitor.clone(),
+            resolved_names: builder.resolved_names.clone(),
+            facts,
+            clock: clock.clone(),
+            ..Self::default()
+        }
     }
 
-    /// Asks the router and the DHT again, because this machine has been away.
+    /// Returns the facts behind the present decisions.
+    pub(crate) fn facts(&self) -> Arc<Facts> {
+        self.plan.facts.clone()
+    }
+
+    pub(crate) fn listening(&self) -> &[Multiaddr] {
+        &self.facts.listening
+    }
+
+    pub(crate) fn record_lookups(&mut self, lookups: Vec<(Multiaddr, Vec<IpAddr>)>) {
+        self.facts.lookups = lookups;
+    }
+
+    /// Asks the system, the router and the DHT again, because the network may have changed.
     pub(crate) fn ask_again(&mut self) {
+        self.monitor.refresh();
         self.router.iter().for_each(Router::ask_again);
         self.meeting.iter_mut().for_each(Meeting::search_soon);
     }
@@ -137,15 +173,6 @@ impl AddressManager {
     /// Returns the reservations at members, and those at public relays.
     fn list_reservations(&mut self) -> impl Iterator<Item = &mut Reservations> {
         [&mut self.reservations].into_iter().chain(self.meeting.as_mut().map(|meeting| &mut meeting.reservations))
-    }
-
-    /// Advertises an address at which others reach this node, as configured by its user.
-    pub(crate) fn announce(&mut self, swarm: &mut dyn AnySwarm, address: Multiaddr) {
-        self.announced_addresses.insert(address.clone());
-        self.external.add_given(address.clone());
-        if self.public_addresses.insert(address.clone()) {
-            swarm.add_external_address(address);
-        }
     }
 
     /// Connects to some of `peers`. Answers once others can reach this node, or if it needs no relay for that.
@@ -175,12 +202,7 @@ impl AddressManager {
     }
 
     fn is_public_over_v4(&self) -> bool {
-        !self.public_addresses.iter().all(is_v6)
-    }
-
-    /// Whether this host itself has the address. Otherwise it belongs to a router that forwards ports.
-    fn is_on_host(&self, own: &Multiaddr) -> bool {
-        self.listening.iter().any(|here| ip(here) == ip(own))
+        self.public_addresses.iter().any(|own| serves_version(own, false))
     }
 
     fn has_direct(&self, peer: &PeerId) -> bool {
@@ -190,16 +212,19 @@ impl AddressManager {
     /// Turns this node's relay on or off, reserves slots at others, closes unused circuits, and answers callers.
     pub(crate) fn maintain(&mut self, swarm: &mut dyn AnySwarm) {
         let now = self.clock.now();
+        self.read_network(swarm);
+        self.read_connections();
         self.read_router();
+        self.update_plan(swarm);
         if self.firewall.take_due_test(now) {
             self.test_firewall(swarm);
         }
         self.advertise(swarm);
         self.serve(swarm);
-        let need = self.find_need();
+        let need = self.plan.relay_need;
         self.leave_dead_relays(swarm);
         self.reservations.maintain(swarm, need, now);
-        self.meet(swarm, need.over, now);
+        self.meet(swarm, now);
         for stranger in self.relay_clients.take_strangers(now, |peer| swarm.behaviour().neblo.node().admits(peer)) {
             swarm.disconnect(stranger);
         }
@@ -211,15 +236,67 @@ impl AddressManager {
         self.callers.answer(need.relays == 0 || has_reservation, awaits_relay, now);
     }
 
-    /// Tells the router's task where this node listens, and takes its latest answers.
+    /// Takes the latest interfaces and routes, and forgets what held only for the former ones.
+    fn read_network(&mut self, swarm: &mut dyn AnySwarm) {
+        let network = self.monitor.snapshot();
+        if Arc::ptr_eq(&network, &self.facts.network) {
+            return;
+        }
+        let before = std::mem::replace(&mut self.facts.network, network.clone());
+        let needs_reset = network.needs_reset_after(&before);
+        if needs_reset || network.choose_source(false) != before.choose_source(false) {
+            // A QUIC connection survives a move, but its peer does not say where it sees this node now.
+            self.connections.values_mut().for_each(|connection| connection.observed = None);
+        }
+        if needs_reset {
+            self.facts.evidence = Evidence::default();
+            self.report = Report::default();
+            swarm.behaviour_mut().autonat.restart([].into_iter());
+            swarm.list_connected().into_iter().for_each(|peer| swarm.disconnect(peer));
+        }
+        swarm.behaviour_mut().neblo.set_network(network);
+    }
+
+    /// Records where peers see this node. Losing the last peer on the internet is a reason to look again.
+    fn read_connections(&mut self) {
+        let votes = self.connections.values().filter_map(|connection| match ip(connection.observed_outside()?)? {
+            IpAddr::V4(seen) => Some((connection.network, seen)),
+            IpAddr::V6(_) => None,
+        });
+        let votes: BTreeSet<_> = votes.collect();
+        self.facts.evidence.count_votes(votes.into_iter().map(|(_, seen)| seen));
+        let from_listeners = self.connections.values().rev().filter(|connection| connection.uses_listen_port);
+        self.facts.observed = from_listeners.filter_map(Connection::observed_outside).cloned().collect();
+        let is_online = self.connections.values().any(|connection| connection.network.is_some());
+        self.router.iter().for_each(|router| router.set_cut_off(!is_online));
+        if std::mem::replace(&mut self.is_online, is_online) && !is_online {
+            self.monitor.refresh();
+            self.router.iter().for_each(Router::ask_again);
+        }
+    }
+
+    /// Takes the router's latest answers.
     fn read_router(&mut self) {
-        let Some(router) = &mut self.router else { return };
-        router.set_listening(&self.listening);
-        let Some(report) = router.take_report() else { return };
+        let report = self.router.as_ref().map(|router| router.read_report(&self.facts));
+        let Some(report) = report.filter(|report| *report != self.report) else { return };
         let forwarded = report.list_forwarded();
-        self.report.list_forwarded().difference(&forwarded).for_each(|lost| self.external.expire(lost));
-        forwarded.into_iter().for_each(|address| self.external.add_forwarded(address));
+        self.report.list_forwarded().difference(&forwarded).for_each(|lost| self.facts.evidence.expire(lost));
+        forwarded.into_iter().for_each(|address| self.facts.evidence.add_forwarded(address));
         self.report = report;
+    }
+
+    /// Asks the address policy again if a fact has changed.
+    fn update_plan(&mut self, swarm: &mut dyn AnySwarm) {
+        self.facts.is_firewalled = self.firewall.is_closed();
+        if self.facts == *self.plan.facts {
+            return;
+        }
+        let before = std::mem::replace(&mut self.plan, Plan::new(&self.facts));
+        self.router.iter().for_each(|router| router.request_mappings(&self.facts));
+        if self.plan.firewall_probes != before.firewall_probes {
+            self.firewall = Firewall::default();
+            self.test_firewall(swarm);
+        }
     }
 
     /// Gives up relays that NEBLO has declared dead.
@@ -237,41 +314,14 @@ impl AddressManager {
 
     /// Asks another node to dial this host's public IPv4 addresses.
     fn test_firewall(&self, swarm: &mut dyn AnySwarm) {
-        let addresses = self.listening.iter().filter(|own| is_public_tcp_v4(own));
-        swarm.behaviour_mut().autonat.restart(addresses);
+        swarm.behaviour_mut().autonat.restart(self.plan.firewall_probes.iter());
         // Relays are dialable, so they answer. The test needs a new connection to one.
-        let mut relays = self.list_dialable();
-        relays.retain(is_public_tcp_v4);
-        if let Some(mut relay) = relays.choose(&mut rand::rng()).cloned()
-            && let Some(Protocol::P2p(peer)) = relay.pop()
-        {
-            let dial = DialOpts::peer_id(peer).condition(PeerCondition::Always).addresses(vec![relay]);
-            // If it fails, the next test may succeed.
-            let _no_dial = swarm.dial(dial.build());
-        }
-    }
-
-    /// Returns this host's addresses that count as dialable before anybody has tested them.
-    ///
-    /// A host with a public IPv4 address is not behind a home router. With IPv6 alone it may be, and the router may block
-    /// incoming connections.
-    fn list_presumed(&self) -> BTreeSet<Multiaddr> {
-        let public = self.listening.iter().filter(|own| is_public(own) && !self.firewall.is_closed());
-        let public: BTreeSet<_> = public.cloned().collect();
-        if public.iter().all(is_v6) { BTreeSet::new() } else { public }
+        self.ask_relay(swarm, true);
     }
 
     /// Advertises the addresses that work, and no others.
     fn advertise(&mut self, swarm: &mut dyn AnySwarm) {
-        // Strangers could connect to this node only to lie to it.
-        let dialled = self.connections.values().filter(|it| it.is_outbound && !it.is_circuit);
-        let seen = dialled.filter_map(|it| match (it.network?, ip(it.observed.as_ref()?)?) {
-            (network, IpAddr::V4(ip)) => Some((network, ip)),
-            _ => None,
-        });
-        let seen: BTreeSet<_> = seen.collect();
-        self.external.count_votes(seen.into_iter().map(|(_, ip)| ip));
-        let working = self.leave_out_old_v6(&self.external.list() | &self.list_presumed());
+        let working = self.plan.external.clone();
         self.public_addresses.difference(&working).for_each(|address| swarm.remove_external_address(address));
         working.difference(&self.public_addresses).for_each(|address| swarm.add_external_address(address.clone()));
         self.public_addresses = working;
@@ -284,25 +334,10 @@ impl AddressManager {
         }
     }
 
-    /// Leaves out old IPv6 addresses. Many hosts get another one each day and keep the last ones for a week, but a node
-    /// can advertise only eight.
-    fn leave_out_old_v6(&self, mut addresses: BTreeSet<Multiaddr>) -> BTreeSet<Multiaddr> {
-        let mut latest = Vec::new();
-        for own in self.listening.iter().rev().filter(|own| is_v6(own)).map(ip) {
-            if latest.len() < MAX_V6 && !latest.contains(&own) && addresses.iter().any(|address| ip(address) == own) {
-                latest.push(own);
-            }
-        }
-        addresses.retain(|address| {
-            !is_v6(address) || latest.contains(&ip(address)) || self.announced_addresses.contains(address)
-        });
-        addresses
-    }
-
     /// Relays for others, and tells them whether they are dialable, while others can dial this node.
     fn serve(&mut self, swarm: &mut dyn AnySwarm) {
         let behaviour = swarm.behaviour_mut();
-        behaviour.dial_back.serves = self.is_public();
+        behaviour.dial_back.serves = self.plan.can_relay;
         behaviour.relay.turn(self.relays_for_others());
         self.max_reservations = behaviour.relay.max_reservations;
         let connected = self.connections.values().filter(|it| !it.is_circuit).map(|it| (it.peer, it.network));
@@ -311,30 +346,7 @@ impl AddressManager {
 
     /// Where friends meet through IPFS, any node may be a bridge.
     fn relays_for_others(&self) -> bool {
-        self.relays && (self.is_public() || self.meeting.is_some())
-    }
-
-    /// Returns the relays that this node needs: two if nobody can dial it, and one if only hosts with IPv4 can, or only those
-    /// with IPv6.
-    ///
-    /// A node behind a router needs one even if the router forwards a port. Routers forget ports, and many let nobody at home
-    /// dial them.
-    fn find_need(&self) -> Need {
-        let has = |v6: bool| self.public_addresses.iter().any(|own| ip(own).is_none_or(|ip| ip.is_ipv6() == v6));
-        let is_v4 = |address: &Multiaddr| match ip(address) {
-            Some(IpAddr::V4(ip)) => !ip.is_loopback() && !ip.is_link_local(),
-            _ => false,
-        };
-        let is_forwarded = !self.public_addresses.iter().any(|own| !is_v6(own) && self.is_on_host(own));
-        match (has(false), has(true)) {
-            (true, true) => Need { relays: usize::from(is_forwarded), over: Over::Any },
-            (true, false) if is_forwarded => Need { relays: RELAYS, over: Over::Each },
-            (true, false) => Need { relays: 1, over: Over::V6 },
-            (false, true) => Need { relays: 1, over: Over::V4 },
-            (false, false) if self.listening.iter().any(is_v4) => Need { relays: RELAYS, over: Over::Any },
-            // Without IPv4, hosts like this one need a relay over IPv6.
-            (false, false) => Need { relays: RELAYS, over: Over::Each },
-        }
+        self.relays && (self.plan.can_relay || self.meeting.is_some())
     }
 
     /// Closes unused circuits to peers that have had a better connection for a while.
@@ -396,16 +408,6 @@ impl AddressManager {
     pub(crate) fn list_public(&self) -> Vec<Multiaddr> {
         self.public_addresses.iter().cloned().collect()
     }
-}
-
-/// Whether this node has a transport for an address. A peer id may follow it.
-fn is_supported(address: &Multiaddr) -> bool {
-    can_listen(&address.iter().take_while(|part| !matches!(part, Protocol::P2p(_))).collect())
-}
-
-/// Whether the firewall test uses this address. It ignores UDP, because many networks drop it.
-fn is_public_tcp_v4(address: &Multiaddr) -> bool {
-    is_public(address) && is_tcp(address) && !is_v6(address)
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
-use neblo_behaviour::swarm::address::{ip, is_loopback, is_public, is_tcp, is_v6};
+use neblo_behaviour::swarm::address::is_tcp;
+use neblo_behaviour::swarm::address_policy::serves_version;
 use rand::seq::IndexedRandom;
 
 use super::{AddressManager, Connection};
@@ -13,12 +14,10 @@ use crate::swarm::AnySwarm;
 
 /// Time for a relay to say where it sees this node. It takes two round trips over QUIC, and five over TCP.
 const LEARN_WITHIN: Duration = Duration::from_secs(1);
-/// Most addresses to name. libp2p dials eight at once.
-const MAX_NAMED: usize = 8;
 
 impl Connection {
     /// This node's address as a public peer sees it. Strangers could connect to this node only to lie to it.
-    fn observed_outside(&self) -> Option<&Multiaddr> {
+    pub(super) fn observed_outside(&self) -> Option<&Multiaddr> {
         self.observed.as_ref().filter(|_| self.is_outbound && !self.is_circuit && self.network.is_some())
     }
 }
@@ -31,7 +30,7 @@ impl AddressManager {
             return;
         }
         let unknown: Vec<_> =
-            [true, false].into_iter().filter(|over_tcp| !self.knows_observed_address(*over_tcp)).collect();
+            [true, false].into_iter().filter(|over_tcp| self.facts.lacks_observation(*over_tcp)).collect();
         let is_first = self.learns_since.is_none();
         let since = *self.learns_since.get_or_insert(now);
         if is_first {
@@ -43,49 +42,19 @@ impl AddressManager {
             return;
         }
         self.learns_since = None;
-        let candidates = self.list_candidates();
+        let candidates = self.facts.choose_punched();
         swarm.behaviour_mut().dcutr.inner.punch(&candidates, now);
     }
 
-    /// Whether this node knows where others see it over TCP, or over QUIC. True if it does not use that.
-    fn knows_observed_address(&self, over_tcp: bool) -> bool {
-        let is_used = |own: &Multiaddr| is_tcp(own) == over_tcp && !is_v6(own) && !is_loopback(own);
-        let observed = self.connections.values().filter_map(Connection::observed_outside);
-        self.is_public_over_v4() || !self.listening.iter().any(is_used) || observed.into_iter().any(is_used)
-    }
-
     /// Opens another connection to a relay, over TCP or QUIC. The relay then says where it sees this node.
-    fn ask_relay(&self, swarm: &mut dyn AnySwarm, over_tcp: bool) -> bool {
-        let relays = self.list_dialable().into_iter().filter(|relay| is_tcp(relay) == over_tcp && !is_v6(relay));
+    pub(super) fn ask_relay(&self, swarm: &mut dyn AnySwarm, over_tcp: bool) -> bool {
+        let relays =
+            self.list_dialable().into_iter().filter(|relay| is_tcp(relay) == over_tcp && serves_version(relay, false));
         let relays: Vec<_> = relays.collect();
         let Some(mut relay) = relays.choose(&mut rand::rng()).cloned() else { return false };
         let Some(Protocol::P2p(peer)) = relay.pop() else { return false };
         let dial = DialOpts::peer_id(peer).condition(PeerCondition::Always).addresses(vec![relay]);
         swarm.dial(dial.build()).is_ok()
-    }
-
-    /// Lists the addresses at which others may see this node, the most likely ones first.
-    fn list_candidates(&self) -> Vec<Multiaddr> {
-        let mut candidates: Vec<_> = self.public_addresses.iter().cloned().collect();
-        let observed = self.connections.values().rev().filter_map(Connection::observed_outside);
-        let (tcp, quic): (Vec<_>, Vec<_>) = observed.filter(|seen| !is_v6(seen)).cloned().partition(is_tcp);
-        candidates.extend(quic.first().into_iter().chain(tcp.first()).cloned());
-        // No router changes IPv6 addresses. Its firewall may need the hole all the same.
-        let v6 = self.listening.iter().filter(|own| is_v6(own) && is_public(own)).cloned().collect();
-        candidates.extend(self.leave_out_old_v6(v6));
-        // The connection may have used a port of its own. Most routers keep the ports of the nodes behind them.
-        for seen in quic.first().into_iter().chain(tcp.first()) {
-            let own = self.listening.iter().find(|own| is_tcp(own) == is_tcp(seen) && !is_v6(own) && !is_loopback(own));
-            candidates.extend(own.and_then(|own| own.replace(0, |_| ip(seen).map(Protocol::from))));
-        }
-        candidates.extend(quic.into_iter().skip(1).chain(tcp.into_iter().skip(1)));
-        let mut named = Vec::new();
-        for candidate in candidates {
-            if named.len() < MAX_NAMED && !named.contains(&candidate) {
-                named.push(candidate);
-            }
-        }
-        named
     }
 }
 
@@ -105,28 +74,31 @@ pub(super) mod tests {
             is_circuit: false,
             is_limited_relay: false,
             is_outbound: true,
+            uses_listen_port: true,
+            remote: None,
+            is_identified: true,
             network: prefix(&"/ip4/198.51.100.7/tcp/1".parse().unwrap()),
             observed: Some(observed.parse().unwrap()),
             since: Clock::system().now(),
         };
         reach.connections.insert(ConnectionId::new_unchecked(id), connection);
+        reach.read_connections();
     }
 
     #[test]
     fn a_node_names_its_addresses_over_both_transports() {
         let listening = ["/ip4/127.0.0.1/tcp/1", "/ip4/192.168.1.7/tcp/1", "/ip4/192.168.1.7/udp/2/quic-v1"];
-        let listening = listening.iter().map(|address| address.parse().unwrap()).collect();
-        let mut reach = AddressManager { listening, ..AddressManager::default() };
-        assert!(!reach.knows_observed_address(true) && !reach.knows_observed_address(false));
+        let mut reach = super::super::tests::listen_on(&listening);
+        assert!(reach.facts.lacks_observation(true) && reach.facts.lacks_observation(false));
         connect(&mut reach, 1, "/ip4/203.0.113.7/tcp/1");
-        assert!(reach.knows_observed_address(true) && !reach.knows_observed_address(false));
+        assert!(!reach.facts.lacks_observation(true) && reach.facts.lacks_observation(false));
         connect(&mut reach, 2, "/ip4/203.0.113.7/udp/777/quic-v1");
-        assert!(reach.knows_observed_address(false));
-        let candidates: Vec<_> = reach.list_candidates().iter().map(ToString::to_string).collect();
+        assert!(!reach.facts.lacks_observation(false));
+        let candidates: Vec<_> = reach.facts.choose_punched().iter().map(ToString::to_string).collect();
         let udp = ["/ip4/203.0.113.7/udp/777/quic-v1", "/ip4/203.0.113.7/udp/2/quic-v1"];
         assert_eq!(candidates, [udp[0], "/ip4/203.0.113.7/tcp/1", udp[1]]);
         // A router that changes ports shows each relay another one.
         (3..99).for_each(|port| connect(&mut reach, port, &format!("/ip4/203.0.113.7/udp/{port}/quic-v1")));
-        assert_eq!(reach.list_candidates().len(), MAX_NAMED);
+        assert_eq!(reach.facts.choose_punched().len(), 8);
     }
 }

@@ -5,12 +5,14 @@ use std::time::Instant;
 
 use libp2p::core::ConnectedPoint;
 use libp2p::{Multiaddr, PeerId};
-use neblo_behaviour::swarm::address::is_undialable;
+use neblo_behaviour::swarm::address_policy::{RelayNeed, classify};
 
-use super::reservations::{Need, Over};
-use super::{AddressManager, RELAYS};
+use super::AddressManager;
 use crate::behaviour::find_relay;
 use crate::swarm::AnySwarm;
+
+/// Reservations at public relays. One may end at any time.
+const RELAYS: usize = 2;
 
 impl AddressManager {
     /// Whether a peer is a host of IPFS, as far as this node knows.
@@ -22,7 +24,7 @@ impl AddressManager {
     pub(super) fn is_limited_relay(&self, endpoint: &ConnectedPoint) -> bool {
         let (ConnectedPoint::Dialer { address, .. } | ConnectedPoint::Listener { local_addr: address, .. }) = endpoint;
         // A member that is slow to say what it is must not lose its streams.
-        let has_spoken = |relay| self.connections.values().any(|it| it.peer == relay && it.observed.is_some());
+        let has_spoken = |relay| self.connections.values().any(|it| it.peer == relay && it.is_identified);
         endpoint.is_relayed() && find_relay(address).is_some_and(|relay| self.is_ipfs_host(&relay) && has_spoken(relay))
     }
 
@@ -53,7 +55,7 @@ impl AddressManager {
 
     /// Closes the connections to hosts of IPFS if this machine has lost an address. Nothing else would show soon that they are dead.
     pub(super) fn leave_ipfs_hosts(&self, swarm: &mut dyn AnySwarm, lost: &Multiaddr) {
-        if !self.listening.contains(lost) || is_undialable(lost) {
+        if !self.facts.listening.contains(lost) || classify(lost).is_none() {
             return;
         }
         for (id, _) in self.connections.iter().filter(|(_, it)| self.is_ipfs_host(&it.peer)) {
@@ -62,10 +64,10 @@ impl AddressManager {
     }
 
     /// Keeps reservations at public relays, a note in the DHT, and bridges to the friends that need one.
-    pub(super) fn meet(&mut self, swarm: &mut dyn AnySwarm, over: Over, now: Instant) {
+    pub(super) fn meet(&mut self, swarm: &mut dyn AnySwarm, now: Instant) {
         let relays = if self.needs_public_relays() { RELAYS } else { 0 };
         let Some(meeting) = &mut self.meeting else { return };
-        meeting.reservations.maintain(swarm, Need { relays, over }, now);
+        meeting.reservations.maintain(swarm, RelayNeed::new(relays, self.plan.relay_need.over), now);
         let needs_relay = relays > 0 && meeting.reservations.is_empty();
         let has_company = self.connections.values().any(|it| self.relay_clients.is_member(&it.peer));
         meeting.maintain(swarm, needs_relay, has_company, now);

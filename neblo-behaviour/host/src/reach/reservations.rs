@@ -1,11 +1,13 @@
 //! Reserves slots at relays, for a node that others cannot dial.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use libp2p::core::transport::ListenerId;
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::swarm::address::{is_tcp, is_v6, prefix};
+use neblo_behaviour::swarm::address::prefix;
+use neblo_behaviour::swarm::address_policy::{RelayNeed, RelayVersions, choose_relay_address, serves_version};
 use rand::seq::IndexedRandom;
 
 use crate::swarm::AnySwarm;
@@ -20,41 +22,24 @@ const FIRST_BACKOFF: Duration = Duration::from_secs(10);
 const LONGEST_BACKOFF: Duration = Duration::from_secs(600);
 /// First backoff for a relay that has just served this node. A second shows whether the two are still connected.
 const BACKOFF_AFTER_SERVICE: Duration = Duration::from_secs(1);
-/// Longest address of a relay. With the relay's peer id it must fit the 64 bytes that a member may state about itself.
-const LONGEST: usize = 21;
 /// Relays to remember after their connections have closed.
 const MAX_FORMER: usize = 16;
 
 /// Time after which a public relay counts as steady. A busy one closes the connections of its clients within minutes.
 const STEADY_AFTER: Duration = Duration::from_secs(1_800);
 
-/// The relays that a node needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Need {
-    pub(super) relays: usize,
-    pub(super) over: Over,
+/// The place of a peer that relays.
+#[derive(Debug)]
+pub(super) struct Offer {
+    /// The dialable addresses that it states.
+    pub(super) addresses: Vec<Multiaddr>,
+    /// The other end of this node's connection to it.
+    pub(super) connected_at: Option<IpAddr>,
 }
 
-/// The IP version over which others dial the relays.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Over {
-    /// IPv4 alone.
-    V4,
-    /// IPv6 alone.
-    V6,
-    /// IPv4 if possible. Most hosts have it.
-    Any,
-    /// One relay over each version, if possible.
-    Each,
-}
-
-impl Over {
-    fn allows(self, v6: bool) -> bool {
-        match self {
-            Self::V4 => !v6,
-            Self::V6 => v6,
-            Self::Any | Self::Each => true,
-        }
+impl Offer {
+    fn new(addresses: Vec<Multiaddr>) -> Self {
+        Self { addresses, connected_at: None }
     }
 }
 
@@ -81,11 +66,11 @@ struct Backoff {
 pub(super) struct Reservations {
     all: Vec<Reservation>,
     /// Connected peers that relay, with their dialable addresses.
-    offers: BTreeMap<PeerId, Vec<Multiaddr>>,
+    offers: BTreeMap<PeerId, Offer>,
     /// Peers that relayed and are no longer connected, the latest last.
-    former: VecDeque<(PeerId, Vec<Multiaddr>)>,
+    former: VecDeque<(PeerId, Offer)>,
     /// Public relays whose last reservation has lasted for long. `None` among members, where all relays are alike in that.
-    steady: Option<BTreeMap<PeerId, Vec<Multiaddr>>>,
+    steady: Option<BTreeMap<PeerId, Offer>>,
     backoffs: BTreeMap<PeerId, Backoff>,
     /// Relays whose last answer was that they are full.
     full: BTreeSet<PeerId>,
@@ -103,9 +88,9 @@ impl Reservations {
     }
 
     /// Records that a connected peer relays, and where others dial it.
-    pub(super) fn add_offer(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) {
+    pub(super) fn add_offer(&mut self, peer: PeerId, offer: Offer) {
         self.former.retain(|(former, _)| *former != peer);
-        self.offers.insert(peer, addresses);
+        self.offers.insert(peer, offer);
     }
 
     /// Records that a connected peer does not relay.
@@ -116,8 +101,8 @@ impl Reservations {
 
     /// Records that the connection to a peer has closed. If no connected peer has a reservation, this node may ask the peer again.
     pub(super) fn on_disconnected(&mut self, peer: &PeerId) {
-        let Some(addresses) = self.offers.remove(peer) else { return };
-        self.former.push_back((*peer, addresses));
+        let Some(offer) = self.offers.remove(peer) else { return };
+        self.former.push_back((*peer, offer));
         if self.former.len() > MAX_FORMER {
             self.former.pop_front();
         }
@@ -149,9 +134,9 @@ impl Reservations {
 
     /// Returns dialable addresses of connected relays, with their peer ids.
     pub(super) fn list_offers(&self) -> Vec<Multiaddr> {
-        let named = |(peer, addresses): (&PeerId, &Vec<Multiaddr>)| {
+        let named = |(peer, offer): (&PeerId, &Offer)| {
             let peer = *peer;
-            addresses.clone().into_iter().filter_map(move |address| address.with_p2p(peer).ok())
+            offer.addresses.clone().into_iter().filter_map(move |address| address.with_p2p(peer).ok())
         };
         self.offers.iter().flat_map(named).collect()
     }
@@ -186,7 +171,7 @@ impl Reservations {
         if let Some(steady) = &mut self.steady {
             steady.remove(&relay);
             if granted && now >= since + STEADY_AFTER && steady.len() < MAX_FORMER {
-                steady.insert(relay, vec![address]);
+                steady.insert(relay, Offer::new(vec![address]));
                 return;
             }
         }
@@ -206,7 +191,7 @@ impl Reservations {
     }
 
     /// Reserves as many relays as this node needs, and ends all other reservations.
-    pub(super) fn maintain(&mut self, swarm: &mut dyn AnySwarm, need: Need, now: Instant) {
+    pub(super) fn maintain(&mut self, swarm: &mut dyn AnySwarm, need: RelayNeed, now: Instant) {
         let useless = self.remove_useless(need, now);
         self.useless.extend(useless);
         for listener in self.take_closable() {
@@ -239,13 +224,14 @@ impl Reservations {
 
     /// Whether others can still dial the relay over the IP version of this reservation.
     fn is_dialable(&self, reservation: &Reservation) -> bool {
-        let addresses = self.offers.get(&reservation.relay);
-        addresses.is_some_and(|addresses| addresses.iter().any(|address| is_v6(address) == is_v6(&reservation.address)))
+        let Some(offer) = self.offers.get(&reservation.relay) else { return false };
+        let mut versions = [false, true].into_iter().filter(|is_v6| serves_version(&reservation.address, *is_v6));
+        versions.any(|is_v6| offer.addresses.iter().any(|address| serves_version(address, is_v6)))
     }
 
     /// Removes reservations that no relay granted in time, those at relays that others can no longer dial, and those that this node does
     /// not need. Returns their listeners.
-    fn remove_useless(&mut self, need: Need, now: Instant) -> Vec<ListenerId> {
+    fn remove_useless(&mut self, need: RelayNeed, now: Instant) -> Vec<ListenerId> {
         self.backoffs.retain(|_, backoff| now < backoff.until + LONGEST_BACKOFF);
         self.full.retain(|relay| self.backoffs.contains_key(relay));
         let is_lost = |it: &&Reservation| {
@@ -256,7 +242,7 @@ impl Reservations {
         useless.iter().for_each(|listener| self.lose(*listener, now));
         let mut kept = 0;
         let unneeded = self.all.extract_if(.., |reservation| {
-            let is_needed = kept < need.relays && need.over.allows(is_v6(&reservation.address));
+            let is_needed = kept < need.relays && need.over.allows(&reservation.address);
             kept += usize::from(is_needed);
             !is_needed
         });
@@ -265,9 +251,9 @@ impl Reservations {
     }
 
     /// Chooses a relay and its address: a steady or a connected one if possible, then a former one, and last of all one that has failed.
-    fn choose(&self, over: Over, now: Instant) -> Option<(PeerId, Multiaddr)> {
+    fn choose(&self, over: RelayVersions, now: Instant) -> Option<(PeerId, Multiaddr)> {
         let former = |has_failed: bool| {
-            let all = self.former.iter().map(|(peer, addresses)| (peer, addresses));
+            let all = self.former.iter().map(|(peer, offer)| (peer, offer));
             all.filter(move |(peer, _)| self.backoffs.contains_key(peer) == has_failed)
         };
         self.choose_among(self.steady.iter().flatten(), over, now)
@@ -279,24 +265,21 @@ impl Reservations {
     /// Prefers relays in another network than those in use. Avoids the leader, who would see which peers talk to us.
     fn choose_among<'a>(
         &self,
-        offers: impl Iterator<Item = (&'a PeerId, &'a Vec<Multiaddr>)>,
-        over: Over,
+        offers: impl Iterator<Item = (&'a PeerId, &'a Offer)>,
+        over: RelayVersions,
         now: Instant,
     ) -> Option<(PeerId, Multiaddr)> {
-        let has = |v6: bool| self.all.iter().any(|reservation| is_v6(&reservation.address) == v6);
-        let prefers_v6 = over == Over::V6 || over == Over::Each && has(false) && !has(true);
+        let has = |v6: bool| self.all.iter().any(|reservation| serves_version(&reservation.address, v6));
+        let prefers_v6 = over == RelayVersions::V6 || over == RelayVersions::Each && has(false) && !has(true);
         let is_used = |peer: &PeerId| self.all.iter().any(|reservation| reservation.relay == *peer);
         let backs_off = |peer: &PeerId| self.backoffs.get(peer).is_some_and(|backoff| backoff.until > now);
         let used = self.all.iter().filter_map(|reservation| self.offers.get(&reservation.relay));
-        let networks: BTreeSet<_> = used.flatten().filter_map(prefix).collect();
+        let networks: BTreeSet<_> = used.flat_map(|offer| &offer.addresses).filter_map(prefix).collect();
         let offers = offers.filter(|(peer, _)| !is_used(peer) && !backs_off(peer));
-        let offers = offers.filter_map(|(peer, addresses)| {
-            let fits = |address: &&Multiaddr| over.allows(is_v6(address)) && address.len() <= LONGEST;
-            // All hosts can dial TCP, but some networks drop UDP.
-            let rank = |address: &&Multiaddr| (!is_tcp(address), is_v6(address) != prefers_v6);
-            let best = addresses.iter().filter(fits).min_by_key(rank)?;
-            let near = addresses.iter().filter_map(prefix).any(|prefix| networks.contains(&prefix));
-            Some(((near, self.leader == Some(*peer), is_v6(best) != prefers_v6), *peer, best.clone()))
+        let offers = offers.filter_map(|(peer, offer)| {
+            let best = choose_relay_address(&offer.addresses, offer.connected_at, over, prefers_v6)?;
+            let near = offer.addresses.iter().filter_map(prefix).any(|prefix| networks.contains(&prefix));
+            Some(((near, self.leader == Some(*peer), !serves_version(&best, prefers_v6)), *peer, best))
         });
         let offers: Vec<_> = offers.collect();
         let best = offers.iter().map(|(rank, ..)| *rank).min()?;
@@ -316,7 +299,7 @@ mod tests {
 
     fn add_offer(reservations: &mut Reservations, addresses: &[&str]) -> PeerId {
         let peer = PeerId::random();
-        reservations.add_offer(peer, addresses.iter().map(|address| address.parse().unwrap()).collect());
+        reservations.add_offer(peer, Offer::new(addresses.iter().map(|address| address.parse().unwrap()).collect()));
         peer
     }
 
@@ -334,16 +317,20 @@ mod tests {
         let choose = |reservations: &Reservations, over| {
             reservations.choose(over, now).map(|(relay, address)| (relay, address.to_string()))
         };
-        for (over, address) in [(Over::V4, V4), (Over::V6, V6), (Over::Any, V4), (Over::Each, V4)] {
+        for (over, address) in
+            [(RelayVersions::V4, V4), (RelayVersions::V6, V6), (RelayVersions::Any, V4), (RelayVersions::Each, V4)]
+        {
             assert_eq!(choose(&reservations, over), Some((both, address.to_owned())), "{over:?}");
         }
         add(&mut reservations, false, now);
-        assert_eq!(choose(&reservations, Over::Any), Some((both, V4.to_owned())));
+        assert_eq!(choose(&reservations, RelayVersions::Any), Some((both, V4.to_owned())));
         // The second relay of a host without IPv4 is one for hosts like itself.
         add_offer(&mut reservations, &["/ip4/198.51.100.7/tcp/1"]);
-        assert_eq!(choose(&reservations, Over::Each), Some((both, V6.to_owned())));
+        assert_eq!(choose(&reservations, RelayVersions::Each), Some((both, V6.to_owned())));
         reservations.remove_offer(&both);
-        assert!(choose(&reservations, Over::Each).is_some() && choose(&reservations, Over::V6).is_none());
+        assert!(
+            choose(&reservations, RelayVersions::Each).is_some() && choose(&reservations, RelayVersions::V6).is_none()
+        );
     }
 
     #[test]
@@ -351,19 +338,19 @@ mod tests {
         let (mut reservations, now) = (Reservations::default(), Clock::system().now());
         let listeners = [false, true, true].map(|v6| add(&mut reservations, v6, now));
         // Others can dial this node over IPv4 now.
-        let useless = reservations.remove_useless(Need { relays: 1, over: Over::V6 }, now);
+        let useless = reservations.remove_useless(RelayNeed::new(1, RelayVersions::V6), now);
         assert_eq!(useless, [listeners[0], listeners[2]]);
         assert!(reservations.grant(listeners[1]) && !reservations.grant(listeners[0]));
-        assert_eq!(reservations.remove_useless(Need { relays: 0, over: Over::Any }, now), [listeners[1]]);
+        assert_eq!(reservations.remove_useless(RelayNeed::new(0, RelayVersions::Any), now), [listeners[1]]);
     }
 
     #[test]
     fn a_relay_that_does_not_answer_is_left_alone_for_a_while() {
         let (mut reservations, start) = (Reservations::default(), Clock::system().now());
-        let need = Need { relays: 2, over: Over::Any };
+        let need = RelayNeed::new(2, RelayVersions::Any);
         let listener = add(&mut reservations, false, start);
         let relay = reservations.all[0].relay;
-        reservations.add_offer(relay, vec![V4.parse().unwrap()]);
+        reservations.add_offer(relay, Offer::new(vec![V4.parse().unwrap()]));
         assert!(reservations.remove_useless(need, start + RESERVED_WITHIN).is_empty());
         let late = start + RESERVED_WITHIN + Duration::from_millis(1);
         assert_eq!(reservations.remove_useless(need, late), [listener]);
@@ -378,7 +365,7 @@ mod tests {
         let (mut reservations, now) = (Reservations::default(), Clock::system().now());
         let [granted, refused] = [(); 2].map(|()| add(&mut reservations, false, now));
         reservations.pending = vec![granted, refused];
-        reservations.useless = reservations.remove_useless(Need { relays: 0, over: Over::Any }, now);
+        reservations.useless = reservations.remove_useless(RelayNeed::new(0, RelayVersions::Any), now);
         assert!(reservations.take_closable().is_empty());
         assert!(!reservations.grant(granted), "the node needs it no longer");
         assert_eq!(reservations.take_closable(), [granted]);
@@ -389,10 +376,10 @@ mod tests {
     #[test]
     fn a_reservation_ends_when_its_relay_stops_relaying() {
         let (mut reservations, now) = (Reservations::default(), Clock::system().now());
-        let need = Need { relays: 1, over: Over::Any };
+        let need = RelayNeed::new(1, RelayVersions::Any);
         let listener = add(&mut reservations, false, now);
         let relay = reservations.all[0].relay;
-        reservations.add_offer(relay, vec![V4.parse().unwrap()]);
+        reservations.add_offer(relay, Offer::new(vec![V4.parse().unwrap()]));
         reservations.grant(listener);
         assert!(reservations.remove_useless(need, now).is_empty());
         reservations.remove_offer(&relay);
@@ -403,14 +390,14 @@ mod tests {
     #[test]
     fn a_reservation_ends_when_its_relay_loses_the_address() {
         let (mut reservations, now) = (Reservations::default(), Clock::system().now());
-        let need = Need { relays: 1, over: Over::Any };
+        let need = RelayNeed::new(1, RelayVersions::Any);
         let listener = add(&mut reservations, false, now);
         let relay = reservations.all[0].relay;
-        reservations.add_offer(relay, vec![V4.parse().unwrap(), V6.parse().unwrap()]);
+        reservations.add_offer(relay, Offer::new(vec![V4.parse().unwrap(), V6.parse().unwrap()]));
         reservations.grant(listener);
         assert!(reservations.remove_useless(need, now).is_empty());
         // A firewall blocks IPv4.
-        reservations.add_offer(relay, vec![V6.parse().unwrap()]);
+        reservations.add_offer(relay, Offer::new(vec![V6.parse().unwrap()]));
         assert_eq!(reservations.remove_useless(need, now + 2 * RESERVED_WITHIN), [listener]);
     }
 
@@ -422,12 +409,12 @@ mod tests {
         {
             let listener = add(&mut reservations, false, start);
             let relay = reservations.all[0].relay;
-            reservations.add_offer(relay, vec![V4.parse().unwrap()]);
+            reservations.add_offer(relay, Offer::new(vec![V4.parse().unwrap()]));
             reservations.grant(listener);
             let lost = start + served;
             reservations.lose(listener, lost);
-            assert_eq!(reservations.choose(Over::Any, lost), None);
-            assert!(reservations.choose(Over::Any, lost + wait).is_some_and(|(chosen, _)| chosen == relay));
+            assert_eq!(reservations.choose(RelayVersions::Any, lost), None);
+            assert!(reservations.choose(RelayVersions::Any, lost + wait).is_some_and(|(chosen, _)| chosen == relay));
             reservations.remove_offer(&relay);
         }
     }
@@ -436,7 +423,8 @@ mod tests {
     fn a_public_relay_that_has_kept_a_reservation_for_long_is_asked_first() {
         let (mut reservations, start) = (Reservations::among_strangers(), Clock::system().now());
         let other = add_offer(&mut reservations, &[V4]);
-        let choose = |reservations: &Reservations, at| reservations.choose(Over::Any, at).map(|(relay, _)| relay);
+        let choose =
+            |reservations: &Reservations, at| reservations.choose(RelayVersions::Any, at).map(|(relay, _)| relay);
         let listener = add(&mut reservations, false, start);
         let (steady, lost) = (reservations.all[0].relay, start + STEADY_AFTER);
         reservations.grant(listener);
@@ -453,7 +441,8 @@ mod tests {
     fn without_a_connected_relay_a_former_one_is_asked() {
         let (mut reservations, now) = (Reservations::default(), Clock::system().now());
         let [lost, other, connected] = [V4; 3].map(|address| add_offer(&mut reservations, &[address]));
-        let choose = |reservations: &Reservations, at| reservations.choose(Over::Any, at).map(|(relay, _)| relay);
+        let choose =
+            |reservations: &Reservations, at| reservations.choose(RelayVersions::Any, at).map(|(relay, _)| relay);
         [lost, other].iter().for_each(|relay| reservations.on_disconnected(relay));
         assert_eq!(choose(&reservations, now), Some(connected));
         reservations.remove_offer(&connected);
@@ -477,8 +466,8 @@ mod tests {
         let relay = add_offer(&mut reservations, &[V4]);
         reservations.on_disconnected(&relay);
         reservations.backoffs.insert(relay, Backoff { until: now + LONGEST_BACKOFF, wait: LONGEST_BACKOFF });
-        assert_eq!(reservations.choose(Over::Any, now), None);
+        assert_eq!(reservations.choose(RelayVersions::Any, now), None);
         reservations.end_backoffs(now);
-        assert!(reservations.choose(Over::Any, now).is_some_and(|(chosen, _)| chosen == relay));
+        assert!(reservations.choose(RelayVersions::Any, now).is_some_and(|(chosen, _)| chosen == relay));
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
-use neblo_behaviour::swarm::address::is_public_ip;
+use neblo_behaviour::swarm::address_policy::is_public_endpoint;
 
 use super::Report;
 use crate::reachability::{Lease, Refusal, RouterAnswer};
@@ -29,7 +29,9 @@ impl RouterAnswer {
     /// Returns the answer as a program should see it. Ports at a private address help nobody.
     pub(crate) fn describe(&self) -> Self {
         match self {
-            Self::Given(protocol, leases, _) if leases.iter().any(|lease| !is_public_ip(lease.outside.ip())) => {
+            Self::Given(protocol, leases, _)
+                if leases.iter().any(|lease| !is_public_endpoint(&lease.outside.ip().into())) =>
+            {
                 Self::Private(protocol)
             }
             Self::Given(protocol, leases, Some(Refusal::NoAddress)) if leases.is_empty() => Self::NoAddress(protocol),
@@ -46,7 +48,7 @@ impl Report {
             host if port.is_tcp => host.with(Protocol::Tcp(outside.port())),
             host => host.with(Protocol::Udp(outside.port())).with(Protocol::QuicV1),
         };
-        leases.filter(|lease| is_public_ip(lease.outside.ip())).map(write).collect()
+        leases.filter(|lease| is_public_endpoint(&lease.outside.ip().into())).map(write).collect()
     }
 
     /// Whether the router has no public IPv4 address itself.

@@ -7,30 +7,21 @@ use std::time::Duration;
 use futures::future::{join_all, maybe_done};
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::Clock;
-use neblo_behaviour::protocol::backoff::Backoff;
-use neblo_behaviour::swarm::address::{ip, is_link_local, is_public, is_public_ip, is_tcp, is_v6, port};
-use route_manager::RouteManager;
+use neblo_behaviour::swarm::address::{ip, is_link_local, is_tcp, port};
+use neblo_behaviour::swarm::address_policy::{Mapping, choose_spare_port};
 use tokio::sync::watch;
 
+use super::schedule::Schedule;
 use super::{
-    Failure, Lease, MappingRequest, PATIENT_TRIES, Port, Refusal, Report, RouterAnswer, TRIES, nat_pmp, pcp, upnp,
+    Answers, Failure, Lease, MappingRequest, PATIENT_TRIES, Port, Refusal, RouterAnswer, TRIES, nat_pmp, pcp, upnp,
 };
-use crate::name_lookup::find_source;
+use crate::network_monitor::find_source;
 
 /// The address at which UPnP clients search for routers.
 const ROUTERS: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);
 const SSDP_PORT: u16 = 1900;
-/// Addresses for documentation. They select the route to the internet, and nothing is sent to them.
-const FAR_V4: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
-const FAR_V6: Ipv6Addr = Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1);
-/// Interval between checks of this machine's address.
-const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Pause after each request. Addresses change in bursts.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
-/// Pauses while the router forwards too few ports. The first ones are shorter, because it may be starting.
-const RETRY: Backoff = Backoff { first: Duration::from_secs(20), longest: Duration::from_secs(300) };
-/// Longest time until a lease is renewed. A router that restarts forgets all of them, and the node does not hear its announcement.
-const RENEWED_WITHIN: Duration = Duration::from_secs(300);
 
 /// A protocol, and the router that may speak it.
 #[derive(Clone, Debug)]
@@ -65,6 +56,26 @@ impl Way {
         }
     }
 
+    /// Asks for the spare port if the router has chosen one that friends cannot guess. With UPnP, the node itself chooses.
+    async fn prefer_spare_port(&self, clock: &Clock, lease: Lease, secret: &[u8; 32]) -> Result<Lease, Failure> {
+        let wanted = lease.port.inside.port();
+        let spare = choose_spare_port(wanted).filter(|spare| ![wanted, *spare].contains(&lease.outside.port()));
+        let Some(spare) = spare.filter(|_| !matches!(self, Self::Upnp(_))) else { return Ok(lease) };
+        self.close(clock, lease, secret).await;
+        self.forward(clock, lease.port, spare, secret, PATIENT_TRIES).await
+    }
+
+    /// Asks whether a lease still holds at its address.
+    async fn confirm(&self, clock: &Clock, lease: Lease, secret: &[u8; 32]) -> bool {
+        match self {
+            Self::Upnp(router) => upnp::confirm(clock, router, lease).await,
+            _ => {
+                let renewed = self.forward(clock, lease.port, lease.outside.port(), secret, TRIES).await;
+                renewed.is_ok_and(|renewed| renewed.outside == lease.outside)
+            }
+        }
+    }
+
     async fn close(&self, clock: &Clock, lease: Lease, secret: &[u8; 32]) {
         match self {
             Self::Pcp(router) => pcp::close(clock, *router, lease.port, secret).await,
@@ -92,63 +103,82 @@ impl Forwarder {
     /// Asks for the ports whenever that is due. Returns when nobody wants any.
     pub(super) async fn keep_forwarded(
         &mut self,
-        mut mapping_requests: watch::Receiver<MappingRequest>,
-        report: &watch::Sender<Report>,
+        mut requests: watch::Receiver<MappingRequest>,
+        answers: &watch::Sender<Answers>,
     ) {
-        if mapping_requests.wait_for(|wanted| !wanted.listening.is_empty()).await.is_err() {
-            return;
-        }
-        let (mut asked, mut asked_round, mut due, mut failures) = (None, 0, self.clock.now(), 0);
+        let version = usize::from(self.is_v6);
+        let mut asked = (None, Vec::new());
+        let mut asked_round = 0;
+        let mut schedule = Schedule::new(self.clock.now());
         loop {
-            let MappingRequest { listening, round } = mapping_requests.borrow_and_update().clone();
-            let host = self.find_host(&listening);
-            let ports = list_ports(&listening, host);
-            let has_moved = asked.as_ref() != Some(&ports);
-            if has_moved {
-                self.tell(report, host, if ports.is_empty() { RouterAnswer::NotAsked } else { RouterAnswer::Awaited });
+            let request = requests.borrow_and_update().clone();
+            let mapping = request.mappings[version];
+            let ports = list_ports(&request.listening, mapping.map(|mapping| mapping.host));
+            let tell = |answer| answers.send_modify(|answers| answers[version] = (mapping, answer));
+            if asked.0 != mapping || asked.1 != ports {
+                tell(if ports.is_empty() { RouterAnswer::NotAsked } else { RouterAnswer::Awaited });
+                if request.is_bound && !asked.0.is_some_and(is_routed) {
+                    self.held.clear();
+                }
                 // A router refuses a port that it still forwards to another address.
                 self.close_all_but(&ports).await;
+                asked = (mapping, ports.clone());
+                schedule = Schedule::new(self.clock.now());
             }
-            if has_moved || asked_round != round {
-                (asked, asked_round, due, failures) = (Some(ports.clone()), round, self.clock.now(), 0);
+            if asked_round != request.round {
+                asked_round = request.round;
+                schedule.hurry(self.clock.now());
             }
-            if let Some(host) = host.filter(|_| !ports.is_empty() && self.clock.now() >= due) {
-                let answer = self.ask(host, &ports).await;
-                let is_complete = answer.list_leases().len() == ports.len();
-                due = self.clock.now() + choose_pause(&answer, (!is_complete).then(|| RETRY.after(failures)));
-                failures = if is_complete { 0 } else { failures.saturating_add(1) };
-                self.tell(report, Some(host), answer);
+            let Some(mapping) = mapping.filter(|_| !ports.is_empty()) else {
+                let Ok(()) = requests.changed().await else { return };
+                continue;
+            };
+            if self.clock.now() >= schedule.next_look {
+                let answer = if request.is_bound && !is_routed(mapping) {
+                    Some(RouterAnswer::Silent)
+                } else {
+                    self.refresh(mapping, &ports, schedule.has_fresh_leases(self.clock.now()), request.is_cut_off).await
+                };
+                schedule.record(answer.as_ref(), ports.len(), request.is_cut_off, self.clock.now());
+                answer.into_iter().for_each(tell);
                 self.clock.sleep(SHORTEST_PAUSE).await;
             }
-            if let Ok(Err(_closed)) = self.clock.timeout(CHECK_EVERY, mapping_requests.changed()).await {
+            if let Ok(Err(_closed)) = self.clock.timeout_at(schedule.next_look, requests.changed()).await {
                 return;
             }
         }
     }
 
-    fn tell(&self, report: &watch::Sender<Report>, host: Option<IpAddr>, answer: RouterAnswer) {
-        report.send_modify(|report| match host {
-            _ if self.is_v6 => report.v6 = answer,
-            Some(IpAddr::V4(home)) => (report.home, report.v4) = (Some(home), answer),
-            _ => (report.home, report.v4) = (None, answer),
-        });
-    }
-
-    /// Returns this machine's address behind the router. The router gets no request for those of containers.
-    fn find_host(&self, listening: &[Multiaddr]) -> Option<IpAddr> {
-        if !self.is_v6 {
-            return find_source(ROUTERS.into()).filter(|own| matches!(own, IpAddr::V4(own) if own.is_private()));
+    /// Confirms the leases, or asks for new ones. Returns `None` if the last answer still holds.
+    async fn refresh(
+        &mut self,
+        mapping: Mapping,
+        ports: &[Port],
+        has_fresh_leases: bool,
+        is_cut_off: bool,
+    ) -> Option<RouterAnswer> {
+        let mut is_confirmed = has_fresh_leases;
+        for (way, lease) in &self.held {
+            is_confirmed = is_confirmed && way.confirm(&self.clock, *lease, &self.secret).await;
         }
-        let is_server = listening.iter().any(|own| is_public(own) && !is_v6(own));
-        find_source(FAR_V6.into()).filter(|own| is_public_ip(*own) && !is_server)
+        if is_confirmed {
+            return None;
+        }
+        let answer = self.ask(mapping, ports).await;
+        // A router that still carries connections is only busy.
+        let is_busy = answer == RouterAnswer::Silent && has_fresh_leases && !is_cut_off;
+        (!is_busy).then_some(answer)
     }
 
     /// Tries all protocols, until the router forwards ports in one.
-    async fn ask(&mut self, host: IpAddr, ports: &[Port]) -> RouterAnswer {
-        let gateway = find_gateway(host).await;
-        let (ways, gateway) = (list_ways(host, gateway), gateway.map(|gateway| gateway.ip()));
+    async fn ask(&mut self, mapping: Mapping, ports: &[Port]) -> RouterAnswer {
+        let ways = list_ways(mapping);
+        if !mapping.may_search {
+            return self.ask_in_turn(ways, ports).await;
+        }
         // The search for UPnP takes seconds if nobody answers, so it runs meanwhile.
-        let mut search = pin!(maybe_done(upnp::search(self.clock.clone(), host, (ROUTERS, SSDP_PORT).into(), gateway)));
+        let search = upnp::search(self.clock.clone(), mapping.host, (ROUTERS, SSDP_PORT).into(), Some(mapping.gateway));
+        let mut search = pin!(maybe_done(search));
         let first = {
             let mut asking = pin!(self.ask_in_turn(ways, ports));
             tokio::select! {
@@ -186,7 +216,11 @@ impl Forwarder {
             let before = self.held.iter().find(|(_, lease)| lease.port == *port);
             let outside = before.map_or(port.inside, |(_, lease)| lease.outside).port();
             let tries = if leases.is_empty() { TRIES } else { PATIENT_TRIES };
-            match way.forward(&self.clock, *port, outside, &self.secret, tries).await {
+            let forwarded = match way.forward(&self.clock, *port, outside, &self.secret, tries).await {
+                Ok(lease) if before.is_none() => way.prefer_spare_port(&self.clock, lease, &self.secret).await,
+                forwarded => forwarded,
+            };
+            match forwarded {
                 Ok(lease) => {
                     self.held.retain(|(_, old)| old.port != *port);
                     self.held.push((way.clone(), lease));
@@ -214,10 +248,10 @@ impl Forwarder {
     }
 }
 
-/// Returns the time until the node asks again. It wants to `retry` if a port is missing.
-fn choose_pause(answer: &RouterAnswer, retry: Option<Duration>) -> Duration {
-    let renewals = answer.list_leases().iter().filter_map(|lease| lease.lasts).map(|lasts| lasts / 2);
-    renewals.chain(retry).fold(RENEWED_WITHIN, Duration::min)
+/// Whether packets to the router still take the mapping's interface. Not every protocol's socket can be tied to it.
+fn is_routed(mapping: Mapping) -> bool {
+    // A link-local address is used together with its interface.
+    mapping.gateway.is_ipv6() && is_link_local(mapping.gateway) || find_source(mapping.gateway) == Some(mapping.host)
 }
 
 /// Lists the ports on which this node listens at an address.
@@ -233,31 +267,19 @@ pub(crate) fn list_ports(listening: &[Multiaddr], host: Option<IpAddr>) -> Vec<P
     ports
 }
 
-/// Returns the router through which this machine reaches the internet.
-async fn find_gateway(host: IpAddr) -> Option<SocketAddr> {
-    let far: IpAddr = if host.is_ipv4() { FAR_V4.into() } else { FAR_V6.into() };
-    let route = tokio::task::spawn_blocking(move || RouteManager::new()?.find_route(&far)).await;
-    let route = route.ok()?.ok()??;
-    Some(match route.gateway().filter(|gateway| !gateway.is_unspecified())? {
-        IpAddr::V6(gateway) if gateway.is_unicast_link_local() => {
-            SocketAddrV6::new(gateway, pcp::ROUTER_PORT, 0, route.if_index().unwrap_or_default()).into()
-        }
-        gateway => (gateway, pcp::ROUTER_PORT).into(),
-    })
-}
-
 /// Lists the ways to ask without a search.
-fn list_ways(host: IpAddr, gateway: Option<SocketAddr>) -> Vec<Way> {
-    match (host, gateway) {
-        (_, None) => Vec::new(),
-        (IpAddr::V4(_), Some(router)) => vec![Way::Pcp(router), Way::NatPmp(router.ip())],
+fn list_ways(mapping: Mapping) -> Vec<Way> {
+    let router = SocketAddr::new(mapping.gateway, pcp::ROUTER_PORT);
+    match (mapping.host, mapping.gateway) {
+        (IpAddr::V4(_), gateway) => vec![Way::Pcp(router), Way::NatPmp(gateway)],
         // Some routers listen only at a global address. They have the address 0 of their network (RFC 4291, 2.6.1), and many have 1.
-        (IpAddr::V6(own), Some(router)) if is_link_local(router.ip()) => {
+        (IpAddr::V6(own), IpAddr::V6(gateway)) if gateway.is_unicast_link_local() => {
+            let router = SocketAddrV6::new(gateway, pcp::ROUTER_PORT, 0, mapping.interface).into();
             let network = own.to_bits() & (u128::MAX << 64);
             let guess = |last| (Ipv6Addr::from_bits(network | last), pcp::ROUTER_PORT).into();
             [router, guess(0), guess(1)].map(Way::Pcp).into()
         }
-        (IpAddr::V6(_), Some(router)) => vec![Way::Pcp(router)],
+        (IpAddr::V6(_), _) => vec![Way::Pcp(router)],
     }
 }
 
@@ -266,7 +288,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_router_that_has_restarted_is_asked_again_within_five_minutes() {
+    async fn a_router_that_has_restarted_is_asked_again_within_fifteen_seconds() {
         let router = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let way = Way::Pcp(router.local_addr().unwrap());
         let ports = [Port { inside: "127.0.0.1:4001".parse().unwrap(), is_tcp: true }];
@@ -288,7 +310,10 @@ mod tests {
             };
             let lease = answer.list_leases()[0];
             assert_eq!((lease.outside, lease.lasts), ((outside, 4001).into(), Some(Duration::from_secs(3_600))));
-            assert_eq!(choose_pause(&answer, None), Duration::from_secs(300));
+            let now = Clock::system().now();
+            let mut schedule = Schedule::new(now);
+            schedule.record(Some(&answer), ports.len(), false, now);
+            assert_eq!(schedule.next_look, now + Duration::from_secs(15));
         }
     }
 

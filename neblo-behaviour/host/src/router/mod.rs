@@ -2,7 +2,7 @@
 //!
 //! | a node | in |
 //! |---|---|
-//! | asks again in time, and in each new network | `forwarder` |
+//! | asks again in time, and in each new network | `forwarder`, `schedule` |
 //! | speaks UPnP | `upnp` |
 //! | speaks PCP and NAT-PMP | `pcp`, `nat_pmp` |
 //! | reads what the router has answered | `answer` |
@@ -11,13 +11,14 @@ mod answer;
 mod forwarder;
 mod nat_pmp;
 mod pcp;
+mod schedule;
 mod upnp;
 
-use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::Clock;
+use neblo_behaviour::swarm::address_policy::{Facts, Mapping};
 use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 
@@ -46,6 +47,12 @@ enum Failure {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct MappingRequest {
     listening: Vec<Multiaddr>,
+    /// For IPv4, and for IPv6.
+    mappings: [Option<Mapping>; 2],
+    /// Whether the node is tied to one interface.
+    is_bound: bool,
+    /// Whether the node has no peer on the internet.
+    is_cut_off: bool,
     /// Grows when the router may have forgotten the ports.
     round: u64,
 }
@@ -53,17 +60,18 @@ struct MappingRequest {
 /// The router's answers so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Report {
-    /// This machine's address on the home network. Containers have private addresses too.
-    pub(crate) home: Option<Ipv4Addr>,
     pub(crate) v4: RouterAnswer,
     pub(crate) v6: RouterAnswer,
 }
+
+/// For each IP version, the latest answer and the mapping that it concerns.
+type Answers = [(Option<Mapping>, RouterAnswer); 2];
 
 /// The task that talks to the router. It ends with this value.
 #[derive(Debug)]
 pub(crate) struct Router {
     wanted: watch::Sender<MappingRequest>,
-    report: watch::Receiver<Report>,
+    answers: watch::Receiver<Answers>,
     closing: Option<oneshot::Sender<oneshot::Sender<()>>>,
     task: AbortHandle,
 }
@@ -74,8 +82,7 @@ impl Router {
         // After a crash, the node must ask for the same ports in the same name.
         let secret = blake3::derive_key("neblo 1 router", &identity.to_protobuf_encoding().unwrap_or_default());
         let (wanted, wished) = watch::channel(MappingRequest::default());
-        let (reports, mut report) = watch::channel(Report { v4: RouterAnswer::Awaited, ..Report::default() });
-        report.mark_changed();
+        let (reports, answers) = watch::channel(Answers::default());
         let (closing, closed) = oneshot::channel();
         let task = tokio::spawn(async move {
             let [mut v4, mut v6] = [false, true].map(|is_v6| Forwarder::new(is_v6, secret, clock.clone()));
@@ -88,14 +95,21 @@ impl Router {
             };
             tokio::join!(v4.close(), v6.close());
         });
-        Self { wanted, report, closing: Some(closing), task: task.abort_handle() }
+        Self { wanted, answers, closing: Some(closing), task: task.abort_handle() }
     }
 
-    /// Names the addresses on which this node listens.
-    pub(crate) fn set_listening(&self, listening: &[Multiaddr]) {
-        if self.wanted.borrow().listening != listening {
-            self.wanted.send_modify(|wanted| wanted.listening = listening.to_vec());
-        }
+    /// Asks for the mappings that the address policy chooses.
+    pub(crate) fn request_mappings(&self, facts: &Facts) {
+        self.wanted.send_modify(|wanted| {
+            wanted.listening.clone_from(&facts.listening);
+            wanted.mappings = [false, true].map(|is_v6| facts.network.choose_mapping(is_v6));
+            wanted.is_bound = facts.network.bound_interface.is_some();
+        });
+    }
+
+    /// Says whether the node has no peer on the internet. A router that forwards nothing is then asked more often.
+    pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
+        self.wanted.send_if_modified(|wanted| std::mem::replace(&mut wanted.is_cut_off, is_cut_off) != is_cut_off);
     }
 
     /// Asks for all ports again. The router may have restarted, or be another one with the same address.
@@ -103,9 +117,14 @@ impl Router {
         self.wanted.send_modify(|wanted| wanted.round = wanted.round.wrapping_add(1));
     }
 
-    /// Returns the report if it is new.
-    pub(crate) fn take_report(&mut self) -> Option<Report> {
-        self.report.has_changed().unwrap_or(false).then(|| self.report.borrow_and_update().clone())
+    /// Returns the answers for this network. A late one from before a VPN would give the home away.
+    pub(crate) fn read_report(&self, facts: &Facts) -> Report {
+        let answers = self.answers.borrow();
+        let [v4, v6] = [false, true].map(|is_v6| match &answers[usize::from(is_v6)] {
+            (mapping, answer) if *mapping == facts.network.choose_mapping(is_v6) => answer.clone(),
+            _ => RouterAnswer::Awaited,
+        });
+        Report { v4, v6 }
     }
 
     /// Closes all ports, and then drops `reply`.

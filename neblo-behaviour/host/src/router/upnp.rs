@@ -10,6 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use neblo_behaviour::Clock;
+use neblo_behaviour::swarm::address_policy::choose_spare_port;
 
 pub(super) use self::{search::search, soap::Service};
 use super::{Failure, LEASE_SECONDS, Lease, Port, Refusal};
@@ -18,6 +19,8 @@ use super::{Failure, LEASE_SECONDS, Lease, Port, Refusal};
 const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
 /// Time for closing a port. A node that has moved cannot reach its former router.
 const CLOSED_WITHIN: Duration = Duration::from_secs(2);
+/// Time for confirming a lease. After it, the node asks anew.
+const CONFIRMED_WITHIN: Duration = Duration::from_secs(4);
 /// Other outside ports to try if the first one is taken.
 const OTHER_PORTS: usize = 4;
 /// The lowest of them. Ports from here up belong to no service (RFC 6335).
@@ -29,6 +32,7 @@ const DESCRIPTION: &str = "libp2p";
 const INVALID_ARGUMENTS: u16 = 402;
 const ACTION_FAILED: u16 = 501;
 const NOT_AUTHORIZED: u16 = 606;
+const NO_SUCH_ENTRY: u16 = 714;
 const CONFLICT: u16 = 718;
 const SAME_PORTS_REQUIRED: u16 = 724;
 const ONLY_PERMANENT_LEASES: u16 = 725;
@@ -75,7 +79,7 @@ pub(super) async fn forward(
 ) -> Result<Lease, Failure> {
     let asking = async {
         let host = ask_address(router).await?;
-        let mut others = derive_other_ports(port, secret).into_iter();
+        let mut others = choose_spare_port(outside).into_iter().chain(derive_other_ports(port, secret));
         // Some routers know only permanent leases, and others refuse those.
         let (mut outside, mut seconds) = (outside, LEASE_SECONDS);
         while let Err(refusal) = add_mapping(router, port, outside, seconds).await {
@@ -99,6 +103,18 @@ pub(super) async fn forward(
             refusal => refusal,
         })
     })
+}
+
+/// Asks whether a lease still holds. Some routers write each new request to their flash memory, so this one only reads.
+pub(super) async fn confirm(clock: &Clock, router: &Service, lease: Lease) -> bool {
+    let mapping = name_mapping(lease.port, lease.outside.port());
+    let asking = async {
+        // Not every router knows this action.
+        let is_lost =
+            matches!(router.call("GetSpecificPortMappingEntry", &mapping).await, Err(Refusal::Code(NO_SUCH_ENTRY)));
+        !is_lost && ask_address(router).await == Ok(lease.outside.ip())
+    };
+    clock.timeout(CONFIRMED_WITHIN, asking).await.unwrap_or(false)
 }
 
 pub(super) async fn close(clock: &Clock, router: &Service, lease: Lease) {

@@ -66,6 +66,8 @@ impl QuicTransport {
         let listener = self.listeners.iter().filter(|it| it.reaches(to)).min_by_key(|it| it.rank());
         match (listener, &mut self.diallers[usize::from(to.is_ipv6())]) {
             (Some(listener), _) => Ok(listener.endpoint().clone()),
+            // Such a socket dies with its interface.
+            (None, _) if self.config.monitor.snapshot().bound_interface.is_some() => bind(),
             (None, Some(dialler)) => Ok(dialler.clone()),
             (None, dialler) => Ok(dialler.insert(bind()?).clone()),
         }

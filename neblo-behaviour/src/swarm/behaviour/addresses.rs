@@ -1,6 +1,6 @@
-//! The transport addresses at which this node can be reached.
+//! Collects the swarm's facts about addresses for the address policy.
 
-use std::net::IpAddr;
+use std::sync::Arc;
 
 use libp2p_core::Multiaddr;
 use libp2p_core::multiaddr::Protocol;
@@ -8,96 +8,72 @@ use libp2p_identity::PeerId;
 use libp2p_swarm::FromSwarm;
 
 use crate::protocol::context::Contact;
-use crate::swarm::address::{
-    has_later_host, ip, is_circuit, is_loopback, is_public, is_public_ip, is_undialable, is_v6,
-};
+use crate::swarm::address::{ip, is_circuit};
+use crate::swarm::address_policy::{Audience, Facts, Network, Source, is_public_endpoint, judge_stranger};
 
-/// Addresses that the node announces to other peers.
-const MAX_ADDRESSES: usize = 8;
-/// Most addresses in each list.
-const MAX_REMEMBERED: usize = 64;
+/// Most entries in each list. Further ones are ignored.
+const MAX_REMEMBERED: usize = 256;
 
 /// Our own addresses as the swarm reports them. Candidates are left out, because any peer could invent them.
 #[derive(Default)]
 pub(super) struct OwnAddresses {
-    confirmed: Vec<Multiaddr>,
-    listening: Vec<Multiaddr>,
-    /// Public addresses on which we listen, but which others can no longer dial. A firewall may block them.
-    blocked: Vec<Multiaddr>,
-    /// Private addresses of other nodes that the program gave us itself.
-    given: Vec<Multiaddr>,
+    facts: Facts,
     dirty: bool,
     last_announced: Option<Vec<Vec<u8>>>,
 }
 
-fn remember(list: &mut Vec<Multiaddr>, address: &Multiaddr) {
-    if !list.contains(address) && list.len() < MAX_REMEMBERED {
-        list.push(address.clone());
-    }
-}
-
-/// Removes a trailing `/p2p`.
-fn transport(address: &Multiaddr) -> Multiaddr {
-    let mut address = address.clone();
-    if matches!(address.iter().last(), Some(Protocol::P2p(_))) {
-        address.pop();
-    }
-    address
-}
-
-/// Whether an own address is public, or a host name.
-fn is_public_or_named(address: &Multiaddr) -> bool {
-    let named = matches!(address.iter().next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)));
-    is_public(address) || named && !is_circuit(address)
-}
-
-/// Whether two private addresses probably lie in one home network: they share a /24 (IPv4) or a /64 (IPv6).
-fn are_near(one: IpAddr, other: IpAddr) -> bool {
-    match (one, other) {
-        (IpAddr::V4(one), IpAddr::V4(other)) => one.octets()[..3] == other.octets()[..3],
-        (IpAddr::V6(one), IpAddr::V6(other)) => one.octets()[..8] == other.octets()[..8],
-        _ => false,
+fn remember<T: Clone + PartialEq>(list: &mut Vec<T>, entry: &T) {
+    if !list.contains(entry) && list.len() < MAX_REMEMBERED {
+        list.push(entry.clone());
     }
 }
 
 impl OwnAddresses {
     pub(super) fn on_swarm_event(&mut self, event: &FromSwarm<'_>) {
+        let Facts { advertised, withdrawn, listening, .. } = &mut self.facts;
         match event {
             FromSwarm::ExternalAddrConfirmed(event) => {
-                remember(&mut self.confirmed, event.addr);
-                self.blocked.retain(|address| address != event.addr);
+                remember(advertised, event.addr);
+                withdrawn.retain(|address| address != event.addr);
             }
             FromSwarm::ExternalAddrExpired(event) => {
-                self.confirmed.retain(|address| address != event.addr);
-                if is_public_or_named(event.addr) && self.listening.contains(event.addr) {
-                    remember(&mut self.blocked, event.addr);
+                advertised.retain(|address| address != event.addr);
+                if is_public_endpoint(event.addr) && listening.contains(event.addr) {
+                    remember(withdrawn, event.addr);
                 }
             }
-            FromSwarm::NewListenAddr(event) => remember(&mut self.listening, event.addr),
+            FromSwarm::NewListenAddr(event) => remember(listening, event.addr),
             FromSwarm::ExpiredListenAddr(event) => {
-                self.listening.retain(|address| address != event.addr);
-                self.blocked.retain(|address| address != event.addr);
+                listening.retain(|address| address != event.addr);
+                withdrawn.retain(|address| address != event.addr);
             }
             _ => return,
         }
         self.dirty = true;
     }
 
-    /// The addresses to announce, if they have changed.
-    ///
-    /// A node with public or relayed addresses announces only those. Any other node announces all addresses it listens on, and loopback
-    /// only if it has no others. A node whose public addresses are blocked announces none, so that others do not take it for a public node.
+    pub(super) fn set_network(&mut self, network: Arc<Network>) {
+        if network.needs_reset_after(&self.facts.network) {
+            self.facts.has_housemate = false;
+        }
+        self.facts.network = network;
+        self.dirty = true;
+    }
+
+    /// Records the other end of a new connection.
+    pub(super) fn record_peer(&mut self, address: &Multiaddr) {
+        if !is_circuit(address) && ip(address).is_some_and(|peer| self.facts.network.is_at_home(peer)) {
+            self.dirty |= !self.facts.has_housemate;
+            self.facts.has_housemate = true;
+        }
+    }
+
+    /// The addresses to announce to members, if they have changed.
     pub(super) fn take_change(&mut self) -> Option<Vec<Vec<u8>>> {
         if !std::mem::take(&mut self.dirty) {
             return None;
         }
-        let reached = |address: &&Multiaddr| is_circuit(address) || is_public_or_named(address);
-        let mut all: Vec<_> = self.confirmed.iter().filter(reached).map(transport).collect();
-        if all.is_empty() && self.blocked.is_empty() {
-            all = self.dialable();
-        }
-        all.sort_by_key(is_circuit);
-        let bytes: Vec<_> = all.iter().take(MAX_ADDRESSES).map(Multiaddr::to_vec).collect();
+        let bytes: Vec<_> = self.facts.tell(Audience::Members).iter().map(Multiaddr::to_vec).collect();
         if self.last_announced.as_ref() == Some(&bytes) {
             return None;
         }
@@ -112,85 +88,38 @@ impl OwnAddresses {
             before.filter_map(|part| if let Protocol::P2p(relay) = part { Some(relay) } else { None }).last()
         };
         let mut relays: Vec<_> =
-            self.confirmed.iter().filter(|address| is_circuit(address)).filter_map(relay).collect();
+            self.facts.advertised.iter().filter(|address| is_circuit(address)).filter_map(relay).collect();
         relays.sort_unstable();
         relays.dedup();
         relays
     }
 
-    /// Addresses at which a peer that reached us through a relay may dial us, public ones first.
-    ///
-    /// Hosts may have many IPv6 addresses, or many IPv4 addresses for containers. So each IP version gets half of the places if it needs
-    /// them.
+    /// Addresses at which a peer that reached us through a relay may dial us.
     pub(super) fn direct(&self) -> Vec<Vec<u8>> {
-        let mut all = self.dialable();
-        all.sort_by_key(|address| !is_public_or_named(address));
-        let (v6, mut others): (Vec<_>, Vec<_>) = all.into_iter().partition(is_v6);
-        others.truncate(MAX_ADDRESSES - v6.len().min(MAX_ADDRESSES / 2));
-        others.iter().chain(&v6).take(MAX_ADDRESSES).map(Multiaddr::to_vec).collect()
-    }
-
-    /// Confirmed addresses, then listening ones, without relayed ones.
-    fn dialable(&self) -> Vec<Multiaddr> {
-        let mut all: Vec<Multiaddr> = Vec::new();
-        for address in self.confirmed.iter().chain(&self.listening).map(transport) {
-            if !is_undialable(&address) && !is_circuit(&address) && !all.contains(&address) {
-                all.push(address);
-            }
-        }
-        if all.iter().any(|address| !is_loopback(address)) {
-            all.retain(|address| !is_loopback(address));
-        }
-        all
+        self.facts.tell(Audience::Circuit).iter().map(Multiaddr::to_vec).collect()
     }
 
     /// Records the private addresses that the program gave us itself. This node may always dial their hosts.
     pub(super) fn remember_given(&mut self, known: &[Contact<PeerId>]) {
         let given = known.iter().flat_map(|contact| contact.addresses());
-        let is_private = |address: &Multiaddr| ip(address).is_some_and(|ip| !is_public_ip(ip.to_canonical()));
-        for address in given.filter_map(|bytes| Multiaddr::try_from(bytes.to_vec()).ok()).filter(is_private) {
-            remember(&mut self.given, &transport(&address));
+        let given = given.filter_map(|bytes| Multiaddr::try_from(bytes.to_vec()).ok());
+        for host in given.filter(|address| judge_stranger(address).is_err()).filter_map(|address| ip(&address)) {
+            remember(&mut self.facts.given, &host.to_canonical());
         }
     }
 
-    /// Whether this node may dial an address that a peer states.
-    ///
-    /// Private addresses need an own address that is not public. Loopback needs a node that listens on nothing else. Otherwise, strangers
-    /// could make a public node connect to hosts behind it. Only the transport learns where host names lead, so it must check them.
+    /// Whether this node may dial an address that a member states.
     pub(super) fn may_dial(&self, address: &Multiaddr) -> bool {
-        if has_later_host(address) {
-            return false;
-        }
-        // An IPv6 address may contain an IPv4 address.
-        let canonical = |address: &Multiaddr| ip(address).map(|ip| ip.to_canonical());
-        let Some(to) = canonical(address).filter(|to| !is_public_ip(*to)) else { return true };
-        if self.given.iter().any(|given| canonical(given) == Some(to)) {
-            return true;
-        }
-        if is_undialable(address) {
-            return false;
-        }
-        let own: Vec<_> = self.dialable().iter().filter_map(canonical).collect();
-        own.is_empty() || own.iter().any(|own| !is_public_ip(*own) && (own.is_loopback() || !to.is_loopback()))
+        self.facts.judge(address, Source::Member).is_ok()
     }
 
-    /// False if this node and a peer with these addresses have no IP version in common. True if either has no IP address.
     pub(super) fn shares_ip_version(&self, others: &[Multiaddr]) -> bool {
-        let own: Vec<bool> = self.dialable().iter().filter_map(ip).map(|own| own.is_ipv6()).collect();
-        let mut others = others.iter().filter_map(ip).map(|other| other.is_ipv6()).peekable();
-        own.is_empty() || others.peek().is_none() || others.any(|version| own.contains(&version))
+        self.facts.shares_ip_version(others)
     }
 
     /// Whether it is worth dialling an address that a peer sent us through a relay.
-    ///
-    /// It must be public or lie in one of our own networks. Loopback counts only if this node listens on nothing else.
     pub(super) fn is_within_reach(&self, address: &Multiaddr) -> bool {
-        if is_circuit(address) || is_undialable(address) || has_later_host(address) {
-            return false;
-        }
-        let own = self.dialable();
-        let near = |ip: IpAddr| own.iter().filter_map(self::ip).any(|own| are_near(own, ip));
-        is_public(address) || ip(address).is_some_and(near)
+        self.facts.judge(address, Source::Circuit).is_ok()
     }
 }
 
@@ -315,7 +244,7 @@ mod tests {
         (1..10).for_each(|day| listens(&mut own, &format!("/ip6/2600::{day}/tcp/1")));
         assert_eq!(own.direct()[0], parse("/ip4/192.168.1.7/tcp/1").to_vec());
         (1..10).for_each(|container| listens(&mut own, &format!("/ip4/172.17.{container}.1/tcp/1")));
-        assert_eq!(own.direct()[4], parse("/ip6/2600::1/tcp/1").to_vec());
+        assert_eq!(own.direct()[1], parse("/ip6/2600::1/tcp/1").to_vec());
         let reaches = |address: &str| own.is_within_reach(&parse(address));
         assert!(reaches("/ip4/5.6.7.8/tcp/1") && reaches("/ip4/192.168.1.9/udp/1/quic-v1"));
         assert!(!reaches("/ip4/192.168.2.9/tcp/1") && !reaches("/ip4/127.0.0.1/tcp/1") && !reaches(&circuit));

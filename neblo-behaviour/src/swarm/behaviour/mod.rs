@@ -290,6 +290,12 @@ impl Behaviour {
         }
     }
 
+    /// Tells the node about the machine's interfaces and routes. `neblo-host` calls it.
+    #[doc(hidden)]
+    pub fn set_network(&mut self, network: Arc<crate::swarm::address_policy::Network>) {
+        self.addresses.set_network(network);
+    }
+
     /// Returns how often the machine has slept. Other behaviours may have dead connections when this number grows.
     pub fn count_sleeps(&self) -> u64 {
         self.sleeps

@@ -64,6 +64,7 @@ impl NetworkBehaviour for Behaviour {
         match event {
             FromSwarm::ConnectionEstablished(ConnectionEstablished { peer_id, connection_id, endpoint, .. }) => {
                 self.on_connected(peer_id, connection_id, endpoint.is_relayed());
+                self.addresses.record_peer(endpoint.get_remote_address());
                 let address = endpoint.get_remote_address().to_vec();
                 if Prefix::of(&address).is_some() {
                     self.inputs.push_back(Input::Remote { peer: peer_id, address });

@@ -9,10 +9,9 @@ use std::time::{Duration, Instant};
 use libp2p::kad::{GetClosestPeersError, PeerInfo, QueryId, QueryResult, RecordKey};
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::protocol::backoff::Backoff;
-use neblo_behaviour::swarm::address::has_public_host;
+use neblo_behaviour::swarm::address_policy::list_relay_addresses;
 
 use crate::behaviour::Dht;
-use crate::reach::is_supported;
 
 /// Time for which the addresses must stay before the node writes its note. Its second relay follows the first after a second.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
@@ -142,8 +141,8 @@ fn add_to_table(dht: &mut Dht, key: &RecordKey, hosts: &[PeerInfo]) {
         dht.remove_peer(other);
     }
     for PeerInfo { peer_id, addrs } in hosts {
-        for address in addrs.iter().filter(|it| has_public_host(it) && is_supported(it)).take(MAX_ADDRESSES) {
-            dht.add_address(peer_id, address.clone());
+        for address in list_relay_addresses(addrs).into_iter().take(MAX_ADDRESSES) {
+            dht.add_address(peer_id, address);
         }
     }
 }

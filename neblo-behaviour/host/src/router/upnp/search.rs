@@ -28,7 +28,10 @@ const REQUEST: &str = "M-SEARCH * HTTP/1.1\r\nHOST: 239.255.255.250:1900\r\n\
 /// They also go to the `gateway` itself. A stateful firewall on this machine would drop its answer otherwise.
 pub(crate) async fn search(clock: Clock, host: IpAddr, group: SocketAddr, gateway: Option<IpAddr>) -> Option<Service> {
     let gateway = gateway.map(|gateway| SocketAddr::new(gateway, group.port()));
-    let socket = UdpSocket::bind(host.is_ipv4().then_some((host, 0))?).await.ok()?;
+    let IpAddr::V4(host) = host else { return None };
+    let socket = UdpSocket::bind((host, 0)).await.ok()?;
+    // Multicast has routes of its own, which may lead to another router. The gateway hears the search in any case.
+    let _unsupported = socket2::SockRef::from(&socket).set_multicast_if_v4(&host);
     let (mut timer, mut sent, mut packet) = (clock.interval(PACKET_EVERY), 0, [0; 1500]);
     let (mut seen, mut reading) = (BTreeSet::new(), FuturesUnordered::new());
     let searching = async {

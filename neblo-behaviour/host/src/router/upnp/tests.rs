@@ -139,11 +139,12 @@ async fn a_router_without_an_address_says_so() {
 async fn a_router_with_permanent_leases_and_a_taken_port_forwards_another() {
     let (router, requests) = start_router(|request| {
         let is_timed = request.contains("<NewLeaseDuration>3600<");
-        is_timed.then_some(725).or(request.contains("<NewExternalPort>4001<").then_some(718))
+        is_timed.then_some(725).or(request.contains("<NewExternalPort>400").then_some(718))
     })
     .await;
     let lease = forward(&Clock::system(), &router, PORT, 4001, &[7; 32]).await.unwrap();
     assert!(lease.lasts.is_none() && lease.outside.port() >= FIRST_FREE_PORT, "{lease:?}");
+    assert!(requests.lock()[3].contains("<NewExternalPort>4000<"), "the spare port comes before others");
     assert!(requests.lock()[1].contains("<NewLeaseDuration>3600<"), "a timed lease comes first");
     assert_eq!(forward(&Clock::system(), &router, PORT, 4001, &[7; 32]).await, Ok(lease), "after a restart");
     close(&Clock::system(), &router, lease).await;

@@ -10,11 +10,13 @@ use neblo_behaviour::{Clock, swarm::QuicWindows};
 use noq::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use noq::rustls::client::Resumption;
 use noq::{ClientConfig, Endpoint, EndpointConfig, MtuDiscoveryConfig, NoneTokenStore, ServerConfig, TransportConfig};
-use socket2::{Domain, Socket, Type};
+use socket2::Type;
 
 use super::congestion::BbrFactory;
 use crate::budget::QuicMuxer;
+use crate::network_monitor::NetworkMonitor;
 use crate::transport::MAX_STREAMS_PER_NEIGHBOUR;
+use crate::transport::socket::open_socket;
 use crate::udp_sockets::UdpSockets;
 
 /// Streams a peer may open on one connection. Beside the data streams, two control and 64 circuit streams fit, with those of identify and ping.
@@ -39,6 +41,7 @@ pub(crate) struct QuicConfig {
     /// Replaces their settings for connections within this machine.
     loopback: Arc<TransportConfig>,
     pub(super) clock: Clock,
+    pub(crate) monitor: NetworkMonitor,
     sockets: UdpSockets,
 }
 
@@ -64,7 +67,7 @@ impl QuicConfig {
         server.transport_config(transport).max_incoming(MAX_WAITING).incoming_buffer_size(WAITING_BYTES);
         // A router that has forgotten a connection gives it another port.
         server.migration(true);
-        Ok(Self { client, server, loopback, clock, sockets })
+        Ok(Self { client, server, loopback, clock, monitor: NetworkMonitor::default(), sockets })
     }
 
     pub(super) fn choose_client(&self, to: IpAddr) -> ClientConfig {
@@ -85,16 +88,11 @@ impl QuicConfig {
 
     /// Opens a socket, and starts the task that serves it. That ends with the last use of the endpoint.
     pub(super) fn bind(&self, at: SocketAddr, is_listener: bool) -> io::Result<Endpoint> {
-        let socket = Socket::new(Domain::for_address(at), Type::DGRAM, None)?;
-        if at.is_ipv6() {
-            // Another listener may have the same port over IPv4.
-            socket.set_only_v6(true)?;
-        }
+        let socket = open_socket(&self.monitor.snapshot(), at, Type::DGRAM)?;
         if socket.recv_buffer_size().is_ok_and(|size| size < RECEIVE_BUFFER) {
             // A system may grant less, or refuse. QUIC repeats what is lost then.
             let _refused = socket.set_recv_buffer_size(RECEIVE_BUFFER);
         }
-        socket.bind(&at.into())?;
         let mut config = EndpointConfig::default();
         config.supported_versions(vec![1]).max_udp_payload_size(LOOPBACK_PACKET).map_err(io::Error::other)?;
         Endpoint::new(config, is_listener.then(|| self.server.clone()), socket.into(), Arc::new(self.sockets.clone()))

@@ -69,7 +69,8 @@ impl Listener {
     }
 
     fn accept(&self, incoming: noq::Incoming) -> Event {
-        let (local_addr, send_back_addr) = (write_address(self.at), write_address(incoming.remote_address()));
+        let local_addr = write_address(SocketAddr::new(incoming.local_ip().unwrap_or(self.at.ip()), self.at.port()));
+        let send_back_addr = write_address(incoming.remote_address());
         let (server, clock) = (self.config.choose_server(incoming.remote_address().ip()), self.config.clock.clone());
         // The handshake begins only if the swarm has room for it. Dropping this refuses the peer.
         let upgrade = async move {

@@ -1,0 +1,37 @@
+//! What a node knows about its addresses.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use libp2p_core::Multiaddr;
+
+use super::evidence::Evidence;
+use super::network::Network;
+
+/// The input of all decisions. A fact that nobody has collected stays empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Facts {
+    /// The interfaces and routes of this machine.
+    pub network: Arc<Network>,
+    /// The addresses of the listeners.
+    pub listening: Vec<Multiaddr>,
+    /// Addresses that the user announces.
+    pub announced: Vec<Multiaddr>,
+    /// Announced names, each with the result of its last lookup.
+    pub lookups: Vec<(Multiaddr, Vec<IpAddr>)>,
+    /// The router's leases, and the tests of other nodes.
+    pub evidence: Evidence,
+    /// Where connected peers on the internet see the listeners, the latest first.
+    pub observed: Vec<Multiaddr>,
+    /// Whether tests have failed to reach this machine's own public IPv4 address.
+    pub is_firewalled: bool,
+    /// The swarm's external addresses, with those at relays.
+    pub(crate) advertised: Vec<Multiaddr>,
+    /// Addresses of listeners that the swarm has stopped advertising.
+    pub(crate) withdrawn: Vec<Multiaddr>,
+    /// Private hosts of other nodes that the program itself has named.
+    pub(crate) given: Vec<IpAddr>,
+    /// Whether a peer has connected within the home network.
+    pub(crate) has_housemate: bool,
+}

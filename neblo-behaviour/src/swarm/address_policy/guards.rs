@@ -1,0 +1,156 @@
+//! Decides whether a node may use a peer's address.
+//!
+//! Strangers state many addresses. They must not lead a node to its own machine, to hosts behind it, or past its VPN.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use libp2p_core::Multiaddr;
+
+use super::facts::Facts;
+use super::network::Network;
+use super::scope::{
+    Scope, classify, classify_ip, is_on_internet, is_shared_space, serves_version, share_prefix, share_subnet,
+};
+use crate::swarm::address::{has_later_host, ip, is_circuit};
+
+/// The reason why a node does not use an address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Veto {
+    /// Nobody can dial it.
+    Undialable,
+    /// It is private, and not in a network of this node.
+    Private,
+    /// This machine has no route to it over IPv4.
+    NoIpv4,
+    /// This machine has no route to it over IPv6.
+    NoIpv6,
+    /// Its route leads past the VPN.
+    BesideVpn,
+    /// The node's only interface is down.
+    InterfaceDown,
+}
+
+impl fmt::Display for Veto {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Undialable => "nobody can dial such an address",
+            Self::Private => "it leads to a private address",
+            Self::NoIpv4 => "this computer has no route over IPv4",
+            Self::NoIpv6 => "this computer has no route over IPv6",
+            Self::BesideVpn => "the route leads past the VPN",
+            Self::InterfaceDown => "the node's interface is down",
+        })
+    }
+}
+
+impl std::error::Error for Veto {}
+
+/// The way in which the protocol has learned an address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// A member states it, and may have no other.
+    Member,
+    /// A peer offers it in place of a circuit. Most homes use the same private addresses, so only near ones are worth a dial.
+    Circuit,
+}
+
+/// Judges an address from identify, the DHT or a hole punch. Names are judged again after their lookup.
+///
+/// # Errors
+///
+/// Its host is not public.
+pub fn judge_stranger(address: &Multiaddr) -> Result<(), Veto> {
+    match classify(address) {
+        Some(Scope::Internet) => Ok(()),
+        Some(_) => Err(Veto::Private),
+        None if ip(address).is_some() || has_later_host(address) => Err(Veto::Undialable),
+        // A relay may have no address, and a program's own transport no host.
+        None => Ok(()),
+    }
+}
+
+/// Judges an address to which a name has led. The node would connect from `source`. `is_local` says that it listens only on loopback.
+///
+/// # Errors
+///
+/// The address is private, and this node is not in such a network.
+pub fn judge_lookup(address: &Multiaddr, source: Option<IpAddr>, is_local: bool) -> Result<(), Veto> {
+    let scope = classify(address).ok_or(Veto::Undialable)?;
+    let own = source.and_then(classify_ip).filter(|own| *own != Scope::Machine || is_local);
+    judge_scope(scope, own)
+}
+
+/// The rule for all that members name: a private address needs a private network, and loopback a node that has nothing else.
+fn judge_scope(scope: Scope, own: Option<Scope>) -> Result<(), Veto> {
+    if scope == Scope::Internet || own.is_some_and(|own| own <= scope) { Ok(()) } else { Err(Veto::Private) }
+}
+
+impl Facts {
+    /// Judges an address that a peer has named through the protocol.
+    pub(crate) fn judge(&self, address: &Multiaddr, source: Source) -> Result<(), Veto> {
+        let is_direct = classify(address).is_some() && !is_circuit(address);
+        if has_later_host(address) || source == Source::Circuit && !is_direct {
+            return Err(Veto::Undialable);
+        }
+        let Some(host) = ip(address).map(|host| host.to_canonical()) else { return Ok(()) };
+        if is_on_internet(host) || source == Source::Member && self.given.contains(&host) {
+            return Ok(());
+        }
+        let scope = classify_ip(host).ok_or(Veto::Undialable)?;
+        let own: Vec<_> = self.list_direct(true).iter().filter_map(ip).collect();
+        match source {
+            Source::Member if own.is_empty() || self.network.is_at_home(host) => Ok(()),
+            Source::Member => judge_scope(scope, own.iter().filter_map(|own| classify_ip(*own)).min()),
+            Source::Circuit if own.iter().any(|own| self.network.is_near(*own, host)) => Ok(()),
+            Source::Circuit => Err(Veto::Private),
+        }
+    }
+
+    /// False if this node and a peer with these addresses have no IP version in common. True if either has no address.
+    pub(crate) fn shares_ip_version(&self, others: &[Multiaddr]) -> bool {
+        let own = self.list_direct(true);
+        let serves = |all: &[Multiaddr], is_v6| all.is_empty() || all.iter().any(|one| serves_version(one, is_v6));
+        [false, true].into_iter().any(|is_v6| serves(&own, is_v6) && serves(others, is_v6))
+    }
+}
+
+impl Network {
+    /// Whether a private host lies in the network of an own address.
+    fn is_near(&self, own: IpAddr, host: IpAddr) -> bool {
+        let Some((interface, address)) = self.locate(own) else { return share_subnet(own, host) };
+        // A mesh VPN gives each machine a single address, and routes the rest of its range.
+        let range = if is_shared_space(own) { 10 } else { 48 };
+        let is_in_mesh = self.is_overlay(interface) && share_prefix(own, host, range);
+        is_in_mesh || share_subnet(own, host) || share_prefix(own, host, address.prefix_len)
+    }
+
+    /// Judges the route between a peer and the own address that the system has chosen for it.
+    ///
+    /// # Errors
+    ///
+    /// There is no route, or it would give this node away.
+    pub fn judge_route(&self, peer: IpAddr, own: Option<IpAddr>) -> Result<(), Veto> {
+        match own {
+            _ if self.is_silenced() => Err(Veto::InterfaceDown),
+            None if peer.is_ipv4() => Err(Veto::NoIpv4),
+            None => Err(Veto::NoIpv6),
+            Some(own) if is_on_internet(peer) && self.is_beside_vpn(own) => Err(Veto::BesideVpn),
+            Some(_) => Ok(()),
+        }
+    }
+}
+
+/// Returns the IPv6 address that leads to a public IPv4 host through NAT64. `discovered` is an address of `ipv4only.arpa` (RFC 7050).
+pub fn translate_for_nat64(host: Ipv4Addr, discovered: Ipv6Addr) -> Option<Ipv6Addr> {
+    /// The bytes that hold the IPv4 address, for each length of the prefix (RFC 6052, 2.2).
+    const LAYOUTS: [[usize; 4]; 6] =
+        [[12, 13, 14, 15], [9, 10, 11, 12], [7, 9, 10, 11], [6, 7, 9, 10], [5, 6, 7, 9], [4, 5, 6, 7]];
+    let mut bytes = discovered.octets();
+    let layout = LAYOUTS.into_iter().find(|layout| matches!(layout.map(|at| bytes[at]), [192, 0, 0, 170 | 171]))?;
+    for (at, byte) in layout.into_iter().zip(host.octets()) {
+        bytes[at] = byte;
+    }
+    is_on_internet(host.into()).then(|| bytes.into())
+}

@@ -1,0 +1,215 @@
+//! The interfaces and routes of a machine, and what follows from them.
+
+use std::net::IpAddr;
+
+use super::scope::{Scope, classify_ip, is_on_internet, is_shared_space, is_translator, share_prefix, share_subnet};
+
+/// Beginnings of the names of VPNs' interfaces. Some of them look like Ethernet to the system.
+const TUNNEL_NAMES: [&str; 9] = ["tun", "utun", "wg", "ipsec", "tailscale", "zt", "zerotier", "nebula", "ham"];
+/// The same for bridges that lead only to this machine's containers and virtual machines.
+const BRIDGE_NAMES: [&str; 11] =
+    ["docker", "br-", "podman", "cni", "lxcbr", "lxdbr", "incusbr", "virbr", "vmnet", "vboxnet", "vethernet"];
+
+/// A snapshot of a machine's network. It is empty if the system has not been asked.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Network {
+    /// All interfaces.
+    pub interfaces: Vec<Interface>,
+    /// The routes that cover the internet, the preferred one first.
+    pub routes: Vec<Route>,
+    /// For each IP version, the address from which the system sends to the internet. Unlike the routes, it reflects routing rules.
+    pub sources: Vec<IpAddr>,
+    /// The name of the only interface that the user allows.
+    pub bound_interface: Option<String>,
+}
+
+/// A network interface.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Interface {
+    /// The system's number for it. An interface that is created again gets another one.
+    pub index: u32,
+    /// The name that users know.
+    pub name: String,
+    /// Whether it is on, and has a carrier.
+    pub is_up: bool,
+    /// Whether the system calls it a tunnel.
+    pub is_tunnel: bool,
+    /// Whether it uses PPP, as both DSL lines and some VPNs do.
+    pub is_ppp: bool,
+    /// Its addresses.
+    pub addresses: Vec<InterfaceAddress>,
+}
+
+/// An address of an interface.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct InterfaceAddress {
+    /// The address.
+    pub ip: IpAddr,
+    /// The bits that all hosts on its link share.
+    pub prefix_len: u8,
+    /// Whether it is a privacy address, which lasts for a day or until the next boot (RFC 8981).
+    pub is_temporary: bool,
+    /// Whether the system no longer uses it for new connections.
+    pub is_deprecated: bool,
+}
+
+impl InterfaceAddress {
+    /// Creates an address without flags.
+    pub fn new(ip: IpAddr, prefix_len: u8) -> Self {
+        Self { ip, prefix_len, is_temporary: false, is_deprecated: false }
+    }
+}
+
+/// A route to the internet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Route {
+    /// IPv6, or else IPv4.
+    pub is_v6: bool,
+    /// The index of its interface.
+    pub interface: u32,
+    /// The next router.
+    pub gateway: Option<IpAddr>,
+    /// Whether it is an ordinary default route. VPNs override those with longer prefixes, or from another table.
+    pub is_default: bool,
+}
+
+/// The router to ask for ports, and the address to which they lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Mapping {
+    /// This machine's address.
+    pub host: IpAddr,
+    /// The router.
+    pub gateway: IpAddr,
+    /// The index of the interface between the two.
+    pub interface: u32,
+    /// Whether the node may search by multicast. Beside a VPN, the home's router could answer.
+    pub may_search: bool,
+}
+
+impl Interface {
+    fn has_name_among(&self, beginnings: &[&str]) -> bool {
+        let name = self.name.to_ascii_lowercase();
+        beginnings.iter().any(|beginning| name.starts_with(beginning))
+    }
+
+    fn looks_like_tunnel(&self) -> bool {
+        self.is_tunnel || self.has_name_among(&TUNNEL_NAMES) || self.name.to_ascii_lowercase().contains("vpn")
+    }
+
+    pub(super) fn is_container_bridge(&self) -> bool {
+        // OpenWrt gives this name to the home network.
+        self.has_name_among(&BRIDGE_NAMES) && self.name != "br-lan"
+    }
+
+    pub(super) fn is_on_link(&self, ip: IpAddr) -> bool {
+        self.addresses.iter().any(|own| share_prefix(own.ip, ip, own.prefix_len))
+    }
+}
+
+impl Network {
+    pub(super) fn locate(&self, ip: IpAddr) -> Option<(&Interface, &InterfaceAddress)> {
+        self.interfaces.iter().find_map(|interface| {
+            let address = interface.addresses.iter().find(|address| address.ip == ip)?;
+            Some((interface, address))
+        })
+    }
+
+    /// Returns the interface to which the user has tied the node, if it is up.
+    pub fn find_bound_interface(&self) -> Option<&Interface> {
+        let name = self.bound_interface.as_ref()?;
+        self.interfaces.iter().find(|interface| interface.name == *name && interface.is_up)
+    }
+
+    /// Whether the node must send nothing, because its only interface is down.
+    pub fn is_silenced(&self) -> bool {
+        self.bound_interface.is_some() && self.choose_source(false).or(self.choose_source(true)).is_none()
+    }
+
+    /// Returns the address from which this node's packets leave for the internet.
+    pub fn choose_source(&self, is_v6: bool) -> Option<IpAddr> {
+        let fits = |ip: IpAddr| ip.is_ipv6() == is_v6 && classify_ip(ip).is_some();
+        if self.bound_interface.is_none() {
+            return self.sources.iter().copied().find(|source| fits(*source) && !source.is_loopback());
+        }
+        let addresses = self.find_bound_interface()?.addresses.iter().filter(|address| fits(address.ip));
+        let rank = |own: &&InterfaceAddress| (own.is_deprecated, !is_on_internet(own.ip), own.is_temporary);
+        addresses.min_by_key(rank).map(|address| address.ip)
+    }
+
+    fn find_uplink(&self, is_v6: bool) -> Option<&Interface> {
+        self.locate(self.choose_source(is_v6)?).map(|(interface, _)| interface)
+    }
+
+    pub(super) fn is_uplink(&self, interface: &Interface) -> bool {
+        [false, true].into_iter().any(|is_v6| self.find_uplink(is_v6) == Some(interface))
+    }
+
+    /// Returns the VPN that carries this node's traffic to the internet.
+    ///
+    /// IPv4 decides where the machine has it. Many VPNs leave IPv6 alone, and a tunnel for IPv6 alone hides nobody.
+    pub fn find_vpn(&self) -> Option<&Interface> {
+        let is_v6 = self.choose_source(false).is_none_or(is_translator);
+        let uplink = self.find_uplink(is_v6)?;
+        let defaults = self.routes.iter().filter(|route| route.is_default && route.is_v6 == is_v6);
+        let (own, others): (Vec<&Route>, Vec<&Route>) = defaults.partition(|route| route.interface == uplink.index);
+        let overrides_default = !others.is_empty() && (uplink.is_ppp || own.is_empty());
+        (uplink.looks_like_tunnel() || overrides_default && self.bound_interface.is_none()).then_some(uplink)
+    }
+
+    /// Whether a VPN carries the traffic, and this own address is not one of the VPN's.
+    pub(super) fn is_beside_vpn(&self, own: IpAddr) -> bool {
+        self.find_vpn().is_some_and(|vpn| vpn.addresses.iter().all(|address| address.ip != own))
+    }
+
+    /// Whether an interface belongs to a private network that spans homes.
+    pub(super) fn is_overlay(&self, interface: &Interface) -> bool {
+        if self.is_uplink(interface) {
+            return self.find_vpn() == Some(interface);
+        }
+        let has_route = self.routes.iter().any(|route| route.interface == interface.index);
+        interface.looks_like_tunnel() || !has_route && interface.addresses.iter().any(|own| is_shared_space(own.ip))
+    }
+
+    /// Whether a peer with this address is in the same home.
+    pub(crate) fn is_at_home(&self, peer: IpAddr) -> bool {
+        let mut homes = self.interfaces.iter().filter(|interface| !self.is_overlay(interface));
+        classify_ip(peer) == Some(Scope::Private) && homes.any(|interface| interface.is_on_link(peer))
+    }
+
+    /// Returns the stable address in the network of a privacy address. Any other address stands for itself.
+    pub(super) fn find_stable(&self, own: IpAddr) -> IpAddr {
+        let Some((interface, _)) = self.locate(own).filter(|(_, address)| address.is_temporary) else { return own };
+        let stable = interface.addresses.iter().filter(|address| !address.is_temporary && !address.is_deprecated);
+        stable.map(|address| address.ip).filter(|stable| share_subnet(*stable, own)).min().unwrap_or(own)
+    }
+
+    /// Returns the address to which a router must forward IPv4, if there is a router in between.
+    pub(super) fn find_address_behind_nat(&self) -> Option<IpAddr> {
+        self.choose_source(false).filter(|own| classify_ip(*own) == Some(Scope::Private) && !is_translator(*own))
+    }
+
+    /// Chooses what to map for one IP version. Only the router on the way to the internet is asked, and a server asks none.
+    pub fn choose_mapping(&self, is_v6: bool) -> Option<Mapping> {
+        let host = if is_v6 {
+            let is_server = self.choose_source(false).is_some_and(is_on_internet);
+            self.find_stable(self.choose_source(true).filter(|own| is_on_internet(*own) && !is_server)?)
+        } else {
+            self.find_address_behind_nat()?
+        };
+        let (interface, _) = self.locate(host).filter(|(_, own)| !own.is_deprecated && !self.is_beside_vpn(host))?;
+        let mut routes = self.routes.iter().filter(|route| route.is_v6 == is_v6 && route.interface == interface.index);
+        let gateway = routes.find_map(|route| route.gateway)?;
+        Some(Mapping { host, gateway, interface: interface.index, may_search: !is_v6 && self.find_vpn().is_none() })
+    }
+
+    /// Whether the node must drop its connections and its evidence. Those from before a VPN would give the home away.
+    pub fn needs_reset_after(&self, before: &Self) -> bool {
+        let identify = |network: &Self| network.find_bound_interface().or(network.find_vpn()).map(|used| used.index);
+        identify(self) != identify(before)
+    }
+}
