@@ -482,6 +482,9 @@ export const texts = {
     keepersNote: 'A keeper serves friends’ files while they are away.',
     noKeeper: 'Nobody keeps copies',
     noKeeperNote: 'If your computer is always on, it can do that. See Settings.',
+    relayed: size => `You have passed on ${size} since the start`,
+    relayedNote: 'Your line carries that twice. On a phone’s hotspot, quit NEBLO while you do not need it.',
+    decoderFault: fault => `This computer makes no thumbnails, because ${fault}. In a terminal, “neblo status” says what to do.`,
     openRouter: 'Switch on UPnP in your router, or let a friend join whose computer others can reach. If there is none, meet through IPFS, under Settings.',
     whoKnows: 'Who knows what',
     whoWillKnow: 'Who knows what, once you are four or more',
@@ -525,7 +528,7 @@ export const texts = {
     roles: { leader: 'Leader: keeps the list for the others', member: 'Member' },
     connections: (direct, relayed) => `${direct} direct, ${relayed} with a friend’s help`,
     details: {
-      title: 'Details', version: 'Version', passedOn: 'Passed on since the start', role: 'Role', connections: 'Connections', identity: 'Identity',
+      title: 'Details', version: 'Version', role: 'Role', connections: 'Connections', identity: 'Identity',
       addresses: 'Addresses',
     },
   },

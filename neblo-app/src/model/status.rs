@@ -83,6 +83,9 @@ pub(crate) struct CommandStatus {
     /// All addresses of the node, the best first.
     #[serde(default)]
     pub(crate) address_uses: Vec<AddressUse>,
+    /// Why the node can decode no photo.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) decoder_fault: Option<String>,
     /// A lack of places at relays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) places: Option<String>,

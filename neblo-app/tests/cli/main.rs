@@ -20,6 +20,7 @@ mod kills;
 mod losses;
 mod page;
 mod paper;
+mod photos;
 mod presence;
 mod programs;
 mod publishing;

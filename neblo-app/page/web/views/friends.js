@@ -42,6 +42,8 @@ function peopleFacts() {
     circle && [h('dt', {}, words.people(circle.people_here, circle.people_known)), h('dd', {}, words.noNames)],
     h('dt', {}, keepers > 0 ? words.keepers(keepersHere, keepers) : state.status.is_keeper ? words.youKeep : words.noKeeper),
     h('dd', {}, keepers > 0 || state.status.is_keeper ? words.keepersNote : words.noKeeperNote),
+    h('dt', {}, words.relayed(formatSize(state.status.relayed_bytes))),
+    h('dd', {}, words.relayedNote),
   ];
 }
 
@@ -49,7 +51,6 @@ function details() {
   const { status } = state;
   const lines = {
     version: status.version,
-    passedOn: formatSize(status.relayed_bytes),
     role: status.subgroup && words.roles[status.subgroup.role],
     connections: words.connections(status.reachability.direct, status.reachability.relayed),
     identity: status.peer_id,
@@ -69,6 +70,7 @@ export function friendsView() {
     inviteSection(),
     isCutOff && addressSection(),
     isRecoveryDue() && recoverySection(),
+    state.status.decoder_fault && h('p.warning', {}, words.decoderFault(state.status.decoder_fault)),
     skew > CLOCK_TOLERANCE && h('p.warning', {}, words.clock(formatDuration(skew))),
     h('section.picture', { class: 'card' },
       circle(),

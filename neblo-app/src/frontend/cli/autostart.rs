@@ -106,6 +106,8 @@ struct Manager {
     starts_within: Option<Duration>,
     file: fn(home: &Path, unit: &Unit) -> PathBuf,
     text: fn(&Unit) -> String,
+    /// Brings an existing file up to date.
+    update: fn(before: &str, &Unit) -> String,
     install: fn(file: &Path, unit: &Unit) -> Vec<Step>,
     remove: fn(file: &Path, unit: &Unit) -> Vec<Step>,
     /// Does either without starting or stopping the node.
@@ -153,7 +155,7 @@ impl Autostart {
     pub(super) fn switch(&self, is_on: bool) -> Result<(), Problem> {
         let Self { unit, file } = self;
         if is_on {
-            save(file, &(MANAGER.text)(unit))?;
+            save_unit(file, unit)?;
         }
         let switched = run_steps(Output::discard(), &(MANAGER.switch)(file, unit, is_on));
         if is_on != switched.is_ok() {
@@ -175,7 +177,9 @@ impl Service {
                 Config::load(&data_dir, Overrides { network: Some(unit.network.clone()), ..Overrides::default() })?;
                 claim_if_free(&data_dir, &unit.network)?;
                 let is_first = !file.exists();
-                save(&file, &(MANAGER.text)(&unit))?;
+                if save_unit(&file, &unit)? != (MANAGER.text)(&unit) {
+                    env.out.say("note: the service's file differs from a new one, and those lines stay");
+                }
                 let was_running = is_running(&data_dir);
                 if was_running {
                     env.out.say("your node is running: it stops, and starts again as a service");
@@ -254,6 +258,18 @@ fn path_text(path: &Path) -> Result<String, Problem> {
     })
 }
 
+/// Writes or updates the file of a service, and returns its text.
+fn save_unit(file: &Path, unit: &Unit) -> Result<String, Problem> {
+    let text = match std::fs::read_to_string(file) {
+        Ok(before) if !before.is_empty() => (MANAGER.update)(&before, unit),
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            return Err(Problem::failed(format!("cannot read {}: {error}", file.display())));
+        }
+        _ => (MANAGER.text)(unit),
+    };
+    save(file, &text).map(|()| text)
+}
+
 fn save(file: &Path, text: &str) -> Result<(), Problem> {
     let folder = file.parent().unwrap_or(file);
     std::fs::create_dir_all(folder)
@@ -313,6 +329,21 @@ mod tests {
             args,
             log: "/home/ann/neblo.log".into(),
             user: Some(501),
+        }
+    }
+
+    #[test]
+    fn an_earlier_unit_is_mended_and_keeps_its_edits() {
+        let Manager { text, update, .. } = systemd::MANAGER;
+        let unit = unit("family", true);
+        let edited = text(&unit).replace("RestartSec=10", "RestartSec=99\nNice=5");
+        let make_earlier = |text: &str| text.replace("@system-service seccomp", "@system-service");
+        assert_ne!(make_earlier(&edited), edited);
+        assert_eq!(update(&make_earlier(&edited).replace("/home/ann", "/old"), &unit), edited);
+        for option in [" --metrics 9464", " \"--metrics\" \"9464\""] {
+            let edited = edited.replace("\"family\"\n", &format!("\"family\"{option}\n"));
+            assert!(edited.contains(option));
+            assert_eq!(update(&make_earlier(&edited), &unit), edited);
         }
     }
 

@@ -105,6 +105,8 @@ fn describe(status: &api::CommandStatus) -> String {
         .is_some_and(|(to_do, next)| to_do.contains(next));
     // While everything works, an open port is no task. `neblo invite` names it to those who need it.
     text.push_str(&format!("\n{}", describe_reachability(status, !status.ready && !is_said)));
+    text.push_str(&describe_relayed(status.relayed_bytes));
+    text.push_str(&describe_decoder(status));
     text.push_str(&describe_clock(status.clock_ahead));
     text.push_str(&super::keep::describe_keeping(status.keeping.as_ref()));
     if let Some(trouble) = status.trouble.as_ref().filter(|trouble| !text.contains(*trouble)) {
@@ -112,6 +114,20 @@ fn describe(status: &api::CommandStatus) -> String {
     }
     text.extend(status.circle.iter().map(|circle| circle_notices::write_status_lines(circle, circle.people_here < 2)));
     text
+}
+
+/// Says what relaying has cost. Each byte comes in and goes out again.
+fn describe_relayed(bytes: u64) -> String {
+    match bytes {
+        0 => "\nrelayed     nothing yet".to_owned(),
+        _ => format!("\nrelayed     {} for others since the start; your line carries that twice", human(bytes)),
+    }
+}
+
+fn describe_decoder(status: &api::CommandStatus) -> String {
+    let Some(fault) = &status.decoder_fault else { return String::new() };
+    let next = format!("if the node runs as a service: neblo service install --network {}", status.network);
+    format!("\nphotos      no thumbnails, because {fault};\n{:12}{next}", "")
 }
 
 fn count_shared(publications: usize) -> String {
@@ -241,6 +257,7 @@ fn describe_details(status: &api::CommandStatus) -> String {
     if status.memory_cuts > 0 {
         text.push_str(&format!("; {} connections cut off at limits.memory", status.memory_cuts));
     }
+    text.push_str(&describe_decoder(status));
     if let Some(odds) = status.odds_of_exposure {
         text.push_str(&describe_odds(odds, status.anonymity_set, others));
     }

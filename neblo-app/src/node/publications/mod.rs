@@ -30,6 +30,7 @@ mod lost_sources;
 mod moves;
 mod new_versions;
 mod previews;
+mod previews_repair;
 mod publish;
 mod rounds;
 mod rows;

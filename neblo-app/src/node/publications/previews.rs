@@ -20,7 +20,7 @@ use crate::{
     storage::{
         content::{Fingerprint, Root, hash_file, sync},
         store::{Details, Entry, Publication, PublicationState},
-        thumbnails::{Size, is_photo},
+        thumbnails::{DecoderFault, Size, is_photo},
         traces::{find_time_taken, may_tell_time},
     },
 };
@@ -29,8 +29,10 @@ use crate::{
 const RETRY_EVERY: Duration = Duration::from_secs(300);
 /// Files whose times are read in one go.
 const TIMES_AT_ONCE: usize = 100;
-/// Is saved in place of a thumbnail if a photo cannot be decoded.
-const NO_THUMBNAIL: &[u8] = b"-";
+/// Interval of tries for photos that have given no thumbnail.
+const REPAIR_EVERY: Duration = Duration::from_secs(86_400);
+/// Is saved in place of a thumbnail that has failed. It says only that the photo needs another try.
+pub(super) const NO_THUMBNAIL: &[u8] = b"-";
 
 fn explain(error: impl std::fmt::Display) -> NodeProblem {
     NodeProblem::failed(error.to_string())
@@ -46,6 +48,11 @@ fn is_for(previews: &Version, folder: &Version) -> bool {
 impl Publications {
     pub(super) fn list_previews(&self, folder: Root) -> Vec<Version> {
         self.list_versions(|it| it.publication.metadata.find_previewed() == Some(folder))
+    }
+
+    /// Returns why the node can decode no photo.
+    pub(crate) fn find_decoder_fault(&self) -> Option<DecoderFault> {
+        self.contents.decoder.fault()
     }
 
     /// Finds the publication of a folder that may have previews.
@@ -71,7 +78,10 @@ impl Publications {
     pub(super) async fn keep_previews(&self) {
         let clock = self.node.clock();
         let _is_tried_again = self.list_folders_without_previews().await;
+        self.contents.decoder.check(clock).await;
         self.node.wait_after_start().await;
+        let mut repaired = BTreeSet::new();
+        let mut repairs_began = clock.now();
         loop {
             let began = clock.now();
             let folders = self.list_folders_without_previews().await.unwrap_or_default();
@@ -79,11 +89,17 @@ impl Publications {
             clock.sleep(clock.elapsed(began).saturating_mul(10).min(RETRY_EVERY)).await;
             for folder in folders {
                 let row = folder.publication.row;
+                repaired.insert(row);
                 if let Err(problem) = self.publish_previews(folder).await {
                     tracing::debug!(target: "neblo", %problem, "cannot make the previews of a folder");
                     self.executor.report(row, Event::PreviewsFailed(true)).await;
                 }
             }
+            if clock.elapsed(repairs_began) > REPAIR_EVERY {
+                repaired.clear();
+                repairs_began = clock.now();
+            }
+            self.repair_previews(&mut repaired).await;
             if clock.timeout(RETRY_EVERY, self.sources.needs_previews.notified()).await.is_err() {
                 for row in self
                     .executor
@@ -161,13 +177,15 @@ impl Publications {
     }
 
     /// Returns the saved thumbnail of a photo, or makes it. Fails if the file is no longer the published one.
-    async fn read_thumbnail(&self, photo: &Entry) -> Result<Vec<u8>, NodeProblem> {
+    pub(super) async fn read_thumbnail(&self, photo: &Entry) -> Result<Vec<u8>, NodeProblem> {
         let clock = self.node.clock();
         let (contents, Entry { path, root, fingerprint, .. }) = (self.contents.clone(), photo.clone());
         let reading = self.node.run_at(&photo.path, move || {
             let file = File::open(path).map_err(explain)?;
             let is_same = Fingerprint::of(&file.metadata().map_err(explain)?) == fingerprint;
-            if let Some(saved) = contents.outboards.read_thumbnail(&root).filter(|_| is_same) {
+            if let Some(saved) =
+                contents.outboards.read_thumbnail(&root).filter(|saved| is_same && saved != NO_THUMBNAIL)
+            {
                 return Ok(ControlFlow::Break(saved));
             }
             let mut bytes = Vec::new();
@@ -182,8 +200,12 @@ impl Publications {
             ControlFlow::Break(saved) => return Ok(saved),
             ControlFlow::Continue(bytes) => bytes,
         };
-        let thumbnail = self.contents.decoder.decode(bytes, Size::Thumbnail, clock).await.map_err(explain)?;
-        let thumbnail = thumbnail.unwrap_or_else(|| NO_THUMBNAIL.to_vec());
+        let thumbnail = match self.contents.decoder.decode(root, bytes, Size::Thumbnail, clock).await {
+            Ok(Some(thumbnail)) => thumbnail,
+            // One photo must not hold up the others.
+            Ok(None) | Err(DecoderFault::Stopped) => NO_THUMBNAIL.to_vec(),
+            Err(fault) => return Err(explain(fault)),
+        };
         let contents = self.contents.clone();
         run_blocking(move || {
             let _is_made_again = contents.outboards.save_thumbnail(&root, &thumbnail);
@@ -196,7 +218,7 @@ impl Publications {
     fn save_previews(&self, folder: &Version, index: &[(String, usize)], mut body: File) -> Result<(), NodeProblem> {
         let (store, Publication { row, metadata, allow_weak, .. }) = (self.node.store(), &folder.publication);
         if index.is_empty() {
-            return self.executor.take_turn(|turn| turn.apply(*row, Event::NoPreviews).map(drop));
+            return self.executor.take_turn(|turn| turn.apply(*row, Event::HasPreviews(false)).map(drop));
         }
         let (path, head) =
             (self.contents.copies.locate_previews(&metadata.root), PreviewIndex::encode(index).map_err(explain)?);

@@ -90,6 +90,7 @@ impl Service {
             router: reachability::describe_router(&facts),
             vpn: facts.vpn.clone(),
             address_uses: facts.addresses.iter().filter_map(reachability::describe_address).collect(),
+            decoder_fault: self.publications.find_decoder_fault().map(|fault| fault.to_string()),
             places: reachability::describe_shortage(&facts),
             ipfs: reachability::describe_ipfs(&facts),
             is_pending: facts.awaits_address,

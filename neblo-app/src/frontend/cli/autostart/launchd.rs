@@ -10,6 +10,7 @@ pub(super) const MANAGER: Manager = Manager {
     starts_within: Some(Duration::from_secs(30)),
     file,
     text,
+    update: |_, unit| text(unit),
     install,
     remove,
     switch,

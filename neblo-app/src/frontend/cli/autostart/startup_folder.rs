@@ -4,8 +4,16 @@ use std::path::{Path, PathBuf};
 
 use super::{Manager, OnFailure, Step, Unit};
 
-pub(super) const MANAGER: Manager =
-    Manager { when: "when you log in", starts_within: None, file, text, install, remove, switch };
+pub(super) const MANAGER: Manager = Manager {
+    when: "when you log in",
+    starts_within: None,
+    file,
+    text,
+    update: |_, unit| text(unit),
+    install,
+    remove,
+    switch,
+};
 
 fn file(home: &Path, unit: &Unit) -> PathBuf {
     let roaming = std::env::var_os("APPDATA").map_or_else(|| home.join(r"AppData\Roaming"), PathBuf::from);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::{Manager, OnFailure, Step, Unit};
 
 pub(super) const MANAGER: Manager =
-    Manager { when: "with the computer", starts_within: None, file, text, install, remove, switch };
+    Manager { when: "with the computer", starts_within: None, file, text, update, install, remove, switch };
 
 /// The unit that packages install. The unit of a node differs only in its command.
 const PACKAGED: &str = include_str!("../../../../packaging/neblo.service");
@@ -16,18 +16,46 @@ fn file(home: &Path, unit: &Unit) -> PathBuf {
     home.join(".config/systemd/user").join(name)
 }
 
-fn text(unit: &Unit) -> String {
+fn write_command(unit: &Unit) -> String {
     let program = unit.program.display().to_string();
     let command: Vec<_> =
         [program.as_str()].into_iter().chain(unit.args.iter().map(String::as_str)).map(quote).collect();
+    format!("ExecStart={}\n", command.join(" "))
+}
+
+fn text(unit: &Unit) -> String {
     let write_line = |line: &str| match line.split_once('=') {
         Some(("Description", _)) => format!("{line} of network {}\n", unit.network),
         // Only packages install the manual.
         Some(("Documentation", _)) => String::new(),
-        Some(("ExecStart", _)) => format!("ExecStart={}\n", command.join(" ")),
+        Some(("ExecStart", _)) => write_command(unit),
         _ => format!("{line}\n"),
     };
     PACKAGED.lines().map(write_line).collect()
+}
+
+/// Renews the command, and mends what earlier releases have written. All that the user has changed stays.
+fn update(before: &str, unit: &Unit) -> String {
+    let update_line = |line: &str| match line.split_once('=') {
+        Some(("ExecStart", command)) if is_own_command(command) => write_command(unit),
+        Some(("SystemCallFilter", calls)) if calls.starts_with("@system-service") && !calls.contains("seccomp") => {
+            format!("{}\n", line.replacen("@system-service", "@system-service seccomp", 1))
+        }
+        Some(("RestartSec", _)) if !before.contains("RestartPreventExitStatus") => {
+            format!("{line}\nRestartPreventExitStatus=2\n")
+        }
+        _ => format!("{line}\n"),
+    };
+    before.lines().map(update_line).collect()
+}
+
+/// Whether a command has only the quotes and options that NEBLO writes.
+fn is_own_command(command: &str) -> bool {
+    const OPTIONS: [&str; 4] = ["--data-dir", "--network", "--listen", "--lan"];
+    let Some(quoted) = command.strip_prefix('"').and_then(|command| command.strip_suffix('"')) else { return false };
+    let words: Vec<_> = quoted.split("\" \"").collect();
+    let is_own = |word: &&str| !word.contains('"') && (!word.starts_with('-') || OPTIONS.contains(word));
+    words.get(1) == Some(&"up") && words.iter().all(is_own)
 }
 
 /// Quotes a word for `ExecStart`, where `%` and `$` have a meaning too.

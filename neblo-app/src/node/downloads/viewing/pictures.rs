@@ -37,7 +37,7 @@ impl Downloads {
                     Ok(photo)
                 };
                 let photo = self.read_view(view, None)?.try_fold(Vec::new(), append).await?;
-                let decoded = self.contents.decoder.decode(photo, size, self.node.clock()).await;
+                let decoded = self.contents.decoder.decode(key.0, photo, size, self.node.clock()).await;
                 // A bad photo is remembered as empty, so that it costs its time only once.
                 decoded
                     .map_err(|error| NodeProblem::failed(format!("cannot decode a photo: {error}")))?

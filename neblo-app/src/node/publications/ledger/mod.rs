@@ -59,7 +59,7 @@ pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: 
             (choices.digest, choices.note, choices.refused) = (digest, note, refused);
         }
         Event::PreviewsFailed(has_failed) => step.record.have_previews_failed = has_failed,
-        Event::NoPreviews => step.change_choices().has_previews = false,
+        Event::HasPreviews(has_previews) => step.change_choices().has_previews = has_previews,
         Event::FollowChosen(follow) => step.on_follow_chosen(follow),
         Event::Restricted { no_dates, no_copies } => step.restrict(no_dates, no_copies),
         Event::Visited(id, keeper, result) => step.on_visited(id, keeper, result),

@@ -128,10 +128,14 @@ impl Record {
     }
 
     pub(crate) fn wants_previews(&self) -> bool {
-        let Version { publication, choices, lessor, .. } = &self.version;
+        self.version.choices.has_previews && self.may_get_previews()
+    }
+
+    pub(crate) fn may_get_previews(&self) -> bool {
+        let Version { publication, lessor, .. } = &self.version;
         let is_whole = publication.state == PublicationState::Published && self.source_problem.is_none();
         let is_revoked = lessor.as_ref().is_some_and(|lessor| lessor.is_revoked);
-        choices.has_previews && is_whole && !is_revoked && !self.have_previews_failed && self.may_show_news()
+        is_whole && !is_revoked && !self.have_previews_failed && self.may_show_news()
     }
 
     /// Returns whether it has no row, because keepers have it.

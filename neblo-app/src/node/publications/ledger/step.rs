@@ -141,7 +141,8 @@ pub(crate) enum Event {
         refused: Refused,
     },
     PreviewsFailed(bool),
-    NoPreviews,
+    /// Whether any of its photos gives a thumbnail or a time.
+    HasPreviews(bool),
     FollowChosen(bool),
     /// Another version of its path has these choices.
     Restricted {
