@@ -16,7 +16,7 @@ use crate::router::Kind;
 const READY: Duration = Duration::from_secs(60);
 
 /// Starts a bootstrap peer, and a relay on each of the other hosts.
-fn start_ipfs(first: &Host, relays: &[Host], dir: &Path) -> Vec<Kubo> {
+pub(crate) fn start_ipfs(first: &Host, relays: &[Host], dir: &Path) -> Vec<Kubo> {
     let first = Kubo::start(first, dir, None);
     let relays: Vec<_> = relays.iter().map(|host| Kubo::start(host, dir, Some(&first))).collect();
     [first].into_iter().chain(relays).collect()

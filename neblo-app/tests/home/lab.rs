@@ -3,6 +3,11 @@
 //! It is isolated from the real internet. Each public address has its own /24 (or /48), because NEBLO limits the
 //! members from one network. Routers have no UPnP, and hosts at home cannot reach their own public address.
 
+mod computer;
+mod ipv6;
+mod provider;
+mod vpn;
+
 use std::fs;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpStream};
@@ -11,6 +16,9 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
+pub(crate) use self::computer::Wifi;
+pub(crate) use self::ipv6::translate_to_ipv6;
+pub(crate) use self::vpn::{Routes, Vpn};
 use crate::harness::wait_until;
 use crate::router::Kind;
 use crate::space::Space;
@@ -19,10 +27,16 @@ use crate::space::Space;
 static MACHINE: RwLock<()> = RwLock::new(());
 
 /// `miniupnpd` and kubo ignore the addresses that are reserved for tests. No route leads to the real hosts with these.
-const INTERNET_V4: Ipv4Addr = Ipv4Addr::new(11, 22, 0, 1);
-const INTERNET_V6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1);
+pub(crate) const INTERNET_V4: Ipv4Addr = Ipv4Addr::new(11, 22, 0, 1);
+pub(crate) const INTERNET_V6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1);
 
-/// Local announcements such as mDNS must not cross a host's own router.
+/// A bridge without a hardware address of its own changes it when cables come and go. Its neighbours then lose it.
+const BRIDGE_ADDRESS: &str = "02:00:00:00:00:01";
+
+/// The metric that NetworkManager gives to the routes of a cable.
+const CABLE_METRIC: u16 = 100;
+
+/// Local announcements such as mDNS must not cross a host's own router. The internet routes IPv6 itself, and sends no redirects.
 const INTERNET_RULES: &str = "
 table bridge local {
   chain forward { type filter hook forward priority 0;
@@ -30,17 +44,10 @@ table bridge local {
     ip6 daddr { ff02::fb, ff02::c, ff02::1:3 } drop
   }
 }
-";
-
-/// A firewall of a host without a router. It drops unrequested packets.
-const FIREWALL: &str = r#"
-table ip firewall {
-  chain input { type filter hook input priority 0; policy drop;
-    ct state established,related accept
-    iifname != "wan" accept
-  }
+table ip6 quiet {
+  chain output { type filter hook output priority 0; icmpv6 type nd-redirect drop; }
 }
-"#;
+";
 
 /// The internet. Hosts can be added to it.
 #[derive(Debug)]
@@ -48,6 +55,8 @@ pub(crate) struct Lab {
     internet: Arc<Space>,
     /// Number of the latest public address.
     last: u8,
+    /// Whether new homes get the same subnet.
+    has_equal_subnets: bool,
     /// Homes that a host has left. Their routers stay on.
     left: Vec<Arc<Home>>,
     _shared: Option<RwLockReadGuard<'static, ()>>,
@@ -83,17 +92,37 @@ impl Lab {
     fn make() -> Result<Self, String> {
         let internet = Space::new()?;
         internet.set_links(&[
-            "link add internet type bridge mcast_snooping 0".to_owned(),
+            format!("link add internet address {BRIDGE_ADDRESS} type bridge mcast_snooping 0"),
             "link set internet up".to_owned(),
+            "link add mesh up type bridge".to_owned(),
             format!("addr add {INTERNET_V4}/15 dev internet"),
             format!("addr add {INTERNET_V6}/32 dev internet nodad"),
+            "addr add fe80::1/64 dev internet nodad".to_owned(),
         ])?;
+        internet.set_option("ipv6/conf/all/forwarding", "1")?;
         internet.filter(INTERNET_RULES.to_owned())?;
-        let mut lab = Self { internet: Arc::new(internet), last: 0, left: Vec::new(), _shared: None, _alone: None };
+        let mut lab = Self {
+            internet: Arc::new(internet),
+            last: 0,
+            has_equal_subnets: false,
+            left: Vec::new(),
+            _shared: None,
+            _alone: None,
+        };
         // Some kernels have namespaces but lack IPv6 or parts of the packet filter.
         lab.connect(&Space::new()?, Families::Both)?;
         lab.make_home(Kind::Cone)?;
         Ok(lab)
+    }
+
+    /// The network namespace between all homes.
+    pub(crate) fn internet(&self) -> &Space {
+        &self.internet
+    }
+
+    /// Gives all further homes the same subnet, as routers of one make do.
+    pub(crate) fn use_equal_subnets(&mut self) {
+        self.has_equal_subnets = true;
     }
 
     /// Adds a host of this kind. A host without a router gets an IPv4 address.
@@ -113,7 +142,8 @@ impl Lab {
         let (cable, v4, v6) = self.connect(&space, families).expect("a public host");
         let address = if families == Families::V6 { v6.into() } else { v4.into() };
         let online = OnceLock::new();
-        Host { kind: Kind::Open, address, public: address, families, space, cable, home: None, online }
+        let ipv6 = (families != Families::V4).then_some(v6);
+        Host { kind: Kind::Open, address, public: address, ipv6, families, space, cable, home: None, online }
     }
 
     /// Moves a host to another home of the same kind. It gets another router and another address.
@@ -121,7 +151,7 @@ impl Lab {
         let home = self.make_home(host.kind).expect("a router");
         let Cable { switch, end, .. } = &host.cable;
         switch.set_links(&[format!("link del {end}")]).expect("the cable is gone");
-        let (cable, address) = home.connect(&host.space).expect("a host at home");
+        let (cable, address) = home.connect(&host.space, "eth0", CABLE_METRIC).expect("a host at home");
         (host.cable, host.address, host.public) = (cable, address.into(), home.public.into());
         self.left.extend(host.home.replace(Arc::new(home)));
         host.wait_online();
@@ -129,56 +159,96 @@ impl Lab {
 
     /// Connects a namespace to the internet, which drops packets to private addresses.
     fn connect(&mut self, space: &Space, families: Families) -> Result<(Cable, Ipv4Addr, Ipv6Addr), String> {
-        self.last = self.last.checked_add(1).ok_or("no public address is left")?;
-        let n = self.last;
+        let n = self.take_number();
         let cable = Cable::lay(&self.internet, "internet", format!("n{n}"), space, "wan")?;
-        let (v4, v6) = (Ipv4Addr::new(11, 22, n, 2), Ipv6Addr::new(0x2001, 0xdb8, n.into(), 0, 0, 0, 0, 2));
+        let (v4, v6) = (make_public_address(n), ipv6::make_outside_address(n));
         if families != Families::V6 {
             space.set_links(&[format!("addr add {v4}/15 dev wan"), format!("route add default via {INTERNET_V4}")])?;
         }
         if families != Families::V4 {
-            space.set_links(&[format!("addr add {v6}/32 dev wan nodad")])?;
+            ipv6::connect(space, v6)?;
         }
         Ok((cable, v4, v6))
     }
 
-    fn make_home(&mut self, kind: Kind) -> Result<Home, String> {
-        let router = Space::new()?;
-        let (cable, public, _) = self.connect(&router, Families::V4)?;
-        let network = self.last;
-        router.set_links(&[
-            "link add lan type bridge mcast_snooping 0".to_owned(),
-            "link set lan up".to_owned(),
-            format!("addr add 192.168.{network}.1/24 dev lan"),
-        ])?;
-        router.forward()?;
-        router.filter(kind.rules())?;
-        Ok(Home { kind, network, public, router: Arc::new(router), hosts: AtomicU8::new(0), _cable: cable })
+    /// Returns the number of a public network that nobody has used.
+    fn take_number(&mut self) -> u8 {
+        self.last = self.last.checked_add(1).expect("a public address is left");
+        self.last
     }
+
+    /// Returns the address of the next router in its own home.
+    fn choose_gateway(&self) -> Ipv4Addr {
+        let subnet = if self.has_equal_subnets { 178 } else { self.last + 1 };
+        Ipv4Addr::new(192, 168, subnet, 1)
+    }
+
+    fn make_home(&mut self, kind: Kind) -> Result<Home, String> {
+        self.make_home_at(kind, self.choose_gateway())
+    }
+
+    fn make_home_at(&mut self, kind: Kind, gateway: Ipv4Addr) -> Result<Home, String> {
+        let router = Space::new()?;
+        let (line, public, _) = self.connect(&router, Families::V4)?;
+        Home::set_up(kind, router, line, gateway, public)
+    }
+}
+
+fn make_public_address(number: u8) -> Ipv4Addr {
+    Ipv4Addr::new(11, 22, number, 2)
 }
 
 /// A home network and its router.
 #[derive(Debug)]
 struct Home {
     kind: Kind,
-    network: u8,
+    gateway: Ipv4Addr,
+    /// The public address with which it began.
     public: Ipv4Addr,
     router: Arc<Space>,
     hosts: AtomicU8,
-    _cable: Cable,
+    line: Cable,
 }
 
 impl Home {
-    /// Connects a namespace to the home network, and returns its address there.
-    fn connect(&self, space: &Space) -> Result<(Cable, Ipv4Addr), String> {
-        let (network, number) = (self.network, self.hosts.fetch_add(1, Ordering::Relaxed) + 2);
-        let cable = Cable::lay(&self.router, "lan", format!("h{number}"), space, "eth0")?;
-        let address = Ipv4Addr::new(192, 168, network, number);
-        space.set_links(&[
-            format!("addr add {address}/24 dev eth0"),
-            format!("route add default via 192.168.{network}.1"),
+    fn set_up(kind: Kind, router: Space, line: Cable, gateway: Ipv4Addr, public: Ipv4Addr) -> Result<Self, String> {
+        router.set_links(&[
+            format!("link add lan address {BRIDGE_ADDRESS} type bridge mcast_snooping 0"),
+            "link set lan up".to_owned(),
+            format!("addr add {gateway}/24 dev lan"),
         ])?;
+        router.forward()?;
+        router.filter(kind.rules())?;
+        Ok(Self { kind, gateway, public, router: Arc::new(router), hosts: AtomicU8::new(0), line })
+    }
+
+    /// Returns an address that no host has had.
+    fn lease_address(&self) -> Ipv4Addr {
+        let earlier = self.hosts.fetch_add(1, Ordering::Relaxed);
+        Ipv4Addr::from_bits(self.gateway.to_bits() + 1 + u32::from(earlier))
+    }
+
+    /// Gives a namespace a device in the home network, and returns the address that is meant for it.
+    fn plug_in(&self, space: &Space, device: &'static str) -> Result<(Cable, Ipv4Addr), String> {
+        let address = self.lease_address();
+        let [.., number] = address.octets();
+        let cable = Cable::lay(&self.router, "lan", format!("h{number}"), space, device)?;
         Ok((cable, address))
+    }
+
+    /// Connects a namespace to the home network, and returns its address there. Of several devices, the lowest metric wins.
+    fn connect(&self, space: &Space, device: &'static str, metric: u16) -> Result<(Cable, Ipv4Addr), String> {
+        let (cable, address) = self.plug_in(space, device)?;
+        self.configure(space, device, address, metric)?;
+        Ok((cable, address))
+    }
+
+    /// Sets the address and the default route of a device, as DHCP does.
+    fn configure(&self, space: &Space, device: &str, address: Ipv4Addr, metric: u16) -> Result<(), String> {
+        space.set_links(&[
+            format!("addr add {address}/24 dev {device} metric {metric}"),
+            format!("route add default via {} dev {device} metric {metric}", self.gateway),
+        ])
     }
 }
 
@@ -205,6 +275,11 @@ impl Cable {
         switch.set_links(&[format!("link set {end} master {bridge} up")])?;
         Ok(Self { switch: switch.clone(), bridge, end, device })
     }
+
+    fn cut(&self) -> CutOff<'_> {
+        self.switch.set_links(&[format!("link set {} nomaster", self.end)]).expect("the cable is pulled");
+        CutOff(self)
+    }
 }
 
 /// A machine in the lab.
@@ -215,6 +290,8 @@ pub(crate) struct Host {
     pub(crate) address: IpAddr,
     /// The address that others see; that of the router, if there is one.
     pub(crate) public: IpAddr,
+    /// Its stable IPv6 address.
+    pub(crate) ipv6: Option<Ipv6Addr>,
     space: Space,
     cable: Cable,
     home: Option<Arc<Home>>,
@@ -232,10 +309,10 @@ pub(crate) struct Packets {
 impl Host {
     fn at(home: Arc<Home>) -> Result<Self, String> {
         let space = Space::new()?;
-        let (cable, address) = home.connect(&space)?;
+        let (cable, address) = home.connect(&space, "eth0", CABLE_METRIC)?;
         let (kind, public) = (home.kind, home.public.into());
         let (families, online) = (Families::V4, OnceLock::new());
-        Ok(Self { kind, address: address.into(), public, families, space, cable, home: Some(home), online })
+        Ok(Self { kind, address: address.into(), public, ipv6: None, families, space, cable, home: Some(home), online })
     }
 
     /// Adds a host to the same home network.
@@ -246,41 +323,21 @@ impl Host {
 
     /// The network namespace of its router.
     pub(crate) fn router(&self) -> &Space {
-        &self.home.as_ref().expect("a host at home").router
+        &self.home().router
     }
 
-    /// Gives the host's home an IPv6 network. Returns the host's address there.
-    pub(crate) fn add_ipv6(&self) -> Ipv6Addr {
-        let Home { network, router, .. } = &**self.home.as_ref().expect("a host at home");
-        let at = |subnet, last| Ipv6Addr::new(0x2001, 0xdb8, (*network).into(), subnet, 0, 0, 0, last);
-        let (outside, inside, own) = (at(0, 2), at(1, 1), at(1, 7));
-        // As with real routers, the hosts know only its link-local address.
-        let addresses = [format!("{outside}/32 dev wan"), format!("{inside}/64 dev lan"), "fe80::1/64 dev lan".into()];
-        router.set_links(&addresses.map(|address| format!("addr add {address} nodad"))).expect("the router has IPv6");
-        router.inside(|| fs::write("/proc/sys/net/ipv6/conf/all/forwarding", "1")).expect("it forwards IPv6");
-        self.set_links(&[format!("addr add {own}/64 dev eth0 nodad"), "route add default via fe80::1 dev eth0".into()]);
-        own
+    /// The address of its router in the home network.
+    pub(crate) fn gateway(&self) -> Ipv4Addr {
+        self.home().gateway
     }
 
-    /// Lets this public host send to the IPv6 network of a home.
-    pub(crate) fn add_route_to(&self, host: Ipv6Addr) {
-        let [a, b, home, ..] = host.segments();
-        self.set_links(&[format!("route add {host}/128 via {}", Ipv6Addr::new(a, b, home, 0, 0, 0, 0, 2))]);
+    fn home(&self) -> &Home {
+        self.home.as_ref().expect("a host at home")
     }
 
     /// Runs `ip` commands in the host's network.
     pub(crate) fn set_links(&self, lines: &[String]) {
         self.space.set_links(lines).expect("the links are as they should be");
-    }
-
-    /// Drops incoming connections on a host without a router.
-    pub(crate) fn block_incoming(&self) {
-        self.space.filter(FIREWALL.to_owned()).expect("the firewall loads");
-    }
-
-    /// Ends [`block_incoming`](Self::block_incoming).
-    pub(crate) fn allow_incoming(&self) {
-        self.space.filter("delete table ip firewall\n".to_owned()).expect("the firewall is gone");
     }
 
     /// Runs `work` in this host's network once it is online. Its sockets stay in that network.
@@ -289,8 +346,8 @@ impl Host {
         self.space.inside(work)
     }
 
-    /// Waits until the links are up. Then the internet's own address refuses connections.
-    fn wait_online(&self) {
+    /// Waits until the links are up.
+    pub(crate) fn wait_online(&self) {
         let (v4, v6) = (IpAddr::from(INTERNET_V4), IpAddr::from(INTERNET_V6));
         let addresses = match self.families {
             Families::V4 => vec![v4],
@@ -298,12 +355,17 @@ impl Host {
             Families::Both => vec![v4, v6],
         };
         for address in addresses {
-            let ask = move || TcpStream::connect_timeout(&(address, 1).into(), Duration::from_millis(50));
-            wait_until(Duration::from_secs(10), "a host is online", || {
-                let refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
-                self.space.inside(ask).is_err_and(refused).then_some(())
-            });
+            self.wait_for_refusal(address);
         }
+    }
+
+    /// Waits until an address of the internet itself refuses a connection. All routers let port 80 through.
+    fn wait_for_refusal(&self, address: IpAddr) {
+        let ask = move || TcpStream::connect_timeout(&(address, 80).into(), Duration::from_millis(50));
+        wait_until(Duration::from_secs(10), "a host is online", || {
+            let refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+            self.space.inside(ask).is_err_and(refused).then_some(())
+        });
     }
 
     /// Starts a process on this host. A command made by [`tie`](crate::space::tie) ends with the host at the latest.
@@ -322,8 +384,7 @@ impl Host {
 
     /// Silently disconnects the host from all others, until the returned value is dropped.
     pub(crate) fn cut_off(&self) -> CutOff<'_> {
-        self.cable.switch.set_links(&[format!("link set {} nomaster", self.cable.end)]).expect("the cable is pulled");
-        CutOff(&self.cable)
+        self.cable.cut()
     }
 }
 

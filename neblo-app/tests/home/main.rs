@@ -7,7 +7,15 @@
 #[cfg(target_os = "linux")]
 mod chat;
 #[cfg(target_os = "linux")]
+mod circle;
+#[cfg(target_os = "linux")]
 mod connections;
+#[cfg(target_os = "linux")]
+mod countdown;
+#[cfg(target_os = "linux")]
+mod daemon;
+#[cfg(target_os = "linux")]
+mod drawn;
 #[cfg(target_os = "linux")]
 mod drives;
 #[cfg(target_os = "linux")]
@@ -20,6 +28,8 @@ mod forwarding;
 mod friends;
 #[cfg(target_os = "linux")]
 mod full_disk;
+#[cfg(target_os = "linux")]
+mod guide;
 #[path = "../cli/harness.rs"]
 #[cfg(target_os = "linux")]
 mod harness;
@@ -32,9 +42,15 @@ mod lab;
 #[cfg(target_os = "linux")]
 mod line;
 #[cfg(target_os = "linux")]
+mod miniupnpd;
+#[cfg(target_os = "linux")]
+mod names;
+#[cfg(target_os = "linux")]
 mod nodes;
 #[cfg(target_os = "linux")]
 mod offline;
+#[cfg(target_os = "linux")]
+mod person;
 #[cfg(target_os = "linux")]
 mod places;
 #[cfg(target_os = "linux")]
@@ -45,6 +61,8 @@ mod programs;
 mod proxy;
 #[cfg(target_os = "linux")]
 mod quick;
+#[cfg(target_os = "linux")]
+mod recipes;
 #[cfg(target_os = "linux")]
 mod router;
 #[cfg(target_os = "linux")]
@@ -67,6 +85,9 @@ fn main() -> std::process::ExitCode {
     use runner::Need::{self, Example, Glibc, Lab, Program, Request};
 
     const MINIUPNPD: Need = Program("miniupnpd");
+    const DNSMASQ: Need = Program("dnsmasq");
+    const CONNTRACK: Need = Program("conntrack");
+    const TAYGA: Need = Program("tayga");
     const KUBO: Need = Program("ipfs");
 
     macro_rules! list {
@@ -82,12 +103,24 @@ fn main() -> std::process::ExitCode {
         probe::a_host_is_counted_and_cut_off: [Lab],
         probe::a_host_moves_to_another_home: [Lab],
         friends::relayed_friends: [Lab],
+        drawn::two_circles_form_and_stay_together: [Lab, MINIUPNPD, DNSMASQ, CONNTRACK, TAYGA],
+        recipes::a_node_is_tied_to_its_vpn: [Lab, MINIUPNPD, DNSMASQ],
+        recipes::a_message_tells_a_new_address: [Lab, MINIUPNPD, CONNTRACK],
+        recipes::friends_meet_through_ipfs: [Lab, KUBO],
+        recipes::a_rented_server_lets_friends_in: [Lab],
         firewall::firewall: [Lab],
         forwarding::each_protocol: [Lab, MINIUPNPD],
         forwarding::a_new_address: [Lab, MINIUPNPD],
         friends::friends: [Lab],
         connections::a_connection_outlives_a_relay_and_a_change_of_network: [Lab],
         chat::a_chat_joins_from_behind_a_router_and_returns: [Lab, Example("circle_chat")],
+        recipes::the_router_opens_a_port: [Lab, MINIUPNPD],
+        recipes::five_homes_meet_at_a_dyndns_name: [Lab, DNSMASQ],
+        recipes::friends_meet_at_a_fixed_address: [Lab],
+        recipes::a_friend_joins_from_a_hotel: [Lab, DNSMASQ],
+        recipes::friends_meet_on_a_mesh_vpn: [Lab],
+        recipes::nodes_of_one_home_find_each_other: [Lab],
+        recipes::each_block_of_commands_has_a_test: [],
         quick::quick: [Lab],
         quick::families: [Lab],
         quick::neighbours: [Lab],
@@ -111,6 +144,7 @@ fn main() -> std::process::ExitCode {
         proxy::curl_git_and_ssh_reach_their_services_and_nothing_else:
             [Lab, Program("curl"), Program("git"), Program("/usr/sbin/sshd"), Program("nc.openbsd")],
         visit::a_site_reaches_the_outside_only_without_visit: [Lab, Program("chromium")],
+        drawn::many_circles_form_and_stay_together: [Lab, MINIUPNPD, DNSMASQ, CONNTRACK, TAYGA, Request],
         friends::friends_start_often: [Lab, Request],
         friends::a_friend_sleeps: [Lab, Request],
         ipfs::twelve_homes_meet: [Lab, KUBO, Request],

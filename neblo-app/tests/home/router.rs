@@ -13,7 +13,7 @@ pub(crate) enum Kind {
     Port,
     /// Its router uses another random port for each remote, and only that remote may answer.
     Symmetric,
-    /// Its router works like `Port` but drops all UDP.
+    /// Its router works like `Port` but drops all UDP except DNS.
     UdpBlocked,
 }
 
@@ -24,6 +24,7 @@ impl Kind {
     /// The `nft` tables of the router.
     ///
     /// It silently drops unrequested packets, as most routers do. An answer would end a hole punch.
+    /// `miniupnpd` enters forwarded ports in the table `asked`. Over IPv6, nothing else comes in.
     pub(super) fn rules(self) -> String {
         let [mut learn, mut find, mut how, mut block] = [""; 4];
         match self {
@@ -32,7 +33,7 @@ impl Kind {
                 find = r#"iifname "wan" meta l4proto udp dnat to udp dport map @full;"#;
             }
             Self::Symmetric => how = "fully-random",
-            Self::UdpBlocked => block = "meta l4proto udp drop",
+            Self::UdpBlocked => block = "meta l4proto udp ct original proto-dst != 53 drop",
             Self::Open | Self::Port => {}
         }
         format!(
@@ -55,6 +56,16 @@ table ip filter {{
     iifname != "wan" accept
     icmp type echo-request accept
   }}
+}}
+table inet asked {{
+  chain forward {{ type filter hook forward priority 0; policy accept; jump asked_forward;
+    meta nfproto ipv6 iifname "wan" ct state new drop
+  }}
+  chain pre {{ type nat hook prerouting priority -100; policy accept; jump asked_pre; }}
+  chain post {{ type nat hook postrouting priority 100; policy accept; jump asked_post; }}
+  chain asked_forward {{ }}
+  chain asked_pre {{ }}
+  chain asked_post {{ }}
 }}
 "#
         )

@@ -29,6 +29,12 @@ pub(crate) enum Need {
 /// A test with its name and needs.
 pub(crate) type Test = (&'static str, fn(), &'static [Need]);
 
+/// Returns the program that `NEBLO_PROGRAM` names, or else the one that cargo has built.
+pub(crate) fn locate_program() -> PathBuf {
+    let program = std::env::var_os("NEBLO_PROGRAM").unwrap_or_else(|| env!("CARGO_BIN_EXE_neblo").into());
+    std::fs::canonicalize(program).expect("the program exists")
+}
+
 pub(crate) fn locate_example(name: &str) -> PathBuf {
     Path::new(env!("CARGO_BIN_EXE_neblo")).with_file_name("examples").join(name)
 }

@@ -1,6 +1,6 @@
 //! A week in an hour: a circle behind routers with a keeper, a followed folder and a service. Members sleep, are killed, and upgrade.
 //!
-//! `NEBLO_0_2_1` names the program of that release. `NEBLO_SOAK_MINUTES` changes the duration, and `NEBLO_SOAK_PROGRAM` the program.
+//! `NEBLO_0_2_1` names the program of that release. `NEBLO_SOAK_MINUTES` changes the duration, and `NEBLO_PROGRAM` the program.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -19,6 +19,7 @@ use tempfile::TempDir;
 use crate::harness::{Finished, Node, Signal, bytes, finish, keep_logs, wait_until};
 use crate::lab::{Host, Lab};
 use crate::router::Kind::{self, Cone, Open, Port, Symmetric};
+use crate::runner::locate_program;
 use crate::space::tie;
 
 const HOMES: [Kind; 9] = [Open, Open, Cone, Port, Port, Symmetric, Cone, Port, Cone];
@@ -304,8 +305,7 @@ fn start_echo(socket: &Path) {
 
 pub(crate) fn a_week_in_an_hour() {
     crate::harness::enforce_time_limits();
-    let program =
-        PathBuf::from(env::var_os("NEBLO_SOAK_PROGRAM").unwrap_or_else(|| env!("CARGO_BIN_EXE_neblo").into()));
+    let program = locate_program();
     let earlier = PathBuf::from(env::var_os("NEBLO_0_2_1").expect("NEBLO_0_2_1 names the program of release 0.2.1"));
     let duration =
         Duration::from_secs(60 * env::var("NEBLO_SOAK_MINUTES").map_or(60, |minutes| minutes.parse().unwrap()));

@@ -48,37 +48,52 @@ impl Space {
     /// Runs `ip` commands.
     pub(crate) fn set_links<T: AsRef<str>>(&self, lines: &[T]) -> Result<(), String> {
         let text: String = lines.iter().flat_map(|line| [line.as_ref(), "\n"]).collect();
-        self.feed("ip", &["-batch", "-"], text)
+        self.feed("ip", &["-batch", "-"], text).map(drop)
     }
 
     /// Limits what a device sends. Packets wait in its queue for that long at most.
     pub(crate) fn limit_rate(&self, device: &str, megabits: u8, queue: Duration) -> Result<(), String> {
         let limit = format!("tbf rate {megabits}mbit burst 16kb latency {}ms", queue.as_millis());
-        self.feed("tc", &["-batch", "-"], format!("qdisc add dev {device} root {limit}\n"))
+        self.feed("tc", &["-batch", "-"], format!("qdisc add dev {device} root {limit}\n")).map(drop)
     }
 
     /// Loads `nft` tables.
     pub(crate) fn filter(&self, tables: String) -> Result<(), String> {
-        self.feed("nft", &["-f", "-"], tables)
+        self.feed("nft", &["-f", "-"], tables).map(drop)
     }
 
     /// Turns on packet forwarding.
     pub(crate) fn forward(&self) -> Result<(), String> {
-        let path = "/proc/sys/net/ipv4/ip_forward";
-        self.inside(move || fs::write(path, "1")).map_err(|error| format!("{path}: {error}"))
+        self.set_option("ipv4/ip_forward", "1")
     }
 
-    fn feed(&self, program: &'static str, args: &'static [&'static str], text: String) -> Result<(), String> {
+    /// Sets an option of the kernel, by its path in `/proc/sys/net`.
+    pub(crate) fn set_option(&self, name: &str, value: &'static str) -> Result<(), String> {
+        let path = format!("/proc/sys/net/{name}");
+        self.inside(move || fs::write(path, value)).map_err(|error| format!("{name}: {error}"))
+    }
+
+    /// Returns an `nft` table of the family `inet`, with the values of its counters.
+    pub(crate) fn list_table(&self, name: &str) -> Result<String, String> {
+        self.feed("nft", &["-f", "-"], format!("list table inet {name}\n"))
+    }
+
+    /// Empties the kernel's table of connections.
+    pub(crate) fn forget_connections(&self) -> Result<(), String> {
+        self.feed("conntrack", &["-F"], String::new()).map(drop)
+    }
+
+    fn feed(&self, program: &'static str, args: &'static [&'static str], text: String) -> Result<String, String> {
         let run = move || -> io::Result<_> {
             let mut command = Command::new(program);
             let mut child =
-                command.args(args).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+                command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
             child.stdin.take().expect("it is piped").write_all(text.as_bytes())?;
             child.wait_with_output()
         };
         let output = self.inside(run).map_err(|error| format!("{program}: {error}"))?;
         match output.status.success() {
-            true => Ok(()),
+            true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
             false => Err(format!("{program}: {}", String::from_utf8_lossy(&output.stderr).trim())),
         }
     }
