@@ -100,6 +100,10 @@ const FOUNDERS_HOMES: &[(Home, usize, &[Change])] = &[
 const MAPPING_CHANGES: &[Change] =
     &[Change::NewPublicAddress, Change::RouterReboot, Change::NewDhcpAddress, Change::CablePulled];
 
+/// Pairs of a founder's home and a friend's home that cannot reach it. The last card of such a founder has this friend.
+const MISMATCHES: [(Home, Home); 2] =
+    [(Home::Opens(Protocol::Pcp), Home::Nat64), (Home::Opens(Protocol::NatPmp), Home::WebOnly)];
+
 /// The step through those cards. It shares no factor with their number, and gives neighbouring seeds different homes.
 const STRIDE: u64 = 17;
 
@@ -118,6 +122,14 @@ const FRIENDS_HOMES: &[(Home, u32)] = &[
 
 const TIGHT_ROUTES: [Routes; 3] = [Routes::Rules, Routes::Halves, Routes::MulticastAtHome];
 const ALL_ROUTES: [Routes; 4] = [Routes::Rules, Routes::Halves, Routes::MulticastAtHome, Routes::Ipv6LeftOpen];
+
+/// What a seed's circle must have. All else is left to chance.
+#[derive(Clone, Copy, Debug)]
+struct Card {
+    home: Home,
+    change: Option<Change>,
+    friend: Option<Home>,
+}
 
 /// One person's home and computer.
 #[derive(Debug)]
@@ -143,13 +155,22 @@ pub(super) struct Draw {
 impl Draw {
     pub(super) fn from_seed(seed: u64) -> Self {
         let rng = &mut StdRng::seed_from_u64(seed);
-        let (home, change) = deal_card(seed);
+        let card = deal_card(seed);
         loop {
-            let draw = Self::from_home(rng, home);
-            if change.is_none_or(|change| draw.hits_only_way_in(change)) {
+            let draw = Self::from_home(rng, card.home);
+            let has_change = card.change.is_none_or(|change| draw.hits_only_way_in(change));
+            let has_friend = card.friend.is_none_or(|home| draw.invites_from(home));
+            if has_change && has_friend {
                 return draw;
             }
         }
+    }
+
+    /// Whether a friend has this home, while the founder's computer keeps nobody out.
+    fn invites_from(&self, home: Home) -> bool {
+        let founder = &self.members[0];
+        let is_open = !founder.has(Extra::Firewall) && !founder.has_vpn();
+        is_open && self.members[1..].iter().any(|friend| friend.home == home)
     }
 
     /// Whether this change happens to the founder, while probably all friends depend on her.
@@ -187,10 +208,15 @@ fn choose<T: Copy>(rng: &mut StdRng, weighted: &[(T, u32)]) -> T {
     weighted.choose_weighted(rng, |(_, weight)| *weight).expect("a choice").0
 }
 
-fn deal_card(seed: u64) -> (Home, Option<Change>) {
+fn deal_card(seed: u64) -> Card {
     let mut cards = Vec::new();
     for (home, count, changes) in FOUNDERS_HOMES {
-        cards.extend((0..*count).map(|number| (*home, changes.get(number).copied())));
+        let mismatch = MISMATCHES.iter().find(|(founder, _)| founder == home).map(|(_, friend)| *friend);
+        for number in 0..*count {
+            let change = changes.get(number).copied();
+            let friend = mismatch.filter(|_| number + 1 == *count);
+            cards.push(Card { home: *home, change, friend });
+        }
     }
     let place = seed.wrapping_mul(STRIDE) % cards.len() as u64;
     cards[place as usize]
