@@ -24,7 +24,7 @@ const USUAL_SEEDS: [u64; 2] = [1, 5];
 /// The seeds of the long run. Fewer say little about the share of circles with a way in.
 const SEEDS: u64 = 60;
 /// Circles at once. Most of the time, their nodes wait for timers.
-const THREADS: u64 = 4;
+const THREADS: u64 = 5;
 
 pub(crate) fn two_circles_form_and_stay_together() {
     play_seeds(&USUAL_SEEDS, USUAL_SEEDS.len());

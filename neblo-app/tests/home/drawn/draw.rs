@@ -198,9 +198,9 @@ impl Draw {
         Self { members, has_equal_subnets, has_mesh, change, affected, sleeper }
     }
 
-    /// Whether a member is the founder, or shares her router.
-    pub(super) fn is_in_founders_home(&self, number: usize) -> bool {
-        number == 0 || self.members[number].home == Home::Housemate
+    /// Returns the member whose router this one uses.
+    pub(super) fn find_router_owner(&self, number: usize) -> usize {
+        if self.members[number].home == Home::Housemate { 0 } else { number }
     }
 }
 

@@ -168,6 +168,8 @@ fn check_those_inside(world: &World, ways: &Ways, countdown: Countdown) {
 /// For each friend without a way in, a status must name the cause. Nodes may also find a way that plain sockets lack.
 fn check_explanations(world: &World, ways: &Ways, is_morning: bool, countdown: Countdown, record: &mut Record) {
     let people = &world.circle.people;
+    let left_out = (1..people.len()).filter(|friend| !ways.has_way(*friend, 0));
+    let causes: Vec<_> = left_out.map(|friend| (friend, find_cause(world, friend, is_morning))).collect();
     // Before this time, a status may not be the one that stays.
     thread::sleep((countdown.began + NOTICED_WITHIN).saturating_duration_since(Instant::now()));
     if people.iter().all(|person| person.is_ready_among(people.len())) {
@@ -175,8 +177,7 @@ fn check_explanations(world: &World, ways: &Ways, is_morning: bool, countdown: C
         record.note_time("whole nevertheless", countdown);
         return;
     }
-    for friend in (1..people.len()).filter(|friend| !ways.has_way(*friend, 0)) {
-        let cause = find_cause(world, friend, is_morning);
+    for (friend, cause) in causes {
         let reader = &people[cause.member];
         let what = format!("{}'s status says one of {:?}", reader.name, cause.phrases);
         countdown.wait(&what, || {

@@ -13,12 +13,13 @@ use crate::miniupnpd::Protocol;
 use crate::nodes::do_at_once;
 use crate::person::Person;
 
-/// The kernel answers a probe itself, so load hardly delays it. In this time, it sends three SYNs.
-const CONNECT_WITHIN: Duration = Duration::from_millis(2500);
+/// The kernel answers a probe itself, so load hardly delays it. After an outage, routers need a second to find each other.
+const CONNECT_WITHIN: Duration = Duration::from_secs(3);
+const RETRY_EVERY: Duration = Duration::from_millis(500);
 
-/// The ports of the probes before and after the night. They differ, because a router may keep the first mapping.
-pub(super) const EVENING_PORT: u16 = 5001;
-pub(super) const MORNING_PORT: u16 = 5002;
+/// The founder's ports for probes before and after the night. They differ, because a router may keep the first mapping.
+pub(super) const EVENING_PORT: u16 = 5100;
+pub(super) const MORNING_PORT: u16 = 5200;
 /// It stands in for the node's port 443, and passes the same filters.
 const WEB_PORT: u16 = 80;
 
@@ -42,11 +43,14 @@ pub(super) struct Ways(BTreeSet<Way>);
 
 impl Ways {
     /// Listens on each host, asks its router for the port, and connects from all other hosts.
-    pub(super) fn probe(world: &World, port: u16) -> Self {
+    pub(super) fn probe(world: &World, first_port: u16) -> Self {
         let everybody = 0..world.circle.people.len();
+        // Housemates share a router, so each member has another port.
+        let choose_port = |member: usize| first_port + member as u16;
         let mut listeners = Vec::new();
         let mut candidates = Vec::new();
         for to in everybody.clone() {
+            let port = choose_port(to);
             listeners.extend([port, WEB_PORT].map(|port| listen(&world.circle.people[to], port)));
             open_port(world, to, port);
             for from in everybody.clone().filter(|from| *from != to) {
@@ -54,7 +58,8 @@ impl Ways {
                 candidates.extend(addresses.into_iter().map(|address| Way { from, to, address }));
             }
         }
-        let results = do_at_once(candidates.len(), &candidates, |way| try_way(world, way, port).then_some(*way));
+        let check = |way: &Way| try_way(world, way, choose_port(way.to)).then_some(*way);
+        let results = do_at_once(candidates.len(), &candidates, check);
         Self(results.into_iter().flatten().collect())
     }
 
@@ -92,10 +97,12 @@ fn listen(person: &Person, port: u16) -> TcpListener {
 }
 
 fn open_port(world: &World, number: usize, port: u16) {
-    let equipment = &world.equipment[number];
+    let owner = world.draw.find_router_owner(number);
     let host = &world.circle.people[number].host;
-    let Some(router) = equipment.router.as_ref().filter(|_| equipment.vpn.is_none()) else { return };
-    if world.draw.members[number].home != Home::DsLite {
+    let Some(router) = world.equipment[owner].router.as_ref().filter(|_| world.equipment[number].vpn.is_none()) else {
+        return;
+    };
+    if world.draw.members[owner].home != Home::DsLite {
         request_port(host, router, (host.address, port).into());
     }
     if let Some(address) = host.ipv6.filter(|_| router.protocol == Protocol::Pcp) {
@@ -108,13 +115,14 @@ fn list_addresses(world: &World, from: usize, to: usize) -> Vec<Address> {
     let draw = world.draw;
     let host = &world.circle.people[to].host;
     let mut addresses = Vec::from_iter(world.equipment[to].mesh_address.map(Address::Ip));
-    if draw.is_in_founders_home(from) && draw.is_in_founders_home(to) {
+    let owner = draw.find_router_owner(to);
+    if draw.find_router_owner(from) == owner {
         addresses.push(Address::Ip(host.address));
     }
     if matches!(draw.members[to].home, Home::DynDns(_)) {
         addresses.push(Address::Name);
-    } else if world.equipment[to].vpn.is_none() && draw.members[to].home != Home::Housemate {
-        addresses.push(Address::Ip(host.public));
+    } else if world.equipment[to].vpn.is_none() {
+        addresses.push(Address::Ip(world.circle.people[owner].host.public));
         if let Some(address) = host.ipv6.filter(|_| world.equipment[from].vpn.is_none()) {
             addresses.push(Address::Ip(address.into()));
         }
@@ -148,7 +156,16 @@ fn look_up(person: &Person, name: &str) -> BTreeSet<IpAddr> {
 }
 
 fn connect(person: &Person, target: SocketAddr) -> bool {
-    let dial = move || TcpStream::connect_timeout(&target, CONNECT_WITHIN).is_ok();
+    let dial = move || {
+        let deadline = Instant::now() + CONNECT_WITHIN;
+        while TcpStream::connect_timeout(&target, RETRY_EVERY).is_err() {
+            if Instant::now() > deadline {
+                return false;
+            }
+            thread::sleep(RETRY_EVERY);
+        }
+        true
+    };
     // The new thread stays in the host's network, and lets other probes run meanwhile.
     let probe = person.host.inside(move || thread::spawn(dial));
     probe.join().expect("the probe does not panic")
