@@ -148,6 +148,7 @@ fn list(ports: &[Port]) -> String {
 /// Says what the router does, in words that follow "the router".
 pub(crate) fn describe_router(facts: &Reachability) -> Option<String> {
     let v4 = match &facts.router_v4 {
+        RouterAnswer::Silent if facts.vpn.is_some() => Some("is not asked, and the VPN forwards no port".to_owned()),
         RouterAnswer::Awaited => Some("has not answered yet".to_owned()),
         RouterAnswer::Silent => Some("does not answer UPnP, NAT-PMP or PCP".to_owned()),
         answer => describe_answer(answer, ""),

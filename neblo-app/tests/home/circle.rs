@@ -60,7 +60,7 @@ impl Circle {
         for person in &self.people {
             let Host { address, public, .. } = &person.host;
             report += &format!("--- {}: {} at {address}, seen as {public}\n", self.label, person.name);
-            for line in ["neblo status", "neblo peers"] {
+            for line in ["neblo status", "neblo paths", "neblo peers"] {
                 let finished = person.try_run(line);
                 report += &finished.stdout;
                 report += &finished.stderr;

@@ -141,8 +141,11 @@ pub(crate) fn explain_wait(status: &CommandStatus) -> Problem {
             return explain_few(status.computers.as_ref().unwrap_or(&Computers { here: nodes, away: Vec::new() }))
                 .into();
         }
+        // Computers that are on the ring, but not in the subgroup, are not counted yet.
         Some(_)
-            if needed > 2 && status.circle.as_ref().is_some_and(|circle| (1..needed).contains(&circle.people_here)) =>
+            if needed > 2
+                && status.subgroup.as_ref().is_none_or(|subgroup| subgroup.members >= needed)
+                && status.circle.as_ref().is_some_and(|circle| (1..needed).contains(&circle.people_here)) =>
         {
             return explain_few_people(status.count_people().unwrap_or(1));
         }

@@ -3,6 +3,7 @@
 use libp2p::{core::ConnectedPoint, identify, mdns, multiaddr::Protocol, swarm::SwarmEvent};
 use neblo_behaviour::swarm::Event;
 use neblo_behaviour::swarm::address::is_circuit;
+use neblo_behaviour::swarm::address_policy::{Scope, classify};
 
 use super::state::{Peer, Shared, SwarmState};
 use crate::behaviour::BehaviourEvent;
@@ -10,6 +11,8 @@ use crate::error::{DialFailure, list_failures};
 
 /// Most remembered nodes on the home network.
 const MAX_NEIGHBOURS: usize = 64;
+/// Most remembered ends of connections there. The oldest makes way.
+const MAX_PRIVATE_ENDS: usize = 16;
 
 /// Records one event.
 pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
@@ -38,6 +41,14 @@ pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
             };
             if state.anonymous_addresses.contains(&address) {
                 state.introduce(address.clone().with(Protocol::P2p(peer_id)));
+            }
+            if !is_relayed
+                && classify(&address) == Some(Scope::Private)
+                && let Ok(end) = address.clone().with_p2p(peer_id)
+                && !state.private_ends.contains(&end)
+            {
+                state.private_ends.truncate(MAX_PRIVATE_ENDS - 1);
+                state.private_ends.push_front(end);
             }
             if state.redials.remove(&connection_id).is_some() {
                 state.reunions = state.reunions.wrapping_add(1);

@@ -46,6 +46,9 @@ impl Host {
             return;
         }
         let mut missing = self.list_targets();
+        if self.was_member() {
+            missing.extend(self.0.shared.lock().private_ends.iter().cloned());
+        }
         missing.retain(|address| {
             !is_circuit(address) && find_peer(address).is_some_and(|peer| !connected.contains(&peer))
         });

@@ -1,6 +1,6 @@
 //! The state that the swarm's task shares with other tasks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
@@ -52,6 +52,8 @@ pub(super) struct SwarmState {
     pub(super) public_addresses: Vec<Multiaddr>,
     /// Dialable addresses of connected peers that relay.
     pub(super) relays: Vec<Multiaddr>,
+    /// The other ends of the latest connections within private networks. A member behind a relay states no such address.
+    pub(super) private_ends: VecDeque<Multiaddr>,
     /// Running dials of friends that this node has lost, each with the spare ports that it guesses.
     pub(super) redials: BTreeMap<ConnectionId, Vec<Multiaddr>>,
     /// The number of those that have succeeded.

@@ -156,6 +156,8 @@ fn dial_each(swarm: &mut dyn AnySwarm, shared: &Shared, addresses: Vec<Multiaddr
         }
     }
     for (peer, mut addresses) in by_peer.into_iter().sample(&mut rand::rng(), MAX_DIALLED) {
+        addresses.sort();
+        addresses.dedup();
         let spares = addresses.iter().filter_map(with_spare_port);
         let spares: Vec<_> = spares.filter(|spare| !addresses.contains(spare)).collect();
         addresses.extend_from_slice(&spares);

@@ -32,6 +32,6 @@ pub struct Facts {
     pub(crate) withdrawn: Vec<Multiaddr>,
     /// Private hosts of other nodes that the program itself has named.
     pub(crate) given: Vec<IpAddr>,
-    /// Whether a peer has connected within the home network.
-    pub(crate) has_housemate: bool,
+    /// Private hosts of peers that have connected, at home or in a mesh VPN.
+    pub(crate) neighbours: Vec<IpAddr>,
 }

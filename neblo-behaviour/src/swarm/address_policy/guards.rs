@@ -118,7 +118,7 @@ impl Facts {
 
 impl Network {
     /// Whether a private host lies in the network of an own address.
-    fn is_near(&self, own: IpAddr, host: IpAddr) -> bool {
+    pub(super) fn is_near(&self, own: IpAddr, host: IpAddr) -> bool {
         let Some((interface, address)) = self.locate(own) else { return share_subnet(own, host) };
         // A mesh VPN gives each machine a single address, and routes the rest of its range.
         let range = if is_shared_space(own) { 10 } else { 48 };

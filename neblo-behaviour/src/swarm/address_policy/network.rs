@@ -176,7 +176,7 @@ impl Network {
     }
 
     /// Whether a peer with this address is in the same home.
-    pub(crate) fn is_at_home(&self, peer: IpAddr) -> bool {
+    pub(super) fn is_at_home(&self, peer: IpAddr) -> bool {
         let mut homes = self.interfaces.iter().filter(|interface| !self.is_overlay(interface));
         classify_ip(peer) == Some(Scope::Private) && homes.any(|interface| interface.is_on_link(peer))
     }

@@ -171,26 +171,42 @@ impl Facts {
 
     /// Returns the addresses for an audience.
     ///
-    /// Members hear only of public and relayed addresses, if there are any. A node whose public addresses are blocked tells them no
-    /// other, so that they do not take it for a public node.
+    /// A node that needs a relay, or whose public addresses are blocked, tells members no private address. They would take it for a
+    /// public node.
     pub(crate) fn tell(&self, audience: Audience) -> Vec<Multiaddr> {
         let advertised = self.advertised.iter().map(without_peer);
         let (circuits, mut told): (Vec<_>, Vec<_>) = advertised.partition(is_circuit);
         let is_public = |address: &Multiaddr| classify(address) == Some(Scope::Internet);
         let is_blocked = self.list_public_listeners().iter().any(|own| self.withdrawn.contains(own));
         if audience == Audience::Circuit || circuits.is_empty() && !is_blocked && !told.iter().any(is_public) {
-            told = self.list_direct(audience == Audience::Members && self.has_housemate);
+            let has_housemate = self.neighbours.iter().any(|peer| self.network.is_at_home(*peer));
+            told = self.list_direct(audience == Audience::Members && has_housemate);
             told.retain(|address| !self.withdrawn.contains(address));
         } else {
             told.retain(is_public);
             told.sort_by_key(|address| (is_v6(address), !is_tcp(address)));
             told = spread(told, |address| (is_v6(address), is_tcp(address)));
+            if !told.is_empty() {
+                let at = told.len().min(MAX_LISTED - 2);
+                told.splice(at..at, self.list_for_neighbours());
+            }
             // A relay must stand in the member list, because a forwarded port may be blocked.
             let unlisted = told.split_off(told.len().min(MAX_LISTED - 1));
             told.extend(circuits.into_iter().chain(unlisted));
         }
         told.truncate(MAX_TOLD);
         told
+    }
+
+    /// Lists the private addresses at which peers have connected. Those peers may not reach the public ones.
+    fn list_for_neighbours(&self) -> Vec<Multiaddr> {
+        let has_neighbour = |own: IpAddr| self.neighbours.iter().any(|peer| self.network.is_near(own, *peer));
+        let mut private = self.list_usable();
+        private.retain(|own| matches!(own.reason, AddressReason::Home | AddressReason::Overlay));
+        private.retain(|own| is_tcp(&own.address) && ip(&own.address).is_some_and(has_neighbour));
+        private.dedup_by_key(|own| own.reason);
+        // A mesh has more members than a home.
+        private.into_iter().rev().map(|own| own.address).collect()
     }
 
     /// Lists the addresses that need no relay, one of each kind first. Loopback counts only if there is no other.

@@ -162,7 +162,7 @@ fn nothing_is_told_mapped_or_dialled_beside_a_vpn() {
         assert_eq!(network.judge_route(host("2001:db8:2::1"), Some(host(TEMPORARY))), Err(Veto::BesideVpn));
         assert_eq!(network.judge_route(host("192.168.1.8"), Some(host(HOME))), Ok(()));
         assert_eq!(facts.judge(&parse("192.168.1.8"), Source::Circuit), Ok(()));
-        facts.has_housemate = true;
+        facts.neighbours.push(host("192.168.1.8"));
         assert_eq!(facts.tell(Audience::Members), parse_all(&[TUNNEL, HOME]));
         facts.announced.push(parse(STABLE));
         assert_eq!(facts.list_ways_in(), parse_all(&[STABLE]));
@@ -181,6 +181,17 @@ fn friends_on_a_mesh_meet_there() {
     assert_eq!(make_meshed(MESH).choose_own_for_code(&[], 2), Some((Scope::Private, parse_all(&[HOME, MESH, STABLE]))));
     assert_eq!(make_meshed("100.101.9.9").judge(&parse(MESH), Source::Circuit), Ok(()));
     assert_eq!(make_laptop().judge(&parse(MESH), Source::Circuit), Err(Veto::Private));
+}
+
+#[test]
+fn a_public_node_tells_a_private_address_only_where_it_has_neighbours() {
+    let mut facts = make_meshed(MESH);
+    grant_mappings(&mut facts);
+    assert_eq!(facts.tell(Audience::Members), parse_all(&[ROUTER, STABLE]));
+    for (neighbour, own) in [("192.168.1.8", HOME), ("100.101.9.9", MESH)] {
+        facts.neighbours = vec![host(neighbour)];
+        assert_eq!(facts.tell(Audience::Members), parse_all(&[ROUTER, STABLE, own]));
+    }
 }
 
 #[test]

@@ -9,7 +9,9 @@ use libp2p_swarm::FromSwarm;
 
 use crate::protocol::context::Contact;
 use crate::swarm::address::{ip, is_circuit};
-use crate::swarm::address_policy::{Audience, Facts, Network, Source, is_public_endpoint, judge_stranger};
+use crate::swarm::address_policy::{
+    Audience, Facts, Network, Scope, Source, classify, is_public_endpoint, judge_stranger,
+};
 
 /// Most entries in each list. Further ones are ignored.
 const MAX_REMEMBERED: usize = 256;
@@ -54,7 +56,7 @@ impl OwnAddresses {
 
     pub(super) fn set_network(&mut self, network: Arc<Network>) {
         if network.needs_reset_after(&self.facts.network) {
-            self.facts.has_housemate = false;
+            self.facts.neighbours.clear();
         }
         self.facts.network = network;
         self.dirty = true;
@@ -62,9 +64,10 @@ impl OwnAddresses {
 
     /// Records the other end of a new connection.
     pub(super) fn record_peer(&mut self, address: &Multiaddr) {
-        if !is_circuit(address) && ip(address).is_some_and(|peer| self.facts.network.is_at_home(peer)) {
-            self.dirty |= !self.facts.has_housemate;
-            self.facts.has_housemate = true;
+        let is_private = classify(address) == Some(Scope::Private) && !is_circuit(address);
+        if let Some(host) = ip(address).filter(|host| is_private && !self.facts.neighbours.contains(host)) {
+            remember(&mut self.facts.neighbours, &host);
+            self.dirty = true;
         }
     }
 

@@ -122,7 +122,7 @@ async fn a_router_that_calls_a_timed_lease_invalid_gives_a_permanent_one() {
 async fn a_router_that_only_fails_at_a_taken_port_forwards_another() {
     let (router, _) = start_router(|request| request.contains("<NewExternalPort>4001<").then_some(501)).await;
     let lease = forward(&Clock::system(), &router, PORT, 4001, &[7; 32]).await.unwrap();
-    assert!(lease.lasts.is_some() && lease.outside.port() >= FIRST_FREE_PORT, "{lease:?}");
+    assert!(lease.lasts.is_some() && lease.outside.port() == 4000, "{lease:?}");
 }
 
 #[tokio::test]
