@@ -23,6 +23,8 @@ use crate::rate::{Limit, Rates};
 
 /// Pauses between greetings that the leader does not answer. The longest is also the interval of those that it does.
 const GREETING_PAUSE: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(600) };
+/// Time for the answer to a greeting after a reconnection. The pauses above follow it.
+const GREET_AGAIN_AFTER: Duration = Duration::from_secs(2);
 /// A leader that has ignored so many greetings runs an earlier release. They take 16 s.
 const MAX_UNANSWERED_GREETINGS: u32 = 6;
 /// Collects new entries, so that one summary covers many.
@@ -201,6 +203,11 @@ impl<P: Peer> Topics<P> {
             self.replication.partners.entry(peer).and_modify(|partner| partner.backlog = Backlog::Unknown);
             self.update_caught_up(ctx);
             self.send_summary(ctx, peer, true);
+            if self.leader == Some(peer) && self.replication.partners.contains_key(&peer) {
+                // The leader may have dropped this node meanwhile, and ignores it until it is listed again.
+                self.replication.unanswered_greetings = 0;
+                self.timers.set(ctx, GREET_AGAIN_AFTER, TopicTimer::Greet);
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use neblo_protocol::interface::{BatchSchedule, Failure, Purpose, TopicEntry};
 use neblo_protocol::leader_rpc::SEALED_SIZES;
-use neblo_protocol::node::Frame;
+use neblo_protocol::node::{Frame, Input};
 use neblo_protocol::path::PathMessage;
 use rand::SeedableRng;
 use rand::seq::IteratorRandom;
@@ -207,4 +207,21 @@ fn six_weeks_leave_an_observer_with_many_suspects() {
         authors.len()
     );
     assert!(observer.0 >= 7.0 && observer.1 >= 6.0);
+}
+
+/// A leader also ignores the greeting of a member that it has just dropped from its list.
+#[test]
+fn a_member_catches_up_although_its_greeting_after_a_reconnection_is_lost() {
+    let mut friends = Friends::gather(7_001, 4, Config::default());
+    friends.start_topics(0..4);
+    let sim = &mut friends.sim;
+    sim.run(Duration::from_secs(30));
+    assert!(!sim.node(OBSERVER).details().is_behind);
+    let calm = sim.conditions().clone();
+    sim.set_conditions(Conditions { loss: 1.0, ..calm.clone() });
+    sim.hand_in(OBSERVER, Input::Connected(HOLDER));
+    sim.run(Duration::from_millis(100));
+    assert!(sim.node(OBSERVER).details().is_behind);
+    sim.set_conditions(calm);
+    assert!(sim.run_until(Duration::from_secs(10), |sim| !sim.node(OBSERVER).details().is_behind));
 }
