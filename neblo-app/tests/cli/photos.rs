@@ -28,7 +28,16 @@ fn a_fault_of_the_decoder_is_reported_and_heals() {
     let program = programs.path().join("neblo");
     fs::hard_link(env!("CARGO_BIN_EXE_neblo"), &program).unwrap();
     net.nodes[1].kill();
-    let listen = ["--listen", "/ip4/127.0.0.1/tcp/0", "--network", "test", "--subgroup-size", "12", "--bootstrap", &net.nodes[0].bootstrap[0]];
+    let listen = [
+        "--listen",
+        "/ip4/127.0.0.1/tcp/0",
+        "--network",
+        "test",
+        "--subgroup-size",
+        "12",
+        "--bootstrap",
+        &net.nodes[0].bootstrap[0],
+    ];
     let data_dir = net.nodes[1].data_dir.clone();
     net.nodes[1] = Node::start_with(Command::new(&program), &data_dir, &listen, |mut command| command.spawn());
     net.wait_ready(SOON);

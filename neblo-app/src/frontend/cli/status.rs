@@ -312,6 +312,7 @@ fn describe_reachability(status: &api::CommandStatus, advises: bool) -> String {
             let ports = if reach.changes_ports { " (the router changes ports)" } else { "" };
             format!("through other people's computers{ports}")
         }
+        Reached::Local if addresses.is_empty() => "by nobody".to_owned(),
         Reached::Local if addresses.iter().all(|address| is_loopback(address)) => "from this machine only".to_owned(),
         Reached::Local => "from this machine and home network".to_owned(),
         Reached::Unreachable => "by nobody who is not connected already".to_owned(),

@@ -3,6 +3,7 @@
 //! Nobody can dial friends behind routers. So if the one reachable node moves, only its user can tell them.
 
 use libp2p::{Multiaddr, identity::Keypair};
+use neblo_behaviour::swarm::address_policy::is_other_way_in;
 use neblo_behaviour::swarm::circle;
 
 use super::Membership;
@@ -128,7 +129,7 @@ impl Host {
         if !before.has_moved && (now.is_empty() || now == before.known) || self.reachability().awaits_address {
             return Ok(());
         }
-        let company = self.find_company(find_reach(&now), is_fresh).await?;
+        let company = self.find_company(&before.known, &now, is_fresh).await?;
         // Release 0.2 remembers only the public addresses.
         let known = if before.known.is_empty() { self.copy_saved().public_addresses } else { before.known.clone() };
         let after = OwnAddresses { known, ..before.clone() }.review(now, company);
@@ -138,11 +139,12 @@ impl Host {
         Ok(())
     }
 
-    async fn find_company(&self, reach: Option<Reach>, is_fresh: bool) -> Result<Company, Error> {
+    async fn find_company(&self, known: &[Multiaddr], now: &[Multiaddr], is_fresh: bool) -> Result<Company, Error> {
         let nodes = self.read_circle().await?.1.nodes;
         let here = nodes.iter().filter(|node| node.is_here).count();
-        let has_other_way_in = match reach {
-            Some(Reach::Internet) => !self.relays().is_empty(),
+        let own = [known, now].concat();
+        let has_other_way_in = match find_reach(now) {
+            Some(Reach::Internet) => self.relays().iter().any(|relay| is_other_way_in(relay, &own)),
             _ => self.peers().iter().any(|peer| peer.is_outbound && !peer.is_relayed),
         };
         Ok(match here {

@@ -43,5 +43,6 @@ pub use relays::{RelayNeed, RelayVersions, choose_relay_address, list_relay_addr
 pub use schedule::{Recheck, choose_pause};
 pub use scope::{Scope, classify, is_named, is_public_endpoint, serves_version};
 pub use selection::{
-    choose_for_code, choose_for_recovery, choose_forgotten, choose_spare_port, has_moved, with_spare_port,
+    choose_for_code, choose_for_recovery, choose_forgotten, choose_spare_port, has_moved, is_other_way_in,
+    with_spare_port,
 };

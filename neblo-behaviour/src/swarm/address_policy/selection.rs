@@ -4,8 +4,8 @@ use libp2p_core::{Multiaddr, multiaddr::Protocol};
 
 use super::facts::Facts;
 use super::reason::{AddressReason, OwnAddress};
-use super::scope::{Scope, classify, is_named, serves_version};
-use crate::swarm::address::{is_circuit, is_tcp, port};
+use super::scope::{Scope, classify, is_named, serves_version, share_subnet};
+use crate::swarm::address::{ip, is_circuit, is_tcp, port};
 
 /// Ports below this belong to well-known services.
 const FIRST_USER_PORT: u16 = 1024;
@@ -138,6 +138,18 @@ pub fn with_spare_port(address: &Multiaddr) -> Option<Multiaddr> {
         Protocol::Tcp(port) if may_be_mapped => choose_spare_port(*port).map(Protocol::Tcp),
         _ => None,
     })
+}
+
+/// Returns whether a connected relay lets friends in who have lost this node. `own` are this node's former and present addresses.
+///
+/// A relay in the same home has moved too. One with IPv6 alone leaves out those who have come over IPv4.
+pub fn is_other_way_in(relay: &Multiaddr, own: &[Multiaddr]) -> bool {
+    let is_same_home = |own: &Multiaddr| match ip(own).zip(ip(relay)) {
+        Some((own, relay)) if own.is_ipv6() => share_subnet(own, relay),
+        _ => own.iter().next() == relay.iter().next(),
+    };
+    let needs_v4 = own.iter().any(|own| serves_version(own, false));
+    !own.iter().any(is_same_home) && (!needs_v4 || serves_version(relay, false))
 }
 
 /// Returns whether friends who know the addresses `before` cannot reach a node that has those of `now`.

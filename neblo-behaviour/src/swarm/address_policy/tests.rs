@@ -305,6 +305,13 @@ fn a_node_at_its_spare_port_has_not_moved() {
 }
 
 #[test]
+fn a_housemate_is_no_other_way_in() {
+    let is_other = |relay, own| is_other_way_in(&parse(relay), &[parse(own)]);
+    assert!(is_other("198.51.100.1", ROUTER) && is_other(NAME, ROUTER) && is_other("2001:db8:2::1", STABLE));
+    assert!(!is_other("/ip4/203.0.113.7/tcp/9", ROUTER) && !is_other(TEMPORARY, STABLE) && !is_other(STABLE, ROUTER));
+}
+
+#[test]
 fn a_friend_stays_known_over_both_ip_versions() {
     let mut known = parse_all(&[ROUTER, "/ip4/203.0.113.7/udp/1/quic-v1", DEPRECATED, STABLE]);
     while known.len() > 2 {
