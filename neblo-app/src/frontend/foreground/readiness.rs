@@ -123,9 +123,8 @@ pub(crate) fn explain_wait(status: &CommandStatus) -> Problem {
     if status.reachability.state == Reached::Unreachable {
         let cause = status.places.as_deref().unwrap_or("no friend with an open port relays for it");
         let own_step = status.reachability.to_do.as_ref().map(|to_do| format!("; or {to_do}")).unwrap_or_default();
-        return Problem::new(Code::Unreachable, format!("further friends cannot reach this computer: {cause}")).hint(
-            format!("ask the friend with an open port to run NEBLO, with --announce and limits.relay = true{own_step}"),
-        );
+        return Problem::new(Code::Unreachable, format!("further friends cannot reach this computer: {cause}"))
+            .hint(format!("ask the friend with an open port to come online, and to leave limits.relay on{own_step}"));
     }
     let needed = needed_nodes(status);
     let (message, next) = match count_nodes(status) {

@@ -26,6 +26,9 @@ pub(super) async fn keep_reconnecting(host: Weak<Inner>) {
         let recheck = if host.relays().is_empty() { Recheck::LostFriends } else { Recheck::MissingFriends };
         let state = Some((recheck, host.0.shared.monitor.snapshot()));
         if state != last_state {
+            if matches!(last_state, Some((Recheck::LostFriends, _))) {
+                host.meet_relays();
+            }
             last_state = state;
             rounds = 0;
         }
@@ -39,6 +42,13 @@ pub(super) async fn keep_reconnecting(host: Weak<Inner>) {
 }
 
 impl Host {
+    /// Lets the protocol ask known relays for their ring. A reservation may have reached one before a dial from here.
+    fn meet_relays(&self) {
+        let relays: BTreeSet<_> = self.relays().iter().filter_map(find_peer).collect();
+        let known = self.list_targets().into_iter().rev().filter_map(|address| Some((find_peer(&address)?, address)));
+        self.0.shared.lock().reunited.extend(known.filter(|(peer, _)| relays.contains(peer)));
+    }
+
     async fn redial_friends(&self, recheck: Recheck) {
         let connected: BTreeSet<_> = self.peers().iter().map(|peer| peer.id).collect();
         let is_small = connected.len() <= SMALL_RING;

@@ -89,6 +89,11 @@ impl Reservations {
 
     /// Records that a connected peer relays, and where others dial it.
     pub(super) fn add_offer(&mut self, peer: PeerId, offer: Offer) {
+        let is_back = self.former.iter().any(|(former, _)| *former == peer);
+        // A friend that was away for long has a long backoff, although it has refused nothing.
+        if is_back && self.steady.is_none() && !self.full.contains(&peer) {
+            self.backoffs.remove(&peer);
+        }
         self.former.retain(|(former, _)| *former != peer);
         self.offers.insert(peer, offer);
     }
@@ -458,6 +463,20 @@ mod tests {
             reservations.on_disconnected(relay);
         });
         assert_eq!(reservations.former.len(), MAX_FORMER);
+    }
+
+    #[test]
+    fn a_friend_that_returns_is_asked_at_once_unless_it_was_full() {
+        for was_full in [false, true] {
+            let mut reservations = Reservations::default();
+            let now = Clock::system().now();
+            let relay = add_offer(&mut reservations, &[V4]);
+            reservations.on_disconnected(&relay);
+            reservations.backoffs.insert(relay, Backoff { until: now + LONGEST_BACKOFF, wait: LONGEST_BACKOFF });
+            reservations.full.extend(was_full.then_some(relay));
+            reservations.add_offer(relay, Offer::new(vec![V4.parse().unwrap()]));
+            assert_eq!(reservations.choose(RelayVersions::Any, now).is_none(), was_full);
+        }
     }
 
     #[test]
