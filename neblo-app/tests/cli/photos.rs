@@ -60,7 +60,8 @@ fn a_fault_of_the_decoder_is_reported_and_heals() {
     // This leaves the same state as a refused sandbox does in release 0.2.4.
     publish_with_decoder("killed", "kill -9 $$");
     wait_until(SOON, "the node gives the photo up, and says so", || {
-        let is_given_up = !node.run(&["list", "--json"]).stdout.contains("awaits_previews");
+        // The previews then hold only the time at which it was taken.
+        let is_given_up = fs::read_dir(node.data_dir.join("copies")).ok()?.count() == 1;
         (is_given_up && node.stderr().contains("cannot decode a photo now")).then_some(())
     });
     assert_eq!(count_previews(node), 0);
