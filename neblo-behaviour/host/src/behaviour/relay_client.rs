@@ -9,7 +9,7 @@ use libp2p::{Multiaddr, PeerId, multiaddr::Protocol, relay};
 type Inner = relay::client::Behaviour;
 
 /// Stands for the host of a relay that is connected, but that nobody can dial. libp2p demands one.
-const NO_HOST: Protocol<'static> = Protocol::Memory(0);
+pub(super) const NO_HOST: Protocol<'static> = Protocol::Memory(0);
 
 /// Writes the address of circuits through such a relay.
 pub(crate) fn write_bridge_address(bridge: PeerId) -> Multiaddr {

@@ -5,9 +5,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use libp2p::core::ConnectedPoint;
+use libp2p::swarm::behaviour::ExternalAddrConfirmed;
 use libp2p::swarm::{FromSwarm, NetworkBehaviour};
 use libp2p::{Multiaddr, PeerId, relay};
 use parking_lot::Mutex;
+
+use super::relay_client::NO_HOST;
 
 type Inner = relay::Behaviour;
 
@@ -37,6 +40,12 @@ impl RelayServer {
     /// Tells these peers, and no others, that the relay is full.
     pub(crate) fn refuse(&mut self, peers: BTreeSet<PeerId>) {
         *self.refused.lock() = peers;
+    }
+
+    /// Lets the relay grant reservations without a public address. libp2p's client refuses one that names no address.
+    pub(crate) fn serve_without_address(&mut self) {
+        let addr = &Multiaddr::empty().with(NO_HOST);
+        self.relay.on_swarm_event(FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr }));
     }
 
     /// Turns the relay on or off. Existing circuits stay open.

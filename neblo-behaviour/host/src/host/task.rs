@@ -29,7 +29,7 @@ const POLL_EVERY: Duration = Duration::from_millis(500);
 const IDLE_POLL_EVERY: Duration = Duration::from_secs(30);
 /// Bytes of frames for one peer that end the idle time, so that the memory budget learns of them. It is more than an idle node sends.
 const BACKLOG: usize = 16 * 1024;
-/// Most friends to dial for one request. They are drawn anew each time.
+/// Most friends to dial for one request. They are drawn again each time.
 const MAX_DIALLED: usize = 16;
 /// Addresses of a lost friend that are dialled at once. Old ones stay silent for 10 s, and must not hold up the others.
 const DIALLED_AT_ONCE: NonZeroU8 = NonZeroU8::new(24).unwrap();

@@ -2,7 +2,7 @@
 
 use libp2p::core::{ConnectedPoint, transport::PortUse};
 use libp2p::swarm::{ConnectionId, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, autonat, identify, ping, relay};
+use libp2p::{Multiaddr, PeerId, autonat, identify, multiaddr::Protocol, ping, relay};
 use neblo_behaviour::swarm::Event;
 use neblo_behaviour::swarm::address::{ip, is_circuit, prefix};
 use neblo_behaviour::swarm::address_policy::list_relay_addresses;
@@ -143,6 +143,10 @@ impl AddressManager {
         if is_limited_relay {
             swarm.behaviour_mut().neblo.spare_circuit(&peer, connection);
         }
+        let is_in_mesh = !is_circuit && ip(&remote).is_some_and(|host| self.facts.network.is_in_mesh(host));
+        if is_in_mesh && !is_outbound {
+            swarm.behaviour_mut().relay.serve_without_address();
+        }
         let connected = Connection {
             peer,
             is_circuit,
@@ -150,6 +154,7 @@ impl AddressManager {
             is_outbound,
             uses_listen_port: matches!(endpoint, ConnectedPoint::Dialer { port_use: PortUse::Reuse, .. }),
             remote: ip(&remote),
+            mesh_address: is_in_mesh.then(|| remote.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect()),
             is_identified: false,
             network,
             observed: None,
@@ -194,11 +199,16 @@ impl AddressManager {
             connection.observed = Some(info.observed_addr.clone());
         }
         let connected_at = connection.remote;
+        let dialled_in_mesh = connection.mesh_address.clone().filter(|_| connection.is_outbound);
         let addresses = list_relay_addresses(&info.listen_addrs);
         let (relays, is_ipfs_host) = (info.protocols.contains(&relay::HOP_PROTOCOL_NAME), self.is_ipfs_host(&peer));
         if relays && addresses.is_empty() && !is_ipfs_host {
             self.bridges.offers.insert(peer);
+            if let Some(address) = dialled_in_mesh {
+                self.mesh_reservations.add_offer(peer, Offer { addresses: vec![address], connected_at });
+            }
         } else {
+            self.mesh_reservations.remove_offer(&peer);
             self.bridges.offers.remove(&peer);
         }
         let reservations = match &mut self.meeting {

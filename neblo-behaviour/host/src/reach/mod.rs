@@ -41,7 +41,7 @@ use libp2p::swarm::ConnectionId;
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::swarm::address::ip;
-use neblo_behaviour::swarm::address_policy::{Evidence, Facts, serves_version};
+use neblo_behaviour::swarm::address_policy::{Evidence, Facts, RelayNeed, RelayVersions, serves_version};
 use neblo_behaviour::{Clock, protocol::prefix::Prefix};
 use tokio::sync::oneshot;
 
@@ -58,6 +58,8 @@ use crate::network_monitor::NetworkMonitor;
 use crate::router::{Report, Router};
 use crate::swarm::AnySwarm;
 
+/// Reservations within a mesh VPN. One relay may leave.
+const MESH_RELAYS: usize = 2;
 /// Time for both sides to move their frames from a circuit to a new direct connection.
 const CIRCUIT_KEPT: Duration = Duration::from_secs(15);
 /// The same at a public relay, which allows a node only 16 circuits. Frames move within 5 s.
@@ -77,6 +79,8 @@ struct Connection {
     uses_listen_port: bool,
     /// The other end of a direct connection.
     remote: Option<IpAddr>,
+    /// The same with its port, if it lies in a mesh VPN.
+    mesh_address: Option<Multiaddr>,
     /// Whether the peer has answered identify.
     is_identified: bool,
     /// The peer's network, if it is on the internet, outside this machine and home network.
@@ -92,6 +96,8 @@ pub(crate) struct AddressManager {
     /// Whether this node relays for others while it is dialable.
     relays: bool,
     reservations: Reservations,
+    /// Reservations at members that this node has dialled within a mesh VPN.
+    mesh_reservations: Reservations,
     meeting: Option<Meeting>,
     bridges: Bridges,
     /// Number of reservations at this node's relay.
@@ -172,7 +178,9 @@ impl AddressManager {
 
     /// Returns the reservations at members, and those at public relays.
     fn list_reservations(&mut self) -> impl Iterator<Item = &mut Reservations> {
-        [&mut self.reservations].into_iter().chain(self.meeting.as_mut().map(|meeting| &mut meeting.reservations))
+        [&mut self.reservations, &mut self.mesh_reservations]
+            .into_iter()
+            .chain(self.meeting.as_mut().map(|meeting| &mut meeting.reservations))
     }
 
     /// Connects to some of `peers`. Answers once others can reach this node, or if it needs no relay for that.
@@ -224,6 +232,7 @@ impl AddressManager {
         let need = self.plan.relay_need;
         self.leave_dead_relays(swarm);
         self.reservations.maintain(swarm, need, now);
+        self.mesh_reservations.maintain(swarm, RelayNeed::new(MESH_RELAYS, RelayVersions::Any), now);
         self.meet(swarm, now);
         for stranger in self.relay_clients.take_strangers(now, |peer| swarm.behaviour().neblo.node().admits(peer)) {
             swarm.disconnect(stranger);
@@ -232,7 +241,8 @@ impl AddressManager {
         self.close_circuits(swarm, now);
         self.make_room(swarm, now);
         let has_reservation = !self.reservations.list_relays().is_empty() || !self.list_public_relays().is_empty();
-        let awaits_relay = !self.reservations.is_empty() || self.needs_public_relays();
+        let awaits_mesh = !self.mesh_reservations.is_empty() && self.mesh_reservations.list_relays().is_empty();
+        let awaits_relay = !self.reservations.is_empty() || self.needs_public_relays() || awaits_mesh;
         self.callers.answer(need.relays == 0 || has_reservation, awaits_relay, now);
     }
 
@@ -344,9 +354,11 @@ impl AddressManager {
         behaviour.relay.refuse(self.relay_clients.list_refused(self.max_reservations, connected));
     }
 
-    /// Where friends meet through IPFS, any node may be a bridge.
+    /// Where friends meet through IPFS, any node may be a bridge. In a mesh VPN, any node that others have dialled relays.
     fn relays_for_others(&self) -> bool {
-        self.relays && (self.plan.can_relay || self.meeting.is_some())
+        let mut inbound = self.connections.values().filter(|connection| !connection.is_outbound);
+        let has_mesh_callers = inbound.any(|connection| connection.mesh_address.is_some());
+        self.relays && (self.plan.can_relay || has_mesh_callers || self.meeting.is_some())
     }
 
     /// Closes unused circuits to peers that have had a better connection for a while.

@@ -76,6 +76,7 @@ pub(super) mod tests {
             is_outbound: true,
             uses_listen_port: true,
             remote: None,
+            mesh_address: None,
             is_identified: true,
             network: prefix(&"/ip4/198.51.100.7/tcp/1".parse().unwrap()),
             observed: Some(observed.parse().unwrap()),

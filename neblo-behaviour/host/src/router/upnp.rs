@@ -19,7 +19,7 @@ use super::{Failure, LEASE_SECONDS, Lease, Port, Refusal};
 const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
 /// Time for closing a port. A node that has moved cannot reach its former router.
 const CLOSED_WITHIN: Duration = Duration::from_secs(2);
-/// Time for confirming a lease. After it, the node asks anew.
+/// Time for confirming a lease. After it, the node asks for a new one.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(4);
 /// Other outside ports to try if the first one is taken.
 const OTHER_PORTS: usize = 4;

@@ -1,4 +1,4 @@
-//! What a node knows about its addresses.
+//! The facts from which a node's decisions about addresses follow.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -117,6 +117,13 @@ impl Facts {
 }
 
 impl Network {
+    /// Whether a peer's host lies in a VPN of this machine. Members relay for each other there, because a firewall may block some.
+    pub fn is_in_mesh(&self, host: IpAddr) -> bool {
+        let overlays = self.interfaces.iter().filter(|interface| self.is_overlay(interface));
+        let mut addresses = overlays.flat_map(|interface| &interface.addresses);
+        classify_ip(host) == Some(Scope::Private) && addresses.any(|own| self.is_near(own.ip, host))
+    }
+
     /// Whether a private host lies in the network of an own address.
     pub(super) fn is_near(&self, own: IpAddr, host: IpAddr) -> bool {
         let Some((interface, address)) = self.locate(own) else { return share_subnet(own, host) };

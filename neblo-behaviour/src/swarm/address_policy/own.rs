@@ -177,11 +177,17 @@ impl Facts {
         let advertised = self.advertised.iter().map(without_peer);
         let (circuits, mut told): (Vec<_>, Vec<_>) = advertised.partition(is_circuit);
         let is_public = |address: &Multiaddr| classify(address) == Some(Scope::Internet);
+        let is_in_mesh = |circuit: &Multiaddr| ip(circuit).is_some_and(|relay| self.network.is_in_mesh(relay));
+        let (mesh_circuits, circuits): (Vec<_>, Vec<_>) = circuits.into_iter().partition(is_in_mesh);
         let is_blocked = self.list_public_listeners().iter().any(|own| self.withdrawn.contains(own));
         if audience == Audience::Circuit || circuits.is_empty() && !is_blocked && !told.iter().any(is_public) {
             let has_housemate = self.neighbours.iter().any(|peer| self.network.is_at_home(*peer));
             told = self.list_direct(audience == Audience::Members && has_housemate);
             told.retain(|address| !self.withdrawn.contains(address));
+            if audience == Audience::Members {
+                let at = told.len().min(MAX_LISTED - 2);
+                told.splice(at..at, mesh_circuits);
+            }
         } else {
             told.retain(is_public);
             told.sort_by_key(|address| (is_v6(address), !is_tcp(address)));
@@ -192,7 +198,7 @@ impl Facts {
             }
             // A relay must stand in the member list, because a forwarded port may be blocked.
             let unlisted = told.split_off(told.len().min(MAX_LISTED - 1));
-            told.extend(circuits.into_iter().chain(unlisted));
+            told.extend(circuits.into_iter().chain(mesh_circuits).chain(unlisted));
         }
         told.truncate(MAX_TOLD);
         told

@@ -195,6 +195,14 @@ fn a_public_node_tells_a_private_address_only_where_it_has_neighbours() {
 }
 
 #[test]
+fn a_relay_in_a_mesh_is_told_beside_the_private_addresses() {
+    let circuit = format!("/ip4/100.101.9.9/tcp/1/p2p/{}/p2p-circuit", libp2p_identity::PeerId::random());
+    let facts = Facts { advertised: parse_all(&[&circuit]), ..make_meshed(MESH) };
+    assert_eq!(facts.tell(Audience::Members), parse_all(&[HOME, MESH, &circuit, STABLE]));
+    assert_eq!(facts.tell(Audience::Circuit), parse_all(&[HOME, MESH, STABLE]));
+}
+
+#[test]
 fn a_bound_node_is_silent_without_its_interface() {
     let mut facts = make_laptop();
     Arc::make_mut(&mut facts.network).bound_interface = Some("wg0".into());
