@@ -307,7 +307,7 @@ impl Settings {
     }
 }
 
-/// Checks the name of an interface. That need not exist yet, because a VPN may start later.
+/// Checks the name of an interface. The interface may be missing, because a VPN may start later.
 pub(crate) fn check_interface(name: &str) -> Result<(), Problem> {
     if name.is_empty() || name.trim() != name || name.contains(char::is_control) || name.parse::<IpAddr>().is_ok() {
         return Err(Problem::usage(format!("{name:?} is not the name of a network interface"))

@@ -123,7 +123,7 @@ const FRIENDS_HOMES: &[(Home, u32)] = &[
 const TIGHT_ROUTES: [Routes; 3] = [Routes::Rules, Routes::Halves, Routes::MulticastAtHome];
 const ALL_ROUTES: [Routes; 4] = [Routes::Rules, Routes::Halves, Routes::MulticastAtHome, Routes::Ipv6LeftOpen];
 
-/// What a seed's circle must have. All else is left to chance.
+/// The required properties of a seed's circle. The rest is drawn at random.
 #[derive(Clone, Copy, Debug)]
 struct Card {
     home: Home,

@@ -1,4 +1,4 @@
-//! What real computers have beside one cable: firewalls, containers and Wi-Fi.
+//! Adds firewalls, containers and Wi-Fi to a computer in the lab.
 
 use std::net::Ipv4Addr;
 
