@@ -137,6 +137,24 @@ pub(crate) enum ReadEvent {
     CaughtUp { cursor: String },
 }
 
+/// Lists the posts that the node has now.
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ListPostsRequest {
+    pub(crate) topic: String,
+}
+
+/// A line of a list of posts. Times are seconds since 1970.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(crate) enum ListPostsEvent {
+    /// A post, as a reader gets it.
+    Posted { id: String, payload: String, appeared_at: u64, expires_at: u64, cursor: String },
+    /// These were all. A list without this line is incomplete.
+    End,
+}
+
 /// Posts to a topic.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

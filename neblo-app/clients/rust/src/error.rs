@@ -12,7 +12,7 @@ use serde::Deserialize;
 pub enum Reason {
     /// No node runs, or it has stopped during the call.
     NotRunning,
-    /// The node's release has no calls for programs.
+    /// The node's release lacks this call or option.
     NodeTooOld,
     /// An argument is wrong.
     #[default]

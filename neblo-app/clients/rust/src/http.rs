@@ -80,7 +80,9 @@ impl Api {
             return Ok(response);
         }
         let error = read_body(response).await.map(|body| body["error"].clone());
-        if status == StatusCode::NOT_FOUND && !error.as_ref().is_ok_and(|error| error["reason"].is_string()) {
+        let message = error.as_ref().ok().and_then(|error| error["message"].as_str()).unwrap_or_default();
+        let is_unknown = status == StatusCode::NOT_FOUND || message.contains("unknown field");
+        if is_unknown && !error.as_ref().is_ok_and(|error| error["reason"].is_string()) {
             let message = "the running NEBLO node is too old for this program: upgrade `neblo`, and restart the node";
             return Err(Error::new(Reason::NodeTooOld, message));
         }
@@ -112,7 +114,7 @@ impl Api {
             _ if !is_off => format!("cannot reach the NEBLO node: {error}"),
             Endpoint::DataDir(dir) => {
                 format!(
-                    "no NEBLO node runs in {}: start yours with `neblo up`, or try `neblo demo --circle`",
+                    "no NEBLO node runs in {}: start yours with `neblo up`, found a circle with `neblo new NAME`, or try `neblo demo --circle`",
                     dir.display()
                 )
             }

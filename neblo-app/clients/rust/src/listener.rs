@@ -15,12 +15,12 @@ use crate::pending::PendingCall;
 use crate::stream::Stream;
 use crate::subscription::Subscription;
 
-/// How a listener pauses while fewer than four people are online, because a caller could then identify it.
+/// How a listener or a caller pauses while fewer than four people are online, because the other end could then identify it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Pause {
-    /// It takes no new caller. Open connections go on.
+    /// A listener takes no new caller, and a caller opens no new stream. All that is open goes on.
     #[default]
     NewCallers,
     /// Open connections pause too.

@@ -9,7 +9,7 @@ use crate::connection::Connection;
 use crate::discovery::Endpoint;
 use crate::error::Error;
 use crate::http::Api;
-use crate::listener::{ListenOptions, Listener};
+use crate::listener::{ListenOptions, Listener, Pause};
 use crate::subscription::Subscription;
 use crate::topic::Topic;
 use crate::watches::{Listeners, States};
@@ -20,6 +20,7 @@ pub struct Node {
     api: Api,
     allow_weak: bool,
     resume_timeout_ms: Option<u32>,
+    dial_pause: Option<Pause>,
 }
 
 impl Node {
@@ -41,7 +42,7 @@ impl Node {
     }
 
     async fn open_endpoint(endpoint: Endpoint) -> Result<Self, Error> {
-        Ok(Self { api: Api::open(endpoint).await?, allow_weak: false, resume_timeout_ms: None })
+        Ok(Self { api: Api::open(endpoint).await?, allow_weak: false, resume_timeout_ms: None, dial_pause: None })
     }
 
     /// Lets its calls go on among fewer than four people, who can then tell what you do. Ask your user first. With a token, those calls fail.
@@ -56,16 +57,28 @@ impl Node {
         Self { resume_timeout_ms: Some(timeout.as_millis().try_into().unwrap_or(u32::MAX)), ..self }
     }
 
+    /// Lets the connections that it dials pause while fewer than four people are online. It needs a later node than 0.2.4.
+    ///
+    /// Without it, only those of a token pause, as with [`Pause::NewCallers`].
+    #[must_use]
+    pub fn with_dial_pause(self, pause: Pause) -> Self {
+        Self { dial_pause: Some(pause), ..self }
+    }
+
     /// Opens a connection to the address of a listener, or to the link of an exposed port. It waits for a minute at most.
     pub async fn dial(&self, address: &str) -> Result<Connection, Error> {
-        let request =
+        let mut request =
             json!({ "address": address, "allow_weak": self.allow_weak, "resume_timeout_ms": self.resume_timeout_ms });
+        if let Some(pause) = self.dial_pause {
+            request["pause"] = json!(pause);
+        }
         Connection::request(self.api.clone(), "/v1/dial", request).await
     }
 
     /// Listens under a name, and returns at once. The listener takes new callers only while four people are online.
     ///
     /// Every member can read the name and dial it. The address follows from the name and the node's identity, so it never changes.
+    /// If the circle does not list it yet, members see it appear. Right after your node has joined, that points to you.
     pub async fn listen(&self, name: &str) -> Result<Listener, Error> {
         self.listen_with(name, ListenOptions::default()).await
     }

@@ -21,7 +21,8 @@ pub struct Topic {
 impl Topic {
     /// Posts up to 8 KiB, and returns once two computers have the post. It stays for 30 days.
     ///
-    /// After a failure, the post may still appear. Call again with the same payload: it does not double.
+    /// After a failure, the post may still appear. Call again with the same payload, from this process or with the same token:
+    /// it does not double.
     pub async fn post(&self, payload: impl AsRef<[u8]>) -> Result<Receipt, Error> {
         self.send_post(payload.as_ref(), false).await
     }
@@ -39,6 +40,22 @@ impl Topic {
     /// Withdraws a post with the next batch, and returns the time of that.
     pub async fn withdraw_later(&self, withdrawal_token: &str) -> Result<SystemTime, Error> {
         self.send_withdrawal(withdrawal_token, true).await
+    }
+
+    /// Returns the posts that the node has now. It waits for no other member, so the newest may be missing.
+    ///
+    /// It needs a node of a later release than 0.2.4.
+    pub async fn list_posts(&self) -> Result<Vec<Post>, Error> {
+        let mut events = self.api.open_events("/v1/topics/list", &json!({ "topic": self.name })).await?;
+        let mut posts = Vec::new();
+        loop {
+            let event = events.next().await?;
+            match event["event"].as_str() {
+                Some("posted") => posts.push(read_post(&event)?),
+                Some("end") => return Ok(posts),
+                _ => {}
+            }
+        }
     }
 
     /// Reads the topic: first what the node has, and then what comes. Reading sends nothing to other members.
@@ -71,6 +88,15 @@ impl Topic {
             json!({ "topic": self.name, "withdrawal_token": token, "later": later, "allow_weak": self.allow_weak });
         read_time(&self.api.call("/v1/topics/withdraw", &request).await?, "disappears_at")
     }
+}
+
+fn read_post(event: &Value) -> Result<Post, Error> {
+    Ok(Post {
+        id: read_field(event, "id")?,
+        payload: BASE64.decode(read_field::<String>(event, "payload")?.as_bytes()).map_err(Error::malformed)?,
+        appeared_at: read_time(event, "appeared_at")?,
+        expires_at: read_time(event, "expires_at")?,
+    })
 }
 
 fn read_time(object: &Value, name: &str) -> Result<SystemTime, Error> {
@@ -136,14 +162,7 @@ impl Posts {
         loop {
             let Some(event) = self.0.next().await? else { continue };
             let decoded = match event["event"].as_str() {
-                Some("posted") => TopicEvent::Posted(Post {
-                    id: read_field(&event, "id")?,
-                    payload: BASE64
-                        .decode(read_field::<String>(&event, "payload")?.as_bytes())
-                        .map_err(Error::malformed)?,
-                    appeared_at: read_time(&event, "appeared_at")?,
-                    expires_at: read_time(&event, "expires_at")?,
-                }),
+                Some("posted") => TopicEvent::Posted(read_post(&event)?),
                 Some("withdrawn") => TopicEvent::Withdrawn(read_field(&event, "id")?),
                 Some("caught_up") => TopicEvent::CaughtUp,
                 _ => continue,

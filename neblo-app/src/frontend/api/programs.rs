@@ -12,9 +12,9 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 
 use super::{
-    ConnectionEvent, DialRequest, Framework, Grant, ListenEvent, ListenRequest, NewToken, PostReceipt, PostRequest,
-    ReadEvent, ReadRequest, ResourceId, RevokeRequest, StateEvent, StatesRequest, TokenList, WatchEvent, WatchRequest,
-    WithdrawRequest, WithdrawalReceipt,
+    ConnectionEvent, DialRequest, Framework, Grant, ListPostsEvent, ListPostsRequest, ListenEvent, ListenRequest,
+    NewToken, PostReceipt, PostRequest, ReadEvent, ReadRequest, ResourceId, RevokeRequest, StateEvent, StatesRequest,
+    TokenList, WatchEvent, WatchRequest, WithdrawRequest, WithdrawalReceipt,
     requests::{Argument, OptionalJson},
     responses::{Answer, ErrorResponse, Events, forward_events},
 };
@@ -137,6 +137,13 @@ pub(super) async fn watch_listeners(
 
 pub(super) async fn read_topic(Caller(program): Caller, Json(request): Json<ReadRequest>) -> LongAnswer<ReadEvent> {
     Ok(forward_events(program.read_topic(&request)?))
+}
+
+pub(super) async fn list_posts(
+    Caller(program): Caller,
+    Json(request): Json<ListPostsRequest>,
+) -> LongAnswer<ListPostsEvent> {
+    Ok(forward_events(program.list_posts(&request)?))
 }
 
 pub(super) async fn post(Caller(program): Caller, Json(request): Json<PostRequest>) -> Answer<PostReceipt> {

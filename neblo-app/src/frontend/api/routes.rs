@@ -74,6 +74,7 @@ routes! {
     post "/v1/streams/accept" programs::accept_stream: "Waits for the next stream of a connection, or of any caller of a listener",
     post "/v1/listeners/watch" programs::watch_listeners: "Lists the listeners of a name, and then each change",
     post "/v1/topics/read" programs::read_topic: "Lists the posts of a topic, and then each change",
+    post "/v1/topics/list" programs::list_posts: "Lists the posts of a topic that the node has now, also while it is alone",
     post "/v1/topics/post" programs::post: "Posts to a topic",
     post "/v1/topics/withdraw" programs::withdraw: "Withdraws a post",
 }

@@ -10,8 +10,8 @@ use crate::{
 
 /// Give a program a token for named services, listeners and topics
 ///
-/// A token reaches no files and no invitations, and cannot agree to weak anonymity. It works at a port of 127.0.0.1, which is open
-/// only while there is a token. The clients for Python and Rust read it from NEBLO_TOKEN.
+/// A token reaches no files and no invitations, and cannot agree to weak anonymity. It works at a port of 127.0.0.1, which opens
+/// with the first token. The clients for Python, JavaScript and Rust read it from NEBLO_TOKEN.
 ///
 /// A program that can open your data directory needs no token, and can do everything. So run one that you do not trust in a sandbox,
 /// or as another user.
@@ -81,7 +81,7 @@ impl Tokens {
         tokens.iter().for_each(|grant| env.out.data(grant, describe));
         match port {
             Some(port) => env.out.say(format_args!("they work at 127.0.0.1:{port}")),
-            None if tokens.is_empty() => env.out.say("no program has a token, so their port is closed; `neblo grant` makes one"),
+            None if tokens.is_empty() => env.out.say("no program has a token; `neblo grant` makes one"),
             None => env.out.say("warning: another program has their port, and may have read them\n  next: take them all back, and grant new ones"),
         }
         Ok(())

@@ -1,4 +1,6 @@
-//! The tokens that the user has given to programs, and their port. The port is open only while there is a token.
+//! The tokens that the user has given to programs, and their port.
+//!
+//! The port opens with the first token. It outlasts the last one, because a program takes a closed port for a node that is off.
 
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -28,12 +30,16 @@ const MAX_NAME: usize = 64;
 /// Each token names the port, so it must be free after a restart too. Systems give none of these to outgoing connections.
 const PORTS: Range<u16> = 20_000..32_000;
 const BIND_ATTEMPTS: usize = 16;
+/// Seconds after a revocation in which a start still opens the port. A program that runs once a month then hears of it.
+const REFUSING_SECONDS: u64 = 31 * 24 * 3600;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Saved {
     port: u16,
     /// Each grant, with the hash of its token.
     tokens: Vec<([u8; 32], Grant)>,
+    #[serde(default)]
+    refuses_until: u64,
 }
 
 #[derive(Clone)]
@@ -54,6 +60,8 @@ impl Token {
 struct Table {
     port: u16,
     tokens: Vec<Token>,
+    /// In seconds since 1970.
+    refuses_until: u64,
 }
 
 pub(crate) struct Tokens {
@@ -73,20 +81,27 @@ impl fmt::Debug for Tokens {
 impl Tokens {
     pub(super) async fn load(store: Store, environment: Environment) -> Result<Self, NodeProblem> {
         let saved = store.run(|store| store.read_json_setting(SETTING, "the tokens of programs")).await?;
-        let Saved { port, tokens } = saved.unwrap_or_default();
+        let Saved { port, tokens, refuses_until } = saved.unwrap_or_default();
         let tokens = tokens.into_iter().map(|(hash, grant)| Token::new(hash.into(), grant, &environment)).collect();
-        Ok(Self { store, environment, table: Mutex::new(Table { port, tokens }), listener: watch::Sender::default() })
+        Ok(Self {
+            store,
+            environment,
+            table: Mutex::new(Table { port, tokens, refuses_until }),
+            listener: watch::Sender::default(),
+        })
     }
 
     pub(crate) fn watch_listener(&self) -> watch::Receiver<Option<Arc<TcpListener>>> {
         self.listener.subscribe()
     }
 
-    /// Opens the saved port, if there are tokens for it.
+    /// Opens the saved port, if there are tokens to accept or to refuse.
     pub(crate) async fn reopen_port(&self) -> Result<(), NodeProblem> {
         let table = self.table.lock().await;
         if !table.tokens.is_empty() {
             self.listener.send_replace(Some(self.bind(table.port).await?));
+        } else if self.environment.handle.clock().unix_seconds() < table.refuses_until {
+            self.listener.send_replace(self.bind(table.port).await.ok());
         }
         Ok(())
     }
@@ -110,7 +125,8 @@ impl Tokens {
     pub(crate) async fn list(&self) -> TokenList {
         let table = self.table.lock().await;
         let tokens = table.tokens.iter().map(|token| token.grant.clone()).collect();
-        TokenList { tokens, port: self.listener.borrow().is_some().then_some(table.port) }
+        let is_usable = !table.tokens.is_empty() && self.listener.borrow().is_some();
+        TokenList { tokens, port: is_usable.then_some(table.port) }
     }
 
     pub(crate) async fn grant(&self, grant: Grant) -> Result<NewToken, NodeProblem> {
@@ -126,7 +142,7 @@ impl Tokens {
         let mut changed = table.clone();
         let mut attempts = 1;
         let listener = loop {
-            if changed.tokens.is_empty() {
+            if changed.tokens.is_empty() && self.listener.borrow().is_none() {
                 changed.port = rand::random_range(PORTS);
             }
             match self.bind(changed.port).await {
@@ -174,17 +190,15 @@ impl Tokens {
             position.ok_or_else(|| NodeProblem::new(Code::NotFound, format!("no token has the name {name:?}")))?;
         let mut changed = table.clone();
         let revoked = changed.tokens.remove(position);
+        changed.refuses_until = self.environment.handle.clock().unix_seconds() + REFUSING_SECONDS;
         *table = self.save(changed).await?;
         revoked.program.quota.revoke();
-        if table.tokens.is_empty() {
-            self.listener.send_replace(None);
-        }
         Ok(revoked.grant)
     }
 
     async fn save(&self, table: Table) -> Result<Table, NodeProblem> {
         let tokens = table.tokens.iter().map(|token| (token.hash.into(), token.grant.clone())).collect();
-        let text = serde_json::to_string(&Saved { port: table.port, tokens });
+        let text = serde_json::to_string(&Saved { port: table.port, tokens, refuses_until: table.refuses_until });
         let text = text.map_err(|error| NodeProblem::failed(error.to_string()))?;
         self.store.run(move |store| store.set_setting(SETTING, &text)).await?;
         Ok(table)

@@ -9,10 +9,13 @@ use neblo_behaviour::topic::{Cursor, Topic, TopicEvent};
 
 use super::{
     program::Program,
-    quota::{EventStream, Resource},
+    quota::{EventStream, Resource, explain_stop},
 };
 use crate::{
-    model::{PostReceipt, PostRequest, ReadEvent, ReadRequest, WithdrawRequest, WithdrawalReceipt},
+    model::{
+        ListPostsEvent, ListPostsRequest, PostReceipt, PostRequest, ReadEvent, ReadRequest, WithdrawRequest,
+        WithdrawalReceipt,
+    },
     problem::ProgramProblem,
 };
 
@@ -41,6 +44,37 @@ impl Program {
         self.watch(poll_fn(move |cx| {
             Poll::Ready(ready!(posts.poll_next_unpin(cx)).map(|event| describe_event(event, posts.cursor())))
         }))
+    }
+
+    pub(crate) fn list_posts(&self, request: &ListPostsRequest) -> Result<EventStream<ListPostsEvent>, ProgramProblem> {
+        let mut posts = self.open_topic(&request.topic, false)?.read();
+        let start = posts.cursor();
+        let mut has_ended = false;
+        let events = poll_fn(move |cx| {
+            while !has_ended {
+                let event = match posts.poll_next_unpin(cx) {
+                    Poll::Ready(Some(event)) => describe_event(event, posts.cursor()),
+                    Poll::Ready(None) => return Poll::Ready(Some(Err(explain_stop()))),
+                    // The cursor moves once the node has loaded its saved posts, even if there are none.
+                    Poll::Pending if posts.cursor() == start => return Poll::Pending,
+                    Poll::Pending => {
+                        has_ended = true;
+                        return Poll::Ready(Some(Ok(ListPostsEvent::End)));
+                    }
+                };
+                if let Some(ReadEvent::Posted { id, payload, appeared_at, expires_at, cursor }) = event {
+                    return Poll::Ready(Some(Ok(ListPostsEvent::Posted {
+                        id,
+                        payload,
+                        appeared_at,
+                        expires_at,
+                        cursor,
+                    })));
+                }
+            }
+            Poll::Ready(None)
+        });
+        Ok(self.quota.take(Resource::Watch)?.run_stream(events, ()))
     }
 
     pub(crate) async fn post(&self, request: PostRequest) -> Result<PostReceipt, ProgramProblem> {
