@@ -1,5 +1,7 @@
 //! Tests `neblo proxy` with real curl, git and ssh.
 
+mod plain_http;
+
 use std::fs;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -21,7 +23,7 @@ fn run(command: &mut Command) -> Finished {
 
 fn prepare_curl(proxy: &str, host: &str) -> Command {
     let mut curl = Command::new("curl");
-    curl.args(["-q", "--silent", "--show-error", "--fail", "--proxytunnel", "-x", proxy, &format!("http://{host}/")]);
+    curl.args(["-q", "--silent", "--show-error", "--fail", "-x", proxy, &format!("http://{host}/")]);
     curl
 }
 
@@ -44,24 +46,42 @@ pub(crate) fn curl_git_and_ssh_reach_their_services_and_nothing_else() {
         net.wait_ready(WITHIN);
         let (key, notes) = (net.path("key"), net.path("notes"));
         let content = create_notes(&notes);
-        let ports = [start_web_server(), start_ssh_server(&key), start_web_server()];
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let ports = [start_web_server(), start_ssh_server(&key), start_web_server(), server.local_addr().unwrap().port().to_string()];
+        let said = fs::File::create(net.path("said")).unwrap();
         let exposed = ports.each_ref().map(|port| net.nodes[1].run(&["expose", port, "--json"]).expect(0).json().remove(0));
         let links = exposed.each_ref().map(|it| it["link"].as_str().unwrap());
-        let (_proxy, started) = Running::start(neblo().args(["proxy", links[0], links[1]]), &net.nodes[3]);
+        let (_proxy, started) = Running::start(neblo().args(["proxy", links[0], links[1], links[3]]).stderr(said), &net.nodes[3]);
         let [socks, web, shell] = [&started["proxy"], &started["hosts"][0], &started["hosts"][1]].map(|it| it.as_str().unwrap());
         let at = socks.strip_prefix("socks5h://").unwrap();
         let other_service = format!("{}.localhost", &exposed[2]["address"].as_str().unwrap()[..52]);
 
-        for proxy in [socks, &format!("http://{at}")] {
-            assert_eq!(run(&mut prepare_curl(proxy, web)).expect(0).stdout, "hello\n");
-            assert_ne!(run(prepare_curl(proxy, web).uid(NOBODY)).code, Some(0), "another user");
+        let http = started["http_proxy"].as_str().unwrap();
+        for (proxy, mode) in [(socks, "--proxytunnel"), (http, "--proxytunnel"), (http, "--no-proxytunnel")] {
+            assert_eq!(run(prepare_curl(proxy, web).arg(mode)).expect(0).stdout, "hello\n");
+            assert_ne!(run(prepare_curl(proxy, web).arg(mode).uid(NOBODY)).code, Some(0), "another user");
             for host in ["127.0.0.1", "localhost", &other_service] {
-                assert_ne!(run(&mut prepare_curl(proxy, &format!("{host}:{}", ports[2]))).code, Some(0), "{host}");
+                assert_ne!(run(prepare_curl(proxy, &format!("{host}:{}", ports[2])).arg(mode)).code, Some(0), "{host}");
             }
         }
-        for protocol in ["5", "connect"] {
+        let plain = started["hosts"][2].as_str().unwrap();
+        plain_http::check_requests(at, plain, &server);
+        drop(server);
+        for _ in 0..2 {
+            assert!(run(&mut prepare_curl(http, plain)).stderr.contains("502"));
+        }
+        let said = fs::read_to_string(net.path("said")).unwrap();
+        for warning in ["another user", "an IP address", "another host", plain] {
+            assert_eq!(said.matches(warning).count(), 1, "{warning} in {said}");
+        }
+
+        fs::write(net.path("link.txt"), links[1]).unwrap();
+        let [by_socks, by_http] = ["5", "connect"].map(|protocol| format!("nc.openbsd -X {protocol} -x {at} %h %p"));
+        let data_dir = net.nodes[3].data_dir.display();
+        let as_in_help = format!("{} connect @link.txt - --data-dir {data_dir}", env!("CARGO_BIN_EXE_neblo"));
+        for (protocol, command) in [("socks", by_socks), ("http", by_http), ("stdio", as_in_help)] {
             let ssh = format!(
-                "ssh -F none -i {} -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o 'ProxyCommand=nc.openbsd -X {protocol} -x {at} %h %p'",
+                "ssh -F none -i {} -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o 'ProxyCommand={command}'",
                 key.display()
             );
             let source = format!("{shell}:{}", notes.display());

@@ -4,9 +4,13 @@ use std::str::FromStr;
 
 use data_encoding::BASE32_NOPAD;
 use neblo_behaviour::net::{Address, AddressError};
+use neblo_host::code::Scheme;
 
 use super::connect::{ConnectLink, ConnectLinkError};
 use crate::problem::Problem;
+
+/// Most links in a text that are compared. Each can take a thousand hashes.
+const MAX_LINKS: usize = 8;
 
 /// Leads to an exposed port or to a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,16 +44,35 @@ impl FromStr for ServiceAddress {
 
     /// Parses a pasted link or address, with or without other words around it.
     fn from_str(text: &str) -> Result<Self, Problem> {
-        let words = text.split(|sign: char| !sign.is_ascii_alphanumeric() && sign != '.');
-        let host = words.map(|word| word.trim_matches('.')).find(|word| word.to_ascii_lowercase().ends_with(".neblo"));
-        match (text.parse::<ConnectLink>(), host) {
+        let service = match (text.parse::<ConnectLink>(), list_hosts(text).next()) {
             (Err(ConnectLinkError::Other | ConnectLinkError::Content), Some(host)) => {
                 let address = host.parse().map_err(|error: AddressError| Problem::usage(error.to_string()))?;
-                Ok(Self { address, network: None })
+                Self { address, network: None }
             }
-            (link, _) => Ok(link?.into()),
+            (link, _) => link?.into(),
+        };
+        if list_keys(text).iter().any(|key| *key != service.address.key()) {
+            return Err(
+                Problem::usage("this text names several services").hint("give one link in each argument, file or line")
+            );
         }
+        Ok(service)
     }
+}
+
+fn list_hosts(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|sign: char| !sign.is_ascii_alphanumeric() && sign != '.');
+    words.map(|word| word.trim_matches('.')).filter(|word| word.to_ascii_lowercase().ends_with(".neblo"))
+}
+
+/// Lists the keys of all sound links and addresses in a text.
+fn list_keys(text: &str) -> Vec<[u8; 32]> {
+    let prefix = Scheme::Connect.prefix();
+    let text = text.to_ascii_lowercase();
+    let links =
+        text.split(prefix).skip(1).take(MAX_LINKS).flat_map(|rest| format!("{prefix}{rest}").parse::<ConnectLink>());
+    let addresses = list_hosts(&text).flat_map(str::parse::<Address>);
+    links.map(|link| link.key).chain(addresses.map(|address| address.key())).collect()
 }
 
 #[cfg(test)]
@@ -66,6 +89,16 @@ mod tests {
             assert!(text.parse::<ServiceAddress>().unwrap().to_link("home") == link, "{text}");
         }
         assert!(address.to_string()[1..].parse::<ServiceAddress>().unwrap_err().message.contains("damaged"));
+    }
+
+    #[test]
+    fn a_text_with_two_services_is_refused() {
+        let [one, other] = [[1; 32], [2; 32]].map(|key| ConnectLink { network: "a".into(), key, password: [7; 16] });
+        let address = ServiceAddress::from(other.clone()).address;
+        for text in [format!("{one} {other}"), format!("{one}\r{other}"), format!("{one},{address}")] {
+            assert!(text.parse::<ServiceAddress>().unwrap_err().message.contains("several"), "{text}");
+        }
+        assert_eq!(format!("{other} {other} {address}").parse::<ServiceAddress>().unwrap().address, address);
     }
 
     #[test]

@@ -17,7 +17,7 @@ const MAX_SERVICES: usize = 64;
 
 /// Let unchanged programs use services, through a proxy that leads nowhere else
 ///
-/// The proxy speaks SOCKS5 and HTTP CONNECT on 127.0.0.1, until you press Ctrl-C. Each service gets a host name, and any port of that
+/// The proxy speaks SOCKS5 and HTTP on 127.0.0.1, until you press Ctrl-C. Each service gets a host name, and any port of that
 /// name leads to it. The proxy never resolves a name or dials an IP address. Other users of this computer cannot use it.
 ///
 /// A proxy alone does not hide a browser's address. Use `neblo visit` for web sites.
@@ -27,7 +27,10 @@ Examples:
   neblo proxy neblo-connect:aeah... --port 1080
   curl -x socks5h://127.0.0.1:1080 http://HOST/
   git -c http.proxy=socks5h://127.0.0.1:1080 clone http://HOST/notes.git
-  ssh -o ProxyCommand='nc -x 127.0.0.1:1080 %h %p' user@HOST
+  http_proxy=http://127.0.0.1:1080 wget http://HOST/
+
+ssh needs no proxy:
+  ssh -o ProxyCommand='neblo connect @link.txt -' user@any
 
 Other users of this machine can see your commands, but not standard input.")]
 pub(super) struct Proxy {
@@ -44,7 +47,9 @@ pub(super) struct Proxy {
 
 #[derive(Serialize)]
 struct Started {
+    /// With `socks5h`, a program leaves the host's name to the proxy.
     proxy: String,
+    http_proxy: String,
     /// In the order of the links.
     hosts: Vec<String>,
 }
@@ -65,11 +70,17 @@ impl Proxy {
         let services = links.iter().map(|text| read_service(text)).collect::<Result<Vec<_>, _>>()?;
         let node = Node::open(choose_data_dir(env, &services)?).await?.with_weak_anonymity(self.allow_weak);
         let proxy = proxy::Proxy::bind(self.port, &node, &services, env.out).await?;
-        let started =
-            Started { proxy: proxy.to_url(), hosts: services.iter().map(ServiceAddress::to_host_name).collect() };
+        let started = Started {
+            proxy: proxy.to_url("socks5h"),
+            http_proxy: proxy.to_url("http"),
+            hosts: services.iter().map(ServiceAddress::to_host_name).collect(),
+        };
         env.out.data(&started, |it| format!("proxy: {}\nhost:  {}", it.proxy, it.hosts.join("\nhost:  ")));
         if let Some(host) = started.hosts.first().filter(|_| !env.out.json()) {
-            env.out.say(format_args!("try: curl -x {} http://{host}/", started.proxy));
+            env.out.say(format_args!(
+                "try: curl -x {} http://{host}/\n or: http_proxy={} wget -O- http://{host}/",
+                started.proxy, started.http_proxy
+            ));
         }
         if ["no_proxy", "NO_PROXY"].into_iter().any(|name| std::env::var(name).is_ok_and(|it| it.contains("localhost")))
         {
