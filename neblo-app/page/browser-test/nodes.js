@@ -15,7 +15,8 @@ export const DEADLINE = Number(process.env.DEADLINE ?? 90_000);
 /** Stands in for Chromium: it uses its profile, and saves the page that it gets through its proxy. */
 const BROWSER = `#!/bin/sh
 [ "$1" = --version ] && exec echo Chromium
-for url; do :; done
+for page; do :; done
+url=$(grep -o 'http://[^"]*' "$page")
 touch "\${1#*=}/Default/History"
 exec curl -qs --socks5-hostname "\${2#*//}" "$url" -o "$HOME/visited"
 `;

@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -110,6 +110,22 @@ pub fn ask_to_end(child: u32) -> bool {
         let _has_no_signals = child;
         false
     }
+}
+
+/// Returns whether a process has a file in `folder` open. macOS tells only that it is a process of this user, and Windows nothing.
+pub fn may_use_folder(process: u32, folder: &Path) -> bool {
+    #[cfg(unix)]
+    if crate::SYSTEM != crate::System::Linux {
+        use rustix::process::{Pid, test_kill_process};
+        return process
+            .try_into()
+            .ok()
+            .and_then(Pid::from_raw)
+            .is_some_and(|process| test_kill_process(process).is_ok());
+    }
+    let Ok(folder) = dunce::canonicalize(folder) else { return false };
+    let mut files = std::fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
+    files.any(|file| file.path().read_link().is_ok_and(|path| path.starts_with(&folder)))
 }
 
 /// Tells the service manager that the program takes commands. Without one, it does nothing.

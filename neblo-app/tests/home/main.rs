@@ -143,7 +143,7 @@ fn main() -> std::process::ExitCode {
         programs::python_publishes_searches_and_downloads: [Program("python3")],
         proxy::curl_git_and_ssh_reach_their_services_and_nothing_else:
             [Lab, Program("curl"), Program("git"), Program("/usr/sbin/sshd"), Program("nc.openbsd")],
-        visit::a_site_reaches_the_outside_only_without_visit: [Lab, Program("chromium")],
+        visit::a_site_reaches_the_outside_only_without_visit: [Lab, Program("chromium"), Program("firefox-esr")],
         drawn::many_circles_form_and_stay_together: [Lab, MINIUPNPD, DNSMASQ, CONNTRACK, TAYGA, Request],
         friends::friends_start_often: [Lab, Request],
         friends::a_friend_sleeps: [Lab, Request],

@@ -27,7 +27,18 @@ const LEAKS: [&str; 4] =
     ["oif != lo udp dport { 53, 5353 }", "oif != lo meta l4proto tcp", "oif != lo meta l4proto udp", "th dport 7001"];
 const NAME_SERVERS: &str = "nameserver 198.51.100.2\nnameserver 2001:db8::2\noptions timeout:1 rotate\n";
 /// The test has no screen, and runs as root.
-const BROWSER: &str = "#!/bin/sh\necho $$ >\"$0.pid\"\nexec chromium --headless --no-sandbox --disable-gpu \"$@\"\n";
+const BROWSERS: [&str; 2] = ["chromium --headless --no-sandbox --disable-gpu", "firefox-esr --headless"];
+const START_PAGE: &str = "/start?a=1&copy";
+
+/// Writes a script that starts the browser, and notes its arguments and its id. If it `restarts`, its first process ends at once.
+fn write_launcher(path: &Path, browser: &str, restarts: bool) {
+    let start = match restarts {
+        true => format!("{browser} \"$@\" &\necho $! >\"$0.pid\""),
+        false => format!("echo $$ >\"$0.pid\"\nexec {browser} \"$@\""),
+    };
+    fs::write(path, format!("#!/bin/sh\necho \"$@\" >\"$0.args\"\n{start}\n")).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+}
 
 /// Serves the site. Returns its port, and the paths of its reports.
 fn start_site() -> (String, Receiver<String>) {
@@ -40,7 +51,7 @@ fn start_site() -> (String, Receiver<String>) {
             std::thread::spawn(move || {
                 let head = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
                 let path = Vec::from_iter(head).first()?.split(' ').nth(1)?.to_owned();
-                if path.starts_with("/tried") || path == "/left" {
+                if path.starts_with("/tried") || path == "/left" || path == START_PAGE {
                     sender.send(path).ok()?;
                 }
                 write!(&stream, "HTTP/1.0 200 OK\r\nContent-Type: text/html\r\n\r\n{}", include_str!("visit/site.html"))
@@ -92,8 +103,6 @@ pub(crate) fn a_site_reaches_the_outside_only_without_visit() {
         net.wait_ready(WITHIN);
         let (home, browser) = (net.dir.path(), net.path("browser"));
         fs::write(home.join("resolv.conf"), NAME_SERVERS).unwrap();
-        fs::write(&browser, BROWSER).unwrap();
-        fs::set_permissions(&browser, fs::Permissions::from_mode(0o755)).unwrap();
         let (port, reports) = start_site();
         let link = net.nodes[1].run(&["expose", &port]).expect(0).stdout;
         let read_report = || reports.recv_timeout(choose_timeout(WITHIN)).unwrap();
@@ -104,20 +113,26 @@ pub(crate) fn a_site_reaches_the_outside_only_without_visit() {
         assert!(net.nodes[3].run(&["visit", &link, "--browser", "true"]).expect(4).stderr.contains("no Chromium"));
 
         // Without a namespace, the browser's settings alone must hold.
-        for namespaces in [8, 0] {
+        for (program, namespaces) in BROWSERS.into_iter().flat_map(|program| [(program, 8), (program, 0)]) {
+            write_launcher(&browser, program, namespaces > 0);
             let mut command = prepare_user(home, env!("CARGO_BIN_EXE_neblo").as_ref(), namespaces);
+            command.stderr(fs::File::create(home.join("said")).unwrap());
+            let page = format!("{}{START_PAGE}", link.trim());
             let (mut visit, opened) =
-                Running::start(command.args(["visit", &link, "--browser"]).arg(&browser), &net.nodes[3]);
+                Running::start(command.args(["visit", &page, "--browser"]).arg(&browser), &net.nodes[3]);
             assert_eq!(opened["isolated"], namespaces > 0, "{opened}");
-            assert_eq!([read_report(), read_report()], ["/tried?UTC&en-US", "/left"]);
+            assert_eq!([read_report(), read_report(), read_report()], [START_PAGE, "/tried?UTC&en-US", "/left"]);
+            assert!(!fs::read_to_string(browser.with_extension("args")).unwrap().contains(".localhost"));
+            assert_eq!(fs::read_to_string(home.join("said")).unwrap().contains("only its settings"), namespaces == 0);
             assert_eq!(count_profiles(home), 1);
             close_browser();
             assert!(wait_until(WITHIN, "the visit ends", || visit.0.try_wait().unwrap()).success());
             assert_eq!(count_profiles(home), 0);
-            assert_eq!(count_leaks(), [0; 2 * LEAKS.len()], "with {namespaces} namespaces");
+            assert_eq!(count_leaks(), [0; 2 * LEAKS.len()], "{program} with {namespaces} namespaces");
         }
 
         let connected = Connected::start(&net.nodes[3], &link);
+        write_launcher(&browser, BROWSERS[0], false);
         let mut control = prepare_user(home, &browser, 0);
         control.args(["--disable-background-networking", &format!("http://{}/", connected.at)]).stderr(Stdio::null());
         let _control = Running(control.spawn().unwrap());

@@ -177,6 +177,11 @@ fn describe_browsing(at: &str, port: u16, link: &ConnectLink) -> String {
 
 /// Parses a link or address, or reads it from FILE for `@FILE`. Other users of the machine can see a command's arguments.
 pub(super) fn read_service(text: &str) -> Result<ServiceAddress, Problem> {
+    read_link(text)
+}
+
+/// Does the same for any form of a link.
+pub(super) fn read_link<T: std::str::FromStr<Err = Problem>>(text: &str) -> Result<T, Problem> {
     let Some(path) = text.strip_prefix('@') else { return text.parse() };
     let content = std::fs::File::open(path).and_then(|file| read_text(io::Read::take(file, 4096)));
     let content = content.map_err(|error| {

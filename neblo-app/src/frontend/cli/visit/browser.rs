@@ -1,6 +1,4 @@
-//! Runs Chromium, Chrome or Edge with a fresh profile that reaches only a proxy.
-//!
-//! One wrong character in these settings lets a site out. `tests/home/visit.rs` tries them with a real browser.
+//! Runs a browser with a fresh profile. The browser may go on in another process, so the profile's lock tells whether it runs.
 
 use std::fs::{self, File};
 use std::io;
@@ -10,125 +8,126 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use neblo_platform::{
-    SYSTEM, System, desktop::list_chromium_programs, process::ask_to_end, rights::make_folder_private,
+    process::{ask_to_end, may_use_folder},
+    rights::make_folder_private,
 };
-use serde_json::json;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::problem::{Code, Problem};
+use super::{
+    chromium, firefox,
+    program::{Family, Program},
+};
+use crate::{problem::Problem, tasks};
 
-const FLAGS: [&str; 13] = [
-    // Without this, names below `localhost` and local ports would skip the proxy.
-    "--proxy-bypass-list=<-loopback>",
-    // WebRTC resolves names by itself. The usual `~NOTFOUND` still sends mDNS.
-    "--host-resolver-rules=MAP * ^NOTFOUND, EXCLUDE 127.0.0.1",
-    // The media router would look for screens in the home network.
-    "--disable-features=MediaRouter,Translate",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--disable-sync",
-    "--disable-extensions",
-    "--disable-background-mode",
-    "--no-first-run",
-    "--no-default-browser-check",
-    // These two leave the user's key ring alone.
-    "--password-store=basic",
-    "--use-mock-keychain",
-    "--lang=en-US",
-];
-/// The answers to `--version` that fit.
-const PRODUCTS: [&str; 3] = ["Chromium", "Google Chrome", "Microsoft Edge"];
 const PROFILE: &str = "profile";
 const LOG: &str = "log";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time for the next process to lock the profile. Every visit ends so much later.
+const SHORT_RESTART: Duration = Duration::from_secs(2);
+/// The same while a process that the browser has started is still there. That may also be a viewer for a download.
+const LONG_RESTART: Duration = Duration::from_secs(15);
 /// Time for the browser to end, and then for its helpers to leave the profile.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Returns the `named` program or an installed one, if it fits. Any other browser would ignore the settings.
-pub(super) async fn find_browser(named: Option<PathBuf>) -> Result<PathBuf, Problem> {
-    for program in named.clone().map_or_else(list_chromium_programs, |named| vec![named]) {
-        if is_fitting(&program).await {
-            return Ok(program);
-        }
-    }
-    let message = match named {
-        Some(named) => format!("{} is no Chromium, Chrome or Edge that NEBLO can set up", named.display()),
-        None => "found no Chromium, Chrome or Edge, and another browser would show your IP address".to_owned(),
-    };
-    Err(Problem::new(Code::NotFound, message)
-        .hint("install one of them, but not as a Snap or Flatpak; --browser names its program"))
-}
-
-async fn is_fitting(program: &Path) -> bool {
-    if SYSTEM == System::Windows {
-        // There, `--version` opens a window.
-        let name = program.file_name().unwrap_or_default();
-        return program.is_file() && ["chrome.exe", "msedge.exe"].iter().any(|known| name.eq_ignore_ascii_case(known));
-    }
-    let asking = Command::new(program).arg("--version").stdin(Stdio::null()).kill_on_drop(true).output();
-    let Ok(Ok(output)) = timeout(START_TIMEOUT, asking).await else { return false };
-    let version = String::from_utf8_lossy(&output.stdout);
-    // A Snap has temporary files of its own, so it would not find the profile.
-    version.lines().any(|line| PRODUCTS.iter().any(|name| line.starts_with(name)) && !line.contains("snap"))
-}
-
 pub(super) struct Browser {
+    family: Family,
     process: Child,
+    /// Ends with the last process that has inherited the browser's output.
+    output: JoinHandle<io::Result<u64>>,
     /// Has the profile, and all else that the browser writes.
     folder: TempDir,
 }
 
 impl Browser {
-    pub(super) fn start(program: &Path, proxy: SocketAddr, url: &str) -> Result<Self, Problem> {
-        let starting = create_profile().and_then(|folder| {
-            let mut command = Command::new(program);
-            command.arg(
-                [Path::new("--user-data-dir="), &folder.path().join(PROFILE)].map(Path::as_os_str).join("".as_ref()),
-            );
-            command.arg(format!("--proxy-server=socks5://{proxy}")).args(FLAGS).arg(url);
-            command.envs([("TZ", "UTC"), ("LANGUAGE", "en_US"), ("LC_ALL", "en_US.UTF-8")]);
-            // Launchers take further flags from the user's settings, and crash reports go there too.
-            command.envs(["XDG_CONFIG_HOME", "XDG_CACHE_HOME"].map(|name| (name, folder.path())));
-            command.env_remove("CHROMIUM_FLAGS").env_remove("CHROMIUM_USER_FLAGS").env_remove("CHROME_EXTRA_FLAGS");
-            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(folder.path().join(LOG))?);
-            Ok(Self { process: command.kill_on_drop(true).spawn()?, folder })
-        });
-        starting.map_err(|error| Problem::failed(format!("cannot start {}: {error}", program.display())))
+    pub(super) fn start(program: &Program, proxy: SocketAddr, url: &str) -> io::Result<Self> {
+        let folder = TempDir::with_prefix("neblo-visit-")?;
+        make_folder_private(folder.path())?;
+        let profile = folder.path().join(PROFILE);
+        let mut command = Command::new(&program.path);
+        match program.family {
+            Family::Chromium => chromium::set_up(&mut command, &profile, proxy)?,
+            Family::Firefox => firefox::set_up(&mut command, &profile, proxy, url)?,
+        }
+        command.arg(write_start_page(folder.path(), url)?);
+        command.envs([("TZ", "UTC"), ("LANGUAGE", "en_US"), ("LC_ALL", "en_US.UTF-8")]);
+        // Launchers take further flags from the user's settings, and crash reports go there too.
+        command.envs(["XDG_CONFIG_HOME", "XDG_CACHE_HOME"].map(|name| (name, folder.path())));
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(File::create(folder.path().join(LOG))?);
+        let mut process = command.kill_on_drop(true).spawn()?;
+        let mut output = process.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        let output = tasks::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
+        Ok(Self { family: program.family, process, output, folder })
     }
 
     /// Waits until the browser writes to the profile. One that uses another profile lacks the settings, and must not get the site.
     pub(super) async fn wait_until_started(&mut self) -> Result<(), Problem> {
-        let began = Instant::now();
-        let settings = self.folder.path().join(PROFILE).join("Default");
-        while fs::read_dir(&settings).map_or(0, Iterator::count) < 2 {
-            if timeout(CHECK_INTERVAL, self.wait_until_closed()).await.ok().transpose()?.is_some()
-                || began.elapsed() > START_TIMEOUT
-            {
-                return Err(Problem::failed("the browser does not use the fresh profile, so it has not got the site")
-                    .hint("name another one with --browser; a Snap or Flatpak does not fit"));
+        let mut settings = self.folder.path().join(PROFILE);
+        if self.family == Family::Chromium {
+            settings.push(chromium::SETTINGS);
+        }
+        let is_used = || fs::read_dir(&settings).map_or(0, Iterator::count) > 1;
+        tokio::select! {
+            true = wait_until(START_TIMEOUT, is_used) => return Ok(()),
+            closed = timeout(START_TIMEOUT, self.wait_for_end(LONG_RESTART)) => closed.unwrap_or(Ok(()))?,
+        }
+        Err(Problem::failed("the browser does not use the fresh profile, so it has not got the site")
+            .hint("name another one with --browser; a Snap or Flatpak does not fit"))
+    }
+
+    pub(super) async fn wait_until_closed(&mut self) -> Result<(), Problem> {
+        self.wait_for_end(SHORT_RESTART).await
+    }
+
+    /// Waits until the first process has ended, and no other has had the profile for the time `gap`.
+    async fn wait_for_end(&mut self, gap: Duration) -> Result<(), Problem> {
+        let has_failed = !self.process.wait().await.is_ok_and(|status| status.success());
+        if has_failed && !wait_until(SHORT_RESTART, || self.is_profile_locked()).await {
+            return Err(self.explain_failure());
+        }
+        let mut last_seen = Instant::now();
+        while last_seen.elapsed() < if self.output.is_finished() { gap } else { LONG_RESTART } {
+            sleep(CHECK_INTERVAL).await;
+            if self.is_profile_locked() {
+                last_seen = Instant::now();
             }
         }
         Ok(())
     }
 
-    pub(super) async fn wait_until_closed(&mut self) -> Result<(), Problem> {
-        if self.process.wait().await.is_ok_and(|status| status.success()) {
-            return Ok(());
-        }
+    fn explain_failure(&self) -> Problem {
         let log = fs::read_to_string(self.folder.path().join(LOG)).unwrap_or_default();
-        let last: String =
-            log.lines().last().unwrap_or("it gave no reason").chars().filter(|it| !it.is_control()).take(300).collect();
-        Err(Problem::failed(format!("the browser has failed: {last}"))
-            .hint("run this on your desktop, and not as root"))
+        let last = log.lines().last().unwrap_or("it gave no reason");
+        let last = String::from_iter(last.chars().filter(|sign| !sign.is_control()).take(300));
+        Problem::failed(format!("the browser has failed: {last}")).hint("run this on your desktop, and not as root")
+    }
+
+    /// On Windows, the lock is a file that goes with its process.
+    fn is_profile_locked(&self) -> bool {
+        self.find_lock_holder().is_some() || self.folder.path().join(PROFILE).join("lockfile").exists()
+    }
+
+    /// On Unix, the lock is a symbolic link that ends in the id of a process. It stays after a crash.
+    fn find_lock_holder(&self) -> Option<u32> {
+        let name = match self.family {
+            Family::Chromium => "SingletonLock",
+            Family::Firefox => "lock",
+        };
+        let lock = fs::read_link(self.folder.path().join(PROFILE).join(name)).ok()?;
+        let holder = lock.to_str()?.rsplit(['-', '+', ':']).next()?.parse().ok()?;
+        may_use_folder(holder, self.folder.path()).then_some(holder)
     }
 
     /// Ends the browser, and deletes its profile.
     pub(super) async fn remove(mut self) -> Result<(), Problem> {
         if !self.process.id().is_some_and(ask_to_end) || timeout(END_TIMEOUT, self.process.wait()).await.is_err() {
             let _ended_already = self.process.kill().await;
+        }
+        if self.find_lock_holder().is_some_and(ask_to_end) {
+            wait_until(END_TIMEOUT, || !self.is_profile_locked() && self.output.is_finished()).await;
         }
         let began = Instant::now();
         loop {
@@ -150,23 +149,21 @@ impl Browser {
     }
 }
 
-fn create_profile() -> io::Result<TempDir> {
-    const BLOCK: u8 = 2;
-    let folder = TempDir::with_prefix("neblo-visit-")?;
-    make_folder_private(folder.path())?;
-    let preferences = json!({
-        // The flag of the same name does not stop all of WebRTC.
-        "webrtc": { "ip_handling_policy": "disable_non_proxied_udp" },
-        "net": { "network_prediction_options": 2 },
-        "intl": { "accept_languages": "en-US,en", "selected_languages": "en-US,en" },
-        "download": { "prompt_for_download": true },
-        "credentials_enable_service": false,
-        "profile": {
-            "default_content_setting_values": { "geolocation": BLOCK, "media_stream_camera": BLOCK, "media_stream_mic": BLOCK },
-        },
-    });
-    let settings = folder.path().join(PROFILE).join("Default");
-    fs::create_dir_all(&settings)?;
-    fs::write(settings.join("Preferences"), preferences.to_string())?;
-    Ok(folder)
+/// Returns false if the time is up first.
+async fn wait_until(limit: Duration, is_met: impl Fn() -> bool) -> bool {
+    let waiting = async {
+        while !is_met() {
+            sleep(CHECK_INTERVAL).await;
+        }
+    };
+    timeout(limit, waiting).await.is_ok()
+}
+
+/// Writes a page that leads to `url`. Other users can read the browser's arguments, and the host name may be all that guards the proxy.
+fn write_start_page(folder: &Path, url: &str) -> io::Result<PathBuf> {
+    let page = folder.join("start.html");
+    let url = url.replace('&', "&amp;");
+    let redirect = format!(r#"<meta http-equiv="refresh" content="0; url={url}">"#);
+    fs::write(&page, format!(r#"<!doctype html><meta name="referrer" content="no-referrer">{redirect}"#))?;
+    Ok(page)
 }
