@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -110,6 +110,15 @@ pub fn ask_to_end(child: u32) -> bool {
         let _has_no_signals = child;
         false
     }
+}
+
+/// Returns whether a child has succeeded, or has ended because somebody [asked](ask_to_end) it to.
+pub fn has_ended_well(status: ExitStatus) -> bool {
+    #[cfg(unix)]
+    if std::os::unix::process::ExitStatusExt::signal(&status) == Some(rustix::process::Signal::TERM.as_raw()) {
+        return true;
+    }
+    status.success()
 }
 
 /// Returns whether a process has a file in `folder` open. macOS tells only that it is a process of this user, and Windows nothing.

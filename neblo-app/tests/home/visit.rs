@@ -132,13 +132,20 @@ pub(crate) fn a_site_reaches_the_outside_only_without_visit() {
         }
 
         let connected = Connected::start(&net.nodes[3], &link);
-        write_launcher(&browser, BROWSERS[0], false);
-        let mut control = prepare_user(home, &browser, 0);
-        control.args(["--disable-background-networking", &format!("http://{}/", connected.at)]).stderr(Stdio::null());
-        let _control = Running(control.spawn().unwrap());
-        assert!(read_report().contains("Tokyo"));
-        let leaks =
-            wait_until(WITHIN, "the control leaks in each way", || Some(count_leaks()).filter(|it| !it.contains(&0)));
-        println!("packets without `neblo visit`: {leaks:?}");
+        for program in BROWSERS {
+            let before = count_leaks();
+            write_launcher(&browser, program, false);
+            let mut control = prepare_user(home, &browser, 0);
+            control
+                .args([&format!("http://{}/", connected.at), "--disable-background-networking"])
+                .stderr(Stdio::null());
+            let _control = Running(control.spawn().unwrap());
+            assert!(std::iter::repeat_with(read_report).find(|path| path != "/left").unwrap().contains("Tokyo"));
+            let leaks = wait_until(WITHIN, "the control leaks in each way", || {
+                let added = Vec::from_iter(count_leaks().iter().zip(&before).map(|(now, before)| now - before));
+                (!added.contains(&0)).then_some(added)
+            });
+            println!("packets of {program} without `neblo visit`: {leaks:?}");
+        }
     });
 }

@@ -130,7 +130,9 @@ fn address_to_service(request: &mut Request<Incoming>) {
     remove_hop_headers(request.headers_mut());
     let url = std::mem::take(request.uri_mut());
     let host = url.authority().and_then(|authority| authority.as_str().rsplit('@').next()?.parse().ok());
-    request.headers_mut().extend(host.map(|host| (HOST, host)));
+    if let Some(host) = host {
+        request.headers_mut().insert(HOST, host);
+    }
     *request.uri_mut() = url.path_and_query().and_then(|path| path.to_string().parse().ok()).unwrap_or_default();
 }
 

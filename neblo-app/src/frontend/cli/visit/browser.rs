@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use neblo_platform::{
-    process::{ask_to_end, may_use_folder},
+    process::{ask_to_end, has_ended_well, may_use_folder},
     rights::make_folder_private,
 };
 use tempfile::TempDir;
@@ -84,7 +84,7 @@ impl Browser {
 
     /// Waits until the first process has ended, and no other has had the profile for the time `gap`.
     async fn wait_for_end(&mut self, gap: Duration) -> Result<(), Problem> {
-        let has_failed = !self.process.wait().await.is_ok_and(|status| status.success());
+        let has_failed = !self.process.wait().await.is_ok_and(has_ended_well);
         if has_failed && !wait_until(SHORT_RESTART, || self.is_profile_locked()).await {
             return Err(self.explain_failure());
         }
