@@ -24,6 +24,7 @@
 //! - **Every member sees who is online when a post appears,** and one of those wrote it. [`Topic::post_later`] hands the post to a
 //!   *holder* instead. It appears with all others of its batch, by default every third day at 04:00 UTC. Let a computer that is always on
 //!   call [`Handle::hold_posts`].
+//! - **Posts do not count people.** One member can vote three times, and an author whose key you ban returns with another.
 //! - **An open network has no topics,** because strangers could fill them.
 //!
 #![doc = include_str!("CONTRACT.md")]
@@ -76,11 +77,18 @@ pub struct Topic {
     handle: Handle,
     name: String,
     schedule: BatchSchedule,
+    program: Option<[u8; 32]>,
 }
 
 impl Topic {
     pub(crate) fn new(handle: Handle, name: String, schedule: BatchSchedule) -> Self {
-        Self { handle, name, schedule }
+        Self { handle, name, schedule, program: None }
+    }
+
+    /// Returns the topic for one of several programs that share this node. It continues only the failed posts with the same `id`.
+    #[must_use]
+    pub fn for_program(self, id: [u8; 32]) -> Self {
+        Self { program: Some(id), ..self }
     }
 
     /// Reads the topic: first what this node has, in the order of its appearance, and then what comes.
@@ -131,7 +139,8 @@ impl Topic {
     /// # Errors
     ///
     /// - [`Unconfirmed`](Failure::Unconfirmed): a holder that may have the post is away. The node goes on trying.
-    /// - [`Invalid`](Failure::Invalid): the token is for another topic.
+    /// - [`Invalid`](Failure::Invalid): the token is mistyped, or is for another topic or circle. Nothing was sent.
+    /// - [`UnknownPost`](Failure::UnknownPost): the token is of release 0.2.4, and nobody who is online knows its post.
     /// - Those of [`post`](Self::post).
     pub async fn withdraw(&self, token: &WithdrawalToken) -> Result<(), Failure> {
         self.send_withdrawal(token, false).await.map(drop)
@@ -150,7 +159,7 @@ impl Topic {
         if payload.len() > MAX_POST {
             return Err(TOO_LONG);
         }
-        let mut content = blake3::Hasher::new();
+        let mut content = self.program.as_ref().map_or_else(blake3::Hasher::new, blake3::Hasher::new_keyed);
         content.update(&[is_for_batch.into(), self.name.len() as u8]).update(self.name.as_bytes()).update(payload);
         let today = to_day(self.handle.read_network_time());
         let mut draft = Draft::take(self.handle.shared.clone(), content.finalize().into(), today);
@@ -161,13 +170,16 @@ impl Topic {
 
     async fn keep_posting(&self, draft: &mut Draft, payload: &[u8], is_for_batch: bool) -> Result<Receipt, Failure> {
         let mut refused = 0;
+        let circle_id = self.handle.shared.posts.lock().circle_id;
         loop {
             let time = self.choose_time(is_for_batch);
             let (secret, day) = draft.prepare(self.handle.clock(), to_day(time)).await;
             let (post, withdrawal) = TopicEntry::create(self.name.as_bytes(), payload, day, secret).ok_or(TOO_LONG)?;
             let was_unclear = std::mem::replace(&mut draft.may_have_arrived, true);
             let failure = match self.handle.send_entry(post, is_for_batch.then_some(time)).await {
-                Ok(submitted) => return Ok(Receipt::new(withdrawal, submitted.batch().unwrap_or(time), &submitted)),
+                Ok(submitted) => {
+                    return Ok(Receipt::new(withdrawal, submitted.batch().unwrap_or(time), &submitted, &circle_id));
+                }
                 Err(failure) => failure,
             };
             draft.may_have_arrived = match failure {
@@ -185,7 +197,14 @@ impl Topic {
         if entry.topic() != self.name.as_bytes() {
             return Err(Failure::Invalid("the token is for another topic"));
         }
-        if !entry.may_be_held() && entry.day().saturating_add(LONGEST_STAY_DAYS) < to_day(now) {
+        let is_intact = entry.verify_checksum(&self.handle.shared.posts.lock().circle_id);
+        if is_intact == Some(false) {
+            return Err(Failure::Invalid("the token is mistyped, or is for another circle"));
+        }
+        if is_intact == Some(true)
+            && !entry.may_be_held()
+            && entry.day().saturating_add(LONGEST_STAY_DAYS) < to_day(now)
+        {
             return Ok(now);
         }
         let attempts = async {
@@ -219,7 +238,7 @@ impl Topic {
     async fn pause_after(&self, failure: Failure, refused: &mut u32) -> Result<(), Failure> {
         match failure {
             Failure::NoPath | Failure::TimedOut | Failure::TooWeak { .. } => {}
-            Failure::NoHolder | Failure::ClocksDiffer | Failure::ServerIsFirstRelay
+            Failure::NoHolder | Failure::ClocksDiffer | Failure::ServerIsFirstRelay | Failure::UnknownPost
                 if *refused < MAX_REFUSED_ATTEMPTS =>
             {
                 *refused += 1

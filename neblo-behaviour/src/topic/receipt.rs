@@ -9,7 +9,7 @@ use data_encoding::BASE64URL_NOPAD;
 use crate::protocol::interface::{Submitted, TopicEntry};
 use crate::swarm::posts::{PostId, find_expiry, to_system_time};
 
-/// Longest text of a token. A real one has at most 430 characters.
+/// Longest text of a token. A real one has at most 450 characters.
 const MAX_TOKEN_TEXT: usize = 512;
 
 /// Says that the circle has a post. Dropping it changes nothing.
@@ -21,8 +21,8 @@ pub struct Receipt {
 }
 
 impl Receipt {
-    pub(super) fn new(withdrawal: TopicEntry, time: u64, submitted: &Submitted) -> Self {
-        let token = WithdrawalToken(submitted.complete_withdrawal(withdrawal));
+    pub(super) fn new(withdrawal: TopicEntry, time: u64, submitted: &Submitted, circle_id: &[u8; 32]) -> Self {
+        let token = WithdrawalToken(submitted.complete_withdrawal(withdrawal).with_checksum(circle_id));
         Self { token, time, has_second_copy: submitted.has_second_copy() }
     }
 

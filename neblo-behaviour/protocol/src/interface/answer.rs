@@ -120,6 +120,9 @@ pub enum Failure {
          by default and 150 at most"
     )]
     CircleFull,
+    /// A withdrawal's token has no checksum, and no member that is online knows its post.
+    #[error("nobody who is online knows this post: check the token, and that it is for this circle")]
+    UnknownPost,
 }
 
 impl Failure {
@@ -133,7 +136,9 @@ impl Failure {
     /// Returns its kind as an I/O error, and whether it is retryable.
     fn classify(&self) -> (ErrorKind, bool) {
         match self {
-            Self::NotFound | Self::Gone | Self::StreamRefused(Refusal::Withdrawn) => (ErrorKind::NotFound, true),
+            Self::NotFound | Self::Gone | Self::UnknownPost | Self::StreamRefused(Refusal::Withdrawn) => {
+                (ErrorKind::NotFound, true)
+            }
             Self::TimedOut => (ErrorKind::TimedOut, true),
             Self::Overloaded => (ErrorKind::ResourceBusy, true),
             Self::StreamRefused(Refusal::Full) => (ErrorKind::ConnectionRefused, true),

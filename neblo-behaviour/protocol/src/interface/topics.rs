@@ -51,7 +51,12 @@ record! {
 
 record! {
     /// The holders that may have a post until its batch. A post that has appeared at once has none.
-    pub(crate) struct Custody { 1 => batch: u64, 2 => holders: List<HolderTag, MAX_HOLDERS> }
+    pub(crate) struct Custody {
+        1 => batch: u64,
+        2 => holders: List<HolderTag, MAX_HOLDERS>,
+        /// Covers the rest of the token, and its circle. Tokens of release 0.2.4 have none.
+        3 => checksum: Option<[u8; 8]>,
+    }
 }
 
 choice! {
@@ -168,6 +173,25 @@ impl TopicEntry {
     /// Returns false if this withdrawal says that its post has appeared at once.
     pub fn may_be_held(&self) -> bool {
         self.0.clone().take_custody().is_none_or(|custody| !custody.holders.is_empty())
+    }
+
+    /// Adds a checksum to a [completed](Submitted::complete_withdrawal) withdrawal. `circle` must be the same at all members.
+    #[must_use]
+    pub fn with_checksum(mut self, circle: &[u8; 32]) -> Self {
+        self.replace_checksum(None);
+        let checksum = finish(hasher!("neblo 1 withdrawal token").update(circle).update(&self.to_bytes()));
+        self.replace_checksum(Some(checksum));
+        self
+    }
+
+    /// Returns whether its checksum is right, or `None` if it has none. Submit none with a wrong one, because the node relies on it.
+    pub fn verify_checksum(&self, circle: &[u8; 32]) -> Option<bool> {
+        self.clone().replace_checksum(None).map(|_| self.clone().with_checksum(circle) == *self)
+    }
+
+    fn replace_checksum(&mut self, checksum: Option<[u8; 8]>) -> Option<[u8; 8]> {
+        let Entry::Withdrawal(Withdrawal { custody: Some(custody), .. }) = &mut self.0 else { return None };
+        std::mem::replace(&mut custody.checksum, checksum)
     }
 
     /// Returns the payload, or `None` for a withdrawal.

@@ -211,7 +211,7 @@ impl Behaviour {
         }
         // Every member passes all posts on. So none shows that its program reads them.
         let has_topics = config.has_topics();
-        shared.posts.lock().schedule = has_topics.then_some(config.batch_schedule);
+        shared.posts.lock().configure(&config);
         let node = Node::new(me, config, Box::new(keys), &mut rng);
         Self {
             me,

@@ -5,12 +5,15 @@ use std::ops::Bound;
 use std::task::Waker;
 
 use super::post::{Post, PostId};
+use crate::protocol::Config;
 use crate::protocol::interface::{BatchSchedule, TopicEntry};
 
 #[derive(Debug, Default)]
 pub(crate) struct PostIndex {
     /// `None` in a network without topics.
     pub(crate) schedule: Option<BatchSchedule>,
+    /// Ties withdrawal tokens to this circle.
+    pub(crate) circle_id: [u8; 32],
     /// The time of the last batch that this holder has released, in seconds since 1970.
     pub(crate) last_batch: Option<u64>,
     /// The posts and withdrawals of each topic, by the order of their arrival.
@@ -30,6 +33,14 @@ pub(crate) struct PostIndex {
 }
 
 impl PostIndex {
+    pub(crate) fn configure(&mut self, config: &Config) {
+        self.schedule = config.has_topics().then_some(config.batch_schedule);
+        if let Some(circle) = &config.circle {
+            let name = blake3::derive_key("neblo 1 circle of a withdrawal token", config.network.as_bytes());
+            self.circle_id = blake3::keyed_hash(&name, &circle.chain.founder).into();
+        }
+    }
+
     pub(crate) fn add(&mut self, entry: TopicEntry, order: u64) {
         let (id, topic) = (PostId(entry.compute_id()), entry.topic().to_vec());
         self.remove(id.0);

@@ -1,9 +1,12 @@
 //! Tests topics in a circle of hosts.
 
+use std::fs;
 use std::time::SystemTime;
 
+use data_encoding::BASE64URL_NOPAD;
 use futures::{StreamExt, stream};
 use neblo_behaviour::topic::{BatchSchedule, Cursor, MAX_POST, Posts, Topic, TopicEvent, WithdrawalToken};
+use neblo_host::{Builder, Folder, Host};
 use neblo_testing::Member;
 
 use super::*;
@@ -307,6 +310,121 @@ fn tokens_of_release_0_2_3_withdraw_shown_and_held_posts() {
         }
         net.advance(2 * PERIOD + MINUTE).await;
         assert_eq!(list_notes(&members[3]), ["-"]);
+    });
+}
+
+/// Returns a token as release 0.2.4 wrote it. Its custody begins behind 85 bytes here, and ends with the checksum.
+fn remove_checksum(token: &WithdrawalToken) -> WithdrawalToken {
+    let mut bytes = BASE64URL_NOPAD.decode(token.to_string().as_bytes()).unwrap();
+    bytes[85] -= 1;
+    BASE64URL_NOPAD.encode(&bytes[..bytes.len() - 10]).parse().unwrap()
+}
+
+#[test]
+fn no_mistyped_token_succeeds_and_leaves_its_post() {
+    run_seeds(0..3, async |net| {
+        let is_old = net.seed() < 2;
+        let is_later = net.seed() % 2 == 1;
+        let members = start_with_holder(&net).await;
+        let board = open_board(&members[1]);
+        let mut withdrawn = Vec::new();
+        // Secret, digest and custody need only samples.
+        for place in (0..22).chain([40, 90]).chain((112..150).step_by(3)) {
+            let text = place.to_string();
+            let receipt = if is_later { board.post_later(&text).await } else { board.post(&text).await }.unwrap();
+            let token = if is_old { remove_checksum(receipt.token()) } else { receipt.token().clone() };
+            let mut typed = token.to_string();
+            let Some(letter) = typed.get(place..=place) else { break };
+            typed.replace_range(place..=place, if letter == "A" { "B" } else { "A" });
+            if let Ok(typed) = typed.parse()
+                && open_board(&members[1 + place % 2]).withdraw(&typed).await.is_ok()
+            {
+                withdrawn.push(text);
+            }
+        }
+        net.advance(PERIOD + MINUTE).await;
+        let notes = list_notes(&members[3]);
+        assert!(notes.contains(&"40".to_owned()));
+        assert!(withdrawn.iter().all(|text| !notes.contains(text)), "{withdrawn:?} of {notes:?}");
+    });
+}
+
+#[test]
+fn a_token_works_only_in_its_circle_and_shows_another_nothing() {
+    run(async |net| {
+        let members = start_with_holder(&net).await;
+        let strangers = net.start_circle(4).await;
+        let board = open_board(&members[1]);
+        let elsewhere = open_board(&strangers[1]);
+        for receipt in [board.post("shown").await.unwrap(), board.post_later("held").await.unwrap()] {
+            assert!(matches!(elsewhere.withdraw(receipt.token()).await, Err(Failure::Invalid(_))));
+            let old = remove_checksum(receipt.token());
+            assert!(matches!(elsewhere.withdraw(&old).await, Err(Failure::UnknownPost | Failure::Unconfirmed)));
+            for member in [2, 2, 1] {
+                open_board(&members[member]).withdraw(&old).await.unwrap();
+            }
+        }
+        net.advance(2 * PERIOD).await;
+        assert_eq!(list_notes(&members[3]), ["-"]);
+        assert_eq!(list_notes(&strangers[2]).len(), 0);
+    });
+}
+
+#[test]
+fn a_recalled_post_stays_away_after_its_author_or_holder_restores_a_backup() {
+    run_seeds(0..2, async |net| {
+        let is_holder = net.seed() == 0;
+        let members = start_with_holder(&net).await;
+        let machine = net.add_machine();
+        let dir = tempfile::tempdir().unwrap();
+        let protocol =
+            neblo_behaviour::Config::default().with_batch_schedule(BatchSchedule::new(PERIOD, Duration::ZERO));
+        let configure =
+            || machine.attach(Host::builder(Folder::open(&dir).unwrap()).unwrap().with_protocol(protocol.clone()));
+        let start = async |builder: Builder| {
+            let host = builder.start().await.unwrap();
+            host.join(|| ()).await.unwrap();
+            host.handle().hold_posts(is_holder).await.unwrap();
+            host
+        };
+        members[4].handle().hold_posts(!is_holder).await.unwrap();
+        let code = members[0].host().invite(Default::default()).unwrap().code;
+        let host = start(configure().accept(&code).unwrap()).await;
+        let holder = if is_holder { host.peer_id() } else { members[4].peer_id() };
+        for handle in [members[1].handle(), host.handle()] {
+            net.wait_until(async || handle.details().await.unwrap().holders == [holder.to_bytes()]).await;
+        }
+        let board = if is_holder { members[1].handle() } else { host.handle() }.topic("board").unwrap();
+        let receipt = board.post_later("regretted").await.unwrap();
+        board.post_later("kept").await.unwrap();
+
+        assert!(receipt.appears_at() <= net.clock().system_time() + PERIOD);
+        let list_files = || fs::read_dir(dir.path().join("posts")).unwrap().map(|file| file.unwrap().path());
+        let backup: Vec<_> = list_files().map(|path| (fs::read(&path).unwrap(), path)).collect();
+        board.withdraw(receipt.token()).await.unwrap();
+        host.leave().await;
+        list_files().for_each(|path| fs::remove_file(path).unwrap());
+        backup.into_iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
+        let _restored = start(configure()).await;
+        net.advance(3 * PERIOD).await;
+        assert_eq!(list_notes(&members[2]), ["kept"]);
+    });
+}
+
+#[test]
+fn only_its_own_program_continues_an_interrupted_post() {
+    run(async |net| {
+        let members = net.start_circle(5).await;
+        net.set_delay(SECOND / 50);
+        let mut at_leader = open_board(&members[0]).read();
+        let open_as = |program| open_board(&members[1]).for_program([program; 32]);
+        let first = open_as(1);
+        let appeared = tokio::select! {
+            posted = first.post("note") => panic!("{posted:?} before the leader has it"),
+            Some(TopicEvent::Posted(post)) = at_leader.next() => post,
+        };
+        assert_ne!(open_as(2).post("note").await.unwrap().id(), appeared.id());
+        assert_eq!(open_as(1).post("note").await.unwrap().id(), appeared.id());
     });
 }
 

@@ -194,9 +194,10 @@ impl<P: Peer> Topics<P> {
             // An earlier call's post may have appeared with its batch.
             let appeared = self.log.get(&call.id).filter(|_| call.batch.is_some() && !call.entry.is_withdrawal());
             let batch = appeared.map_or(0, |stamped| stamped.order / 1_000);
-            return Submitted { custody: Custody { batch, holders: Default::default() }, has_second_copy: true };
+            let custody = Custody { batch, holders: Default::default(), checksum: None };
+            return Submitted { custody, has_second_copy: true };
         };
-        let custody = Custody { batch: outgoing.batch, holders: outgoing.holders.clone() };
+        let custody = Custody { batch: outgoing.batch, holders: outgoing.holders.clone(), checksum: None };
         Submitted { custody, has_second_copy: outgoing.taken_by != Some(compute_tag(self.me)) }
     }
 }

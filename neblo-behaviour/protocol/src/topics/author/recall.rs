@@ -1,7 +1,11 @@
-//! Withdraws a post. One that has not appeared is *recalled* from each holder that may have it, and nobody else learns of it.
+//! Withdraws a post. One that has not appeared is *recalled* from each holder that may have it.
 //!
-//! Only the author's node knows all those holders. Another node goes by the token, which names them until the post is due. It also
-//! publishes a tombstone, so that the author's node does not repeat the post. So does any node that cannot reach a holder.
+//! Only the author's node knows all those holders. Another node goes by the token, which names them until the post is due.
+//!
+//! Each recall also publishes a tombstone, which tells neither topic nor payload. It stops a holder or author who has missed the recall,
+//! or whose storage comes back from a backup.
+//!
+//! A token without a checksum may be mistyped, or be from another circle. So it succeeds only if somebody knows its post, or if that has expired.
 
 use super::handover::Request;
 use super::outbox::Record;
@@ -24,6 +28,16 @@ impl Recall {
     }
 }
 
+impl<P> Call<P> {
+    fn has_checksum(&self) -> bool {
+        self.custody.as_ref().is_some_and(|custody| custody.checksum.is_some())
+    }
+
+    fn names_no_holder(&self) -> bool {
+        self.custody.as_ref().is_some_and(|custody| custody.holders.is_empty())
+    }
+}
+
 impl<P: Peer> Topics<P> {
     pub(super) fn plan_withdrawal(
         &mut self,
@@ -36,6 +50,7 @@ impl<P: Peer> Topics<P> {
             _ if self.has_appeared(call) => return self.plan_posting(ctx, call, call.entry.clone(), call.batch),
             None if self.find_caught_up_since().is_none() => return Ok(Step::Wait),
             None if self.is_gone(call, find_oldest_day(ctx.unix)) => return Ok(Step::Finish),
+            None if call.names_no_holder() => return Err(Failure::UnknownPost),
             None if !self.author.outbox.fits(&call.entry) => return Err(Failure::NoRoom),
             _ => self.start_recall(ctx, call),
         };
@@ -51,13 +66,14 @@ impl<P: Peer> Topics<P> {
         }
         // Such a holder may have released the post already, and would withdraw it only with its next batch.
         let needs_withdrawal = recall.has_old_holder && call.batch.is_none();
-        if call.caller.is_none() || recall.untold.is_empty() && recall.is_complete && !needs_withdrawal {
+        if call.caller.is_none() {
             return Ok(Step::Finish);
         }
+        let is_post_known = call.has_checksum() || recall.was_held || recall.has_old_holder;
         let knows_holders = match &call.custody {
-            Some(custody) => ctx.unix < custody.batch,
+            Some(custody) => is_post_known && ctx.unix < custody.batch,
             // An author of release 0.2.3 repeats nothing.
-            None => recall.was_held || recall.has_old_holder || call.entry.day() < find_oldest_day(ctx.unix),
+            None => is_post_known || call.entry.day() < find_oldest_day(ctx.unix),
         };
         let is_sure = recall.untold.is_empty() && (recall.is_complete || knows_holders);
         let entry = if needs_withdrawal { call.entry.clone() } else { create_tombstone(secret, recall.day) };
@@ -68,7 +84,12 @@ impl<P: Peer> Topics<P> {
                     // The next call asks the holders that are here then.
                     self.change_outbox(ctx, call.id, |record| *record = None);
                 }
-                Err(Failure::Unconfirmed)
+                let is_before_batch = call.custody.as_ref().is_some_and(|custody| ctx.unix < custody.batch);
+                Err(if is_before_batch && recall.untold.is_empty() {
+                    Failure::UnknownPost
+                } else {
+                    Failure::Unconfirmed
+                })
             }
             Step::Finish if !recall.is_complete => {
                 let complete = Recall { is_complete: true, ..recall };
@@ -87,13 +108,17 @@ impl<P: Peer> Topics<P> {
     fn has_appeared(&self, call: &Call<P>) -> bool {
         self.log.covers(&call.id, false)
             || is_marker(&call.entry)
-            || call.custody.as_ref().is_some_and(|custody| custody.holders.is_empty())
+            || call.names_no_holder() && call.has_checksum()
             || self.author.outbox.get(&call.id).is_some_and(|record| record.entry().is_withdrawal())
     }
 
     fn is_gone(&self, call: &Call<P>, oldest_day: u32) -> bool {
+        let delay = if call.names_no_holder() { 0 } else { MAX_DELAY_DAYS };
+        // The token's day alone may be mistyped.
+        let due_day = call.custody.as_ref().map(|custody| day_at(custody.batch).max(call.entry.day()));
+        let has_expired = due_day.is_some_and(|day| day.saturating_add(delay) < oldest_day);
         self.log.is_outlived(&call.id, &call.entry, oldest_day)
-            || call.entry.day().saturating_add(MAX_DELAY_DAYS) < oldest_day
+            || has_expired && self.log.list_posts_with_lock(call.entry.compute_lock()).is_empty()
     }
 
     /// Puts a recall into the outbox. It takes the place of the post, which the node then repeats no more.

@@ -180,7 +180,9 @@ impl World {
         let note = &mut self.history.notes[number];
         note.calls.push(call);
         if let Some(submitted) = submitted {
-            note.token = submitted.complete_withdrawal(note.token.clone());
+            let token = submitted.complete_withdrawal(note.token.clone());
+            // Every fourth token is like those of release 0.2.4.
+            note.token = if number.is_multiple_of(4) { token } else { token.with_checksum(&[0; 32]) };
         }
     }
 
