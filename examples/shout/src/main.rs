@@ -46,7 +46,10 @@ async fn run_command(host: &Host, line: &str) -> Result<String, Box<dyn Error>> 
             Ok("this runs among fewer than four people now, who can tell what you do".into())
         }
         (_, "") => Err("type invite, invite --mine, serve, trust, or ADDRESS TEXT".into()),
-        (address, text) => Ok(call(&neblo.dial(&address.parse()?).await?, text).await?),
+        (address, text) => {
+            let caller = neblo.clone().with_dial_pause(Pause::NewCallers);
+            Ok(call(&caller.dial(&address.parse()?).await?, text).await?)
+        }
     }
 }
 

@@ -20,6 +20,7 @@ fn create_swarm(neblo: &Handle) -> Result<Swarm<Stock>> {
     let config = gossipsub::ConfigBuilder::default().validation_mode(ValidationMode::Permissive).build()?;
     let mut gossip: gossipsub::Behaviour = gossipsub::Behaviour::new(RandomAuthor, config).map_err(Error::msg)?;
     gossip.subscribe(&IdentTopic::new("news"))?;
+    let neblo = &neblo.clone().with_dial_pause(Pause::NewCallers);
     let discover = |own_id| discovery::Behaviour::new(neblo, "shout", own_id);
     let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()

@@ -24,6 +24,7 @@ async fn serve(neblo: &Handle, site: Router) -> Result<Address> {
 }
 
 fn create_client(neblo: &Handle) -> Client<Connector, Body> {
+    let neblo = &neblo.clone().with_dial_pause(Pause::NewCallers);
     Client::builder(TokioExecutor::new()).build(Connector::new(neblo)) // in place of `build_http`
 }
 

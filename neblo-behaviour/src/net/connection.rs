@@ -1,15 +1,19 @@
 //! A program's end of a connection.
 
 use std::io::{self, ErrorKind};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::channel::oneshot;
+use futures::future::{Either, select};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc, watch};
 
 use super::control::Control;
+use super::pause::CallerGate;
 use super::resumable::{Status, StreamState};
 use super::stream::{OpenRequest, Stream, StreamGuard};
+use crate::protocol::interface::Failure;
 use crate::swarm::open_connections::{Close, CloseOrder};
 
 /// How a connection has ended.
@@ -49,6 +53,7 @@ pub struct Connection {
     incoming: Arc<Mutex<mpsc::Receiver<StreamGuard>>>,
     status: watch::Receiver<Status>,
     outcome: watch::Receiver<Option<Outcome>>,
+    gate: Option<CallerGate>,
 }
 
 impl Connection {
@@ -59,20 +64,29 @@ impl Connection {
         status: watch::Receiver<Status>,
         outcome: watch::Receiver<Option<Outcome>>,
     ) -> Self {
-        Self { control, driver, incoming: Arc::new(incoming.into()), status, outcome }
+        Self { control, driver, incoming: Arc::new(incoming.into()), status, outcome, gate: None }
+    }
+
+    pub(super) fn with_gate(self, gate: Option<CallerGate>) -> Self {
+        Self { gate, ..self }
     }
 
     /// Opens a stream. That takes no round trip, so you can write at once.
     ///
     /// Each end has at most 256 streams open. A further call waits until one is dropped. It also waits while the other end
-    /// holds 384 of your streams, accepted or not.
+    /// holds 384 of your streams, accepted or not. A caller that [pauses](Self::find_pause_reason) waits until four people are online.
     ///
     /// # Errors
     ///
     /// The connection has ended.
     pub async fn open_stream(&self) -> io::Result<Stream> {
         let permit = self.control.outbound.clone().acquire_owned().await.map_err(|_| explain_end())?;
-        self.open_with(permit).await.ok_or_else(explain_end)
+        self.open_with(permit).await.ok_or_else(|| match self.find_pause_reason() {
+            Some(reason) => {
+                io::Error::new(ErrorKind::NotConnected, format!("the connection has ended in a pause: {reason}"))
+            }
+            None => explain_end(),
+        })
     }
 
     /// Opens a stream, unless 256 are open or the connection has ended.
@@ -82,6 +96,12 @@ impl Connection {
     }
 
     async fn open_with(&self, permit: OwnedSemaphorePermit) -> Option<Stream> {
+        if let Some(gate) = &self.gate {
+            let Either::Left((true, _)) = select(pin!(gate.wait_until_open()), pin!(self.wait_until_closed())).await
+            else {
+                return None;
+            };
+        }
         let (reply, opened) = oneshot::channel();
         self.driver.send((permit, reply)).await.ok()?;
         Stream::claim(opened.await.ok()?, &self.driver)
@@ -114,6 +134,11 @@ impl Connection {
     /// Returns the number of its streams, from both ends.
     pub fn count_streams(&self) -> usize {
         self.control.count_streams()
+    }
+
+    /// Returns why this caller [pauses](crate::Handle::with_dial_pause), if it does now.
+    pub fn find_pause_reason(&self) -> Option<Failure> {
+        self.gate.as_ref()?.find_reason()
     }
 
     /// Returns whether it has lost its path, and waits for another one.

@@ -2,10 +2,11 @@
 
 use std::fmt;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::select_ok;
+use futures::future::{Either, select, select_ok};
 use futures::{AsyncWriteExt, FutureExt, TryFutureExt};
 use rand::RngExt;
 use yamux::Mode;
@@ -13,10 +14,12 @@ use yamux::Mode;
 use super::address::Address;
 use super::connection::Connection;
 use super::greeting::{EARLY, Message, Password, ResumeToken, derive_proof, send_password, send_token};
+use super::pause::CallerGate;
 use super::resumable::StreamSupply;
 use super::start::{start_plain, start_resumable};
 use crate::protocol::backoff::Backoff;
 use crate::protocol::interface::{Failure, Hit, Refusal};
+use crate::swarm::handle::DialPause;
 use crate::swarm::{AnonymousStream, Handle};
 
 /// Time limit for the listener's answer, and for one attempt to resume. It is that of opening a stream.
@@ -81,14 +84,18 @@ impl Dialer {
         let handle = (self.handle)();
         let (clock, began) = (handle.clock(), handle.clock().now());
         let time_left = || handle.deadline.saturating_sub(clock.elapsed(began));
+        let pauses_traffic = handle.dial_pause == Some(DialPause::AllTraffic);
         for _ in 0..MAX_GREETINGS {
             let (mut stream, can_resume, hit) = self.search(&handle.clone().with_deadline(time_left())).await?;
-            if !can_resume && !self.accepts_plain {
+            if !can_resume && (!self.accepts_plain || pauses_traffic) {
                 return Err(Failure::StreamRefused(Refusal::Protocol));
             }
             if !can_resume {
                 match send_password(&mut stream, &self.password).await {
-                    Ok(()) => return Ok(start_plain(&handle, hit.key, Mode::Client, stream, ())),
+                    Ok(()) => {
+                        return Ok(start_plain(&handle, hit.key, Mode::Client, stream, ())
+                            .with_gate(CallerGate::start(&handle)));
+                    }
                     Err(_) => continue,
                 }
             }
@@ -103,8 +110,10 @@ impl Dialer {
                         self.target = Target::Key { key: hit.key, query: hit.payload.to_vec() };
                     }
                     let key = hit.key;
-                    let supply = |supply| self.keep_resuming(supply, token, hit).boxed();
-                    return Ok(start_resumable(&handle, key, Mode::Client, stream, supply));
+                    let gate = CallerGate::start(&handle);
+                    let traffic_gate = gate.clone().filter(|_| pauses_traffic);
+                    let supply = |supply| self.supply_streams(supply, token, hit, traffic_gate).boxed();
+                    return Ok(start_resumable(&handle, key, Mode::Client, stream, supply).with_gate(gate));
                 }
                 Ok(Ok(Message { is_full: true, .. })) => return Err(Failure::StreamRefused(Refusal::Full)),
                 Ok(Ok(_)) => return Err(Failure::NotFound),
@@ -128,12 +137,32 @@ impl Dialer {
         send_token(stream, token).await
     }
 
+    /// Keeps the connection on a stream, and without one while the gate pauses it.
+    async fn supply_streams(
+        self,
+        supply: StreamSupply<AnonymousStream>,
+        token: ResumeToken,
+        mut hit: Hit,
+        gate: Option<CallerGate>,
+    ) {
+        let Some(gate) = gate else { return self.keep_resuming(supply, &token, &mut hit).await };
+        loop {
+            // Each clone also sees a cut from before the pause.
+            let resuming = self.keep_resuming(supply.clone(), &token, &mut hit);
+            let Either::Left((true, _)) = select(pin!(gate.wait_until_paused()), pin!(resuming)).await else { return };
+            supply.cut().await;
+            if !gate.wait_until_open().await {
+                return;
+            }
+        }
+    }
+
     /// Replaces each stream that is cut. `hit` says where the listener was last.
-    async fn keep_resuming(self, mut supply: StreamSupply<AnonymousStream>, token: ResumeToken, mut hit: Hit) {
+    async fn keep_resuming(&self, mut supply: StreamSupply<AnonymousStream>, token: &ResumeToken, hit: &mut Hit) {
         let clock = (self.handle)().clock().clone();
         while supply.wait_for_cut().await {
             let began = clock.now();
-            let Some(stream) = self.resume(&token, &mut hit).await else { return };
+            let Some(stream) = self.resume(token, hit).await else { return };
             tracing::debug!(target: "neblo", after = ?clock.elapsed(began), "a connection goes on over another stream");
             supply.replace(stream).await;
         }

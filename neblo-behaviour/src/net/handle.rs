@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Address, Connection, Dialer, ListenOptions, Listener, Listeners};
+use super::{Address, Connection, Dialer, ListenOptions, Listener, Listeners, Pause};
 use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::Handle;
-use crate::swarm::handle::{NO_EXPIRY, check_name};
+use crate::swarm::handle::{DialPause, NO_EXPIRY, check_name};
 
 /// # Connections
 ///
@@ -29,6 +29,8 @@ impl Handle {
     }
 
     /// Listens like [`listen`](Self::listen), with options. A [waiting](ListenOptions::waiting) listener returns at once.
+    ///
+    /// No listener waits for a random time. If the circle does not list it yet, members see it appear, and see who has just joined.
     ///
     /// # Errors
     ///
@@ -70,6 +72,9 @@ impl Handle {
     ///
     /// The call waits until this node is [`ready`](Self::ready), and retries when a path breaks.
     ///
+    /// **The connection goes on when fewer than four people remain,** and the listener can then tell who you are.
+    /// [`with_dial_pause`](Self::with_dial_pause) prevents that.
+    ///
     /// # Errors
     ///
     /// - [`NotFound`](Failure::NotFound): nobody listens there, or that node is off. A ready node says so within 30 s.
@@ -110,6 +115,18 @@ impl Handle {
     #[must_use]
     pub fn with_resume_timeout(mut self, timeout: Duration) -> Self {
         self.resume_timeout = Some(timeout);
+        self
+    }
+
+    /// Returns a handle whose dialled connections [pause](Pause) while fewer than four people are online.
+    ///
+    /// It also holds for the dials of its transports and connectors. [`Connection::find_pause_reason`] tells you when one pauses.
+    #[must_use]
+    pub fn with_dial_pause(mut self, pause: Pause) -> Self {
+        self.dial_pause = Some(match pause {
+            Pause::NewCallers => DialPause::NewStreams,
+            Pause::AllTraffic => DialPause::AllTraffic,
+        });
         self
     }
 

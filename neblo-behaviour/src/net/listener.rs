@@ -140,6 +140,13 @@ impl Listener {
         move |pause| port.upgrade().iter().for_each(|port| port.set_pause(pause))
     }
 
+    /// Returns a function that tells whether an exposed port pauses now.
+    #[doc(hidden)]
+    pub fn observe_pause(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let port = Arc::downgrade(&self.port);
+        move || port.upgrade().is_some_and(|port| port.is_paused())
+    }
+
     pub(crate) fn keep_offer(&self, offer: Offer) {
         self.port.keep_offer(offer);
     }

@@ -12,7 +12,7 @@
 //! # let (server, client) = (nodes[0].handle(), nodes[1].handle());
 //! let mut listener = server.listen_with("echo", ListenOptions::waiting(Pause::NewCallers)).await?;
 //! listener.ready().await?;
-//! let connection = client.dial(listener.address()).await?;
+//! let connection = client.clone().with_dial_pause(Pause::NewCallers).dial(listener.address()).await?;
 //!
 //! let mut request = connection.open_stream().await?;
 //! request.write_all(b"hello").await?;

@@ -184,6 +184,10 @@ impl Port {
         slots().filter_map(|slot| slot.supply.clone()).collect()
     }
 
+    pub(super) fn is_paused(&self) -> bool {
+        self.paused.borrow().is_some()
+    }
+
     fn pauses_all_traffic(&self) -> bool {
         *self.paused.borrow() == Some(Pause::AllTraffic)
     }
@@ -204,7 +208,7 @@ impl Port {
     /// Takes a slot for a new connection, or returns the refusal.
     fn reserve(self: &Arc<Self>) -> Result<Reservation, Message> {
         let (state, now) = (&mut *self.state.lock(), self.handle.clock().now());
-        let refuses = self.handle.shared.connections.is_closing() || self.paused.borrow().is_some();
+        let refuses = self.handle.shared.connections.is_closing() || self.is_paused();
         let backlog = state.backlog.clone().filter(|it| !it.is_closed() && !refuses).ok_or_else(Message::default)?;
         if !state.has_room(&backlog) {
             state.evict(now);

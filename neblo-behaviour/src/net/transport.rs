@@ -40,6 +40,7 @@ type Event = TransportEvent<Upgrade, io::Error>;
 /// use neblo_behaviour::net::{Pause, Transport};
 ///
 /// # fn example(neblo: neblo_behaviour::Handle) -> Result<(), Box<dyn std::error::Error>> {
+/// let neblo = neblo.with_dial_pause(Pause::NewCallers);
 /// let mut swarm = SwarmBuilder::with_new_identity()
 ///     .with_tokio()
 ///     .with_other_transport(|key| Transport::new(&neblo, key).map(|it| it.with_pause(Pause::NewCallers)))?
@@ -63,7 +64,8 @@ type Event = TransportEvent<Upgrade, io::Error>;
 /// - **Its key is a pseudonym.** Peers link all that it does under one key. `with_new_identity` takes a new one for each run. Never use a
 ///   key that some swarm also shows in the open.
 /// - **Give it no second transport,** and no mDNS, UPnP or relay client. A peer could make it dial an IP address of that peer's choice.
-/// - **It goes on answering among fewer than four people,** unless you call [`with_pause`](Self::with_pause).
+/// - **It goes on answering among fewer than four people,** unless you call [`with_pause`](Self::with_pause). It goes on calling
+///   too, unless its handle has a [pause](Handle::with_dial_pause).
 /// - **Signed gossipsub tells when its sender started,** because it numbers messages from that moment's clock. Members see who joined
 ///   then. Use `MessageAuthenticity::Anonymous` or `RandomAuthor`.
 /// - **identify** tells peers the program's name, version and protocols, and all addresses of the swarm. With a second transport, those

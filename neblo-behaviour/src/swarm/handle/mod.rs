@@ -101,6 +101,13 @@ const JOINED_WITHIN: Duration = Duration::from_secs(600);
 /// Pause before a retry.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
+/// The part of a dialled connection that waits while fewer than four people are online.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DialPause {
+    NewStreams,
+    AllTraffic,
+}
+
 /// A program's access to its node.
 ///
 /// [`Behaviour::handle`](super::Behaviour::handle) returns it. Any task may use it, and clones are cheap. Another task must poll the swarm,
@@ -117,6 +124,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// | post to a whole circle, and read | [`topic`](Self::topic) |
 /// | publish for a search of your own, and find | [`offer`](Self::offer), [`catalogue`](Self::catalogue) |
 /// | ask the owner of an overlay address, and answer | [`ask`](Self::ask), [`answer`](Self::answer) |
+/// | stop calling among fewer than four people | [`with_dial_pause`](Self::with_dial_pause) |
 /// | accept fewer than four people | [`with_weak_anonymity`](Self::with_weak_anonymity) |
 /// | follow the node's state | [`states`](Self::states) |
 ///
@@ -140,6 +148,8 @@ pub struct Handle {
     pub(crate) deadline: Duration,
     /// Time for which a connection waits for another path, if the program has chosen one.
     pub(crate) resume_timeout: Option<Duration>,
+    /// How the connections that it dials pause among few.
+    pub(crate) dial_pause: Option<DialPause>,
     /// Time after which a swarm without an answer counts as not polled.
     pub(crate) polled_within: Duration,
     /// Time limit for joining a network.
@@ -172,6 +182,7 @@ impl Handle {
             is_open: false,
             deadline: DEADLINE,
             resume_timeout: None,
+            dial_pause: None,
             polled_within: DEADLINE,
             joined_within: JOINED_WITHIN,
         }

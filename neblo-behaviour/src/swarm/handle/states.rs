@@ -31,6 +31,8 @@ pub enum State {
         people: usize,
         /// Their computers.
         computers: usize,
+        /// An open network cannot tell people apart, so it counts nodes.
+        is_circle: bool,
     },
     /// It loads what it has missed, for example in its sleep. Its posts and its catalogue may be old.
     CatchingUp,
@@ -57,7 +59,7 @@ impl State {
             Some(Failure::CircleFull) => Self::CircleFull,
             _ if has_just_woken => Self::CatchingUp,
             Some(Failure::TooWeak { .. } | Failure::TooFew { .. } | Failure::LeadsAlone) if status.members > 0 => {
-                Self::TooFewPeople { people, computers: status.members }
+                Self::TooFewPeople { people, computers: status.members, is_circle: details.people.is_some() }
             }
             Some(_) => Self::Joining,
             None if details.is_behind => Self::CatchingUp,
@@ -70,8 +72,11 @@ impl fmt::Display for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Joining => f.write_str("joining: it looks for members who are online, and for paths through them"),
+            Self::TooFewPeople { people, is_circle: false, .. } => {
+                write!(f, "too few nodes: {people} online, and hiding takes 4")
+            }
             Self::TooFewPeople { computers: 1, .. } => f.write_str("too few people: nobody else is online"),
-            Self::TooFewPeople { people, computers } if computers > people => write!(
+            Self::TooFewPeople { people, computers, .. } if computers > people => write!(
                 f,
                 "too few people: {computers} computers are online, but they count as {people} of the 4 people needed, because all \
                  behind one of the founder's codes count as one; only the founder's invitations add people"

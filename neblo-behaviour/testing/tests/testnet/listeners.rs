@@ -117,3 +117,27 @@ fn an_open_server_is_no_first_relay_of_its_callers() {
         }
     });
 }
+
+#[test]
+fn below_four_a_caller_pauses_and_goes_on_when_they_return() {
+    run_seeds(0..8, async |net| {
+        let pause = [Pause::NewCallers, Pause::AllTraffic][net.seed() as usize % 2];
+        let mut members = net.start_circle(4).await;
+        // Each role leads once.
+        members.rotate_left(net.seed() as usize / 2);
+        members[0].handle().allow_weak_anonymity().await.unwrap();
+        let address = start_echo(&members[0], pause).await;
+        let connection = members[1].handle().clone().with_dial_pause(pause).dial(&address).await.unwrap();
+        let mut open = connection.open_stream().await.unwrap();
+        for _ in 0..2 {
+            assert!(has_echo(&net, &mut open).await);
+            members[3].stop().await;
+            net.wait_until(async || connection.find_pause_reason() == Some(Failure::TooWeak { members: 3 })).await;
+            let mut opening = connection.open_stream().boxed();
+            assert!(net.clock().timeout(20 * SECOND, &mut opening).await.is_err());
+            assert!(pause == Pause::NewCallers || connection.is_resuming());
+            members[3].restart().await;
+            assert!(has_echo(&net, &mut opening.await.unwrap()).await);
+        }
+    });
+}
