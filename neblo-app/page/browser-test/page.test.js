@@ -67,7 +67,8 @@ test('the page invites, says where the code works, and sees friends come', async
   await see(sharing, 'This code works only on this computer');
   await click(sharing, 'Copy invitation');
   await see(sharing, 'Copied');
-  assert.match(await readClipboard(sharing), /We use NEBLO.*\n\nneblo-join:\w+$/);
+  assert.match(await readClipboard(sharing), /^Join the open network.*We use NEBLO.*\n\nneblo-join:\w+$/);
+  await see(sharing, 'This is an open network. Anybody who finds');
 
   await guest.start(founder);
   await click(sharing, 'I trust them');
@@ -81,7 +82,7 @@ test('the page invites, says where the code works, and sees friends come', async
 test('the page says what the leader learns, and its settings take trust back', async () => {
   const page = await visit(await others[0].run('open', '--print'));
   await go(page, 'Friends');
-  await see(page, /The leader sees which files .* one of at least 3/);
+  await see(page, /The leader sees which files .* To that node, you are one of at least 3/);
   await go(page, 'Settings');
   for (const isOn of [true, false]) {
     await page.getByLabel('Share among fewer than four').setChecked(isOn);
@@ -174,6 +175,8 @@ test('a download pauses, survives a closed page, and resumes', async () => {
 test('a service is offered on one page, and reached from the other', async () => {
   await sharing.getByLabel('Port').fill(String(await serve((_, response) => response.end('the gallery'))));
   await click(sharing, 'Offer it');
+  await see(sharing, 'The service itself can tell who you are');
+  await see(sharing, /send the host name \w{52}\.localhost/);
   await click(sharing.locator('.services'), 'Copy link');
   await see(sharing.locator('.services'), 'Copied');
   await go(getting, 'Look around');

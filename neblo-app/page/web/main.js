@@ -10,7 +10,7 @@ import { empty, icon } from './widgets.js';
 import { chooserDialog } from './views/chooser.js';
 import { countActive, downloadsView, noticeOfArrivals } from './views/downloads.js';
 import { friendsView } from './views/friends.js';
-import { headline } from './views/headline.js';
+import { headline, openNotice } from './views/headline.js';
 import { countNew, lookView } from './views/look.js';
 import { circleNotice } from './views/recovery.js';
 import { settingsView } from './views/settings.js';
@@ -44,7 +44,7 @@ function frame() {
     h('aside.side', {},
       h('div.brand', {}, h('img', { src: '/icon.svg', alt: '' }), h('div', {}, h('strong', {}, 'NEBLO'), h('span', {}, nameNetwork()))),
       h('nav', {}, VIEWS.map(tab))),
-    h('main.content', {}, headline(), circleNotice(), h('div.view', { key: current.name }, current.view())),
+    h('main.content', {}, headline(), openNotice(), circleNotice(), h('div.view', { key: current.name }, current.view())),
     noticeOfArrivals(),
     chooserDialog(),
     isDragging && h('div.curtain', {}, icon('up'), h('p', {}, texts.share.release)),

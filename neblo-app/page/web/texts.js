@@ -72,6 +72,8 @@ export const texts = {
     not_running: { title: 'NEBLO is not running', text: 'Nothing is lost. Sharing and downloads go on once it is back. Open NEBLO from your menu, or run:' },
   },
 
+  openNetwork: 'This is an open network. Anybody who finds one of its nodes can join without a code, and get all that is listed. A circle keeps strangers out.',
+
   welcome: {
     title: 'Welcome to NEBLO',
     lead: 'Share files in a circle of friends, without a server.',
@@ -210,7 +212,7 @@ export const texts = {
   settings: {
     computer: 'This computer',
     autostart: 'Start with the computer',
-    autostartNote: 'A circle needs four people online to hide them.',
+    autostartNote: 'Nobody is hidden unless four are online.',
     trust: 'Share among fewer than four',
     trustNote: 'The others can then tell what you share and get. If this is off, new things wait for more friends. What you share already stays on offer.',
     meet: 'Meet friends through IPFS',
@@ -378,10 +380,12 @@ export const texts = {
 
   services: {
     title: 'Services',
-    lead: 'Let friends use a web site or game server on this computer. Only people with its link get in. They can tell that it is yours when fewer than four are online, or once your computer goes off alone.',
+    lead: 'Let friends use a web site or game server on this computer. Only those with its link get in. They can tell that it is yours when fewer than four are online, or once your computer goes off alone.',
     port: 'Port, such as 8080',
     offer: 'Offer it',
-    offered: 'Open to people with the link',
+    offered: 'Open to those with the link',
+    ownName: 'The service itself can tell who you are. Many web apps show your computer’s name or your home folder, so look before you send the link.',
+    host: host => `For a web site, friends choose “Visit without showing your address”. They then send the host name ${host}.`,
     connections: number => (number ? count(number, 'One connection', 'connections') : 'Nobody is connected'),
     stop: 'Stop offering',
     stopQuestion: 'Its link stops working, and its connections end.',
@@ -432,6 +436,8 @@ export const texts = {
     oneEach: 'Make one code for each friend: all who use the same one count as one person.',
     asMember: 'All whom you invite count as one person with you. A code from the founder hides everybody better.',
     message: (circle, code) => `Join our circle “${circle}”. We use NEBLO, a free program with which friends share photos and files without a server. Ask me for the program, open it, and paste this whole message. Please do not pass it on.\n\n${code}`,
+    openSteps: 'Your friend installs NEBLO, opens it, and pastes this code. This is an open network, so others get in without one.',
+    openMessage: (network, code) => `Join the open network “${network}”, which strangers can join too. We use NEBLO, a free program that shares files without a server. Ask me for the program, open it, and paste this whole message.\n\n${code}`,
     show: 'Show code',
     name: 'Your friend’s name',
     nameNote: 'Who is it for? The name stays on your computer. It helps you to take the invitation back later.',
@@ -497,23 +503,24 @@ export const texts = {
     ],
     away: (number, time) => (number === 1 ? `One computer has been away for ${time}.` : `${number} computers are away, the last one for ${time}.`),
     hiding: 'Who can tell what you share?',
+    members: { circle: { one: 'person', many: 'people' }, open: { one: 'node', many: 'nodes' } },
     hidden: {
-      too_few: { title: () => 'Everybody here: there are too few of you', text: 'With fewer than four people, the others can tell what you do. People outside cannot read it.' },
-      one_relay: { title: () => 'One person, whom everybody can name', text: 'That computer carries all that you send. More friends online would hide you.' },
-      relayed_link: { title: () => 'Two people', text: 'They are your first relay, and the friend who helps you through your router. An open port would leave only the first.' },
-      drawn_early: { title: among => `One of ${among} people`, text: 'That is your first relay. NEBLO draws it again when six are possible.' },
-      first_relay: { title: among => `One of ${among} people`, text: 'That is your first relay. Somebody who watches both ends, or runs many of the computers, can find you too. Nobody has audited NEBLO.' },
+      too_few: { title: () => 'Everybody here: there are too few of you', text: 'With fewer than four, the others can tell what you do. Nobody outside the network can read it.' },
+      one_relay: { title: ({ one }) => `One ${one}, known to everybody`, text: 'That computer carries all that you send. More friends online would hide you.' },
+      relayed_link: { title: ({ many }) => `Two ${many}`, text: 'They are your first relay, and the friend who helps you through your router. An open port would leave only the first.' },
+      drawn_early: { title: ({ many }, among) => `One of ${among} ${many}`, text: 'That is your first relay. NEBLO draws it again when six are possible.' },
+      first_relay: { title: ({ many }, among) => `One of ${among} ${many}`, text: 'That is your first relay. Somebody who watches both ends, or runs many of the computers, can find you too. Nobody has audited NEBLO.' },
     },
     observers: {
-      leader: 'The leader sees which files are shared and fetched.',
-      keeper: 'A keeper reads all that it keeps, and sees what is fetched.',
-      leader_and_keeper: 'One person both leads and keeps. That person reads all kept files, and sees every request and who is online.',
+      leader: () => 'The leader sees which files are shared and fetched.',
+      keeper: () => 'A keeper reads all that it keeps, and sees what is fetched.',
+      leader_and_keeper: ({ one }) => `One ${one} both leads and keeps. That ${one} reads all kept files, and sees every request and who is online.`,
     },
-    oneOf: suspects => `To that person, you are one of at least ${suspects}.`,
+    oneOf: ({ one }, suspects) => `To that ${one}, you are one of at least ${suspects}.`,
     knowsYou: {
-      too_few: 'With so few here, that person can tell what is yours.',
-      first_relay: 'That person is also your first relay, and can tell what is yours.',
-      relayed_link: 'That person also helps you through your router, and can tell what is yours.',
+      too_few: ({ one }) => `With so few here, that ${one} can tell what is yours.`,
+      first_relay: ({ one }) => `That ${one} is also your first relay, and can tell what is yours.`,
+      relayed_link: ({ one }) => `That ${one} also helps you through your router, and can tell what is yours.`,
     },
     reach: 'Can friends reach you?',
     reached: {

@@ -41,6 +41,8 @@ pub(crate) struct StateEvent {
 pub(crate) struct DialRequest {
     /// The address of a listener, or the link of an exposed port.
     pub(crate) address: String,
+    /// With `new-callers`, it opens no new stream among fewer than four people. The default is `never`. With a token, it is `new-callers`, and `never` is refused.
+    pub(crate) pause: Option<Pause>,
     /// The time for which a connection waits for another path. The default is 15 minutes.
     pub(crate) resume_timeout_ms: Option<u32>,
     /// Continue among fewer than four people. A token cannot ask for that.

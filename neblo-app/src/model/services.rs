@@ -51,16 +51,16 @@ pub struct ExposeRequest {
     pub allow_weak: bool,
 }
 
-/// How an exposed address pauses while fewer than four people are online. It never pauses if its user allows weak anonymity.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// How a service or caller pauses while fewer than four people are online. It never pauses if its user allows weak anonymity.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "commands", derive(clap::ValueEnum))]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Pause {
-    /// Answer however few are online
+    /// Go on however few are online
     #[default]
     Never,
-    /// Take no new caller; open connections go on
+    /// Begin no new connection; open ones go on
     NewCallers,
     /// Pause open connections too, for up to 15 minutes
     AllTraffic,
@@ -95,6 +95,9 @@ pub(crate) struct ListedExposure {
     /// The same as its link, in the form of a listener's address.
     #[serde(default)]
     pub(crate) address: String,
+    /// The host name that `neblo visit` and `neblo proxy` send to it.
+    #[serde(default)]
+    pub(crate) host: String,
     #[serde(default)]
     pub(crate) pause: Pause,
     /// Whether its user has agreed to serve among fewer than four. It does not pause then.
@@ -144,6 +147,31 @@ pub struct ConnectRequest {
     /// Take a single connection. The answer ends with it, and with an error if it broke.
     #[serde(default)]
     pub once: bool,
+}
+
+/// All options for opening the service of a link.
+#[derive(Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ConnectOptions {
+    /// The link, or the address of a listener.
+    pub(crate) link: String,
+    /// A port of this machine (0 takes a free one) or `unix:/path`.
+    pub(crate) at: String,
+    /// Continue with fewer than four subgroup members.
+    #[serde(default)]
+    pub(crate) allow_weak: bool,
+    /// Take a single connection. The answer ends with it, and with an error if it broke.
+    #[serde(default)]
+    pub(crate) once: bool,
+    /// The default is `never`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) pause: Option<Pause>,
+}
+
+impl From<ConnectRequest> for ConnectOptions {
+    fn from(ConnectRequest { link, at, allow_weak, once }: ConnectRequest) -> Self {
+        Self { link, at, allow_weak, once, pause: None }
+    }
 }
 
 /// A service of another node that this one keeps at a local address.

@@ -16,7 +16,13 @@ pub(crate) struct CommandStatus {
     pub(crate) peer_id: String,
     pub(crate) listen_addrs: Vec<String>,
     pub(crate) network: String,
+    /// Whether the network has no secret, so that anybody can join.
+    #[serde(default)]
+    pub(crate) is_open: bool,
     pub(crate) ready: bool,
+    /// The files and services that wait on purpose, each with cause and end, in words.
+    #[serde(default)]
+    pub(crate) waits: Vec<String>,
     pub(crate) ring: Option<Ring>,
     pub(crate) subgroup: Option<Subgroup>,
     pub(crate) publications: usize,

@@ -27,7 +27,7 @@ pub(super) fn explain(what: &str, failure: &Failure) -> NodeProblem {
         Failure::CodeRefused | Failure::Removed => unreachable.advise("ask for a new code, and join with it"),
         Failure::Refused => unreachable.advise("the others are busy, or you have asked too often: wait some seconds"),
         Failure::StreamRefused(Refusal::Full) => {
-            unreachable.advise("too many people may be using it now: try again in a minute")
+            unreachable.advise("too many may be using it now: try again in a minute")
         }
         Failure::Gone | Failure::NotFound | Failure::NoReceiver => {
             problem(Code::NotFound).advise("its publisher may come back: try again later")

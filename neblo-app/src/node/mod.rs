@@ -32,6 +32,7 @@ pub(crate) mod membership;
 mod mount;
 mod net;
 mod path_locks;
+mod pauses;
 mod persisted;
 mod presence;
 pub(crate) mod programs;

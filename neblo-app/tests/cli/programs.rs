@@ -1,5 +1,8 @@
 //! Tests programs that use a running node through `neblo-client`. The Python package's tests cover the tokens.
 
+// Elsewhere, the proxy asks for a password.
+#[cfg(target_os = "linux")]
+mod among_few;
 mod python;
 
 use std::io::ErrorKind;

@@ -59,13 +59,13 @@ fn an_exposed_port_warns_that_it_answers_among_few_and_a_saved_pause_prevents_th
     net.wait_ready(WITHIN);
     let port = start_echo();
     let plain = net.nodes[1].run(&["expose", &port]).expect(0);
-    assert!(plain.stderr.contains("--pause"), "{}", plain.stderr);
+    assert!(plain.stderr.contains("--pause prevents"), "{}", plain.stderr);
     net.nodes[1].run(&["expose", &port, "--pause"]).expect(0);
     net.nodes[1].kill();
     net.restart(1);
     net.wait_ready(WITHIN);
     let again = net.nodes[1].run(&["expose", &port]).expect(0);
-    assert!(again.stdout == plain.stdout && !again.stderr.contains("--pause"), "{again:?}");
+    assert!(again.stdout == plain.stdout && !again.stderr.contains("--pause prevents"), "{again:?}");
 
     let is_offered = |net: &Net| net.nodes[1].run(&["list", "--json"]).expect(0).json()[0]["offered"] == true;
     net.nodes[3].kill();

@@ -21,7 +21,7 @@ pub(crate) fn a_full_relay_is_named() {
     };
     for number in 1..=10 {
         net.add(Kind::Port, "tcp");
-        wait_for(&net, number, "through other people's computers");
+        wait_for(&net, number, "through other computers");
     }
     net.add(Kind::Port, "tcp");
     println!("{}", wait_for(&net, 11, "the computer that could relay for you is full"));

@@ -22,9 +22,10 @@ const card = (title, mood, verdict, ...more) =>
 function hidingCard() {
   const { privacy = 'too_few', anonymity_set: among, observers = [] } = state.status;
   const { title, text } = words.hidden[privacy] ?? words.hidden.first_relay;
+  const members = state.status.circle ? words.members.circle : words.members.open;
   const isGood = privacy === 'first_relay' && among >= ADVISED && !observers.some(it => it.knows_you);
-  const describe = ({ role, suspects, knows_you: why }) => h('p.note', {}, words.observers[role], ' ', why ? words.knowsYou[why] : words.oneOf(suspects));
-  return card(words.hiding, isGood ? 'good' : 'warn', title(among), h('p.note', {}, text), observers.map(describe));
+  const describe = ({ role, suspects, knows_you: why }) => h('p.note', {}, words.observers[role]?.(members), ' ', why ? words.knowsYou[why]?.(members) : words.oneOf(members, suspects));
+  return card(words.hiding, isGood ? 'good' : 'warn', title(members, among), h('p.note', {}, text), observers.map(describe));
 }
 
 function reachCard() {

@@ -42,3 +42,6 @@ export function headline() {
     h('div', {}, h('p', {}, h('strong', { role: 'status' }, title), ' ', text), problemAt('weak')),
     action);
 }
+
+export const openNotice = () =>
+  state.status.is_open && h('p.warning', {}, texts.openNetwork, ' ', h('a', { href: '#settings' }, texts.welcome.new.title));

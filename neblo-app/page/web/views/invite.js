@@ -45,11 +45,12 @@ function nameForm() {
 }
 
 function code({ code, reach, next_step: next }) {
+  const [steps, message] = state.status.is_open ? [words.openSteps, words.openMessage] : [words.steps, words.message];
   return [
     h(reach === 'internet' ? 'p.fine' : 'p.warning', { role: 'status' }, h('strong', {}, words.reach[reach]), ' ', adviseOnReach(next), ' ', words.otherWay[reach]),
     h('code', { tabindex: 0 }, code),
-    h('p.note', {}, words.steps, ' ', state.status.circle && (state.status.circle.is_founder ? words.oneEach : words.asMember)),
-    h('div.buttons', {}, copyButton(words.copy, words.message(nameNetwork(), code), { look: 'main' })),
+    h('p.note', {}, steps, ' ', state.status.circle && (state.status.circle.is_founder ? words.oneEach : words.asMember)),
+    h('div.buttons', {}, copyButton(words.copy, message(nameNetwork(), code), { look: 'main' })),
   ];
 }
 

@@ -58,7 +58,7 @@ function connectedRow({ link, at, problem }) {
   });
 }
 
-function exposedRow({ link, to, offered, reason, connections }) {
+function exposedRow({ link, to, host, offered, reason, connections }) {
   const place = `service ${link}`;
   const tools = linkTools(link, to);
   const work = () => act(place, () => post('/v1/unexpose', { link }));
@@ -69,7 +69,7 @@ function exposedRow({ link, to, offered, reason, connections }) {
     title: h('span.name', {}, to),
     details: facts(offered ? h('span.good', {}, words.offered) : texts.share.stages.announcing, words.connections(connections)),
     actions: [tools.buttons, stop.button],
-    below: [reason && h('p.note', {}, formatSentence(reason)), tools.panel, stop.panel, problemAt(place)],
+    below: [reason && h('p.note', {}, formatSentence(reason)), h('p.warning', {}, words.ownName), h('p.note', {}, words.host(host)), tools.panel, stop.panel, problemAt(place)],
   });
 }
 

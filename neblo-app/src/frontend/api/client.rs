@@ -25,6 +25,7 @@ use super::{
     routes::{ForgetTransfers, HitNumber, NO_SUCH_CALL, REQUEST_HEADER},
     socket_path,
 };
+use crate::node::IDENTITY_FILE;
 use crate::problem::{Code, Problem, quote};
 use crate::tasks;
 
@@ -273,12 +274,22 @@ pub(crate) fn cut_off() -> Problem {
         .hint("read what `neblo up` printed, then start it again")
 }
 
+/// Says how to start the node of a directory, which the options `selection` select. In a new one, `neblo up` would start an open network.
+pub(crate) fn advise_start(data_dir: &Path, selection: &str) -> String {
+    match data_dir.join(IDENTITY_FILE).exists() {
+        true => format!("start one in another terminal: neblo up {selection}"),
+        false => format!(
+            "start a circle with `neblo new NAME`, or join one with `neblo join CODE`; `neblo up {selection}` starts an open network, which anybody can join"
+        ),
+    }
+}
+
 fn no_node(data_dir: &Path, error: &std::io::Error) -> Problem {
     let at = data_dir.display();
     match error.kind() {
         ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
             Problem::new(Code::NotRunning, format!("no node is running in the data directory {at}"))
-                .hint(format!("start one in another terminal: neblo up --data-dir {}", quote(data_dir)))
+                .hint(advise_start(data_dir, &format!("--data-dir {}", quote(data_dir))))
         }
         ErrorKind::PermissionDenied => Problem::failed(format!("the node on {at} belongs to another user: {error}"))
             .hint("run the command as the user who runs the node, or name your own --data-dir"),

@@ -29,8 +29,8 @@ mod viewing;
 use std::path::{Path, PathBuf};
 
 pub use crate::model::*;
-pub(crate) use client::cut_off;
 pub use client::{Client, Lines};
+pub(crate) use client::{advise_start, cut_off};
 #[cfg(feature = "page")]
 pub(crate) use page::add_opening;
 pub(crate) use page::{PageAddress, PageRequest};

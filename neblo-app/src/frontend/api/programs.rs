@@ -38,14 +38,24 @@ type LongAnswer<E> = Result<Events<E>, ErrorResponse>;
 #[derive(Clone)]
 pub(super) struct Caller(pub(super) Arc<Program>);
 
+/// Marks a request of the node's user. One with neither this nor a [`Caller`] has no rights.
+#[derive(Clone, Copy)]
+pub(super) struct FromOwner;
+
 impl Argument for Caller {}
 
 impl FromRequestParts<Service> for Caller {
-    type Rejection = std::convert::Infallible;
+    type Rejection = ErrorResponse;
 
     async fn from_request_parts(parts: &mut Parts, service: &Service) -> Result<Self, Self::Rejection> {
+        if let Some(caller) = parts.extensions.remove() {
+            return Ok(caller);
+        }
+        if parts.extensions.get::<FromOwner>().is_none() {
+            return Err(ProgramProblem::forbidden("the node does not know who makes this call").into());
+        }
         let id = parts.headers.get(PROGRAM_HEADER).map_or(&[][..], |id| id.as_bytes());
-        Ok(parts.extensions.remove().unwrap_or_else(|| Self(service.programs.find_trusted(id))))
+        Ok(Self(service.programs.find_trusted(id)))
     }
 }
 

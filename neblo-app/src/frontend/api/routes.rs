@@ -1,7 +1,7 @@
 //! The routes of the API, and their handlers. `openapi.json` is generated from this table.
 
 use axum::{
-    Json, Router,
+    Extension, Json, Router,
     body::Body,
     extract::{DefaultBodyLimit, State},
     http::{HeaderMap, StatusCode},
@@ -9,11 +9,11 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CodeRequest, CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeOptions, Exposed,
-    FolderListing, FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus, KeptConnection,
-    KnownFiles, LatestRequest, ListedCode, ListedExposure, ListedPublication, ListedTransfer, ListedWish, NodeNeed,
-    Paths, Peer, Preferences, PublishEvent, PublishOptions, RefuseRequest, SearchOptions, Transfer, TransferId,
-    UnexposeRequest, UnpublishOptions, chooser, page, programs, requests,
+    CodeRequest, CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectOptions, ConnectRequest, ExposeOptions,
+    Exposed, FolderListing, FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus,
+    KeptConnection, KnownFiles, LatestRequest, ListedCode, ListedExposure, ListedPublication, ListedTransfer,
+    ListedWish, NodeNeed, Paths, Peer, Preferences, PublishEvent, PublishOptions, RefuseRequest, SearchOptions,
+    Transfer, TransferId, UnexposeRequest, UnpublishOptions, chooser, page, programs, requests,
     responses::{Answer, ErrorResponse, Events, stream_events},
     viewing,
 };
@@ -50,6 +50,7 @@ pub(crate) fn build_router(service: Service) -> Router {
     add_owner_routes(add_framework_routes(Router::new()))
         .fallback(async || ErrorResponse::from(Problem::new(Code::NotFound, NO_SUCH_CALL)))
         .layer(DefaultBodyLimit::max(MAX_REQUEST))
+        .layer(Extension(programs::FromOwner))
         .with_state(service)
 }
 
@@ -156,6 +157,7 @@ routes! {
     post "/v1/expose/pausing" expose: "Exposes too. A node that would ignore `pause` refuses this route",
     post "/v1/unexpose" unexpose: "Stops exposing an address",
     post "/v1/connect" connect: "Offers another node's service at a local address, until the caller disconnects",
+    post "/v1/connect/pausing" connect: "Connects too. A node that would ignore `pause` refuses this route",
     get "/v1/connections" connections: "Lists the services that the node keeps at local addresses",
     post "/v1/connections" keep_connected: "Begins to keep a service at a local address, and returns at once",
     post "/v1/connections/remove" disconnect: "Ends that for a link",
@@ -316,7 +318,7 @@ async fn unexpose(State(service): State<Service>, Json(request): Json<UnexposeRe
     Ok(Json(service.tunnels.unexpose(request).await?))
 }
 
-async fn connect(State(service): State<Service>, Json(request): Json<ConnectRequest>) -> Events<ConnectEvent> {
+async fn connect(State(service): State<Service>, Json(request): Json<ConnectOptions>) -> Events<ConnectEvent> {
     stream_events(|events| async move { service.tunnels.connect(request, events).await })
 }
 

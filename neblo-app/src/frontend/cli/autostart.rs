@@ -17,6 +17,7 @@ use crate::{
     config::{Config, Overrides},
     frontend::{
         api::{Client, CommandStatus, Reached},
+        foreground::circle_notices::OPEN_NETWORK,
         output::Output,
     },
     problem::{Code, Problem, quote},
@@ -174,8 +175,12 @@ impl Service {
         match self.action {
             Action::Install => {
                 // Reports errors in the settings now, not in a log.
-                Config::load(&data_dir, Overrides { network: Some(unit.network.clone()), ..Overrides::default() })?;
+                let config =
+                    Config::load(&data_dir, Overrides { network: Some(unit.network.clone()), ..Overrides::default() })?;
                 claim_if_free(&data_dir, &unit.network)?;
+                if config.secret.is_none() {
+                    env.out.say(format_args!("warning: {OPEN_NETWORK}"));
+                }
                 let is_first = !file.exists();
                 if save_unit(&file, &unit)? != (MANAGER.text)(&unit) {
                     env.out.say("note: the service's file differs from a new one, and those lines stay");

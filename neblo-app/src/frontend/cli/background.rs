@@ -12,7 +12,10 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::{Env, data_dir::is_running};
-use crate::problem::{Code, Problem};
+use crate::{
+    frontend::api::Client,
+    problem::{Code, Problem},
+};
 
 /// Tells a process that it is the node in the background.
 pub(super) const DETACHED: &str = "NEBLO_DETACHED";
@@ -72,6 +75,7 @@ pub(super) async fn start(env: &Env, data_dir: &Path, args: impl IntoIterator<It
             env.write_command("stop")
         )
     });
+    env.warn_if_open(&Client::new(data_dir)).await;
     Ok(())
 }
 

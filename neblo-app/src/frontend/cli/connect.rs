@@ -21,7 +21,7 @@ use super::{
 use crate::{
     formats::codes::{connect::ConnectLink, service::ServiceAddress},
     frontend::{
-        api::{Client, ConnectEvent, ConnectRequest, Lines, cut_off, socket_path},
+        api::{Client, ConnectEvent, ConnectOptions, Lines, Pause, cut_off, socket_path},
         output::{STDOUT, check_write},
     },
     problem::{Code, Problem},
@@ -48,7 +48,7 @@ const REPEAT_WARNING_AFTER: Duration = Duration::from_secs(1);
 #[command(after_help = "\
 Examples:
   neblo connect neblo-connect:aeah...               at a free port
-  neblo connect neblo-connect:aeah... 9090
+  neblo connect neblo-connect:aeah... 9090 --pause  not among fewer than 4
   neblo connect neblo-connect:aeah... -             standard input and output
   neblo connect - 9090                              then paste the link
   neblo connect @link.txt 9090
@@ -65,6 +65,10 @@ pub(super) struct Connect {
     /// Continue even if the subgroup has fewer than 4 members, which hides little
     #[arg(long)]
     allow_weak: bool,
+    /// Pause while fewer than 4 people are online, because the service could then tell who calls [default: never]
+    #[arg(long, value_name = "WHAT", num_args = 0..=1, require_equals = true, default_missing_value = "new-callers")]
+    #[arg(conflicts_with = "allow_weak")]
+    pause: Option<Pause>,
 }
 
 impl Connect {
@@ -116,9 +120,15 @@ impl Connect {
             .hint("leave out --json"));
         }
         let at = if is_pipe { private_socket(&data_dir) } else { parse_endpoint(&self.at)? };
-        let request =
-            ConnectRequest { link: link.to_string(), at: at.to_string(), allow_weak: self.allow_weak, once: is_pipe };
-        let mut events = Client::new(data_dir).lines("/v1/connect", &request).await?;
+        let request = ConnectOptions {
+            link: link.to_string(),
+            at: at.to_string(),
+            allow_weak: self.allow_weak,
+            once: is_pipe,
+            pause: self.pause,
+        };
+        let route = if self.pause.is_some() { "/v1/connect/pausing" } else { "/v1/connect" };
+        let mut events = Client::new(data_dir).lines(route, &request).await?;
         let mut next = env.say_if_slow("looking for the service", events.next()).await?;
         let (mut last_warning, mut warned_at) = (String::new(), Instant::now());
         while let Some(event) = next {
@@ -137,6 +147,9 @@ impl Connect {
                 ConnectEvent::Listening { ref at } => {
                     is_open.store(true, Ordering::Relaxed);
                     env.out.data(&event, |_| format!("connected: {at}"));
+                    if self.pause.is_none() && !self.allow_weak {
+                        env.out.say("warning: it can go on when fewer than 4 are online, and the service can then tell that it is you; --pause prevents that");
+                    }
                     if let Some(port) = at.parse::<Endpoint>().ok().and_then(|at| at.port()) {
                         env.out.say(describe_browsing(at, port, &link));
                     }
@@ -338,7 +351,7 @@ mod tests {
             drop(writer);
             let (pipe, port) = (format!("@/dev/fd/{}", reader.as_raw_fd()), "9090".to_owned());
             let (link, at) = if is_first { (pipe, port) } else { (port, pipe) };
-            let mut connect = Connect { link, at, allow_weak: false };
+            let mut connect = Connect { link, at, allow_weak: false, pause: None };
             assert!(connect.take_link().unwrap() == expected.clone().into());
             assert_eq!(connect.at, "9090");
         }

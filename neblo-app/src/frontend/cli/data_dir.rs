@@ -10,7 +10,7 @@ use neblo_platform::{desktop::find_data_folder, rights::write_private_file, sock
 use crate::{
     config::{CONFIG_FILE, Config, settings},
     formats::network::shorten_title,
-    frontend::api::socket_path,
+    frontend::api::{advise_start, socket_path},
     node::{DataDir, IDENTITY_FILE},
     problem::{Code, Problem},
 };
@@ -100,8 +100,9 @@ impl DataDirs {
                 let serves =
                     |dir: &PathBuf| is_running(dir) && is_free_for(&read_owners(dir).unwrap_or_default(), network);
                 [name_sibling(dir, network), dir.clone()].into_iter().find(serves).ok_or_else(|| {
+                    let own = if read_network(dir) == network { dir.clone() } else { name_sibling(dir, network) };
                     Problem::new(Code::NotRunning, format!("no node of network {network} is running"))
-                        .hint(format!("start one in another terminal: neblo up --network {network}"))
+                        .hint(advise_start(&own, &format!("--network {network}")))
                 })
             }
             (Self::Default(dir), None) => {

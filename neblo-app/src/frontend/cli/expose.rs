@@ -8,6 +8,7 @@ use neblo_platform::socket::IS_UNIX_SOCKET;
 
 use super::{Env, absolute};
 use crate::{
+    formats::codes::service::ServiceAddress,
     frontend::api::{Client, ExposeOptions, Exposed, ListedExposure, Pause, UnexposeRequest},
     problem::Problem,
     streams::tunnel::Endpoint,
@@ -19,6 +20,8 @@ use crate::{
 /// sees the other's address. Only people with the link get in, and they can reach only this port. Up to 200 of them can
 /// use it at once.
 ///
+/// The service itself can tell who you are. Many web apps show your computer's name or your home folder.
+///
 /// A caller sees when the service is off, and who is online. So it is hidden only until its computer first goes off alone.
 /// With fewer than 4 people online, a caller can also tell who answers. --pause prevents that.
 ///
@@ -27,10 +30,9 @@ use crate::{
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  neblo expose 8080
   neblo expose 8080 --pause            take no new caller among fewer than 4
-  neblo expose 22                      others run: neblo connect LINK 2222
-  neblo expose --to unix:/run/app.sock")]
+  neblo expose 22 --pause              others run: neblo connect LINK 2222
+  neblo expose --to unix:/run/app.sock --pause")]
 pub(super) struct Expose {
     /// Local port
     #[arg(value_name = "PORT", required_unless_present = "to", conflicts_with = "to")]
@@ -58,9 +60,14 @@ impl Expose {
         for message in listed.exposed.warning.as_deref().into_iter().chain(warn_of_answering(&listed, self.pause)) {
             env.out.say(format_args!("warning: {message}"));
         }
+        env.out.say("warning: the service itself can tell who you are; many web apps show your computer's name or your home folder, so look before you send the link");
         env.out.data(&listed, |listed| listed.exposed.link.clone());
         if !env.out.json() {
-            env.out.say("your friend runs: neblo connect LINK 9090");
+            // An older node does not report it.
+            let host = listed.exposed.link.parse::<ServiceAddress>()?.to_host_name();
+            env.out.say("for a web site, your friend runs: neblo visit LINK");
+            env.out.say(format_args!("  visitors send this host name, which some sites must be told: {host}"));
+            env.out.say("for any other service, your friend runs: neblo connect LINK 9090 --pause");
         }
         if to.is_unused() {
             env.out.say(format_args!("note: nothing is listening at {to} yet"));
@@ -73,7 +80,7 @@ impl Expose {
 fn warn_of_answering(listed: &ListedExposure, typed: Option<Pause>) -> Option<&'static str> {
     match (listed.pause, listed.allows_weak) {
         (Pause::Never, false) if typed.is_none() => Some(
-            "it goes on answering when fewer than 4 people are online, and a caller can then tell that it is you; --pause prevents that",
+            "it goes on answering when fewer than 4 are online, and a caller can then tell that it is you; --pause prevents that",
         ),
         (Pause::NewCallers | Pause::AllTraffic, true) => Some(
             "it does not pause, because you have agreed to share among fewer than 4; to take that back, remove allow_weak from neblo.toml and restart",

@@ -21,7 +21,7 @@ const MAX_DRAWN: usize = 619;
 /// Print a code for a friend to join this network
 ///
 /// Your friend runs `neblo join CODE`. The code contains the network's name and settings, and the addresses of up to
-/// three peers. Anyone who has it can join, so give it only to friends.
+/// three peers. Anyone who has it can join, so give it only to friends. An open network, which `neblo up` starts, also lets in those without a code.
 ///
 /// In a network from `neblo new`, all who use one code count as one person, so that nobody gains by running many nodes.
 /// The founder therefore makes a code for each friend. `--close` ends one for newcomers, and `neblo remove` takes one back.
@@ -73,6 +73,7 @@ impl Invite {
             env.out.say(format_args!("{who} runs `neblo join CODE` with this code:"));
         }
         env.out.data(&told, |told| told.invitation.code.clone());
+        env.warn_if_open(&client).await;
         match told.people {
             Some(0) if !self.mine => env
                 .out
@@ -110,7 +111,7 @@ fn explain_limit(told: &api::CommandInvitation) -> Option<String> {
     match told.invitation.reach {
         Reach::Internet => next.map(|next| format!("note: {next}")),
         Reach::Lan => Some(format!(
-            "note: this code works only in your home network\n  next: {}, and invite again; or let a friend invite people whose computer \
+            "note: this code works only in your home network\n  next: {}, and invite again; or let a friend invite whose computer \
              others can reach",
             next.unwrap_or("open a port in your router")
         )),

@@ -49,7 +49,7 @@ Examples:
   neblo join neblo-address:aeag...
 
 If the code contains line breaks, put it in quotes.
-Networks from `neblo up` with the same name merge once somebody is in both.")]
+Open networks with the same name merge once somebody is in both.")]
 pub(super) struct Join {
     /// Code from `neblo invite`, message from `neblo address`, or - to read it from standard input
     #[arg(value_name = "CODE", required = true)]

@@ -57,7 +57,8 @@ use crate::{
     config::check_network,
     formats::{names::make_absolute, pasted::is_stray},
     frontend::{
-        api::Client,
+        api::{Client, CommandStatus},
+        foreground::circle_notices::OPEN_NETWORK,
         output::{self, LogWriter, Output},
     },
     problem::{Code, Problem, quote},
@@ -89,19 +90,20 @@ struct Cli {
 const EXAMPLES: &str = "\
 Examples:
   neblo demo                           try NEBLO, in under a minute
-  neblo up                             run a node
+  neblo new our-photos                 start a circle, and print a first code
+  neblo invite --for Ben               print a code for each further friend
+  neblo join CODE --background         each friend runs this
+  neblo status --wait-ready            wait until four of you are online
   neblo open                           look around and share in a browser
-  neblo service install                start it with the computer
-  neblo invite                         print a code for a friend
-  neblo join neblo-join:aeah4...       join a friend's network
   neblo publish holiday.mp4 --tag year=2026
-  neblo keep 200GB                     keep copies for friends who are away
   neblo browse                         see what your friends share
   neblo search 'holiday type:mp4'
-  neblo get neblo:5f1c.../neblo/1048576-zs7/holiday.mp4 -o videos/
-  neblo expose 8080                    print a link to your web server
-  neblo connect neblo-connect:aeah... 9090
-  neblo visit neblo-connect:aeah...    open a friend's web site
+  neblo get 1 -o videos/               download the first hit
+  neblo expose 8080 --pause            print a link to your port 8080
+  neblo visit LINK                     open a friend's web site
+  neblo connect LINK 9090 --pause      use any other service of a friend
+  neblo keep 200GB                     keep copies for friends who are away
+  neblo service install                start your node with the computer
 
 Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no node running, 4 not found,
 5 no answer in time, 6 wrong content, 7 partly done, 130 interrupted.
@@ -216,11 +218,19 @@ impl Env {
     /// A client of that node, for sharing something. People in several networks read with whom they share.
     async fn client_to_share(&self, allow_weak: bool) -> Result<Client, Problem> {
         let client = self.client()?;
+        self.warn_if_open(&client).await;
         self.ask_about_small_circle(&client, allow_weak).await?;
         if self.data_dirs.list_used().len() > 1 {
             self.out.say(format_args!("sharing with network {}", read_network(client.data_dir())));
         }
         Ok(client)
+    }
+
+    /// Says so if the network of this node is open. If the node does not answer, the command's own call reports that.
+    async fn warn_if_open(&self, client: &Client) {
+        if client.get::<CommandStatus>("/v1/status").await.is_ok_and(|status| status.is_open) {
+            self.out.say(format_args!("warning: {OPEN_NETWORK}"));
+        }
     }
 
     /// Runs `work`. If it takes long, prints `what`.
@@ -405,12 +415,18 @@ mod tests {
     }
 
     #[test]
-    fn examples_fit_80_columns() {
-        let command = command();
-        for command in command.get_subcommands().chain([&command]) {
-            let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-            let wide: Vec<_> = text.lines().filter(|line| line.chars().count() > 80).collect();
-            assert!(wide.is_empty(), "{}: {wide:#?}", command.get_name());
+    fn every_help_fits_80_columns() {
+        let mut top = command();
+        top.build();
+        let mut commands = vec![top];
+        let mut wide = Vec::new();
+        while let Some(mut command) = commands.pop() {
+            // clap would wrap a long example, which then cannot be pasted.
+            let examples = command.get_after_help().cloned().unwrap_or_default();
+            let text = format!("{}\n{}\n{examples}", command.render_help(), command.render_long_help());
+            wide.extend(text.lines().filter(|line| line.chars().count() > 80).map(str::to_owned));
+            commands.extend(command.get_subcommands().cloned());
         }
+        assert!(wide.is_empty(), "{wide:#?}");
     }
 }

@@ -40,7 +40,7 @@ impl Networks {
         let all = env.data_dirs.list_used();
         if all.is_empty() {
             env.out.say(
-                "you are in no network yet; next: `neblo join CODE` with a friend's code, or `neblo up` to begin one",
+                "you are in no network yet; next: `neblo join CODE` with a friend's code, or `neblo new NAME` to start a circle",
             );
         }
         for dir in all {

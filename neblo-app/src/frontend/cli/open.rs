@@ -118,7 +118,9 @@ async fn start_node(env: &Env) -> Result<Client, Problem> {
     let quiet = Env { data_dirs: env.data_dirs.clone(), network: None, out: Output::discard() };
     background::start(&quiet, data_dir, args.into_iter().chain([data_dir.into()])).await?;
     env.out.say(format_args!("your node runs in the background now; `{}` ends it", env.write_command("stop")));
-    Ok(Client::new(data_dir))
+    let client = Client::new(data_dir);
+    env.warn_if_open(&client).await;
+    Ok(client)
 }
 
 /// Writes a file that leads to `address`, for its owner alone. Other users could read the address in a browser's command line.

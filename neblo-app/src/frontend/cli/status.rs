@@ -85,16 +85,18 @@ fn describe(status: &api::CommandStatus) -> String {
         format!("NOT READY: {}", explain_wait(status))
     };
     let network = status.circle.as_ref().map_or(&status.network, |circle| &circle.title);
-    let mut text = format!("{state}\nnetwork     {network}\nsharing     {}", count_shared(status.publications));
+    let mut text =
+        format!("{state}\nnetwork     {network}{}\nsharing     {}", describe_openness(status), count_shared(status));
     if let count @ 1.. = status.unreadable_publications {
         text.push_str(&format!(
             "\n            {count} held back, because saved choices cannot be read; next: neblo list"
         ));
     }
+    text.push_str(&describe_waits(status));
     if let Some(privacy) = describe_privacy(status) {
         text.push_str(&format!("\nprivacy     {privacy}"));
     }
-    text.extend(status.observers.iter().map(describe_observer));
+    text.extend(status.observers.iter().map(|observer| describe_observer(observer, status)));
     text.extend(status.next_batch.map(describe_batch));
     text.push_str(describe_trust(status));
     let is_said = status
@@ -130,23 +132,44 @@ fn describe_decoder(status: &api::CommandStatus) -> String {
     format!("\nphotos      no thumbnails, because {fault};\n{:12}{next}", "")
 }
 
-fn count_shared(publications: usize) -> String {
-    match publications {
-        0 => "nothing yet".to_owned(),
-        1 => "1 file or folder".to_owned(),
-        more => format!("{more} files and folders"),
+fn count_shared(status: &api::CommandStatus) -> String {
+    let count = |number, one, many| (number > 0).then(|| format!("{number} {}", if number == 1 { one } else { many }));
+    match (
+        count(status.publications, "file or folder", "files and folders"),
+        count(status.services.exposed, "service", "services"),
+    ) {
+        (Some(files), Some(services)) => format!("{files}, and {services}"),
+        (files, services) => files.or(services).unwrap_or_else(|| "nothing yet".to_owned()),
     }
+}
+
+fn describe_openness(status: &api::CommandStatus) -> String {
+    if !status.is_open {
+        return String::new();
+    }
+    circle_notices::OPEN_NETWORK.lines().map(|line| format!("\n{:12}{}", "", line.trim_start())).collect()
+}
+
+fn describe_waits(status: &api::CommandStatus) -> String {
+    status.waits.iter().map(|wait| format!("\nwaiting     {wait}")).collect()
+}
+
+/// Returns the words for one member and for several. Only a circle can tell people apart.
+fn name_members(status: &api::CommandStatus) -> (&'static str, &'static str) {
+    if status.circle.is_some() { ("person", "people") } else { ("node", "nodes") }
 }
 
 /// Says who can tell what the node's user shares, and what would help.
 fn describe_privacy(status: &api::CommandStatus) -> Option<String> {
+    let (member, members) = name_members(status);
     let first_relay =
-        format!("one of {} people is your first relay, and can tell what you share", status.anonymity_set);
+        format!("one of {} {members} is your first relay, and can tell what you share", status.anonymity_set);
     Some(match status.privacy? {
         Privacy::TooFew => "with so few here, the others can tell what you share and fetch".to_owned(),
         Privacy::OneRelay => {
-            "one person carries all that you send, and can tell what you share; more friends online would hide you"
-                .to_owned()
+            format!(
+                "one {member} carries all that you send, and can tell what you share; more friends online would hide you"
+            )
         }
         Privacy::RelayedLink => {
             format!("{first_relay}; so can the friend who helps you through your router, until you open a port")
@@ -165,20 +188,20 @@ fn describe_batch(next: u64) -> String {
 }
 
 /// Says what the leader or the keepers learn.
-fn describe_observer(observer: &Observer) -> String {
+fn describe_observer(observer: &Observer, status: &api::CommandStatus) -> String {
+    let (member, _) = name_members(status);
+    let both = format!("is a keeper too: one {member} reads all kept files, and sees every request and who is online");
     let (name, learns) = match observer.role {
         ObserverRole::Leader => ("leader", "sees which files are shared and fetched"),
         ObserverRole::Keeper => ("keeper", "reads all that it keeps, and sees what is fetched"),
-        ObserverRole::LeaderAndKeeper => {
-            ("leader", "is a keeper too: one person reads all kept files, and sees every request and who is online")
-        }
+        ObserverRole::LeaderAndKeeper => ("leader", both.as_str()),
     };
     let whose = match observer.knows_you {
-        None => format!("to that person, you are one of at least {}", observer.suspects),
-        Some(Unmasked::TooFew) => "with so few here, that person can tell what is yours".to_owned(),
-        Some(Unmasked::FirstRelay) => "that person is also your first relay, and can tell what is yours".to_owned(),
+        None => format!("to that {member}, you are one of at least {}", observer.suspects),
+        Some(Unmasked::TooFew) => format!("with so few here, that {member} can tell what is yours"),
+        Some(Unmasked::FirstRelay) => format!("that {member} is also your first relay, and can tell what is yours"),
         Some(Unmasked::RelayedLink) => {
-            "that person also helps you through your router, and can tell what is yours".to_owned()
+            format!("that {member} also helps you through your router, and can tell what is yours")
         }
     };
     format!("\n{name:<12}{learns};\n{:12}{whose}", "")
@@ -202,7 +225,12 @@ fn describe_details(status: &api::CommandStatus) -> String {
         // The lines below say why.
         None => "NOT READY".to_owned(),
     };
-    let mut text = format!("{state}\npeer        {}\nnetwork     {}\n", status.peer_id, status.network);
+    let mut text = format!(
+        "{state}\npeer        {}\nnetwork     {}{}\n",
+        status.peer_id,
+        status.network,
+        describe_openness(status)
+    );
     for address in &status.listen_addrs {
         text.push_str(&format!("address     {address}\n"));
     }
@@ -228,7 +256,7 @@ fn describe_details(status: &api::CommandStatus) -> String {
         )),
         None => text.push_str("subgroup    none\n"),
     }
-    let others = if status.circle.is_some() { "people" } else { "peers" };
+    let (_, others) = name_members(status);
     let api::PathState { ready, building, later } = &status.paths;
     for (state, names) in [("ready", ready), ("being built", building), ("when needed", later)] {
         if !names.is_empty() {
@@ -240,7 +268,12 @@ fn describe_details(status: &api::CommandStatus) -> String {
         status.anonymity_set,
         if status.anonymity_set < 6 { " (weak)" } else { "" },
     ));
-    for line in status.observers.iter().map(describe_observer).chain([describe_trust(status).to_owned()]) {
+    for line in status
+        .observers
+        .iter()
+        .map(|observer| describe_observer(observer, status))
+        .chain([describe_trust(status).to_owned()])
+    {
         text.extend(line.strip_prefix('\n').map(|line| format!("{line}\n")));
     }
     text.push_str(&format!(
@@ -263,6 +296,7 @@ fn describe_details(status: &api::CommandStatus) -> String {
     }
     text.push_str(&describe_clock(status.clock_ahead));
     text.push_str(&super::keep::describe_keeping(status.keeping.as_ref()));
+    text.push_str(&describe_waits(status));
     let services = status.services;
     if services != api::Services::default() {
         let api::Services { exposed, incoming, outgoing } = services;
@@ -310,7 +344,7 @@ fn describe_reachability(status: &api::CommandStatus, advises: bool) -> String {
         Reached::Forwarded => "directly, through a forwarded port".to_owned(),
         Reached::Relayed => {
             let ports = if reach.changes_ports { " (the router changes ports)" } else { "" };
-            format!("through other people's computers{ports}")
+            format!("through other computers{ports}")
         }
         Reached::Local if addresses.is_empty() => "by nobody".to_owned(),
         Reached::Local if addresses.iter().all(|address| is_loopback(address)) => "from this machine only".to_owned(),

@@ -16,12 +16,16 @@ use crate::{
 /// A program that can open your data directory needs no token, and can do everything. So run one that you do not trust in a sandbox,
 /// or as another user.
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("permissions").required(true).multiple(true)), after_help = "\
+#[command(group(ArgGroup::new("permissions").required(true).multiple(true)))]
+#[command(
+    override_usage = "neblo grant [OPTIONS] <NAME> <--dial|--find|--listen|--topic> <VALUE>...",
+    after_help = "\
 Examples:
   neblo grant board --topic notes
   neblo grant chess --listen chess --find chess
   neblo grant backup --dial neblo-connect:aeah... --user 1001
-  NEBLO_TOKEN=$(neblo grant shout --listen shout) python3 service.py")]
+  NEBLO_TOKEN=$(neblo grant shout --listen shout) python3 service.py"
+)]
 pub(super) struct Grant {
     /// Your name for the program
     name: String,
@@ -45,6 +49,7 @@ pub(super) struct Grant {
 impl Grant {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let client = env.client()?;
+        env.warn_if_open(&client).await;
         let network = read_network(client.data_dir());
         let links = self.dial.iter().map(|text| Ok(read_service(text)?.to_link(&network).to_string()));
         let dial = links.collect::<Result<_, Problem>>()?;

@@ -126,7 +126,11 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("download fetch receive recv pull dl cp copy save wget clone", "`neblo get LINK` downloads a file or folder"),
     ("find query lookup grep locate", "`neblo search WORD` finds what others publish"),
     ("ls dir shares files published publications", "`neblo list` shows what you share"),
-    ("start run daemon serve node server init launch restart", "`neblo up` runs a node"),
+    ("init create found", "`neblo new NAME` starts a circle"),
+    (
+        "start run daemon serve node server launch restart",
+        "`neblo new NAME` starts a circle; `neblo up` runs your node again",
+    ),
     ("autostart boot install systemd", "`neblo service install` starts your node with the computer"),
     ("groups circles network profiles", "`neblo networks` lists your networks"),
     ("down quit exit kill halt shutdown leave logout disconnect", "`neblo stop` ends your node"),

@@ -20,13 +20,16 @@ use crate::{
 
 /// Run a node until you press Ctrl-C or run `neblo stop`
 ///
+/// It returns to the network that you have founded or joined. Without one, it starts an open network, which anybody can join. For a
+/// circle of invited friends, run `neblo new NAME` instead.
+///
 /// The node prints addresses that others can pass to --bootstrap. The first node of a network needs none. The data
 /// directory keeps the node's identity, ports, known peers, publications, unfinished downloads, and settings
 /// (neblo.toml). Each network has its own data directory. --network selects it.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  neblo up
+  neblo up                              after `neblo new` or `neblo join`
   neblo up --background                 leave the terminal free
   neblo up --listen /ip4/0.0.0.0/tcp/4001 --listen /ip4/0.0.0.0/udp/4001/quic-v1
   neblo up --bootstrap /ip4/192.0.2.7/tcp/4001/p2p/12D3KooW...

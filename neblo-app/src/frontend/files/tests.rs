@@ -1,5 +1,6 @@
 //! Tests a small network of whole nodes, on the test kit.
 
+mod comeback;
 mod year;
 
 use std::fs;

@@ -4,6 +4,8 @@ use crate::frontend::api::Circle;
 
 pub(crate) const WRITE_RECOVERY_TEXT: &str = "if you lose this computer, only your recovery text makes another one the founder; write it down: neblo recover --print";
 
+pub(crate) const OPEN_NETWORK: &str = "this is an open network: anybody who finds one of its nodes can join without a code, and fetch all that is listed\n  next: for a circle of invited friends, run `neblo new NAME`";
+
 /// Lists warnings, each with its label in the status.
 pub(crate) fn list_warnings(circle: &Circle) -> Vec<(&'static str, String)> {
     let moved =

@@ -12,7 +12,7 @@ use neblo_platform::{descriptors, process, signals::Signals};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::readiness::report_readiness;
+use super::{circle_notices::OPEN_NETWORK, readiness::report_readiness};
 use crate::{
     config::{CONFIG_FILE, Config, MIN_CONNECTIONS, Settings},
     frontend::{
@@ -67,6 +67,9 @@ pub(crate) async fn run_with_metrics(
         network,
         bootstrap: node.net().addresses().iter().map(ToString::to_string).collect(),
     };
+    if !is_closed {
+        out.say(format_args!("warning: {OPEN_NETWORK}"));
+    }
     // An address lets nobody into a closed network. Scripts read it all the same.
     if is_closed && !out.json() && std::io::stdout().is_terminal() {
         out.say("your node runs; `neblo invite` prints a code for a friend");

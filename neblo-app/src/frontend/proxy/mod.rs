@@ -67,7 +67,7 @@ impl Proxy {
         let address = listener.local_addr().map_err(explain)?;
         let knows_users = is_from_own_user(address, address, None).await.is_some();
         let password = (!knows_users).then(Password::generate);
-        let node = node.clone();
+        let node = node.clone().with_dial_pause(neblo_client::Pause::AllTraffic);
         let services = services.iter().map(|service| Upstream::new(node.clone(), service, out)).collect();
         Ok(Self { listener, address, node, gate: Gate { password, services, reported: Mutex::default(), out } })
     }

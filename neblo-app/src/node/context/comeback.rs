@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use neblo_behaviour::protocol::client::AnonymitySet;
 
 use super::{Context, session::Session};
-use crate::storage::store::Store;
+use crate::{formats::units::describe_moment, storage::store::Store};
 
 /// They wait for the node to join, but no longer than this.
 const JOINS_WITHIN: Duration = Duration::from_secs(10);
@@ -66,12 +66,39 @@ impl Attendance {
 impl Context {
     /// Waits after the node's start. Its leader sees who joins, and must not see at once what they offer and fetch.
     pub(in crate::node) async fn wait_after_start(&self) {
+        let _waiting = self.start_waits.subscribe();
         let handle = self.handle().clone().with_weak_anonymity(true).with_deadline(JOINS_WITHIN);
         if let Err(failure) = handle.ready().await {
             tracing::debug!(target: "neblo", %failure, "not ready yet");
         }
         let longest = Duration::from_secs(self.config().paths.return_within);
         self.clock().sleep(rand::random_range(Duration::ZERO..=longest)).await;
+    }
+
+    /// Explains that wait while it lasts, if the user has made it longer than joining takes.
+    pub(in crate::node) fn explain_start_wait(&self) -> Option<String> {
+        let seconds = self.config().paths.return_within;
+        (self.start_waits.receiver_count() > 0 && seconds > JOINS_WITHIN.as_secs()).then(|| {
+            format!("files, downloads and services wait for up to {seconds} s after joining, which hides your restart (paths.return_within)")
+        })
+    }
+
+    /// Says when [`wait_for_return`](Self::wait_for_return) ends at the latest.
+    pub(in crate::node) fn describe_return(&self, key: &[u8; 32], allow_weak: bool) -> String {
+        let time = self.attendance.borrow().choose_time(key, true, allow_weak || self.allows_weak() == Some(true));
+        let seconds = self.config().paths.return_within;
+        match time {
+            _ if !self.delays_returns() => format!("within {seconds} s after joining"),
+            None => "within two hours after your node has met the others".to_owned(),
+            Some(time) => {
+                let left = time.saturating_duration_since(self.clock().now()).as_secs().max(seconds);
+                // The text has only whole minutes.
+                format!(
+                    "before {}",
+                    describe_moment(self.clock().unix_seconds().saturating_add(left).saturating_add(60))
+                )
+            }
+        }
     }
 
     /// Returns whether rows wait for a random time before they come back. In an open network, they come and go with their node anyway.

@@ -58,6 +58,8 @@ pub(crate) struct Context {
     pub(super) catalogue: HomeCatalogue,
     pub(super) keepers: watch::Sender<Keepers>,
     pub(super) attendance: watch::Sender<Attendance>,
+    /// It has one receiver for each task that waits after the start.
+    start_waits: watch::Sender<()>,
     revocations: Mutex<RevocationOffers>,
     batch_revocations: BatchRevocations,
     pub(super) stopping: CancellationToken,
@@ -73,6 +75,7 @@ impl Context {
             catalogue: HomeCatalogue::new(data.clock().clone()),
             keepers: watch::Sender::default(),
             attendance: watch::Sender::default(),
+            start_waits: watch::Sender::default(),
             revocations: Mutex::default(),
             batch_revocations: BatchRevocations::default(),
             stopping: CancellationToken::new(),

@@ -136,12 +136,6 @@ impl Context {
         undelivered.retain(|id, row| *id != delivered && (id.0 != delivered.0 || row.is_for_whole_version()));
     }
 
-    /// Counts the rows of revocations, and those of them that a leader holds.
-    pub(in crate::node) fn count_revocations(&self) -> (usize, usize) {
-        let offers = &self.revocations.lock().offers;
-        (offers.len(), offers.values().filter(|(offer, _)| offer.state() == OfferState::Held).count())
-    }
-
     /// Announces revocations until the node stops.
     pub(in crate::node) async fn keep_revoking(self: Arc<Self>) {
         let clock = self.clock();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::{once, pending, select_all};
-use neblo_behaviour::net::{self, Connection, ListenOptions, Listener, ListenerEvent, Stream};
+use neblo_behaviour::net::{Connection, ListenOptions, Listener, ListenerEvent, Stream};
 use neblo_behaviour::{Failure, Handle};
 
 use super::{
@@ -18,6 +18,7 @@ use super::{
 use crate::{
     formats::codes::service::ServiceAddress,
     model::{ConnectionEvent, DialRequest, ListenEvent, ListenRequest, Pause},
+    node::pauses::{convert_pause, fail_if_paused, set_dial_pause},
     problem::{ProgramProblem, Reason},
 };
 
@@ -31,6 +32,9 @@ impl Program {
     pub(crate) async fn dial(&self, request: DialRequest) -> Result<EventStream<ConnectionEvent>, ProgramProblem> {
         let service = self.environment.parse_service(&request.address)?;
         let handle = set_resume_timeout(self.choose_handle(request.allow_weak)?, request.resume_timeout_ms);
+        let pause = request.pause.unwrap_or(if self.grant.is_some() { Pause::NewCallers } else { Pause::Never });
+        self.check_grant("call without a pause", |_| pause != Pause::Never)?;
+        let handle = set_dial_pause(handle, pause);
         let permit = self.quota.take(Resource::DialledConnection)?;
         let checked = self.check_grant("dial that service", |grant| grant.dial.contains(&service.to_host_name()));
         if checked.is_err() && !self.may_find(&service).await {
@@ -62,13 +66,9 @@ impl Program {
     pub(crate) async fn listen(&self, request: ListenRequest) -> Result<EventStream<ListenEvent>, ProgramProblem> {
         self.check_grant("listen under that name", |grant| grant.listen.contains(&request.name))?;
         let handle = set_resume_timeout(self.choose_handle(request.allow_weak)?, request.resume_timeout_ms);
-        let options = ListenOptions::waiting(match request.pause {
-            None | Some(Pause::NewCallers) => net::Pause::NewCallers,
-            Some(Pause::AllTraffic) => net::Pause::AllTraffic,
-            Some(Pause::Never) => {
-                return Err(ProgramProblem::invalid("a listener pauses for new-callers or all-traffic"));
-            }
-        });
+        let pause = convert_pause(request.pause.unwrap_or(Pause::NewCallers))
+            .ok_or_else(|| ProgramProblem::invalid("a listener pauses for new-callers or all-traffic"))?;
+        let options = ListenOptions::waiting(pause);
         let options = if request.unlisted { options.unlisted() } else { options };
         let permit = self.quota.take(Resource::Listener)?;
         let listener = permit.run(bind(&handle, &request.name, options)).await??;
@@ -96,7 +96,8 @@ impl Program {
         self.wait_with(id, |entry| async move {
             let (connection, uploads) = expect_connection(entry)?;
             let permit = self.quota.take(Resource::Stream)?;
-            Ok(self.prepare_stream(connection.open_stream().await.map_err(explain_end)?, &uploads, permit))
+            let opened = fail_if_paused(self.environment.handle.clock(), &connection, connection.open_stream()).await?;
+            Ok(self.prepare_stream(opened.map_err(explain_end)?, &uploads, permit))
         })
         .await
     }

@@ -40,6 +40,8 @@ impl Environment {
 
 /// A program with its connections and listeners.
 pub(crate) struct Program {
+    /// The hash of its token, or of the id that it has chosen.
+    pub(super) id: [u8; 32],
     /// `None` allows everything.
     pub(super) grant: Option<Grant>,
     pub(super) environment: Environment,
@@ -50,6 +52,7 @@ pub(crate) struct Program {
 impl Program {
     pub(super) fn new(id: [u8; 32], grant: Option<Grant>, environment: Environment) -> Arc<Self> {
         Arc::new_cyclic(|program| Self {
+            id,
             grant,
             quota: environment.quotas.open(id, program.clone() as _),
             environment,
@@ -85,7 +88,7 @@ impl From<Failure> for ProgramProblem {
         let reason = match failure {
             Failure::Closed | Failure::Left => return Self::new(Reason::NotRunning, failure),
             Failure::Invalid(_) | Failure::NoCircle => Reason::Invalid,
-            Failure::NotFound | Failure::Gone => Reason::NotFound,
+            Failure::NotFound | Failure::Gone | Failure::UnknownPost => Reason::NotFound,
             Failure::TooWeak { .. } | Failure::TooFew { .. } | Failure::LeadsAlone => Reason::TooFewPeople,
             _ => Reason::Network,
         };

@@ -35,7 +35,7 @@ impl Program {
     fn open_topic(&self, name: &str, allow_weak: bool) -> Result<Topic, ProgramProblem> {
         check_topic(name)?;
         self.check_grant("use that topic", |grant| grant.topics.iter().any(|topic| topic == name))?;
-        Ok(self.choose_handle(allow_weak)?.topic(name)?)
+        Ok(self.choose_handle(allow_weak)?.topic(name)?.for_program(self.id))
     }
 
     pub(crate) fn read_topic(&self, request: &ReadRequest) -> Result<EventStream<ReadEvent>, ProgramProblem> {

@@ -136,21 +136,36 @@ impl Publications {
         }))
     }
 
-    /// Turns the protocol's count of rows, and of those that a leader holds, into the user's count of publications.
-    pub(in crate::node) fn count_publications(&self, rows: usize, held: usize) -> (usize, usize) {
-        let is_previews = |slot: &Slot| slot.record.version.publication.metadata.find_previewed().is_some();
-        let kept = self.executor.select(|slot| (slot.record.is_kept() && !is_previews(slot)).then_some(())).len();
-        let list_others = |slot: &Slot| {
-            let offers =
-                slot.offers.iter().flat_map(|it| it.lists.iter().chain(is_previews(slot).then_some(&it.offer)));
-            Some(Vec::from_iter(offers.map(|offer| offer.state() == OfferState::Held)))
+    /// Counts the files and folders on offer, and those of them that a leader or keeper holds.
+    pub(in crate::node) fn count_publications(&self) -> (usize, usize) {
+        let are_held = self.executor.select(|slot| match slot.state() {
+            _ if slot.record.version.publication.metadata.find_previewed().is_some() => None,
+            _ if slot.record.is_kept() => Some(true),
+            OfferState::Failed(_) => None,
+            state => (!slot.offers.is_empty()).then_some(state == OfferState::Held),
+        });
+        (are_held.len(), are_held.iter().filter(|is_held| **is_held).count())
+    }
+
+    /// Lists each reason for which publications wait on purpose, with one of their names.
+    pub(in crate::node) fn list_waits(&self) -> Vec<String> {
+        let waiting = self.executor.select(|Slot { record, offers, .. }| {
+            let Publication { state, metadata, .. } = &record.version.publication;
+            let is_awaited = *state == PublicationState::Published
+                && offers.is_empty()
+                && !record.version.choices.is_later
+                && metadata.find_previewed().is_none();
+            Some((record.explain_wait().filter(|_| is_awaited)?, metadata.name.clone()))
+        });
+        let mut by_reason = BTreeMap::new();
+        for (reason, name) in waiting {
+            by_reason.entry(reason).and_modify(|(_, more)| *more += 1).or_insert((name, 0_usize));
+        }
+        let describe = |(reason, (name, more))| match more {
+            0 => format!("{name}: {reason}"),
+            _ => format!("{name}, like {more} more: {reason}"),
         };
-        let (others, revocations) = (self.executor.select(list_others).concat(), self.node.count_revocations());
-        let held_others = others.iter().filter(|is_held| **is_held).count();
-        (
-            rows.saturating_sub(others.len() + revocations.0) + kept,
-            held.saturating_sub(held_others + revocations.1) + kept,
-        )
+        by_reason.into_iter().map(describe).collect()
     }
 
     pub(in crate::node) fn count_unreadable(&self) -> usize {

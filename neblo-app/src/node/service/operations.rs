@@ -124,7 +124,7 @@ impl Service {
 
     /// Opens the service of a link at a local address. It closes when the reader of `events` has gone.
     pub async fn connect(&self, request: ConnectRequest, events: mpsc::Sender<ConnectEvent>) -> Result<(), Problem> {
-        Ok(self.tunnels.connect(request, events).await?)
+        Ok(self.tunnels.connect(request.into(), events).await?)
     }
 
     /// Ends all tunnels. Connections through them break at once.

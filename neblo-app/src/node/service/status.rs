@@ -46,14 +46,20 @@ impl Service {
         let is_removed = circle.as_ref().is_some_and(|circle| circle.is_removed);
         let trouble = trouble.or_else(|| self.node.diagnose());
         let next = trouble.as_ref().and_then(|trouble| trouble.next.clone());
-        let (publications, publications_held) =
-            self.publications.count_publications(status.publications, status.publications_held);
+        let (publications, publications_held) = self.publications.count_publications();
         let (keepers, me) = (self.node.keepers.borrow().clone(), net.peer_id());
         let (facts, budget) = (net.host().reachability(), net.host().memory_budget());
         let details = self.node.handle().details().await.unwrap_or_default();
         let is_catching_up = self.node.is_catching_up().await;
         let mut report = CommandStatus {
             privacy: None,
+            is_open: self.node.config().secret.is_none(),
+            waits: [
+                Vec::from_iter(self.node.explain_start_wait()),
+                self.tunnels.list_waits(),
+                self.publications.list_waits(),
+            ]
+            .concat(),
             observers: Vec::new(),
             unreadable_publications: self.publications.count_unreadable(),
             next_batch: self.publications.has_any_for_later().then(|| self.node.find_next_batch()),

@@ -11,8 +11,12 @@ use parking_lot::Mutex;
 
 use crate::{
     formats::{codes::connect::ConnectLink, query::Query},
-    model::Services,
-    node::{failure, tunnels::Tunnels},
+    model::{Pause, Services},
+    node::{
+        failure,
+        pauses::{fail_if_paused, set_dial_pause},
+        tunnels::Tunnels,
+    },
     problem::{Code, NextStep, NodeProblem},
     streams::tunnel::{Connection, Tunnel},
 };
@@ -29,6 +33,13 @@ const TRIES: u32 = 3;
 /// Locked while the node opens the tunnel, so that all connections wait for the same one.
 pub(super) type SharedTunnel = Arc<tokio::sync::Mutex<LinkTunnel>>;
 
+/// A caller's choices for times when few are online. Only callers with the same ones share a tunnel.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Choices {
+    pub(super) allow_weak: bool,
+    pub(super) pause: Pause,
+}
+
 /// The tunnel of a link, and the last failure to open one.
 #[derive(Debug, Default)]
 pub(super) struct LinkTunnel {
@@ -40,23 +51,22 @@ pub(super) struct LinkTunnel {
 #[derive(Debug)]
 struct OpenFailure {
     at: Instant,
-    /// Whether the try accepted weak anonymity.
-    allow_weak: bool,
     problem: NodeProblem,
 }
 
 /// The tunnels of this node, by key and password. A link with a wrong password must not get the tunnel of the right one.
 #[derive(Debug, Default)]
 pub(super) struct OpenTunnels {
-    by_address: Mutex<BTreeMap<Address, SharedTunnel>>,
+    by_address: Mutex<BTreeMap<(Address, Choices), SharedTunnel>>,
     pub(super) connections: Arc<AtomicUsize>,
 }
 
 impl OpenTunnels {
     /// Returns the tunnel to the service with this address. It may have to be opened first.
-    pub(super) fn for_address(&self, address: Address) -> Result<SharedTunnel, NodeProblem> {
+    pub(super) fn for_address(&self, address: Address, choices: Choices) -> Result<SharedTunnel, NodeProblem> {
+        let key = (address, choices);
         let mut by_address = self.by_address.lock();
-        if !by_address.contains_key(&address) && by_address.len() >= CLOSE_IDLE_AT {
+        if !by_address.contains_key(&key) && by_address.len() >= CLOSE_IDLE_AT {
             // The node is opening those that are locked.
             by_address.retain(|_, link_tunnel| {
                 link_tunnel.try_lock().map_or(true, |it| it.tunnel.as_ref().is_some_and(Tunnel::is_busy))
@@ -66,7 +76,7 @@ impl OpenTunnels {
                     .next(NextStep::Disconnect));
             }
         }
-        Ok(by_address.entry(address).or_default().clone())
+        Ok(by_address.entry(key).or_default().clone())
     }
 }
 
@@ -90,11 +100,12 @@ impl Tunnels {
     pub(super) async fn open_connection(
         &self,
         link: &ConnectLink,
-        allow_weak: bool,
+        choices: Choices,
     ) -> Result<(Tunnel, Connection), NodeProblem> {
         for _ in 0..TRIES {
-            let tunnel = self.tunnel(link, allow_weak).await?;
-            if let Some(connection) = tunnel.open().await {
+            let tunnel = self.tunnel(link, choices).await?;
+            let opened = fail_if_paused(self.node.clock(), tunnel.connection(), tunnel.open()).await;
+            if let Some(connection) = opened.map_err(|failure| explain_failure(&failure))? {
                 return Ok((tunnel, connection));
             }
         }
@@ -102,39 +113,51 @@ impl Tunnels {
             .next(NextStep::CheckConnection))
     }
 
+    /// Checks that a new caller can use a service. The open tunnel of an earlier one does not show that enough people are online now.
+    pub(super) async fn check_service(&self, link: &ConnectLink, choices: Choices) -> Result<(), NodeProblem> {
+        self.tunnel(link, choices).await?;
+        if choices.allow_weak {
+            return Ok(());
+        }
+        self.node.check_nodes("connect", false).await?;
+        self.node.handle().clone().with_deadline(OPEN_WITHIN).ready().await.map_err(|failure| explain_failure(&failure))
+    }
+
     /// Returns the tunnel of a link. Opens one if none works.
-    pub(super) async fn tunnel(&self, link: &ConnectLink, allow_weak: bool) -> Result<Tunnel, NodeProblem> {
+    async fn tunnel(&self, link: &ConnectLink, choices: Choices) -> Result<Tunnel, NodeProblem> {
         self.node.check_network(&link.network)?;
         let clock = self.node.handle().clock();
         let began = clock.now();
-        let link_tunnel = self.open.for_address(Address::new(link.key, Some(link.password)))?;
+        let link_tunnel = self.open.for_address(Address::new(link.key, Some(link.password)), choices)?;
         let mut link_tunnel = link_tunnel.lock().await;
         if let Some(tunnel) = link_tunnel.tunnel.as_ref().filter(|tunnel| tunnel.has_room()) {
             return Ok(tunnel.clone());
         }
         // Everybody who waited for this try shares its failure. Otherwise, they would all try one after the other.
-        if let Some(failure) = link_tunnel.failure.as_ref().filter(|it| it.at > began && it.allow_weak == allow_weak) {
+        if let Some(failure) = link_tunnel.failure.as_ref().filter(|failure| failure.at > began) {
             return Err(failure.problem.clone());
         }
-        self.node.check_nodes("connect", allow_weak).await?;
-        let opened = self.open_tunnel(link, allow_weak).await;
+        self.node.check_nodes("connect", choices.allow_weak).await?;
+        let opened = self.open_tunnel(link, choices).await;
         match &opened {
             Ok(tunnel) => link_tunnel.tunnel = Some(tunnel.clone()),
             Err(problem) => {
-                link_tunnel.failure = Some(OpenFailure { at: clock.now(), allow_weak, problem: problem.clone() });
+                link_tunnel.failure = Some(OpenFailure { at: clock.now(), problem: problem.clone() });
             }
         }
         opened
     }
 
     /// Opens a tunnel, which lasts until nobody uses it.
-    async fn open_tunnel(&self, link: &ConnectLink, allow_weak: bool) -> Result<Tunnel, NodeProblem> {
+    async fn open_tunnel(&self, link: &ConnectLink, choices: Choices) -> Result<Tunnel, NodeProblem> {
         let query = Query::Root(link.tag()).encode().map_err(|error| NodeProblem::failed(error.to_string()))?;
         let (handle, node) = (self.node.handle().clone().with_deadline(OPEN_WITHIN), Arc::downgrade(&self.node));
         // The user may take back the trust in a small circle while the tunnel lasts.
         let provide_handle = Arc::new(move || {
             let is_trusted = node.upgrade().is_some_and(|node| node.allows_weak() == Some(true));
-            handle.clone().with_weak_anonymity(allow_weak || is_trusted)
+            // A pause follows the node's consent by itself. The handle's would turn it off for good.
+            let allow_weak = choices.allow_weak || is_trusted && choices.pause == Pause::Never;
+            set_dial_pause(handle.clone(), choices.pause).with_weak_anonymity(allow_weak)
         });
         let dialer = Dialer::for_exposed_port(provide_handle, &Address::new(link.key, Some(link.password)), query);
         dialer.dial().await.map(Tunnel::adopt).map_err(|failure| explain_failure(&failure))
@@ -185,14 +208,21 @@ mod tests {
         let (tunnels, mut services) = (OpenTunnels::default(), Vec::new());
         for key in (0..).take(CLOSE_IDLE_AT) {
             let (stream, service) = duplex(1024);
-            tunnels.for_address(Address::new([key; 32], None)).unwrap().lock().await.tunnel =
+            tunnels.for_address(Address::new([key; 32], None), Choices::default()).unwrap().lock().await.tunnel =
                 Some(Tunnel::new(stream.compat()));
             services.push(crate::tasks::spawn(crate::streams::tunnel::accept(service.compat(), drop)));
         }
-        let busy = tunnels.for_address(Address::new([0; 32], None)).unwrap().lock().await.tunnel.clone().unwrap();
+        let busy = tunnels
+            .for_address(Address::new([0; 32], None), Choices::default())
+            .unwrap()
+            .lock()
+            .await
+            .tunnel
+            .clone()
+            .unwrap();
         let _connection = busy.open().await.unwrap();
-        tunnels.for_address(Address::new([99; 32], None)).unwrap();
-        let left: Vec<_> = tunnels.by_address.lock().keys().map(|address| address.key()[0]).collect();
+        tunnels.for_address(Address::new([99; 32], None), Choices::default()).unwrap();
+        let left: Vec<_> = tunnels.by_address.lock().keys().map(|(address, _)| address.key()[0]).collect();
         assert_eq!(left, [0, 99]);
         for service in services.iter_mut().skip(1) {
             timeout(Duration::from_secs(20), service).await.expect("in time").unwrap();

@@ -9,10 +9,10 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::io::InspectWriter;
 
-use super::server::Counted;
+use super::{client::Choices, server::Counted};
 use crate::{
     formats::codes::{connect::ConnectLink, service::ServiceAddress},
-    model::{ConnectEvent, ConnectRequest},
+    model::{ConnectEvent, ConnectOptions},
     node::tunnels::Tunnels,
     problem::{Code, NextStep, NodeProblem},
     streams::tunnel::{Endpoint, Listener, LocalStream, StreamState, forward},
@@ -27,7 +27,7 @@ impl Tunnels {
     /// Opens the service of a link at a local address. It closes when the reader of `events` has gone.
     pub(crate) async fn connect(
         &self,
-        request: ConnectRequest,
+        request: ConnectOptions,
         events: mpsc::Sender<ConnectEvent>,
     ) -> Result<(), NodeProblem> {
         let link = request.link.parse::<ServiceAddress>()?.to_link(&self.node.config().network);
@@ -35,15 +35,16 @@ impl Tunnels {
         let cannot = |error| explain_no_listener(&at, &error);
         let listener = at.listen().await.map_err(cannot)?;
         let at = listener.endpoint().map_err(cannot)?.to_string();
+        let choices = Choices { allow_weak: request.allow_weak, pause: request.pause.unwrap_or_default() };
         // Tells the user at once if nobody exposes it.
-        self.tunnel(&link, request.allow_weak).await?;
+        self.check_service(&link, choices).await?;
         if let Some(message) = self.node.check_anonymity().await? {
             let _reader_gone = events.send(ConnectEvent::Warning { message }).await;
         }
         let _reader_gone = events.send(ConnectEvent::Listening { at }).await;
         if request.once {
             return tokio::select! {
-                ended = self.forward_first(&link, request.allow_weak, listener) => ended,
+                ended = self.forward_first(&link, choices, listener) => ended,
                 () = events.closed() => Ok(()),
             };
         }
@@ -67,7 +68,7 @@ impl Tunnels {
             let (tunnels, link, events) = (self.clone(), link.clone(), events.clone());
             forwarding.spawn(async move {
                 let _permit = permit;
-                if let Err(problem) = tunnels.forward(&link, request.allow_weak, local).await {
+                if let Err(problem) = tunnels.forward(&link, choices, local).await {
                     // Many connections may fail for one reason, so some reports may be lost.
                     let _full = events.try_send(ConnectEvent::Failed(problem.into()));
                 }
@@ -76,11 +77,11 @@ impl Tunnels {
     }
 
     /// Forwards the first connection to `listener` and no other. Fails if it breaks, because a Unix socket cannot show that.
-    async fn forward_first(&self, link: &ConnectLink, allow_weak: bool, listener: Listener) -> Result<(), NodeProblem> {
+    async fn forward_first(&self, link: &ConnectLink, choices: Choices, listener: Listener) -> Result<(), NodeProblem> {
         let accepted = listener.accept().await;
         drop(listener);
         let local = accepted.map_err(|error| NodeProblem::failed(format!("cannot accept the connection: {error}")))?;
-        self.forward(link, allow_weak, local).await?.map_err(|_| explain_break(StreamState::Open, true))
+        self.forward(link, choices, local).await?.map_err(|_| explain_break(StreamState::Open, true))
     }
 
     /// Forwards a local connection. Fails if the service cannot be reached or breaks the connection. If the local program breaks it,
@@ -88,12 +89,12 @@ impl Tunnels {
     async fn forward(
         &self,
         link: &ConnectLink,
-        allow_weak: bool,
+        choices: Choices,
         local: Box<dyn LocalStream>,
     ) -> Result<io::Result<()>, NodeProblem> {
         let _counted = Counted::new(&self.open.connections);
         local.set_reset_on_close(true);
-        let (tunnel, connection) = self.open_connection(link, allow_weak).await?;
+        let (tunnel, connection) = self.open_connection(link, choices).await?;
         let has_answered = Arc::<AtomicBool>::default();
         let answered = has_answered.clone();
         let local = InspectWriter::new(local, move |_: &[u8]| answered.store(true, Ordering::Relaxed));
@@ -171,8 +172,13 @@ mod tests {
         let tunnels = &node.service.tunnels;
         let link = ConnectLink { network: tunnels.node.config().network.clone(), key: [1; 32], password: [2; 16] };
         let (here, there) = duplex(1024);
-        tunnels.open.for_address(ServiceAddress::from(link.clone()).address).unwrap().lock().await.tunnel =
-            Some(Tunnel::new(here.compat()));
+        tunnels
+            .open
+            .for_address(ServiceAddress::from(link.clone()).address, Choices { allow_weak: true, ..Choices::default() })
+            .unwrap()
+            .lock()
+            .await
+            .tunnel = Some(Tunnel::new(here.compat()));
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (to, rates) = (Endpoint::Tcp(listener.local_addr().unwrap()), tunnels.rates.clone());
@@ -180,7 +186,8 @@ mod tests {
             let (to, rates) = (to.clone(), rates.clone());
             crate::tasks::spawn(async move { forward(connection, to.connect().await?, &rates).await });
         });
-        let request = ConnectRequest { link: link.to_string(), at: "0".into(), allow_weak: true, once: false };
+        let request =
+            ConnectOptions { link: link.to_string(), at: "0".into(), allow_weak: true, once: false, pause: None };
         let (sender, mut events) = mpsc::channel(8);
         let using = async {
             let at = loop {

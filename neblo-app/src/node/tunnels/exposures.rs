@@ -21,7 +21,7 @@ use crate::{
         metadata::Metadata,
     },
     model::{self, ExposeOptions, ListedExposure, Pause, UnexposeRequest},
-    node::{failure, tunnels::Tunnels},
+    node::{failure, pauses::convert_pause, tunnels::Tunnels},
     problem::{Code, NextStep, NodeProblem},
     streams::tunnel::Endpoint,
     tasks,
@@ -35,6 +35,8 @@ const MAX_EXPOSED: usize = 64;
 const LARGER_SUBGROUP_WITHIN: Duration = Duration::from_secs(15);
 /// Services do not expire.
 const NO_EXPIRY: u32 = u32::MAX;
+
+const PAUSES: &str = "it pauses until 4 are online, because a caller could tell that it is yours";
 
 /// An exposed address, as it is saved.
 #[derive(Clone, Serialize, Deserialize)]
@@ -61,11 +63,7 @@ impl Exposure {
     }
 
     fn choose_pause(&self) -> Option<net::Pause> {
-        match self.pause.filter(|_| !self.allow_weak)? {
-            Pause::Never => None,
-            Pause::NewCallers => Some(net::Pause::NewCallers),
-            Pause::AllTraffic => Some(net::Pause::AllTraffic),
-        }
+        convert_pause(self.pause.filter(|_| !self.allow_weak)?)
     }
 
     fn link(&self, network: &str) -> ConnectLink {
@@ -92,6 +90,7 @@ struct Exposed {
     offer: Option<Offer>,
     server: Arc<TunnelServer>,
     set_pause: Box<dyn Fn(Option<net::Pause>) + Send + Sync>,
+    is_paused: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl std::fmt::Debug for Exposed {
@@ -185,9 +184,10 @@ impl Tunnels {
         let listener = Listener::for_exposed_port(handle, &announcement, address).map_err(cannot)?;
         let server = Arc::new(TunnelServer::new(to, self.rates.clone(), handle.clock().clone()));
         let set_pause = Box::new(listener.control_pause());
+        let is_paused = Box::new(listener.observe_pause());
         set_pause(exposure.choose_pause());
         tasks::spawn(server.clone().accept_tunnels(listener));
-        all.insert(exposure.to.clone(), Exposed { exposure, announcement, offer: None, server, set_pause });
+        all.insert(exposure.to.clone(), Exposed { exposure, announcement, offer: None, server, set_pause, is_paused });
         Ok(true)
     }
 
@@ -213,6 +213,22 @@ impl Tunnels {
         self.node.find_cause("expose a service", failure::explain("expose a service", failure))
     }
 
+    /// Tells why a service waits on purpose, and until when.
+    fn explain_wait(&self, exposed: &Exposed) -> Option<String> {
+        if exposed.offer.is_some() {
+            return (exposed.is_paused)().then(|| PAUSES.to_owned());
+        }
+        let end = self.node.describe_return(&exposed.announcement.key(), exposed.exposure.allow_weak);
+        Some(format!(
+            "it returns at a random time {end}, so that it does not appear just as you join; exposing it again ends the wait"
+        ))
+    }
+
+    pub(in crate::node) fn list_waits(&self) -> Vec<String> {
+        let describe = |exposed: &Exposed| Some(format!("{}: {}", exposed.exposure.to, self.explain_wait(exposed)?));
+        self.exposures.lock().values().filter_map(describe).collect()
+    }
+
     /// Lists the exposed addresses.
     pub(crate) fn exposed(&self) -> Vec<model::Exposed> {
         self.list_exposures().into_iter().map(|listed| listed.exposed).collect()
@@ -229,14 +245,21 @@ impl Tunnels {
                 link: link.to_string(),
                 to: exposed.exposure.to.clone(),
                 offered: state == Some(OfferState::Held),
-                reason: match state {
+                reason: self.explain_wait(exposed).or_else(|| match state {
                     Some(OfferState::Failed(failure)) => Some(self.explain_unexposed(&failure).message),
                     _ => exposed.server.refusal(),
-                },
+                }),
                 connections: exposed.server.connections(),
                 warning: None,
             };
-            ListedExposure { exposed, address: ServiceAddress::from(link).address.to_string(), pause, allows_weak }
+            let service = ServiceAddress::from(link);
+            ListedExposure {
+                exposed,
+                address: service.address.to_string(),
+                host: service.to_host_name(),
+                pause,
+                allows_weak,
+            }
         };
         self.exposures.lock().values().map(describe).collect()
     }

@@ -43,6 +43,10 @@ impl Tunnel {
         Self(connection)
     }
 
+    pub(crate) fn connection(&self) -> &net::Connection {
+        &self.0
+    }
+
     /// Returns whether the tunnel works.
     pub fn is_open(&self) -> bool {
         !self.0.is_closed()

@@ -8,7 +8,8 @@ use super::*;
 use crate::{
     frontend::api::{
         ExtendedGetRequest, ExtendedPublishRequest, FileId, GetOptions, GetRequest, PublishOptions, build_router,
-        openapi::generate, routes::REQUEST_HEADER,
+        openapi::generate,
+        routes::{REQUEST_HEADER, build_token_router},
     },
     node::tests::start_node,
 };
@@ -115,4 +116,19 @@ fn the_requests_of_released_programs_have_only_known_fields() {
     let mut get = serde_json::to_value(ExtendedGetRequest { timeout_ms: Some(1), ..get.into() }).unwrap();
     get["folder"] = json!({ "device": 1, "inode": 2, "is_writable": true });
     assert!(read_json::<GetOptions>(get.to_string().as_bytes()).unwrap().folder.unwrap().is_writable);
+}
+
+#[test]
+fn a_request_without_a_known_caller_has_no_rights() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let router = build_token_router(node.service().clone());
+        for (method, path, body) in
+            [("get", "/v1/framework", ""), ("post", "/v1/close", r#"{"id": "1"}"#), ("get", "/v1/status", "")]
+        {
+            let (_, answer) = send(&router, method, path, &Value::Null, body).await;
+            assert_eq!(answer["error"]["reason"], "forbidden", "{path}");
+        }
+    });
 }
