@@ -98,7 +98,7 @@ Examples:
   neblo publish holiday.mp4 --tag year=2026
   neblo browse                         see what your friends share
   neblo search 'holiday type:mp4'
-  neblo get LINK -o videos/            download one of the hits
+  neblo get LINK                       download one of the hits
   neblo expose 8080 --pause            print a link to your port 8080
   neblo visit LINK                     open a friend's web site
   neblo connect LINK 9090 --pause      use any other service of a friend
