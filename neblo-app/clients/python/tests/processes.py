@@ -24,11 +24,11 @@ def start(*command: str | Path, **variables: str) -> Iterator[Popen[str]]:
             process.terminate()
 
 
-async def dial_new(node: neblo.Node, address: str) -> neblo.Connection:
+async def dial_new(node: neblo.Node, address: str, **options: Any) -> neblo.Connection:
     """Dials a listener that has just started. On a busy machine, the caller's catalogue may not have it yet."""
     while True:
         with suppress(neblo.NotFound):
-            return await node.dial(address)
+            return await node.dial(address, **options)
 
 
 class Member:
@@ -50,6 +50,7 @@ class Member:
 
     def start(self) -> None:
         """Starts a member that is off, in a process of its own."""
+        self.kill()
         self._process = Popen([NEBLO, "up", "--json", "--data-dir", self.data_dir], stdout=PIPE)
         assert b"bootstrap" in self._process.stdout.readline()
 
@@ -57,3 +58,16 @@ class Member:
         if self._process:
             with self._process:
                 self._process.kill()
+
+
+@contextmanager
+def run_circle(size: int) -> Iterator[list[Member]]:
+    with start(NEBLO, "demo", "--circle", "--json", "--nodes", str(size)) as demo:
+        members = [Member(member["data_dir"]) for member in json.loads(demo.stdout.readline())["members"]]
+        try:
+            yield members
+        finally:
+            for member in members:
+                member.kill()
+    assert demo.returncode == 0
+    assert not members[0].data_dir.exists()

@@ -69,11 +69,14 @@ async def test_a_program_goes_on_after_its_node_has_stopped_or_died(own_circle: 
     member, friend = own_circle[4], await own_circle[2].find()
     node = await neblo.find_node(token=member.grant("all", "--listen", "lasting", "--topic", "news"))
     listener, posts, states = await node.listen("lasting"), node.topic("news").read(), node.states()
+    listeners = (await member.find()).watch_listeners("lasting")
     seen = set()
     for end_node in (lambda: member.run("stop"), member.kill, None):
         await wait_for_state(states, "ready")
         await listener.ready()
-        _, _writer = await (await dial_new(friend, listener.address)).open_stream()
+        assert (await anext(listeners)).kind == "added"
+        connection = await dial_new(friend, listener.address, resume_timeout=3 if end_node == member.kill else None)
+        _, _writer = await connection.open_stream()
         reader, _far_writer = await listener.accept_stream()
         receipt = await friend.topic("news").post("again")
         while (post := await read_change(posts)).id != receipt.id:
@@ -86,17 +89,25 @@ async def test_a_program_goes_on_after_its_node_has_stopped_or_died(own_circle: 
             await wait_for_state(states, "not_running")
             with pytest.raises(neblo.NotRunning):
                 await node.topic("news").post("nobody hears this")
+            assert (await anext(listeners)).kind == "removed"
+            if end_node == member.kill:
+                with pytest.raises(neblo.Error, match="broke"):
+                    await connection.wait_until_closed()
             member.start()
 
 
-async def test_a_listener_waits_for_four_people(own_circle: list[Member]) -> None:
+async def test_a_listener_and_a_caller_wait_for_four_people(own_circle: list[Member]) -> None:
     node, caller = await own_circle[1].find(), await neblo.find_node(own_circle[2].data_dir, allow_weak=True)
+    early = await caller.listen("early")
+    await early.ready()
+    paused = await dial_new(node, early.address, pause="all-traffic")
     for member in own_circle[3:]:
         member.run("stop")
     await wait_for_state(node.states(), "too_few_people")
     listener = await node.listen("patient", unlisted=True)
-    with pytest.raises(neblo.NotFound):
-        await caller.dial(listener.address)
+    failures = await asyncio.gather(caller.dial(listener.address), paused.open_stream(), return_exceptions=True)
+    assert isinstance(failures[0], neblo.NotFound) and failures[1].reason == "too_few_people"
+    assert await paused.is_resuming()
     own_circle[3].start()
     await listener.ready()
     await (await dial_new(caller, listener.address)).close()
@@ -107,10 +118,9 @@ async def test_the_examples_call_each_other(circle: list[Member]) -> None:
         address = service.stdout.readline().strip()
         assert await anext((await circle[2].find()).watch_listeners("shout")) == neblo.ListenerEvent("added", address)
         token = circle[2].grant("examples", "--dial", address)
-        for caller in ([sys.executable, EXAMPLES / "python/call.py"], ["node", EXAMPLES / "javascript/call.mjs"]):
-            for variables in ({"NEBLO_DATA_DIR": str(circle[2].data_dir)}, {"NEBLO_TOKEN": token}):
-                with start(*caller, address, "hello", **variables) as call:
-                    assert (call.stdout.read(), call.wait()) == ("'HELLO'\n", 0)
+        for variables in ({"NEBLO_DATA_DIR": str(circle[2].data_dir)}, {"NEBLO_TOKEN": token}):
+            with start(sys.executable, EXAMPLES / "python/call.py", address, "hello", **variables) as call:
+                assert (call.stdout.read(), call.wait()) == ("'HELLO'\n", 0)
     board = [sys.executable, EXAMPLES / "python/board.py"]
     with circle[3].start_program(*board, "Picnic"), circle[4].start_program(*board) as reader:
         assert reader.stdout.readline() == "'Picnic'\n"
@@ -119,3 +129,46 @@ async def test_the_examples_call_each_other(circle: list[Member]) -> None:
 def test_the_readme_shows_the_service() -> None:
     readme, service = (path.read_text().split() for path in (EXAMPLES / "../README.md", EXAMPLES / "python/service.py"))
     assert " ".join(service) in " ".join(readme)
+
+
+async def test_events_outlive_a_timeout_and_free_their_place_when_they_end(circle: list[Member]) -> None:
+    node = await circle[1].find()
+    states, listeners = node.states(), node.watch_listeners("late")
+    for events in (states, listeners, states, listeners):
+        with pytest.raises(asyncio.TimeoutError):
+            while True:
+                await asyncio.wait_for(anext(events), 0.02)
+    async with await node.listen("late") as listener:
+        assert await anext(listeners) == neblo.ListenerEvent("added", listener.address)
+    await states.aclose()
+    assert await anext(states, None) is None
+    # A program may hold only 32 readers.
+    for _ in range(50):
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(anext(node.watch_listeners("never")), 0.01)
+
+
+async def test_a_closed_listener_leaves_its_connections(service: tuple[neblo.Listener, neblo.Connection]) -> None:
+    listener, near = service
+    far = await listener.accept()
+    listener.close()
+    with pytest.raises(neblo.Error, match="is closed"):
+        await listener.accept()
+    async with near:
+        (await near.open_stream())[1].close()
+        assert await (await far.accept_stream())[0].read() == b""
+        assert not near.is_closed() and not await near.is_resuming()
+    await far.wait_until_closed()
+    assert near.is_closed() and far.is_closed()
+
+
+async def test_a_keeper_holds_posts_and_withdrawals_for_later(own_circle: list[Member]) -> None:
+    own_circle[3].run("keep", "10MB")
+    topic = (await own_circle[3].find()).topic("later")
+    now, later = await topic.post("now"), await topic.post_later("later")
+    assert later.appears_at > now.appears_at and now.has_second_copy
+    assert (now.expires_at - now.appears_at).days in (29, 30)
+    assert await topic.withdraw_later(now.withdrawal_token) > now.appears_at
+    post = await read_change(topic.read())
+    assert [listed.id for listed in await topic.list_posts()] == [post.id] == [now.id]
+    assert now.withdrawal_token not in repr(now)

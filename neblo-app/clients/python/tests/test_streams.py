@@ -126,3 +126,15 @@ async def test_a_cancelled_accept_loses_no_stream(ends: Ends) -> None:
     await ends[0].close()
     reader, _writer = await ends[1].accept_stream()
     assert await reader.read() == b"kept"
+
+
+async def test_opening_waits_for_a_free_place_and_a_cancelled_close_goes_on(ends: Ends) -> None:
+    streams = [await ends[0].open_stream() for _ in range(256)]
+    with pytest.raises(asyncio.TimeoutError):
+        await asyncio.wait_for(ends[0].open_stream(), 0.2)
+    streams[0][1].reset()
+    await ends[0].open_stream()
+    closing = asyncio.create_task(ends[0].close())
+    await asyncio.sleep(0)
+    closing.cancel()
+    await ends[1].wait_until_closed()

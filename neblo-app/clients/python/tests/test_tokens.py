@@ -3,7 +3,6 @@
 import asyncio
 import json
 import os
-import socket
 import subprocess
 from contextlib import closing
 from http.client import HTTPConnection
@@ -79,7 +78,7 @@ async def test_a_limit_refuses_one_program_and_no_other(circle: list[Member]) ->
     await anext(modest.states())
 
 
-async def test_revoking_ends_streams_and_the_last_token_closes_the_port(circle: list[Member]) -> None:
+async def test_revoking_ends_streams_and_the_port_refuses_the_last_token(circle: list[Member]) -> None:
     token = circle[4].grant("brief", "--listen", "brief")
     listener = await (await neblo.find_node(token=token)).listen("brief")
     await listener.ready()
@@ -94,5 +93,4 @@ async def test_revoking_ends_streams_and_the_last_token_closes_the_port(circle: 
     with pytest.raises(neblo.Forbidden, match="taken back"):
         await listener.accept_stream()
     assert circle[4].run("tokens") == []
-    with pytest.raises(ConnectionRefusedError):
-        socket.create_connection(("127.0.0.1", int(token.split(":")[1])))
+    assert request(token, "GET", "/v1/framework") == 403

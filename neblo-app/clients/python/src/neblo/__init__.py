@@ -7,7 +7,8 @@ from ._connection import Connection
 from ._errors import Error, Forbidden, LimitReached, NodeTooOld, NotFound, NotRunning
 from ._listener import Listener
 from ._node import ListenerEvent, Node, State, find_node
-from ._streams import Reader, Writer
+from ._reader import Reader
+from ._streams import Writer
 from ._topics import CaughtUp, Post, Receipt, Topic, Withdrawn
 
 __all__ = [

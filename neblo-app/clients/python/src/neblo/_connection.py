@@ -4,9 +4,10 @@ import asyncio
 from functools import partial
 
 from ._discovery import Endpoint
-from ._errors import create_error
+from ._errors import create_error, logger
 from ._http import Call, Json, ask
-from ._streams import Reader, StreamGroup, Writer
+from ._reader import Reader
+from ._streams import StreamGroup, Writer
 from ._tasks import PendingCall, spawn
 
 
@@ -20,8 +21,9 @@ class Connection:
         self._endpoint = endpoint
         self._id = connection_id
         self._streams = StreamGroup(endpoint)
-        self._accepting = PendingCall(partial(self._streams.request, "/v1/streams/accept", connection_id))
+        self._accepting = PendingCall(partial(self._streams.request, "accept", connection_id))
         self._closing: asyncio.Task[None] | None = None
+        self._waiting_closers = 0
         self._end = spawn(_wait_for_end(call))
         # The node holds the connection while this call is open.
         self._lease = spawn(asyncio.Event().wait(), owner=self)
@@ -29,7 +31,7 @@ class Connection:
 
     async def open_stream(self) -> tuple[Reader, Writer]:
         """Opens a stream, without a round trip to the other end. It waits while you hold 256 streams."""
-        return await self._streams.request("/v1/streams/open", self._id)
+        return await self._streams.request("open", self._id)
 
     async def accept_stream(self) -> tuple[Reader, Writer]:
         """Waits for the next stream that the other end opens. Cancelling the call loses none."""
@@ -44,20 +46,34 @@ class Connection:
         return bool(await ask(self._endpoint, "/v1/resuming", {"id": self._id}))
 
     async def close(self) -> None:
-        """Closes the connection, and waits until the other end has all bytes that you wrote. Unfinished streams break.
+        """Closes the connection, and waits until the other end has all bytes that you wrote.
 
-        It waits while bytes move, and 30 s more. It raises an `Error` if any may be lost.
+        It waits while bytes move, and 30 s more. It raises an `Error` if any may be lost. Cancelled, it still closes.
+        End your writers first. The reader of an unfinished one gets an error, and the logger `neblo` warns you.
         """
-        await asyncio.shield(self._start_closing())
+        closing = self._start_closing()
+        self._waiting_closers += 1
+        try:
+            await asyncio.wait([closing])
+        finally:
+            self._waiting_closers -= 1
+        closing.result()
 
     async def wait_until_closed(self) -> None:
         """Waits until the connection has ended. It raises an `Error` unless an end has closed it in order."""
-        await asyncio.shield(self._end)
+        await asyncio.wait([self._end])
+        self._end.result()
 
     def _start_closing(self) -> asyncio.Task[None]:
         self._streams.end_writing()
-        self._closing = self._closing or spawn(self._request_close())
+        if not self._closing:
+            self._closing = spawn(self._request_close())
+            self._closing.add_done_callback(self._report_failure)
         return self._closing
+
+    def _report_failure(self, closing: asyncio.Task[None]) -> None:
+        if not (self._waiting_closers or closing.cancelled()) and closing.exception():
+            logger.warning("closing a connection has failed: %s", closing.exception())
 
     async def _request_close(self) -> None:
         try:

@@ -9,8 +9,6 @@ from pathlib import Path
 
 from ._errors import Error
 
-Socket = tuple[asyncio.StreamReader, asyncio.StreamWriter]
-
 # The node counts all calls with this id as those of one program.
 PROGRAM_ID = secrets.token_hex(16)
 
@@ -19,14 +17,15 @@ class SocketEndpoint:
     """The socket in a node's data directory."""
 
     def __init__(self, data_dir: Path) -> None:
-        self._data_dir = data_dir.absolute()
+        self._path = str(data_dir.absolute() / "neblo.sock")
         self.header = ("neblo-program", PROGRAM_ID)
         self.off_message = (
-            f"no NEBLO node runs in {data_dir}: start yours with `neblo up`, or try `neblo demo --circle`"
+            f"no NEBLO node runs in {data_dir}: start yours with `neblo up`, "
+            "found a circle with `neblo new NAME`, or try `neblo demo --circle`"
         )
 
-    async def connect(self) -> Socket:
-        return await asyncio.open_unix_connection(self._data_dir / "neblo.sock")
+    async def connect(self, protocol: asyncio.Protocol) -> None:
+        await asyncio.get_running_loop().create_unix_connection(lambda: protocol, self._path)
 
 
 class PortEndpoint:
@@ -40,8 +39,8 @@ class PortEndpoint:
         self.header = ("authorization", f"Bearer {parts[0]}")
         self.off_message = f"no NEBLO node has port {self._port}: it is off, or all tokens were taken back"
 
-    async def connect(self) -> Socket:
-        return await asyncio.open_connection("127.0.0.1", self._port)
+    async def connect(self, protocol: asyncio.Protocol) -> None:
+        await asyncio.get_running_loop().create_connection(lambda: protocol, "127.0.0.1", self._port)
 
 
 Endpoint = SocketEndpoint | PortEndpoint

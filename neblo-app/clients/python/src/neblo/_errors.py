@@ -1,6 +1,10 @@
 """The failures of calls."""
 
+import logging
 from typing import Any
+
+# Gets the failures that no call can raise.
+logger = logging.getLogger("neblo")
 
 
 class Error(OSError):
@@ -18,7 +22,7 @@ class NotRunning(Error):
 
 
 class NodeTooOld(Error):
-    """The node's release has no calls for programs."""
+    """The node's release lacks this call or option."""
 
     reason = "node_too_old"
 

@@ -5,11 +5,11 @@ import json
 from collections.abc import AsyncGenerator
 from contextlib import closing
 from http import HTTPStatus
-from typing import Any
+from typing import Any, cast
 
 import h11
 
-from ._discovery import Endpoint, Socket
+from ._discovery import Endpoint
 from ._errors import Error, Forbidden, NodeTooOld, NotRunning, decode_error
 
 Json = dict[str, Any]
@@ -21,13 +21,39 @@ MAX_ANSWER = 1 << 20
 STOPPED = "the NEBLO node has stopped"
 
 
-class Call:
+class Call(asyncio.Protocol):
     """One request and its answer."""
 
-    def __init__(self, socket: Socket) -> None:
-        self.reader, self.writer = socket
+    socket: asyncio.Transport
+
+    def __init__(self) -> None:
         self._http = h11.Connection(h11.CLIENT)
         self._body = b""
+        # The parser has bytes that nobody has looked at.
+        self._has_news = asyncio.Event()
+        self._cause_of_end: Exception | None = None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self.socket = cast(asyncio.Transport, transport)
+
+    def data_received(self, data: bytes) -> None:
+        if self._has_news.is_set():
+            self.socket.pause_reading()
+        self._http.receive_data(data)
+        self._has_news.set()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._cause_of_end = exc
+        self._http.receive_data(b"")
+        self._has_news.set()
+
+    def hand_over(self, protocol: asyncio.Protocol) -> None:
+        """Gives the socket to a stream, with all that has come behind the answer's head."""
+        data, has_ended = self._http.trailing_data
+        self.socket.set_protocol(protocol)
+        protocol.data_received(data)
+        if has_ended:
+            protocol.connection_lost(self._cause_of_end)
 
     @classmethod
     async def start(cls, endpoint: Endpoint, path: str, request: Json | None, *, upgrades: bool = False) -> "Call":
@@ -35,7 +61,8 @@ class Call:
         headers = [("host", "127.0.0.1"), ("content-type", "application/json"), endpoint.header]
         if upgrades:
             headers += [("connection", "upgrade"), ("upgrade", "neblo-stream")]
-        call = cls(await _connect(endpoint))
+        call = cls()
+        await _connect(endpoint, call)
         try:
             call._send(path, headers, request)
             await call._check_status()
@@ -45,19 +72,19 @@ class Call:
         return call
 
     def close(self) -> None:
-        self.writer.close()
+        self.socket.close()
 
     async def read_answer(self) -> Any:
         while await self._read_more():
             pass
-        return json.loads(self._body or b"{}")
+        return _parse(self._body or b"{}")
 
     async def read_event(self) -> Json:
         while b"\n" not in self._body:
             if not await self._read_more():
                 raise NotRunning(STOPPED)
         line, self._body = self._body.split(b"\n", 1)
-        event: Json = json.loads(line)
+        event: Json = _parse(line)
         if event["event"] == "error":
             raise decode_error(event)
         return event
@@ -66,14 +93,17 @@ class Call:
         body = b"" if request is None else json.dumps(request).encode()
         method = "GET" if request is None else "POST"
         head = h11.Request(method=method, target=path, headers=[*headers, ("content-length", str(len(body)))])
-        self.writer.write(b"".join(self._http.send(part) or b"" for part in (head, h11.Data(body), h11.EndOfMessage())))
+        if self.socket.is_closing():
+            raise NotRunning(STOPPED) from self._cause_of_end
+        self.socket.write(b"".join(self._http.send(part) or b"" for part in (head, h11.Data(body), h11.EndOfMessage())))
 
     async def _check_status(self) -> None:
         head = await self._receive()
         if not isinstance(head, h11.Response) or head.status_code == HTTPStatus.OK:
             return
         error = (await self.read_answer()).get("error", {"message": f"the node answers {head.status_code}"})
-        if head.status_code == HTTPStatus.NOT_FOUND and "reason" not in error:
+        is_unknown = head.status_code == HTTPStatus.NOT_FOUND or "unknown field" in error["message"]
+        if is_unknown and "reason" not in error:
             raise NodeTooOld("the running NEBLO node is too old for this program: upgrade `neblo`, and restart it")
         raise decode_error(error)
 
@@ -89,24 +119,31 @@ class Call:
     async def _receive(self) -> object:
         try:
             while (part := self._http.next_event()) is h11.NEED_DATA:
-                # The bytes behind the head may belong to a stream.
-                is_head = self._http.their_state is h11.SEND_RESPONSE
-                reading = self.reader.readuntil(b"\r\n\r\n") if is_head else self.reader.read(1 << 16)
-                self._http.receive_data(await reading)
-        except (OSError, EOFError, asyncio.LimitOverrunError, h11.RemoteProtocolError):
-            raise NotRunning(STOPPED) from None
+                self._has_news.clear()
+                if not self.socket.is_closing():
+                    self.socket.resume_reading()
+                await self._has_news.wait()
+        except h11.RemoteProtocolError as error:
+            raise NotRunning(STOPPED) from self._cause_of_end or error
         return part
 
 
-async def _connect(endpoint: Endpoint) -> Socket:
+def _parse(text: bytes) -> Any:
     try:
-        return await endpoint.connect()
-    except (FileNotFoundError, ConnectionRefusedError):
-        raise NotRunning(endpoint.off_message) from None
-    except PermissionError:
-        raise Forbidden("the NEBLO node belongs to another user: ask for a token from `neblo grant`") from None
+        return json.loads(text)
+    except ValueError as error:
+        raise Error(f"cannot understand the node's answer: {error}") from error
+
+
+async def _connect(endpoint: Endpoint, call: Call) -> None:
+    try:
+        await endpoint.connect(call)
+    except (FileNotFoundError, ConnectionRefusedError) as error:
+        raise NotRunning(endpoint.off_message) from error
+    except PermissionError as error:
+        raise Forbidden("the NEBLO node belongs to another user: ask for a token from `neblo grant`") from error
     except OSError as error:
-        raise NotRunning(f"cannot reach the NEBLO node: {error}") from None
+        raise NotRunning(f"cannot reach the NEBLO node: {error}") from error
 
 
 async def ask(endpoint: Endpoint, path: str, request: Json | None) -> Any:

@@ -1,7 +1,6 @@
 """Accepts connections, and listens again after a restart of the node."""
 
 import asyncio
-import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
 from functools import partial
@@ -9,9 +8,10 @@ from typing import NoReturn, TypeVar
 
 from ._connection import Connection, request_connection
 from ._discovery import Endpoint
-from ._errors import Error, NotRunning, create_error
+from ._errors import Error, NotRunning, create_error, logger
 from ._http import RECONNECT_PAUSE, Json, subscribe
-from ._streams import Reader, StreamGroup, Writer
+from ._reader import Reader
+from ._streams import StreamGroup, Writer
 from ._tasks import PendingCall, spawn
 
 T = TypeVar("T")
@@ -24,7 +24,7 @@ class Registration:
 
     def __init__(self, listening: Json) -> None:
         self._listening = listening
-        self._failure: Error | None = None
+        self._failure: Exception | None = None
         self._is_ready_or_failed = asyncio.Event()
 
     async def follow(self, events: Events) -> None:
@@ -32,7 +32,7 @@ class Registration:
             async with aclosing(events):
                 async for event in events:
                     self._handle(event)
-        except Error as error:
+        except Exception as error:
             self.fail(error)
 
     def _handle(self, event: Json | NotRunning) -> None:
@@ -45,7 +45,7 @@ class Registration:
                 raise create_error("ended", "the node has a new identity, so the listener has lost its address")
             self._listening = event
 
-    def fail(self, error: Error) -> None:
+    def fail(self, error: Exception) -> None:
         self._failure = error
         self._is_ready_or_failed.set()
 
@@ -73,7 +73,7 @@ class Listener:
         async def accept(listener_id: str) -> Connection:
             return await request_connection(endpoint, "/v1/accept", {"id": listener_id})
 
-        accept_stream = partial(StreamGroup(endpoint).request, "/v1/streams/accept")
+        accept_stream = partial(StreamGroup(endpoint).request, "accept")
         registration = self._registration = Registration(listening)
         self.address: str = listening["address"]
         self._following = spawn(registration.follow(events), owner=self)
@@ -93,7 +93,10 @@ class Listener:
         return await self._next_stream.wait()
 
     async def serve(self, handler: Handler) -> NoReturn:
-        """Runs `handler` for each stream. Returning from that closes the stream, and an exception resets it."""
+        """Runs `handler` for each stream. Returning from that closes the stream, and an exception resets it.
+
+        The logger `neblo` gets each such exception.
+        """
         handlers: set[asyncio.Task[None]] = set()
         try:
             while True:
@@ -103,6 +106,18 @@ class Listener:
         finally:
             for task in handlers:
                 task.cancel()
+
+    async def serve_protocol(self, create_protocol: Callable[[], asyncio.BaseProtocol]) -> NoReturn:
+        """Gives each stream to a new protocol, as `loop.create_server` does. aiohttp's server is such a factory."""
+        while True:
+            _, writer = await self.accept_stream()
+            try:
+                protocol = create_protocol()
+                writer.transport.set_protocol(protocol)
+                protocol.connection_made(writer.transport)
+            except Exception:
+                writer.reset()
+                logger.exception("a protocol has failed, so its stream is reset")
 
     def close(self) -> None:
         """Refuses new callers. The connections that you have accepted go on."""
@@ -124,7 +139,11 @@ async def start_listener(endpoint: Endpoint, request: Json) -> Listener:
         raise first
     listener = Listener(endpoint, first, events)
     # A task that is cancelled before its first step would not close the events.
-    await asyncio.sleep(0)
+    try:
+        await asyncio.sleep(0)
+    except asyncio.CancelledError:
+        listener.close()
+        raise
     return listener
 
 
@@ -132,7 +151,9 @@ async def _run_handler(handler: Handler, reader: Reader, writer: Writer) -> None
     try:
         async with writer:
             await handler(reader, writer)
-    except (ConnectionResetError, BrokenPipeError):
-        logging.getLogger("neblo").debug("a stream broke", exc_info=True)
-    except Exception:
-        logging.getLogger("neblo").exception("a handler has failed, so its stream is reset")
+    except Exception as error:
+        # Any caller can cause the first kind, so that gets one line.
+        if error.__cause__ and error.__cause__ in (reader._break, writer._frames.failure):
+            logger.warning("a handler has ended early, because %s", error)
+        else:
+            logger.exception("a handler has failed, so its stream is reset")

@@ -10,6 +10,7 @@ from typing import Literal
 from ._connection import Connection, request_connection
 from ._discovery import Endpoint, find_endpoint
 from ._errors import NotRunning
+from ._events import shield_events
 from ._http import Json, ask, subscribe
 from ._listener import Listener, start_listener
 from ._topics import Topic
@@ -50,12 +51,22 @@ class Node:
         self._endpoint = endpoint
         self._allow_weak = allow_weak
 
-    async def dial(self, address: str, *, resume_timeout: float | None = None) -> Connection:
+    async def dial(
+        self,
+        address: str,
+        *,
+        pause: Literal["new-callers", "all-traffic"] | None = None,
+        resume_timeout: float | None = None,
+    ) -> Connection:
         """Opens a connection to a listener's address, or to the link of an exposed port. It waits a minute at most.
 
         A connection that has lost its path waits `resume_timeout` seconds for another one, by default 15 minutes.
+        While fewer than four people are online, `pause` stops its new streams or all its traffic. Without `pause`,
+        only the new streams of a token stop.
         """
         request = {"address": address, **self._write_options(resume_timeout)}
+        if pause:
+            request["pause"] = pause
         return await request_connection(self._endpoint, "/v1/dial", request)
 
     async def listen(
@@ -70,10 +81,12 @@ class Node:
 
         Every member can read the name and dial it, unless it is `unlisted`. While fewer than four people are online,
         a caller could identify the listener. So it takes no new caller then, and `pause` can stop all its traffic.
+        If the circle does not list it yet, members see it appear. Right after your node has joined, that points to you.
         """
         request = {"name": name, "unlisted": unlisted, "pause": pause, **self._write_options(resume_timeout)}
         return await start_listener(self._endpoint, request)
 
+    @shield_events
     async def watch_listeners(self, name: str) -> AsyncGenerator[ListenerEvent, None]:
         """Yields all listeners of a name, and then each change. A listed one may be off.
 
@@ -96,6 +109,7 @@ class Node:
         """Returns the topic with this name. The call sends nothing."""
         return Topic(self._endpoint, name, self._allow_weak)
 
+    @shield_events
     async def states(self) -> AsyncGenerator[State, None]:
         """Yields the node's state now, and then each change."""
         async with aclosing(subscribe(self._endpoint, "/v1/states", {"allow_weak": self._allow_weak})) as events:
@@ -121,6 +135,6 @@ async def find_node(
     endpoint = find_endpoint(data_dir, token)
     try:
         await asyncio.wait_for(ask(endpoint, "/v1/framework", None), GREETING_TIMEOUT)
-    except asyncio.TimeoutError:
-        raise NotRunning("the NEBLO node does not answer: is it suspended?") from None
+    except asyncio.TimeoutError as error:
+        raise NotRunning("the NEBLO node does not answer: is it suspended?") from error
     return Node(endpoint, allow_weak)

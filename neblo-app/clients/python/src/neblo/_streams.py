@@ -1,166 +1,18 @@
-"""One stream of a connection, as a pair of asyncio's streams."""
+"""The writing side of a stream, and the calls that make streams."""
 
 import asyncio
-from contextlib import suppress
-from typing import Any
+from collections.abc import Iterable
+from ssl import SSLContext
+from typing import Any, Literal, cast
 
 from ._discovery import Endpoint
+from ._errors import logger
 from ._http import Call
-from ._tasks import cancel_from_anywhere, spawn
+from ._reader import Reader, ReaderProtocol
+from ._tasks import cancel_from_anywhere
+from ._transport import FrameTransport
 
-# The headers of frames without data. A lower header is the length of the data that follows.
-END = 1 << 24
-ABORT = 2 << 24
-REFUSE = 3 << 24
-MAX_FRAME = 1 << 20
-
-
-class Reader(asyncio.StreamReader):
-    """Reads a stream. If the writer has not finished, it raises `ConnectionResetError` after the last byte."""
-
-    _is_broken = False
-
-    def _feed_break(self) -> None:
-        # `set_exception` would hide the bytes that have arrived.
-        self._is_broken = True
-        self.feed_eof()
-
-    def _check_end(self) -> None:
-        if self._is_broken:
-            raise ConnectionResetError("the stream broke before its end") from None
-
-    def at_eof(self) -> bool:
-        return super().at_eof() and not self._is_broken
-
-    async def read(self, n: int = -1) -> bytes:
-        data = await super().read(n)
-        if n < 0 or (n > 0 and not data):
-            self._check_end()
-        return data
-
-    async def readexactly(self, n: int) -> bytes:
-        try:
-            return await super().readexactly(n)
-        except asyncio.IncompleteReadError:
-            self._check_end()
-            raise
-
-    async def readuntil(self, separator: Any = b"\n") -> bytes:
-        try:
-            return await super().readuntil(separator)
-        except asyncio.IncompleteReadError:
-            self._check_end()
-            raise
-
-
-class FrameTransport(asyncio.Transport):
-    """Puts a stream's bytes into frames on its socket. A socket alone cannot tell an end from a break."""
-
-    def __init__(self, call: Call, reader: Reader) -> None:
-        super().__init__()
-        self._call = call
-        self._reader = reader
-        self._has_room = asyncio.Event()
-        self._has_room.set()
-        self._is_reading = True
-        self._is_closing = False
-        self._is_drain_cancelled = False
-        self.is_writing = True
-        self.has_failed = False
-        reader.set_transport(self)
-        self.task = spawn(self._receive_frames())
-        self.task.add_done_callback(self._release)
-
-    def write(self, data: bytes | bytearray | memoryview) -> None:
-        if self.has_failed or not self.is_writing:
-            raise BrokenPipeError("the stream takes no more bytes")
-        view = memoryview(data).cast("B")
-        for start in range(0, len(view), MAX_FRAME):
-            part = view[start : start + MAX_FRAME]
-            self._call.writer.write(len(part).to_bytes(4, "big") + part)
-
-    async def drain(self) -> None:
-        self._is_drain_cancelled = True
-        # A writer that never has to wait must still let the node's refusal in.
-        await asyncio.sleep(0)
-        if not self.task.done():
-            await self._call.writer.drain()
-        self._is_drain_cancelled = False
-        if self.has_failed:
-            raise BrokenPipeError("the other end takes no more bytes")
-
-    def can_write_eof(self) -> bool:
-        return True
-
-    def write_eof(self) -> None:
-        self.end_writing(END)
-
-    def end_writing(self, header: int) -> None:
-        if self.is_writing:
-            self.is_writing = False
-            self.has_failed |= header == ABORT
-            self._call.writer.write(header.to_bytes(4, "big"))
-            self._close_if_done()
-
-    def is_closing(self) -> bool:
-        return self._is_closing
-
-    def close(self) -> None:
-        self.end_writing(ABORT if self._is_drain_cancelled else END)
-        self._end_reading(ABORT)
-
-    def abort(self) -> None:
-        self.has_failed = True
-        self.is_writing = False
-        self._is_closing = True
-        self.task.cancel()
-
-    def get_write_buffer_size(self) -> int:
-        return self._call.writer.transport.get_write_buffer_size()
-
-    def pause_reading(self) -> None:
-        self._has_room.clear()
-
-    def resume_reading(self) -> None:
-        self._has_room.set()
-
-    def _end_reading(self, header: int) -> None:
-        if self._is_reading:
-            self._is_reading = False
-            if header == END:
-                self._reader.feed_eof()
-            else:
-                self._reader._feed_break()
-            self._has_room.set()
-            self._close_if_done()
-
-    def _close_if_done(self) -> None:
-        """The node closes its side of the socket once it has all bytes."""
-        if not (self._is_reading or self.is_writing or self._is_closing):
-            self._is_closing = True
-            with suppress(OSError):
-                self._call.writer.write_eof()
-
-    async def _receive_frames(self) -> None:
-        socket = self._call.reader
-        while await self._has_room.wait():
-            header = int.from_bytes(await socket.readexactly(4), "big")
-            if header < END:
-                data = await socket.readexactly(header)
-                if self._is_reading:
-                    self._reader.feed_data(data)
-            elif header == REFUSE:
-                self.has_failed = True
-            else:
-                self._end_reading(header)
-
-    def _release(self, task: asyncio.Task[None]) -> None:
-        is_orderly = self._is_closing and not task.cancelled() and isinstance(task.exception(), EOFError)
-        self.has_failed |= not is_orderly or self.get_write_buffer_size() > 0
-        self.is_writing = False
-        self._is_closing = True
-        self._end_reading(ABORT)
-        self._call.writer.transport.abort()
+CLOSED_EARLY = "the connection was closed before `write_eof` or `close` of the writer"
 
 
 class Writer(asyncio.StreamWriter):
@@ -170,23 +22,94 @@ class Writer(asyncio.StreamWriter):
     which resets the stream after an exception. So the other end does not take half a message for a whole one.
     """
 
-    def __init__(self, frames: FrameTransport) -> None:
-        super().__init__(frames, asyncio.Protocol(), None, asyncio.get_running_loop())
+    _protocol: ReaderProtocol
+
+    def __init__(self, frames: FrameTransport, is_accepted: bool) -> None:
+        super().__init__(frames, frames.get_protocol(), None, asyncio.get_running_loop())
         self._frames = frames
+        self._is_accepted = is_accepted
+        self._is_drain_cancelled = False
+        self._is_closed = False
+        # The program has had the stream's failure, or waits for it.
+        self._is_informed = False
+
+    def write(self, data: bytes | bytearray | memoryview) -> None:
+        self._check_failure()
+        if self._is_closed or not self._frames.is_writing:
+            raise BrokenPipeError("this program has ended the stream")
+        super().write(data)
+
+    def writelines(self, data: Iterable[bytes | bytearray | memoryview]) -> None:
+        self.write(b"".join(data))
 
     async def drain(self) -> None:
-        """Waits while the other end does not read. If you cancel that, `close` breaks the stream."""
-        await self._frames.drain()
+        """Waits while the other end does not read.
+
+        If you cancel that, `close` breaks the stream after its last byte. Another `drain` or `write_eof` prevents it.
+        """
+        self._is_drain_cancelled = True
+        # A writer that never has to wait must still let the node's refusal in.
+        await asyncio.sleep(0)
+        await self._protocol.has_room.wait()
+        self._is_drain_cancelled = False
+        self._check_failure()
+
+    async def start_tls(self, sslcontext: SSLContext, *, server_hostname: str | None = None, **timeouts: Any) -> None:
+        """Goes on with TLS, also under uvloop. The end that has accepted the stream is the server."""
+        await self.drain()
+        self._protocol.has_tls = True
+        # uvloop's own call takes only uvloop's transports. That of asyncio works with any loop.
+        loop = cast(asyncio.BaseEventLoop, asyncio.get_running_loop())
+        options = {"server_side": self._is_accepted, "server_hostname": server_hostname, **timeouts}
+        try:
+            transport = await asyncio.BaseEventLoop.start_tls(
+                loop, self.transport, self._protocol, sslcontext, **options
+            )
+        except BaseException as error:
+            self._protocol.is_closed_here = True
+            self._protocol.connection_lost(error if isinstance(error, Exception) else None)
+            raise
+        if transport is None:
+            raise ConnectionResetError("the stream has ended in the handshake") from self._frames.failure
+        self._transport = transport
+        self._protocol.connection_made(transport)
+
+    def close(self) -> None:
+        if self._is_closed:
+            return
+        self._is_closed = self._protocol.is_closed_here = True
+        if self._is_drain_cancelled and self._frames.is_writing:
+            self._frames.break_writing("its writer was closed after a cancelled `drain`")
+            self._frames.close()
+        else:
+            self._frames.task.add_done_callback(self._report_failure)
+            super().close()
+        if self.transport is self._frames:
+            self._protocol.reader._feed_break(ConnectionAbortedError("this program has closed it"))
 
     async def wait_closed(self) -> None:
         """Waits until your node has all bytes. Only `Connection.close` tells that the other end has them."""
-        await asyncio.wait([self._frames.task])
-        if self._frames.has_failed:
-            raise BrokenPipeError("the stream broke before all its bytes were sent")
+        self._is_informed = True
+        try:
+            await asyncio.wait([self._frames.task])
+        except asyncio.CancelledError:
+            self._is_informed = False
+            raise
+        self._check_failure()
 
     def reset(self) -> None:
         """Breaks the stream, so that the other end gets an error. Unsent bytes may be dropped."""
+        self._is_informed = True
         self._frames.abort()
+
+    def _check_failure(self) -> None:
+        if failure := self._frames.failure:
+            self._is_informed = True
+            raise BrokenPipeError(f"the stream broke before all its bytes were sent: {failure}") from failure
+
+    def _report_failure(self, task: asyncio.Task[Any]) -> None:
+        if self._frames.failure and self._frames.has_written and not (self._is_informed or task.cancelled()):
+            logger.warning("the last bytes of a closed stream may be lost: %s", self._frames.failure)
 
     async def __aenter__(self) -> "Writer":
         return self
@@ -204,7 +127,7 @@ class Writer(asyncio.StreamWriter):
 
     def __del__(self) -> None:
         # asyncio would close a forgotten writer, which looks like the end of its message.
-        if self._frames.is_writing:
+        if self._frames.is_writing and not self.is_closing() and self.transport.get_protocol() is self._protocol:
             cancel_from_anywhere(self._frames.task)
 
 
@@ -216,19 +139,19 @@ class StreamGroup:
         self._open: set[FrameTransport] = set()
         self.is_closing = False
 
-    async def request(self, path: str, source_id: str) -> tuple[Reader, Writer]:
-        """Opens or accepts a stream."""
-        call = await Call.start(self._endpoint, path, {"id": source_id}, upgrades=True)
-        reader = Reader()
-        frames = FrameTransport(call, reader)
+    async def request(self, verb: Literal["open", "accept"], source_id: str) -> tuple[Reader, Writer]:
+        call = await Call.start(self._endpoint, f"/v1/streams/{verb}", {"id": source_id}, upgrades=True)
+        protocol = ReaderProtocol()
+        frames = FrameTransport(call.socket, protocol)
+        call.hand_over(frames)
         self._open.add(frames)
         frames.task.add_done_callback(lambda _: self._open.discard(frames))
         if self.is_closing:
-            frames.end_writing(ABORT)
-        return reader, Writer(frames)
+            frames.break_writing(CLOSED_EARLY)
+        return protocol.reader, Writer(frames, is_accepted=verb == "accept")
 
     def end_writing(self) -> None:
         """Tells the node that no stream has further bytes. It waits for that before it closes the connection."""
         self.is_closing = True
         for frames in self._open:
-            frames.end_writing(ABORT)
+            frames.break_writing(CLOSED_EARLY)

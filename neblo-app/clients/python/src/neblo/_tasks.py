@@ -44,7 +44,16 @@ class PendingCall(Generic[T]):
 
     async def wait(self) -> T:
         async with self._turn:
-            task = self._task = self._task or spawn(self._start(), owner=self)
+            while True:
+                task = self._task = self._task or spawn(self._start(), owner=self)
+                if not task.done():
+                    await asyncio.wait([task])
+                self._task = None
+                if not task.cancelled():
+                    return task.result()
+
+    async def cancel(self) -> None:
+        """Ends the call itself, and drops its result."""
+        task, self._task = self._task, None
+        if task and task.cancel():
             await asyncio.wait([task])
-            self._task = None
-            return task.result()

@@ -2,13 +2,14 @@
 
 from base64 import b64decode, b64encode
 from collections.abc import AsyncGenerator
-from contextlib import aclosing
+from contextlib import aclosing, closing
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 
 from ._discovery import Endpoint
 from ._errors import NotRunning
-from ._http import Json, ask, subscribe
+from ._events import shield_events
+from ._http import Call, Json, ask, subscribe
 
 
 @dataclass(frozen=True)
@@ -59,7 +60,8 @@ class Topic:
     async def post(self, payload: bytes | str) -> Receipt:
         """Posts up to 8 KiB, and returns once two computers have the post. It stays for 30 days.
 
-        After a failure, the post may still appear. Call again with the same payload: it does not double.
+        After a failure, the post may still appear. Call again with the same payload, from this process or with
+        the same token: it does not double.
         """
         return await self._send_post(payload, later=False)
 
@@ -76,6 +78,16 @@ class Topic:
         answer = await self._send("/v1/topics/withdraw", withdrawal_token=withdrawal_token, later=True)
         return _to_time(answer["disappears_at"])
 
+    async def list_posts(self) -> list[Post]:
+        """Returns the posts that the node has now. It waits for no other member, so the newest may be missing."""
+        posts = []
+        with closing(await Call.start(self._endpoint, "/v1/topics/list", {"topic": self._name})) as call:
+            while (event := await call.read_event())["event"] != "end":
+                if isinstance(post := _decode_event(event), Post):
+                    posts.append(post)
+        return posts
+
+    @shield_events
     async def read(self, cursor: str | None = None) -> AsyncGenerator[Post | Withdrawn | CaughtUp, None]:
         """Yields what the node has, and then what comes. With the `cursor` of an earlier event, it begins behind that.
 

@@ -1,0 +1,41 @@
+"""Serves an ASGI app, such as one of FastAPI. It needs the packages `uvicorn` and `wsproto`."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, NoReturn
+
+import uvicorn
+
+from ._listener import Listener
+
+__all__ = ["serve"]
+
+# Seconds for the last requests. A caller must not be able to keep the program from ending.
+SHUTDOWN_TIMEOUT = 5
+
+
+async def serve(listener: Listener, app: Callable[..., Any]) -> NoReturn:
+    """Serves HTTP and WebSockets until it is cancelled, and runs the app's lifespan. It opens no port.
+
+    It sends neither `Date` nor `Server`. The app sees no address of a caller, not even one in `X-Forwarded-For`.
+    """
+    config = uvicorn.Config(
+        app,
+        # The package `websockets` puts the time into each refusal.
+        ws="wsproto",
+        date_header=False,
+        server_header=False,
+        proxy_headers=False,
+        access_log=False,
+        log_config=None,
+        timeout_graceful_shutdown=SHUTDOWN_TIMEOUT,
+    )
+    config.load()
+    server = uvicorn.Server(config)
+    server.lifespan = config.lifespan_class(config)
+    await server.startup(sockets=[])
+    shared = {"config": config, "server_state": server.server_state, "app_state": server.lifespan.state}
+    try:
+        await listener.serve_protocol(partial(config.http_protocol_class, **shared))
+    finally:
+        await server.shutdown()
