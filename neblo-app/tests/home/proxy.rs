@@ -78,7 +78,7 @@ pub(crate) fn curl_git_and_ssh_reach_their_services_and_nothing_else() {
         fs::write(net.path("link.txt"), links[1]).unwrap();
         let [by_socks, by_http] = ["5", "connect"].map(|protocol| format!("nc.openbsd -X {protocol} -x {at} %h %p"));
         let data_dir = net.nodes[3].data_dir.display();
-        let as_in_help = format!("{} connect @link.txt - --data-dir {data_dir}", env!("CARGO_BIN_EXE_neblo"));
+        let as_in_help = format!("{} connect @link.txt - --pause=all-traffic --data-dir {data_dir}", env!("CARGO_BIN_EXE_neblo"));
         for (protocol, command) in [("socks", by_socks), ("http", by_http), ("stdio", as_in_help)] {
             let ssh = format!(
                 "ssh -F none -i {} -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o 'ProxyCommand={command}'",

@@ -30,7 +30,7 @@ Examples:
   http_proxy=http://127.0.0.1:1080 wget http://HOST/
 
 ssh needs no proxy:
-  ssh -o ProxyCommand='neblo connect @link.txt -' user@any
+  ssh -o ProxyCommand='neblo connect @link.txt - --pause=all-traffic' user@any
 
 Other users of this machine can see your commands, but not standard input.")]
 pub(super) struct Proxy {
