@@ -78,8 +78,8 @@ impl Proxy {
         env.out.data(&started, |it| format!("proxy: {}\nhost:  {}", it.proxy, it.hosts.join("\nhost:  ")));
         if let Some(host) = started.hosts.first().filter(|_| !env.out.json()) {
             env.out.say(format_args!(
-                "try: curl -x {} http://{host}/\n or: http_proxy={} wget -O- http://{host}/",
-                started.proxy, started.http_proxy
+                "most programs take: http_proxy={}\ntry: curl -x {} http://{host}/",
+                started.http_proxy, started.proxy
             ));
         }
         if ["no_proxy", "NO_PROXY"].into_iter().any(|name| std::env::var(name).is_ok_and(|it| it.contains("localhost")))
