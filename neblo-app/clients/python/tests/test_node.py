@@ -156,7 +156,8 @@ async def test_a_closed_listener_leaves_its_connections(service: tuple[neblo.Lis
         await listener.accept()
     async with near:
         (await near.open_stream())[1].close()
-        assert await (await far.accept_stream())[0].read() == b""
+        reader, _writer = await far.accept_stream()
+        assert await reader.read() == b""
         assert not near.is_closed() and not await near.is_resuming()
     await far.wait_until_closed()
     assert near.is_closed() and far.is_closed()

@@ -239,9 +239,10 @@ class FrameTransport(asyncio.Transport, asyncio.Protocol):
 
     def _abandon(self, _: object) -> None:
         if not self._is_lost.is_set():
+            reason = "its writer was dropped, or the program has ended"
             if self.is_writing or self.get_write_buffer_size():
-                self._warn_of_loss("its writer was dropped, or the program has ended")
-            self.abort()
+                self._warn_of_loss(reason)
+            self._force_close(ConnectionAbortedError(reason))
 
     def _warn_of_loss(self, reason: str) -> None:
         if self.has_written and not self.failure:
