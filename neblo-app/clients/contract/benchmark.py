@@ -1,8 +1,11 @@
 """Measures the three clients in turn. Each calls the same Rust program, through the same two nodes."""
 
+import math
 import sys
 import time
 from argparse import ArgumentParser
+from collections import defaultdict
+from collections.abc import Iterator
 from contextlib import ExitStack
 from statistics import median
 
@@ -14,6 +17,7 @@ parser.add_argument("--runs", type=int, default=7)
 parser.add_argument("--mib", type=int, default=128, help="the size of each transfer")
 parser.add_argument("--requests", type=int, default=200, help="the number of each kind in a run")
 OPTIONS = parser.parse_args()
+BATCH = 5
 STALL_SECONDS = 3
 LEAST_SHARE = 0.5
 MAX_EXTRA_MS = 1
@@ -28,16 +32,21 @@ def measure_rate(sender: Driver, receiver: Driver) -> float:
     return OPTIONS.mib / (time.perf_counter() - began)
 
 
-def measure(near: Driver, far: Driver, address: str) -> dict[str, float]:
-    connect(near, far, address)
-    rates = [measure_rate(far, near), measure_rate(near, far)]
-    far.run("echo")
-    near.run("time_requests", size=1, text="new")
-    times = [median(near.run("time_requests", size=OPTIONS.requests, text=stream)) for stream in ("open", "new")]
-    near.run("end")
-    near.run("close")
-    print(*(f"{figure:.2f}" for figure in rates + times), near.process.args[-1].name, file=sys.stderr)
-    return dict(zip(RATES + TIMES, rates + times, strict=True))
+def measure(callers: dict[str, Driver], far: Driver, address: str) -> Iterator[tuple[str, str, float]]:
+    """Yields each sample of one run, with its client and its title."""
+    for client, near in callers.items():
+        connect(near, far, address)
+        yield client, RATES[0], measure_rate(far, near)
+        yield client, RATES[1], measure_rate(near, far)
+        far.run("echo")
+        near.run("time_requests", size=1, text="new")
+    # The clients take short turns, because the machine's speed varies by more than they differ.
+    for title, stream in zip(TIMES, ("open", "new"), strict=True):
+        for client, near in [*callers.items()] * math.ceil(OPTIONS.requests / BATCH):
+            yield from ((client, title, took) for took in near.run("time_requests", size=BATCH, text=stream))
+    for near in callers.values():
+        near.run("end")
+        near.run("close")
 
 
 def measure_growth(near: Driver, far: Driver, address: str) -> int:
@@ -54,8 +63,12 @@ def main() -> None:
         address = far.run("listen", name="benchmark")
         callers = {client: drivers.enter_context(start_driver(client, circle[2])) for client in CLIENTS}
         growth = {client: measure_growth(near, far, address) for client, near in callers.items()}
-        runs = [{client: measure(near, far, address) for client, near in callers.items()} for _ in range(OPTIONS.runs)]
-    figures = {client: {key: median(run[client][key] for run in runs) for key in RATES + TIMES} for client in CLIENTS}
+        samples = defaultdict(list)
+        for run in range(OPTIONS.runs):
+            print(f"run {run + 1} of {OPTIONS.runs}", file=sys.stderr)
+            for client, title, sample in measure(callers, far, address):
+                samples[client, title].append(sample)
+    figures = {client: {title: median(samples[client, title]) for title in RATES + TIMES} for client in CLIENTS}
     print(*(f"{title:>16}" for title in ("medians", *RATES, *TIMES, "stalled, KiB")))
     for client, own in figures.items():
         print(f"{client:>16}", *(f"{figure:16.2f}" for figure in own.values()), f"{growth[client]:+16}")
