@@ -18,6 +18,7 @@ pub mod positioned;
 #[cfg(feature = "desktop")]
 pub mod process;
 mod refusals;
+pub mod removals;
 #[cfg(feature = "desktop")]
 pub mod rename;
 #[cfg(feature = "desktop")]
@@ -29,6 +30,7 @@ pub mod signals;
 pub mod socket;
 pub mod stdio;
 pub mod terminal;
+pub mod timers;
 pub mod umask;
 #[cfg(windows)]
 mod win32;

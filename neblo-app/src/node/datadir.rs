@@ -9,6 +9,7 @@ use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::Clock;
 use neblo_platform::{
     file_id::{identify, read_own_time},
+    removals::RemovalWatch,
     shell::suggest_taking_back,
 };
 
@@ -27,7 +28,9 @@ use crate::{
 pub(crate) const IDENTITY_FILE: &str = "identity";
 /// Database setting that stores the inode and change time of the identity's file.
 const PLACED: &str = "placed";
-/// Interval at which a node checks that its data directory is there.
+/// Interval at which a node checks its data directory although the system reports removals. It misses those on a network drive.
+const WATCHED_POLL_EVERY: Duration = Duration::from_secs(120);
+/// The same without such reports. It is also the time that a user's command gets to finish deleting.
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// An open data directory. It stays locked until this is dropped.
@@ -69,12 +72,26 @@ impl DataDir {
 
     /// Waits until the user deletes or replaces the directory or its database. A lost lock is renewed.
     pub(crate) async fn wait_until_lost(self: Arc<Self>) {
-        loop {
-            self.clock().sleep(POLL_EVERY).await;
+        let find_loss = || {
             let data = self.clone();
-            let is_kept = move || data.is_held() || data.store.is_in_place() && data.lock.renew();
-            if matches!(tasks::spawn_blocking(is_kept).await, Ok(false)) {
-                return;
+            let is_kept =
+                tasks::spawn_blocking(move || data.is_held() || data.store.is_in_place() && data.lock.renew());
+            async { matches!(is_kept.await, Ok(false)).then_some(()) }
+        };
+        self.check_after_removals(find_loss).await;
+    }
+
+    /// Runs `check` whenever something may have gone from the directory, until it returns a value.
+    pub(crate) async fn check_after_removals<T, F: Future<Output = Option<T>>>(&self, check: impl Fn() -> F) -> T {
+        let clock = self.clock();
+        let watch = clock.is_system().then(|| RemovalWatch::start(self.path()).ok()).flatten();
+        loop {
+            clock.sleep(POLL_EVERY).await;
+            if let Some(found) = check().await {
+                return found;
+            }
+            if let Some(watch) = &watch {
+                let _is_due = clock.timeout(WATCHED_POLL_EVERY, watch.wait()).await;
             }
         }
     }

@@ -97,6 +97,10 @@ impl ServedStreams {
         streams.extend(busy.into_iter().chain(idle));
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.lock().is_empty()
+    }
+
     /// Counts the downloads that receive data.
     pub(super) fn count_busy(&self, now: Instant) -> usize {
         self.lock().iter().filter(|stream| stream.is_busy(now)).count()

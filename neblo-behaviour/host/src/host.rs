@@ -4,12 +4,14 @@
 //! |---|---|
 //! | opens its listeners | `listen`, `bound_listeners` |
 //! | polls its swarm, and keeps a snapshot of it | `task`, `events`, `state` |
+//! | lets its tasks rest | `activity` |
 //! | joins its network | `join` |
 //! | saves the posts of its circle | `posts` |
 //! | waits for its storage | `blocking` |
 //! | stays in reach of its circle | `circle_watch`, `reconnect` |
 //! | frees its storage and ports | `stop` |
 
+mod activity;
 mod blocking;
 mod bound_listeners;
 mod circle_watch;
@@ -40,6 +42,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
+pub use self::activity::ActivityWatch;
 use self::blocking::Blocking;
 use self::bound_listeners::BoundListener;
 pub use self::join::Joined;
@@ -209,6 +212,11 @@ impl Host {
     /// Returns the host's clock. Code that takes its time from here also runs on the virtual clock of a test.
     pub fn clock(&self) -> &Clock {
         &self.0.shared.clock
+    }
+
+    /// Returns a pace for a task that looks at this host again and again. It lets an idle node sleep.
+    pub fn watch_activity(&self) -> ActivityWatch {
+        self.0.shared.watch_activity()
     }
 
     /// Returns random bytes that are good for a secret.

@@ -33,7 +33,7 @@ pub use builder::Builder;
 pub use code::{AddressMessage, JoinCode, RecoveryText};
 pub use error::{DialCause, DialFailure, Error};
 pub use folder::Folder;
-pub use host::{Host, Joined, Peer};
+pub use host::{ActivityWatch, Host, Joined, Peer};
 pub use libp2p;
 pub use neblo_behaviour::{self, Failure, Handle, State, net, topic};
 pub use own_behaviour::OwnBehaviour;

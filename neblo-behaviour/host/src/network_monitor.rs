@@ -1,8 +1,11 @@
 //! Reads the interfaces and routes of this machine, and notices when they change.
 
+mod notices;
+
 use std::cmp::Reverse;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::sync::Arc;
+use std::time::Duration;
 
 use neblo_behaviour::Clock;
 use neblo_behaviour::swarm::address_policy::{Interface, InterfaceAddress, Network, Recheck, Route, choose_pause};
@@ -10,6 +13,10 @@ use netdev::interface::types::InterfaceType;
 use route_manager::RouteManager;
 use tokio::sync::{Notify, watch};
 
+use self::notices::Notices;
+
+/// Time in which the notices of one change arrive. A VPN sets its interface, routes and rules one after the other.
+const NOTICES_WITHIN: Duration = Duration::from_millis(500);
 /// Addresses for documentation. They select the routes to the internet, and nothing is sent to them.
 const FAR_HOSTS: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1))];
@@ -30,14 +37,20 @@ impl Default for NetworkMonitor {
 impl NetworkMonitor {
     /// Reads the network before the node sends anything, and then watches it until the last clone is dropped.
     pub(crate) fn start(bound_interface: Option<String>, clock: Clock) -> Self {
+        let notices = Notices::subscribe();
         let (sender, network) = watch::channel(Arc::new(read_network(bound_interface)));
         let refresh = Arc::new(Notify::new());
-        tokio::spawn(watch_network(sender, refresh.clone(), clock));
+        tokio::spawn(watch_network(sender, notices, refresh.clone(), clock));
         Self { network, refresh }
     }
 
     pub(crate) fn snapshot(&self) -> Arc<Network> {
         self.network.borrow().clone()
+    }
+
+    /// Waits for another snapshot. Returns false if none will come.
+    pub(crate) async fn wait_for_change(&mut self) -> bool {
+        self.network.changed().await.is_ok()
     }
 
     /// Reads the network again soon.
@@ -46,10 +59,27 @@ impl NetworkMonitor {
     }
 }
 
-async fn watch_network(sender: watch::Sender<Arc<Network>>, refresh: Arc<Notify>, clock: Clock) {
+async fn watch_network(
+    sender: watch::Sender<Arc<Network>>,
+    notices: Option<Notices>,
+    refresh: Arc<Notify>,
+    clock: Clock,
+) {
     let mut read_at = clock.now();
+    let mut has_failed = false;
     while !sender.is_closed() {
-        let is_requested = clock.timeout(choose_pause(Recheck::Sources, 0), refresh.notified()).await.is_ok();
+        let is_requested = match notices.as_ref().filter(|_| !has_failed) {
+            Some(notices) => {
+                tokio::select! {
+                    () = notices.wait() => clock.sleep(NOTICES_WITHIN).await,
+                    () = refresh.notified() => {}
+                    () = clock.sleep(choose_pause(Recheck::Unannounced, 0)) => {}
+                    () = sender.closed() => return,
+                }
+                true
+            }
+            None => clock.timeout(choose_pause(Recheck::Sources, 0), refresh.notified()).await.is_ok(),
+        };
         let before = sender.borrow().clone();
         let is_due = clock.elapsed(read_at) >= choose_pause(Recheck::Interfaces, 0) || before.bound_interface.is_some();
         if !is_requested && !is_due && read_sources() == before.sources {
@@ -59,7 +89,9 @@ async fn watch_network(sender: watch::Sender<Arc<Network>>, refresh: Arc<Notify>
         let network = tokio::task::spawn_blocking(move || read_network(bound_interface)).await;
         read_at = clock.now();
         // Every machine has an interface. An empty list is a failure, and must not make the node forget its VPN.
-        if let Some(network) = network.ok().filter(|network| !network.interfaces.is_empty() && *network != *before) {
+        let network = network.ok().filter(|network| !network.interfaces.is_empty());
+        has_failed = network.is_none();
+        if let Some(network) = network.filter(|network| *network != *before) {
             sender.send_replace(Arc::new(network));
         }
     }

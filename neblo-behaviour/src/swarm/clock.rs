@@ -44,6 +44,11 @@ pub trait TimeSource: fmt::Debug + Send + Sync + 'static {
     fn hold(&self) -> Option<Box<dyn Send + Sync>> {
         None
     }
+
+    /// Returns whether it tells the system's time, and only has timers of its own.
+    fn is_system(&self) -> bool {
+        false
+    }
 }
 
 /// A timer of a [`TimeSource`].
@@ -72,9 +77,9 @@ impl Clock {
         Self(Some(Arc::new(source)))
     }
 
-    /// Returns whether this is the system's clock. The timers inside libp2p follow only that one.
+    /// Returns whether it tells the system's time. The timers inside libp2p follow only that.
     pub fn is_system(&self) -> bool {
-        self.0.is_none()
+        self.0.as_ref().is_none_or(|source| source.is_system())
     }
 
     /// Returns the monotonic time.

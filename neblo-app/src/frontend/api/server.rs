@@ -15,8 +15,8 @@ use crate::{
     problem::Problem,
 };
 
-/// Interval at which the server checks that its socket is there.
-const POLL_EVERY: Duration = Duration::from_secs(2);
+/// Pause between two tries to replace a lost socket.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Opens the socket of `data_dir`. The caller holds the directory's lock, so an existing socket is left over from a crash.
 pub fn bind(data_dir: &Path) -> Result<Listener, Problem> {
@@ -83,14 +83,17 @@ async fn serve_socket(data: Arc<DataDir>, mut listener: Listener, router: Router
 
 /// Waits until the socket is gone, and opens another.
 async fn replace_lost(data: &DataDir) -> Listener {
-    loop {
-        data.clock().sleep(POLL_EVERY).await;
-        if matches!(tokio::fs::try_exists(socket_path(data.path())).await, Ok(false))
-            && let Some(listener) = listen_again(data)
-        {
-            return listener;
+    let replace = || async {
+        // A cleaner may have deleted the lock too, which the node renews meanwhile.
+        while matches!(tokio::fs::try_exists(socket_path(data.path())).await, Ok(false)) {
+            if let Some(listener) = listen_again(data) {
+                return Some(listener);
+            }
+            data.clock().sleep(RETRY_PAUSE).await;
         }
-    }
+        None
+    };
+    data.check_after_removals(replace).await
 }
 
 /// Opens another socket, unless there is one or another node uses the data directory.

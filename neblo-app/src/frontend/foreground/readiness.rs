@@ -42,8 +42,13 @@ fn explain_few_people(people: usize) -> Problem {
 pub(super) async fn report_readiness(service: Service, net: Arc<Net>, data: Arc<DataDir>, out: Output) {
     let (mut was_ready, mut has_explained, mut seconds) = (false, false, 0_u64);
     let (mut had_twin, mut warned) = (false, Vec::new());
+    let mut activity = net.host().watch_activity();
     loop {
-        data.clock().sleep(Duration::from_secs(1)).await;
+        if seconds == 0 || seconds > EXPLAIN_PATHS_AFTER {
+            activity.pause(Duration::from_secs(1)).await;
+        } else {
+            data.clock().sleep(Duration::from_secs(1)).await;
+        }
         let status = match service.report_status().await {
             Ok(status) => status,
             Err(problem) if problem.code == Code::NotRunning => return,

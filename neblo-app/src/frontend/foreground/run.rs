@@ -12,7 +12,7 @@ use neblo_platform::{descriptors, process, signals::Signals};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{circle_notices::OPEN_NETWORK, readiness::report_readiness};
+use super::{circle_notices::OPEN_NETWORK, clock::start_clock, readiness::report_readiness};
 use crate::{
     config::{CONFIG_FILE, Config, MIN_CONNECTIONS, Settings},
     frontend::{
@@ -47,7 +47,7 @@ pub(crate) async fn run_with_metrics(
     let mut signals =
         Signals::listen().map_err(|error| Problem::failed(format!("cannot wait for signals: {error}")))?;
     limit_connections(&mut config, out);
-    let data = DataDir::open(data_dir)?;
+    let data = DataDir::open_with_clock(data_dir, start_clock())?;
     let metrics = OptionFuture::from(metrics_port.map(api::metrics::bind)).await.transpose()?;
     let (network, is_closed) = (config.network.clone(), config.secret.is_some());
     let mut node = tokio::select! {

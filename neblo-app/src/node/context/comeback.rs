@@ -145,6 +145,7 @@ impl Context {
         let mut last_day: Option<u32> = saved.map_or(Some(0), |saved| saved.map(|day| day.parse().unwrap_or(0)));
         // Only the wall clock runs while the computer sleeps.
         let (mut polled_at, mut met_at) = (clock.system_time(), clock.system_time());
+        let mut activity = self.net.host().watch_activity();
         loop {
             let has_slept = clock.system_time().duration_since(polled_at).is_ok_and(|pause| pause > AWAY_AFTER);
             let details = if has_slept { None } else { self.handle().details().await.ok() };
@@ -176,7 +177,16 @@ impl Context {
             if now != before {
                 self.attendance.send_replace(now);
             }
-            clock.sleep(if has_slept { WAKE_UP_ALLOWANCE } else { MEMBER_POLL_INTERVAL }).await;
+            if has_slept {
+                clock.sleep(WAKE_UP_ALLOWANCE).await;
+                continue;
+            }
+            // The member list has not changed during a rest.
+            let rested = activity.pause(MEMBER_POLL_INTERVAL).await;
+            if met_at == polled_at {
+                met_at += rested;
+            }
+            polled_at += rested;
         }
     }
 }

@@ -32,6 +32,7 @@ impl Context {
     /// Follows the keepers until the node stops.
     pub(in crate::node) async fn keep_watching_keepers(self: Arc<Self>) {
         let mut changes = self.catalogue.watch();
+        let mut activity = self.net.host().watch_activity();
         loop {
             let listed: BTreeSet<_> = self.catalogue.leases.read().keepers().map(|(keeper, _)| *keeper).collect();
             let mut present = listed.clone();
@@ -45,10 +46,10 @@ impl Context {
             }
             let (is_idle, now) = (listed.is_empty(), Keepers { listed, present });
             self.keepers.send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
-            if !is_idle {
-                self.clock().sleep(LOOK_EVERY).await;
-            } else if changes.changed().await.is_err() {
-                return;
+            tokio::select! {
+                biased;
+                changed = changes.changed() => if changed.is_err() { return },
+                _ = activity.pause(LOOK_EVERY), if !is_idle => {}
             }
         }
     }

@@ -53,6 +53,10 @@ impl Publications {
             }
             let next_check = clock.now() + pause;
             while clock.now() < next_check {
+                if self.executor.select(|slot| slot.record.gone.as_ref().map(|_| ())).is_empty() {
+                    let _is_due = clock.timeout_at(next_check, self.sources.has_lost_source.notified()).await;
+                    continue;
+                }
                 clock.sleep_until(next_check.min(clock.now() + LOOK_EVERY)).await;
                 self.check_returned().await;
             }
@@ -78,7 +82,11 @@ impl Publications {
             tracing::warn!(target: "neblo", %problem, "cannot check a published source");
             Default::default()
         });
+        let is_lost = matches!(finding.state, Some(SourceState::Lost { .. }));
         self.executor.report(row, Event::Checked { edition, finding }).await;
+        if is_lost {
+            self.sources.has_lost_source.notify_one();
+        }
         took
     }
 

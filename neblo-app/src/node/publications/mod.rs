@@ -74,6 +74,7 @@ struct Sources {
     /// Held while a version of the user's path is published, or a publication is deposited.
     paths: PathLocks,
     needs_previews: Notify,
+    has_lost_source: Notify,
 }
 
 impl Publications {

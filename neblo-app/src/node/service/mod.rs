@@ -109,12 +109,13 @@ impl Service {
         let clock = self.node.clock();
         let (mut incoming, mut checks) = (self.node.handle().incoming(), clock.interval(END_IDLE_EVERY));
         loop {
+            let has_streams = !self.served_streams.is_empty() || !self.keeper.served_streams().is_empty();
             tokio::select! {
                 stream = incoming.next() => {
                     let Some(stream) = stream else { return };
                     self.keeper.accept(stream).into_iter().for_each(|stream| self.publications.accept(stream));
                 }
-                _ = checks.tick() => {
+                _ = checks.tick(), if has_streams => {
                     self.served_streams.end_idle(clock.now());
                     self.keeper.served_streams().end_idle(clock.now());
                 }

@@ -32,13 +32,15 @@ pub(crate) struct DialTests {
     clock: Clock,
     /// If not, the client starts no test, and its real timer never wakes the swarm.
     is_enabled: bool,
+    /// When the client last had news, until it has had the time to start their tests. After that, its timer stops.
+    news_at: Option<Instant>,
 }
 
 impl DialTests {
     pub(crate) fn new(clock: Clock, is_enabled: bool) -> Self {
         let config = client::Config::default().with_probe_interval(PROBE_EVERY);
         let client = Inner::new(rand::make_rng(), config);
-        Self { client, connections: BTreeSet::new(), tests: 0, since: clock.now(), clock, is_enabled }
+        Self { client, connections: BTreeSet::new(), tests: 0, since: clock.now(), clock, is_enabled, news_at: None }
     }
 
     /// Starts a new client that tests these addresses. It asks only peers that this node dials from now on.
@@ -69,6 +71,7 @@ impl NetworkBehaviour for DialTests {
         match &event {
             FromSwarm::ConnectionEstablished(new) => _ = self.connections.insert(new.connection_id),
             FromSwarm::ConnectionClosed(closed) if !self.connections.remove(&closed.connection_id) => return,
+            FromSwarm::NewExternalAddrCandidate(_) => self.news_at = Some(self.clock.now()),
             _ => {}
         }
         self.client.on_swarm_event(event);
@@ -76,18 +79,23 @@ impl NetworkBehaviour for DialTests {
 
     fn on_connection_handler_event(&mut self, peer: PeerId, connection: ConnectionId, event: THandlerOutEvent<Self>) {
         if self.connections.contains(&connection) {
+            self.news_at = Some(self.clock.now());
             self.client.on_connection_handler_event(peer, connection, event);
         }
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
-        if !self.is_enabled {
+        if !self.is_enabled || self.news_at.is_none() {
             return Poll::Pending;
         }
         loop {
             match self.client.poll(cx) {
                 // The client waits for the result, so it does not test this address again.
                 Poll::Ready(ToSwarm::NotifyHandler { .. }) if !self.count_test(self.clock.now()) => {}
+                Poll::Pending => {
+                    self.news_at.take_if(|at| self.clock.is_system() && self.clock.elapsed(*at) > 2 * PROBE_EVERY);
+                    return Poll::Pending;
+                }
                 polled => return polled,
             }
         }

@@ -87,6 +87,11 @@ impl HolePunching {
         self.circuits.values().any(|circuit| circuit.is_due(now))
     }
 
+    /// Lists the times of the next tries.
+    pub(crate) fn list_retries(&self) -> impl Iterator<Item = Instant> {
+        self.circuits.values().filter_map(|circuit| circuit.next)
+    }
+
     /// Starts all tries that are due. Others see this node at `addresses`.
     pub(crate) fn punch(&mut self, addresses: &[Multiaddr], now: Instant) {
         for (connection, circuit) in self.circuits.iter_mut().filter(|(_, circuit)| circuit.is_due(now)) {

@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{FutureExt, future::BoxFuture};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
@@ -30,6 +30,8 @@ const STATE: usize = 64 * 1024;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// The same while nothing arrives. The library does not report further data for a paused stream.
 const LOOK_RARELY_EVERY: Duration = Duration::from_millis(500);
+/// Looks in a second that need no second one if all data was read. A probe and its answer take up to four.
+const MAX_SINGLE_LOOKS: u8 = 8;
 
 type NextStream = BoxFuture<'static, Result<(SendStream, RecvStream), ConnectionError>>;
 
@@ -50,6 +52,10 @@ pub(crate) struct QuicMuxer {
     next_look: Option<Sleep>,
     /// Whether that look is one of the rare ones. Any traffic brings it forward.
     looks_rarely: bool,
+    /// The start of the present second, and the looks in it.
+    second: (Instant, u8),
+    /// The receive window and the send window that the library has. Setting one wakes the connection's task.
+    applied: (u64, u64),
     clock: Clock,
     account: Account,
     charge: Charge,
@@ -77,6 +83,8 @@ impl QuicMuxer {
             usage: Usage::default(),
             next_look: None,
             looks_rarely: false,
+            second: (clock.now(), 0),
+            applied: (QUIET_RECEIVE, QUIET_SEND),
             clock,
             account,
             charge,
@@ -118,10 +126,27 @@ impl QuicMuxer {
             }
             let received = self.usage.received;
             self.look(cx)?;
+            if self.count_look() <= MAX_SINGLE_LOOKS && self.is_quiet() {
+                self.next_look = None;
+                break;
+            }
             self.looks_rarely = !is_new && received == self.usage.received;
             self.next_look = Some(self.clock.sleep(if self.looks_rarely { LOOK_RARELY_EVERY } else { LOOK_EVERY }));
         }
         Ok(())
+    }
+
+    /// Counts a look, and returns their number in this second.
+    fn count_look(&mut self) -> u8 {
+        let (began, looks) = self.second;
+        let is_over = self.clock.elapsed(began) >= Duration::from_secs(1);
+        self.second = if is_over { (self.clock.now(), 1) } else { (began, looks.saturating_add(1)) };
+        self.second.1
+    }
+
+    /// Whether only new traffic can change the windows.
+    fn is_quiet(&self) -> bool {
+        !self.traffic.is_new.load(SeqCst) && self.usage.paused == 0 && !self.windows.may_shrink(self.usage)
     }
 
     fn look(&mut self, cx: &Context<'_>) -> io::Result<()> {
@@ -144,8 +169,11 @@ impl QuicMuxer {
         self.charge.set(STATE + self.windows.count_bytes());
         self.account.watch(cx)?;
         self.traffic.may_block.store(self.windows.count_senders(), SeqCst);
-        self.connection.set_receive_window(to_var_int(self.windows.receive));
-        self.connection.set_send_window(self.windows.send);
+        let wanted = (self.windows.receive, self.windows.send);
+        if std::mem::replace(&mut self.applied, wanted) != wanted {
+            self.connection.set_receive_window(to_var_int(self.windows.receive));
+            self.connection.set_send_window(self.windows.send);
+        }
         Ok(())
     }
 

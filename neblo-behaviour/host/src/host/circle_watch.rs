@@ -53,7 +53,13 @@ pub(super) async fn watch_circle(host: Weak<Inner>) {
             tracing::debug!(target: "neblo", %error, "cannot look after the circle");
         }
         let pause = host.clock().sleep(LOOK_EVERY);
+        let mut activity = host.watch_activity();
+        let is_recovering = host.membership().circle.is_some_and(|own| own.addresses_to_try.is_some());
         drop(host);
-        pause.await;
+        if is_recovering {
+            pause.await;
+        } else {
+            activity.pause(LOOK_EVERY).await;
+        }
     }
 }

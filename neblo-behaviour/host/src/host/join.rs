@@ -203,11 +203,10 @@ fn find_refusal(state: State) -> Option<Failure> {
 /// Nodes on the home network or in the DHT may have a ring of their own, and bootstrap peers may have moved.
 async fn name_new_peers(handle: Handle, shared: Arc<Shared>, bootstrap: Vec<Multiaddr>) {
     let clock = &shared.clock;
-    let mut checks = clock.interval(POLL_EVERY);
-    checks.tick().await;
+    let mut activity = shared.watch_activity();
     let (mut named, mut looked_up) = (Vec::new(), clock.now());
     loop {
-        checks.tick().await;
+        activity.pause(POLL_EVERY).await;
         let mut found = shared.lock().list_found();
         if shared.lock().list_peers().next().is_none() && clock.elapsed(looked_up) > LONGEST_PAUSE {
             found.extend(shared.look_up_names(&bootstrap).await);

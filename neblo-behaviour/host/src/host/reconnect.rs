@@ -16,12 +16,15 @@ const SMALL_RING: usize = 8;
 
 /// Runs until the host stops.
 pub(super) async fn keep_reconnecting(host: Weak<Inner>) {
-    let Some(clock) = host.upgrade().map(|host| host.shared.clock.clone()) else { return };
+    let Some(mut activity) = host.upgrade().map(|host| host.shared.watch_activity()) else { return };
+    let clock = activity.clock.clone();
     let mut last_round = clock.now();
-    let mut last_state = None;
+    let mut last_state: Option<(Recheck, _)> = None;
     let mut rounds = 0;
     loop {
-        clock.sleep(choose_pause(Recheck::LostFriends, 0)).await;
+        let awaited = last_state.as_ref().map_or(Recheck::LostFriends, |(recheck, _)| *recheck);
+        let pause = activity.pause(choose_pause(Recheck::LostFriends, 0));
+        let _is_due = clock.timeout_at(last_round + choose_pause(awaited, rounds), pause).await;
         let Some(host) = host.upgrade().map(Host) else { return };
         let recheck = if host.relays().is_empty() { Recheck::LostFriends } else { Recheck::MissingFriends };
         let state = Some((recheck, host.0.shared.monitor.snapshot()));

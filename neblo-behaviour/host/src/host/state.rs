@@ -9,8 +9,10 @@ use neblo_behaviour::Clock;
 use neblo_behaviour::swarm::address::is_loopback;
 use neblo_behaviour::swarm::address_policy::Facts;
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use super::activity::{Activity, ActivityWatch};
 use super::stop::HeldStorage;
 use crate::name_lookup::look_up_names;
 use crate::network_monitor::NetworkMonitor;
@@ -118,6 +120,7 @@ pub(super) struct Shared {
     /// The swarm's task owns it. So a host that has stopped holds no lock on a folder.
     storage: Weak<HeldStorage>,
     pub(super) monitor: NetworkMonitor,
+    pub(super) activity: watch::Sender<Activity>,
     pub(super) clock: Clock,
 }
 
@@ -129,7 +132,12 @@ impl Shared {
         monitor: NetworkMonitor,
         clock: Clock,
     ) -> Self {
-        Self { state: state.into(), saved: saved.into(), storage, monitor, clock }
+        let activity = watch::Sender::new(Activity { changed_at: clock.now(), sleeps: 0 });
+        Self { state: state.into(), saved: saved.into(), storage, monitor, activity, clock }
+    }
+
+    pub(super) fn watch_activity(&self) -> ActivityWatch {
+        ActivityWatch { activity: self.activity.subscribe(), clock: self.clock.clone() }
     }
 
     pub(super) async fn look_up_names(&self, addresses: &[Multiaddr]) -> Vec<Multiaddr> {

@@ -8,12 +8,15 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::FutureExt;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, swarm::SwarmEvent};
 use neblo_behaviour::swarm::address_policy::with_spare_port;
+use neblo_behaviour::swarm::{Event, clock::Sleep};
 use rand::seq::IteratorRandom;
 use tokio::sync::{mpsc, oneshot};
 
+use super::activity::{Activity, LONGEST_REST};
 use super::bound_listeners::BoundListener;
 use super::events::record_event;
 use super::state::Shared;
@@ -23,10 +26,10 @@ use crate::budget::PeerAccounts;
 use crate::reach::AddressManager;
 use crate::swarm::AnySwarm;
 
-/// Interval between checks of the node's reachability. Swarm events trigger further checks.
+/// Interval between checks of the node's reachability, while something has changed lately. Swarm events trigger further checks.
 const POLL_EVERY: Duration = Duration::from_millis(500);
-/// The same over a program's own transport, while no check waits for a time. They would be half the work of an idle node in a test.
-const IDLE_POLL_EVERY: Duration = Duration::from_secs(30);
+/// Longest rest of a node without peers. The behaviour then has no timer that would notice the machine's sleep.
+const LONE_REST: Duration = Duration::from_secs(2);
 /// Bytes of frames for one peer that end the idle time, so that the memory budget learns of them. It is more than an idle node sends.
 const BACKLOG: usize = 16 * 1024;
 /// Most friends to dial for one request. They are drawn again each time.
@@ -63,40 +66,53 @@ pub(super) async fn run_swarm(
 ) {
     let swarm = &mut *swarm;
     let mut timer = shared.clock.sleep(Duration::ZERO);
+    let mut rest = shared.clock.sleep(LONGEST_REST);
     let mut is_idle = false;
-    let mut sleeps = 0;
+    let mut activity = *shared.activity.borrow();
+    let mut published_at = shared.clock.now();
     let mut disconnecting = None;
     loop {
         drop(disconnecting.take_if(|_| swarm.list_connected().is_empty()));
-        tokio::select! {
+        let has_changed = tokio::select! {
             // A random order would keep a seed from repeating a test. The swarm comes last, because it may always have an event.
             biased;
-            Some(request) = requests.recv() => match request {
-                Request::MakeReachable(peers, reply) => reach.make_reachable(swarm, peers, reply),
-                Request::Dial(addresses, _done) => dial_each(swarm, &shared, addresses),
-                Request::DialMembers(mut addresses, _done) => {
-                    let node = swarm.behaviour().neblo.node();
-                    addresses.retain(|address| find_peer(address).is_some_and(|peer| node.admits(peer)));
-                    dial_each(swarm, &shared, addresses);
+            Some(request) = requests.recv() => {
+                let is_routine = matches!(request, Request::DialMembers(..) | Request::RecordLookups(..));
+                match request {
+                    Request::MakeReachable(peers, reply) => reach.make_reachable(swarm, peers, reply),
+                    Request::Dial(addresses, _done) => dial_each(swarm, &shared, addresses),
+                    Request::DialMembers(mut addresses, _done) => {
+                        let node = swarm.behaviour().neblo.node();
+                        addresses.retain(|address| find_peer(address).is_some_and(|peer| node.admits(peer)));
+                        dial_each(swarm, &shared, addresses);
+                    }
+                    Request::RecordLookups(lookups, _done) => reach.record_lookups(lookups),
+                    Request::ClosePorts(reply) => reach.close_ports(reply),
+                    Request::Disconnect(reply) => {
+                        disconnect_all(swarm);
+                        disconnecting = Some(reply);
+                    }
                 }
-                Request::RecordLookups(lookups, _done) => reach.record_lookups(lookups),
-                Request::ClosePorts(reply) => reach.close_ports(reply),
-                Request::Disconnect(reply) => {
-                    disconnect_all(swarm);
-                    disconnecting = Some(reply);
-                }
-            },
-            () = &mut timer => {}
-            event = poll_fn(|cx| poll_swarm(swarm, cx, is_idle)) => if let Some(event) = event {
-                let changes = reach.on_swarm_event(swarm, &event);
-                record_event(&shared, event);
-                if !changes {
-                    continue;
-                }
+                !is_routine
             }
-        }
-        if swarm.behaviour().neblo.count_sleeps() != sleeps {
-            sleeps = swarm.behaviour().neblo.count_sleeps();
+            () = reach.wait_for_news(), if is_idle => true,
+            () = &mut timer, if !is_idle => false,
+            event = poll_fn(|cx| poll_swarm(swarm, cx, is_idle.then_some((&mut rest, activity)))) => match event {
+                Some(event) => {
+                    let concerns_reach = reach.on_swarm_event(swarm, &event);
+                    let has_changed = is_change(&event, concerns_reach);
+                    record_event(&shared, event);
+                    if !concerns_reach && !has_changed {
+                        continue;
+                    }
+                    has_changed
+                }
+                None => false,
+            }
+        };
+        let has_slept = swarm.behaviour().neblo.count_sleeps() != activity.sleeps;
+        if has_slept {
+            activity.sleeps = swarm.behaviour().neblo.count_sleeps();
             // The protocol has closed only its own connections. The router may have closed the forwarded ports meanwhile.
             disconnect_all(swarm);
             reach.ask_again();
@@ -109,21 +125,50 @@ pub(super) async fn run_swarm(
         }
         accounts.update(swarm, reach.list_members());
         record_reach(&shared, &mut reach);
-        is_idle = !uses_sockets && reach.is_idle() && !has_backlog(swarm);
-        timer.reset(if is_idle { IDLE_POLL_EVERY } else { POLL_EVERY });
+
+        let now = shared.clock.now();
+        if has_changed || has_slept {
+            activity.changed_at = now;
+        }
+        if has_changed || has_slept || now >= published_at + LONGEST_REST {
+            published_at = now;
+            shared.activity.send_replace(activity);
+        }
+        is_idle = activity.is_settled(now) && reach.is_idle() && !has_backlog(swarm);
+        if is_idle {
+            let is_alone = uses_sockets && swarm.list_connected().is_empty();
+            let deadlines = reach.find_next_retry(swarm, now).into_iter().chain(is_alone.then(|| now + LONE_REST));
+            rest.reset(deadlines.fold(published_at + LONGEST_REST, Ord::min) - now);
+        } else {
+            timer.reset(POLL_EVERY);
+        }
     }
 }
 
-/// Polls for the next event. Returns `None` if a node that was idle has got a backlog.
+/// Returns whether an event ends the rest of the node's tasks. Dials to absent friends fail all evening, and change nothing.
+fn is_change(event: &SwarmEvent<BehaviourEvent>, concerns_reach: bool) -> bool {
+    match event {
+        SwarmEvent::OutgoingConnectionError { .. } => false,
+        SwarmEvent::Behaviour(BehaviourEvent::Neblo(event)) => !matches!(event, Event::Held(_) | Event::Known { .. }),
+        SwarmEvent::Behaviour(BehaviourEvent::Mdns(_)) => true,
+        _ => concerns_reach,
+    }
+}
+
+/// Polls for the next event. Returns `None` at the end of a rest, also if a backlog or the machine's sleep ends it.
+///
+/// The swarm comes first, so that the behaviour has noticed a sleep before any task looks.
 fn poll_swarm(
     swarm: &mut dyn AnySwarm,
     cx: &mut Context<'_>,
-    is_idle: bool,
+    rest: Option<(&mut Sleep, Activity)>,
 ) -> Poll<Option<SwarmEvent<BehaviourEvent>>> {
-    match swarm.poll_event(cx) {
-        Poll::Pending if is_idle && has_backlog(swarm) => Poll::Ready(None),
-        polled => polled.map(Some),
+    let polled = swarm.poll_event(cx);
+    let Some((timer, before)) = rest.filter(|_| polled.is_pending()) else { return polled.map(Some) };
+    if has_backlog(swarm) || swarm.behaviour().neblo.count_sleeps() != before.sleeps {
+        return Poll::Ready(None);
     }
+    timer.poll_unpin(cx).map(|()| None)
 }
 
 fn has_backlog(swarm: &dyn AnySwarm) -> bool {

@@ -10,15 +10,6 @@ use crate::reachability::{Advice, IpfsState, Reachability, Reached, RouterAnswer
 use crate::router::list_ports;
 
 impl AddressManager {
-    /// Whether nothing here waits for a time. That is so only for a node that needs neither router nor relay.
-    pub(crate) fn is_idle(&self) -> bool {
-        let is_near = |connection: &super::Connection| !connection.is_circuit && connection.network.is_none();
-        let has_relays =
-            !self.reservations.is_empty() || !self.list_relays().is_empty() || self.relay_clients.count() > 0;
-        let is_local = self.router.is_none() && self.meeting.is_none() && self.connections.values().all(is_near);
-        is_local && !has_relays && self.callers.is_empty()
-    }
-
     pub(crate) fn describe(&self) -> Reachability {
         let relays = [self.reservations.list_relays(), self.list_public_relays()].concat();
         let peers = |circuit: bool| {

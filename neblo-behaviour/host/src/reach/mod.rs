@@ -246,6 +246,28 @@ impl AddressManager {
         self.callers.answer(need.relays == 0 || has_reservation, awaits_relay, now);
     }
 
+    /// Whether nothing here waits for an answer.
+    pub(crate) fn is_idle(&self) -> bool {
+        let is_reserving = self.reservations.is_waiting() || self.mesh_reservations.is_waiting();
+        !is_reserving && self.meeting.is_none() && self.learns_since.is_none() && self.callers.is_empty()
+    }
+
+    /// Returns when this node tries a relay or a hole again.
+    pub(crate) fn find_next_retry(&self, swarm: &dyn AnySwarm, now: Instant) -> Option<Instant> {
+        let relays = self.reservations.list_retries().chain(self.mesh_reservations.list_retries());
+        relays.chain(swarm.behaviour().dcutr.inner.list_retries()).filter(|at| *at > now).min()
+    }
+
+    /// Waits until the machine's network or the router's answers change.
+    pub(crate) async fn wait_for_news(&mut self) {
+        let Some(router) = &mut self.router else { return std::future::pending().await };
+        tokio::select! {
+            true = self.monitor.wait_for_change() => {}
+            true = router.wait_for_change() => {}
+            else => std::future::pending().await,
+        }
+    }
+
     /// Takes the latest interfaces and routes, and forgets what held only for the former ones.
     fn read_network(&mut self, swarm: &mut dyn AnySwarm) {
         let network = self.monitor.snapshot();

@@ -121,6 +121,16 @@ impl Reservations {
         self.all.is_empty()
     }
 
+    /// Whether a relay has yet to answer.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.all.iter().any(|reservation| !reservation.granted)
+    }
+
+    /// Lists the ends of the backoffs.
+    pub(super) fn list_retries(&self) -> impl Iterator<Item = Instant> {
+        self.backoffs.values().map(|backoff| backoff.until)
+    }
+
     /// Returns the relays that have granted a reservation.
     pub(super) fn list_relays(&self) -> Vec<PeerId> {
         self.all.iter().filter(|reservation| reservation.granted).map(|reservation| reservation.relay).collect()

@@ -114,7 +114,11 @@ impl Forwarder {
             let request = requests.borrow_and_update().clone();
             let mapping = request.mappings[version];
             let ports = list_ports(&request.listening, mapping.map(|mapping| mapping.host));
-            let tell = |answer| answers.send_modify(|answers| answers[version] = (mapping, answer));
+            let tell = |answer| {
+                let latest = (mapping, answer);
+                answers
+                    .send_if_modified(|answers| std::mem::replace(&mut answers[version], latest) != answers[version]);
+            };
             if asked.0 != mapping || asked.1 != ports {
                 tell(if ports.is_empty() { RouterAnswer::NotAsked } else { RouterAnswer::Awaited });
                 if request.is_bound && !asked.0.is_some_and(is_routed) {

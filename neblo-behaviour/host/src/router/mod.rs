@@ -127,6 +127,11 @@ impl Router {
         Report { v4, v6 }
     }
 
+    /// Waits for another answer. Returns false if none will come.
+    pub(crate) async fn wait_for_change(&mut self) -> bool {
+        self.answers.changed().await.is_ok()
+    }
+
     /// Closes all ports, and then drops `reply`.
     pub(crate) fn close(&mut self, reply: oneshot::Sender<()>) {
         let _has_ended = self.closing.take().map(|closing| closing.send(reply));

@@ -22,6 +22,8 @@ pub enum Recheck {
     LostFriends,
     /// Friends that are missing from a small circle. They may have formed another half of it.
     MissingFriends,
+    /// Interfaces and routes on a system that announces their changes. It may leave one out.
+    Unannounced,
 }
 
 /// Returns the pause before the next look, after so many in a row that have found nothing.
@@ -34,6 +36,7 @@ pub fn choose_pause(recheck: Recheck, failures: u32) -> Duration {
         Recheck::ClosedRouter => (20, 300),
         Recheck::LostFriends => (4, 12),
         Recheck::MissingFriends => (24, 24),
+        Recheck::Unannounced => (300, 300),
     };
     Backoff { first: Duration::from_secs(first), longest: Duration::from_secs(longest) }.after(failures)
 }

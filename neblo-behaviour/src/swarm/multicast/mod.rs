@@ -24,6 +24,7 @@ use super::clock::Clock;
 use super::counters::count;
 use super::shared::Shared;
 use crate::protocol::catalogue_rpc::is_catalogue_news;
+use crate::protocol::context::Time;
 use crate::protocol::interface::Verdict;
 
 /// Largest message: twice the size of an envelope around a sealed 16 KiB record.
@@ -36,6 +37,8 @@ const HEARTBEAT: Duration = Duration::from_millis(700);
 const OUT_OF_REACH: Duration = Duration::from_secs(24 * 3600);
 /// Seconds for which gossipsub drops a repeated message.
 const DUPLICATE_SECONDS: u64 = 60;
+/// Time after the last link to a leader for which gossipsub's heartbeat goes on. Its backoffs and caches are empty by then.
+const HEARTBEAT_LINGER: Duration = Duration::from_secs(300);
 
 struct GateState {
     endpoint: ConnectedPoint,
@@ -58,6 +61,8 @@ pub(crate) struct Multicast {
     requests: Vec<MulticastRequest>,
     /// Whether all leaders get each message, and not only those in the mesh.
     floods: bool,
+    /// When another leader was last linked.
+    linked_at: Option<Time>,
 }
 
 /// A request from the multicast to the behaviour.
@@ -114,6 +119,7 @@ impl Multicast {
             last_message: 0,
             requests: Vec::new(),
             floods,
+            linked_at: None,
         })
     }
 
@@ -268,6 +274,12 @@ impl Multicast {
     }
 
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, shared: &Shared) -> Poll<MulticastRequest> {
+        if !self.leaders.is_empty() {
+            self.linked_at = Some(shared.now());
+        } else if self.linked_at.is_none_or(|at| shared.now().since(at) > HEARTBEAT_LINGER) {
+            // Without polls, its timers stop.
+            return Poll::Pending;
+        }
         while let Poll::Ready(event) = self.inner.poll(cx) {
             match event {
                 ToSwarm::GenerateEvent(gossipsub::Event::Message { propagation_source, message_id, message }) => {

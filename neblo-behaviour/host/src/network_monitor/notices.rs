@@ -1,0 +1,41 @@
+//! The system's notices about changed interfaces, addresses, routes and routing rules. Only Linux announces them all.
+
+#[cfg(target_os = "linux")]
+pub(super) struct Notices(netlink_sys::TokioSocket);
+
+#[cfg(target_os = "linux")]
+impl Notices {
+    /// The groups `RTNLGRP_*` for links, and for the addresses, routes and rules of IPv4 and of IPv6.
+    const GROUPS: [u32; 7] = [1, 5, 7, 8, 9, 11, 19];
+
+    pub(super) fn subscribe() -> Option<Self> {
+        use netlink_sys::AsyncSocket;
+        let mut socket = netlink_sys::TokioSocket::new(netlink_sys::protocols::NETLINK_ROUTE).ok()?;
+        socket.socket_mut().bind_auto().ok()?;
+        for group in Self::GROUPS {
+            socket.socket_mut().add_membership(group).ok()?;
+        }
+        Some(Self(socket))
+    }
+
+    /// Waits for a notice, and discards all that have come. An error counts as one, because it means that some were lost.
+    pub(super) async fn wait(&self) {
+        use netlink_sys::AsyncSocket;
+        let _notice = std::future::poll_fn(|cx| self.0.poll_recv_from_full(cx)).await;
+        while self.0.socket_ref().recv_from_full().is_ok() {}
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) enum Notices {}
+
+#[cfg(not(target_os = "linux"))]
+impl Notices {
+    pub(super) fn subscribe() -> Option<Self> {
+        None
+    }
+
+    pub(super) async fn wait(&self) {
+        match *self {}
+    }
+}
