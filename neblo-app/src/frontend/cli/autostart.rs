@@ -1,6 +1,7 @@
 //! `neblo service`: starts the node with the computer.
 
 mod launchd;
+mod own_command;
 mod startup_folder;
 mod systemd;
 
@@ -353,6 +354,22 @@ mod tests {
     }
 
     #[test]
+    fn edits_stay_on_macos_and_windows_too() {
+        let unit = unit("family", true);
+        let edits = [
+            (launchd::MANAGER, "<true/>", "<false/>", "<string>up</string>", "\n    <string>--verbose</string>"),
+            (startup_folder::MANAGER, "@echo off", "@echo on", "\"up\"", " --verbose"),
+        ];
+        for (Manager { text, update, .. }, ours, theirs, word, option) in edits {
+            let edited = text(&unit).replace(ours, theirs);
+            assert_eq!(update(&edited.replace("/usr/bin", "/old"), &unit), edited);
+            let edited = text(&unit).replace(word, &format!("{word}{option}"));
+            assert!(edited.contains(option));
+            assert_eq!(update(&edited, &unit), edited);
+        }
+    }
+
+    #[test]
     fn each_network_has_a_service_of_its_own() {
         for manager in [systemd::MANAGER, launchd::MANAGER] {
             let file = |unit: &Unit| (manager.file)(Path::new("/home/ann"), unit);
@@ -372,6 +389,7 @@ mod tests {
         assert_eq!(commands, ["bootout gui/501/neblo.node", "enable gui/501/neblo.node", "bootstrap gui/501 /a.plist"]);
     }
 
+    #[cfg(unix)]
     #[test]
     fn a_step_of_launchd_is_tried_again() {
         let dir = tempfile::tempdir().unwrap();

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::own_command::are_own_words;
 use super::{Manager, OnFailure, Step, UNDER_LAUNCHD, Unit};
 
 pub(super) const MANAGER: Manager = Manager {
@@ -10,7 +11,7 @@ pub(super) const MANAGER: Manager = Manager {
     starts_within: Some(Duration::from_secs(30)),
     file,
     text,
-    update: |_, unit| text(unit),
+    update,
     install,
     remove,
     switch,
@@ -24,10 +25,34 @@ fn file(home: &Path, unit: &Unit) -> PathBuf {
     home.join("Library/LaunchAgents").join(label(unit) + ".plist")
 }
 
-fn text(unit: &Unit) -> String {
+fn write_words(unit: &Unit) -> String {
     let program = unit.program.display().to_string();
     let words = [&program].into_iter().chain(&unit.args);
-    let words: String = words.map(|word| format!("    <string>{}</string>\n", escape(word))).collect();
+    words.map(|word| format!("    <string>{}</string>\n", escape(word))).collect()
+}
+
+/// Renews the command, and adds the keys that earlier releases have left out. All that the user has changed stays.
+fn update(before: &str, unit: &Unit) -> String {
+    let renewed =
+        find_own_words(before).map_or_else(|| before.to_owned(), |own| before.replacen(own, &write_words(unit), 1));
+    let latest = text(unit);
+    let mut latest_lines = latest.lines();
+    let is_earlier =
+        !renewed.contains(UNDER_LAUNCHD) && renewed.lines().all(|line| latest_lines.any(|own| own == line));
+    if is_earlier { latest } else { renewed }
+}
+
+/// Finds the lines of the command, if they are as NEBLO writes them.
+fn find_own_words(text: &str) -> Option<&str> {
+    let (_, rest) = text.split_once("<key>ProgramArguments</key>\n  <array>\n")?;
+    let (lines, _) = rest.split_once("  </array>")?;
+    let words: Option<Vec<_>> =
+        lines.lines().map(|line| line.strip_prefix("    <string>")?.strip_suffix("</string>")).collect();
+    are_own_words(&words?).then_some(lines)
+}
+
+fn text(unit: &Unit) -> String {
+    let words = write_words(unit);
     format!(
         "\
 <?xml version=\"1.0\" encoding=\"UTF-8\"?>

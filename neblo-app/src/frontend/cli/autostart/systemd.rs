@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::own_command::is_own_command;
 use super::{Manager, OnFailure, Step, Unit};
 
 pub(super) const MANAGER: Manager =
@@ -47,15 +48,6 @@ fn update(before: &str, unit: &Unit) -> String {
         _ => format!("{line}\n"),
     };
     before.lines().map(update_line).collect()
-}
-
-/// Whether a command has only the quotes and options that NEBLO writes.
-fn is_own_command(command: &str) -> bool {
-    const OPTIONS: [&str; 4] = ["--data-dir", "--network", "--listen", "--lan"];
-    let Some(quoted) = command.strip_prefix('"').and_then(|command| command.strip_suffix('"')) else { return false };
-    let words: Vec<_> = quoted.split("\" \"").collect();
-    let is_own = |word: &&str| !word.contains('"') && (!word.starts_with('-') || OPTIONS.contains(word));
-    words.get(1) == Some(&"up") && words.iter().all(is_own)
 }
 
 /// Quotes a word for `ExecStart`, where `%` and `$` have a meaning too.
