@@ -164,14 +164,21 @@ impl Publications {
     async fn list_times_taken(&self, folder: &Path, files: &[Entry]) -> Result<Vec<(String, i64)>, NodeProblem> {
         let files: Vec<_> = files.iter().filter(|it| may_tell_time(&it.name)).take(MAX_THUMBNAILS).cloned().collect();
         let read = |Entry { name, path, fingerprint, .. }| {
-            let time = find_time_taken(&path)?;
-            (Fingerprint::of(&path.metadata().ok()?) == fingerprint).then_some((name, time))
+            let Some(time) = find_time_taken(&path) else {
+                // A file that cannot be read now may still have a time.
+                let failure = File::open(&path).and_then(|mut file| file.read(&mut [0])).err()?;
+                return Some(Err(explain(failure)));
+            };
+            (Fingerprint::of(&path.metadata().ok()?) == fingerprint).then_some(Ok((name, time)))
         };
         let mut times = Vec::new();
         // A drive that is silent for long counts as gone.
         for some in files.chunks(TIMES_AT_ONCE).map(<[_]>::to_vec) {
-            times
-                .extend(self.node.run_at(folder, move || Ok(Vec::from_iter(some.into_iter().filter_map(read)))).await?);
+            times.extend(
+                self.node
+                    .run_at(folder, move || some.into_iter().filter_map(read).collect::<Result<Vec<_>, _>>())
+                    .await?,
+            );
         }
         Ok(times)
     }
