@@ -61,7 +61,7 @@ build_standard_library() {
     rm -rf "$sysroot/build"
 }
 
-# Checks the program for a target with the compiler and the linter. That links nothing, so it needs no C compiler for the target.
+# Checks the code for a target with the compiler and the linter. That links nothing, so it needs no C compiler for the target.
 lint_for() {
     local target=$1 tool=$target_dir/no-c-compiler
     add_target "$target"
@@ -75,5 +75,5 @@ END
     chmod +x "$tool"
     export "CC_${target//-/_}=$tool" "AR_${target//-/_}=$tool"
 
-    exec cargo clippy --locked --target "$target" --package neblo-app --package neblo-platform --lib --bins -- -D warnings
+    exec cargo clippy --locked --target "$target" --workspace --all-targets --keep-going -- -D warnings
 }

@@ -195,6 +195,7 @@ fn write_whole(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 mod tests {
     use super::*;
     use crate::problem::Code;
+    #[cfg(unix)]
     use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
     #[test]
@@ -207,6 +208,7 @@ mod tests {
         DataDir::open(dir.path()).unwrap();
     }
 
+    #[cfg(unix)]
     #[test]
     fn a_folder_that_belongs_to_root_can_be_taken_back() {
         let dir = tempfile::tempdir().unwrap();
@@ -216,6 +218,7 @@ mod tests {
         assert_eq!(explain(&dir.path().join("none"), &error).hint, None);
     }
 
+    #[cfg(unix)]
     #[test]
     fn identity_and_memory_survive_and_are_private() {
         let dir = tempfile::tempdir().unwrap();
@@ -237,6 +240,7 @@ mod tests {
         assert_eq!((mode("identity"), mode("")), (0o600, 0o700));
     }
 
+    #[cfg(unix)]
     #[test]
     fn a_copied_folder_is_noticed_once() {
         let dir = tempfile::tempdir().unwrap();

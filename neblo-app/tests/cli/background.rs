@@ -78,7 +78,12 @@ fn people_in_two_networks_see_both_and_with_whom_they_share() {
     let shared = publish();
     let line = format!("'{}' publish '{}'", env!("CARGO_BIN_EXE_neblo"), file.display());
     let mut terminal = Command::new("script");
-    terminal.args(["-qec", &line, "/dev/null"]).env("HOME", home.path()).env_remove("XDG_DATA_HOME");
+    if cfg!(target_os = "linux") {
+        terminal.args(["-qec", &line, "/dev/null"]);
+    } else {
+        terminal.args(["-q", "/dev/null", "sh", "-c", &line]);
+    }
+    terminal.env("HOME", home.path()).env_remove("XDG_DATA_HOME");
     let asked = finish(terminal.stdin(Stdio::null()).output().unwrap());
     let networks = run_at(home.path(), &["networks", "--json"]).expect(0).json();
     stop("work");
@@ -91,6 +96,7 @@ fn people_in_two_networks_see_both_and_with_whom_they_share() {
 
 /// The test's own service manager records its orders.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it stands in for systemd")]
 fn a_service_starts_the_node_with_the_computer() {
     let home = tempdir().unwrap();
     let bin = home.path().join("bin");

@@ -1,5 +1,8 @@
 //! Tests the program as users run it: separate processes with real sockets.
+//!
+//! They use signals and Unix sockets. `packaging/windows/test` tests the program for Windows.
 
+#![cfg(unix)]
 #![allow(clippy::disallowed_methods, reason = "processes run in real time")]
 
 mod alone;

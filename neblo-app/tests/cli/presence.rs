@@ -16,9 +16,9 @@ const LISTEN: [&str; 2] = ["--listen", "/ip4/127.0.0.1/tcp/0"];
 #[test]
 fn closing_the_terminal_stops_a_node_properly() {
     let dir = tempdir().unwrap();
-    // The tests themselves may run under `nohup`.
+    // The tests themselves may run under `nohup`. Only GNU's `env` can undo that.
     let mut command = Command::new("env");
-    command.args(["--default-signal=HUP", env!("CARGO_BIN_EXE_neblo")]);
+    command.args(cfg!(target_os = "linux").then_some("--default-signal=HUP")).arg(env!("CARGO_BIN_EXE_neblo"));
     let mut node = Node::start_with(command, dir.path(), &LISTEN, |mut command| command.spawn());
     // Both the system and the shell send this signal.
     node.signal(Signal::HangUp);

@@ -1,8 +1,7 @@
 //! A private Tor network on 127.0.0.1. Its nodes know no other authorities, so they never contact the public network.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::net::TcpListener;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -155,7 +154,8 @@ fn describe_relay(port: u16) -> String {
 
 /// Creates a folder for keys. Tor accepts no other permissions.
 fn create_private(dir: &Path) -> anyhow::Result<()> {
-    Ok(DirBuilder::new().recursive(true).mode(0o700).create(dir)?)
+    fs::create_dir_all(dir)?;
+    Ok(neblo_platform::rights::make_folder_private(dir)?)
 }
 
 /// Creates the keys of an authority, and returns the setting that names it to others.

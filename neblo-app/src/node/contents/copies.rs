@@ -206,6 +206,7 @@ fn failed(path: &Path, error: &io::Error) -> NodeProblem {
 #[cfg(test)]
 mod tests {
     use super::*;
+    #[cfg(unix)]
     use std::os::unix::fs::PermissionsExt;
 
     #[tokio::test]
@@ -215,6 +216,7 @@ mod tests {
         let parts = futures::stream::iter(["some ", "notes"].map(Ok::<_, std::io::Error>));
         let path = copies.save(parts).await.unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"some notes");
+        #[cfg(unix)]
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o077, 0);
         copies.retain(|kept| kept == path).unwrap();
         assert!(path.exists());

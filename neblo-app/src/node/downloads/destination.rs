@@ -188,8 +188,8 @@ pub(super) fn discard(download: &Download) -> Result<(), NodeProblem> {
 
 #[cfg(test)]
 mod tests {
-    use std::fs::Permissions;
-    use std::os::unix::fs::PermissionsExt;
+    #[cfg(unix)]
+    use std::{fs::Permissions, os::unix::fs::PermissionsExt};
 
     use super::*;
     use crate::{node::mount::remove_empty_folders, problem::Code};
@@ -209,6 +209,7 @@ mod tests {
         assert_eq!(choose_destination(&hidden, ".profile", false).unwrap(), Path::new(&hidden));
     }
 
+    #[cfg(unix)]
     #[test]
     fn a_folder_that_cannot_be_written_is_refused_at_once() {
         let dir = tempfile::tempdir().unwrap();

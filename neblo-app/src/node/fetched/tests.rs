@@ -1,3 +1,4 @@
+#[cfg(unix)]
 use std::os::unix::fs::symlink;
 
 use super::*;
@@ -47,6 +48,7 @@ impl Home {
     }
 }
 
+#[cfg(unix)]
 #[test]
 fn downloads_stay_out_of_the_folders_above_them_but_can_be_shared_by_themselves() {
     let home = Home::new();
@@ -76,6 +78,7 @@ fn a_download_stays_out_under_another_name_until_it_moves_to_another_folder() {
     assert_eq!(home.list_shared("papers"), ["own.txt", "public/ann/1.txt"]);
 }
 
+#[cfg(unix)]
 #[test]
 fn of_a_folder_with_own_files_and_behind_a_link_only_the_fetched_files_stay_out() {
     let home = Home::new();
@@ -88,6 +91,7 @@ fn of_a_folder_with_own_files_and_behind_a_link_only_the_fetched_files_stay_out(
     assert_eq!(home.list_shared("club"), ["a.txt", "b.txt"]);
 }
 
+#[cfg(unix)]
 #[test]
 fn kept_copies_and_data_directories_stay_out_even_with_secrets() {
     let home = Home::new();
@@ -100,6 +104,7 @@ fn kept_copies_and_data_directories_stay_out_even_with_secrets() {
     assert_eq!(home.list_shared("documents/node"), ["neblo.sqlite"]);
 }
 
+#[cfg(unix)]
 #[test]
 fn the_record_takes_over_earlier_downloads_once_and_survives_half_a_key() {
     let home = Home::new();

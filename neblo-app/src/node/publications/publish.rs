@@ -571,6 +571,7 @@ mod tests {
     use super::*;
     use crate::node::tests::start_node;
 
+    #[cfg(unix)]
     #[test]
     fn a_link_that_took_the_place_of_the_checked_file_is_not_followed() {
         neblo_testing::run(async |net| {

@@ -203,6 +203,7 @@ mod tests {
         assert!(crate::problem::Problem::from(grown.err().unwrap()).hint.unwrap().contains("neblo publish - --name"));
     }
 
+    #[cfg(unix)]
     #[test]
     fn a_link_to_passwords_is_as_secret_as_they_are() {
         let dir = tempfile::tempdir().unwrap();

@@ -438,6 +438,7 @@ mod tests {
         }
     }
 
+    #[cfg(unix)]
     #[test]
     fn a_source_is_served_as_long_as_its_bytes_are_the_same() {
         for len in [100_000, 3_000_000] {

@@ -139,6 +139,7 @@ async fn a_port_of_this_machine_is_reached_over_either_ip_version() {
     }
 }
 
+#[cfg(unix)]
 #[tokio::test]
 async fn only_loopback_is_listened_at() {
     assert!("0.0.0.0:0".parse::<Endpoint>().unwrap().listen().await.is_err());
@@ -154,6 +155,7 @@ async fn only_loopback_is_listened_at() {
     assert!(!path.exists());
 }
 
+#[cfg(unix)]
 #[tokio::test]
 async fn an_abandoned_socket_is_replaced_and_nothing_else_is() {
     let folder = tempfile::tempdir().unwrap();

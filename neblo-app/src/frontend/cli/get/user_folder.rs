@@ -147,6 +147,7 @@ mod tests {
         assert!(is_there(dir.path(), &root, true).is_err());
     }
 
+    #[cfg(unix)]
     #[test]
     fn a_folder_keeps_the_name_of_the_publisher() {
         let dir = tempfile::tempdir().unwrap();

@@ -235,9 +235,11 @@ mod tests {
         let (one, other) = (dir.path().join("README"), dir.path().join("readme"));
         fs::write(&one, "one").unwrap();
         let twin = Item { alike: Some("README".into()), ..item("readme", "two") };
-        assert_eq!(find_obstacle(&twin, dir.path()), None);
-        // A case-insensitive file system shows one file under both names.
-        fs::hard_link(&one, &other).unwrap();
+        // A case-insensitive file system shows one file under both names. On any other, a link does that.
+        if !other.exists() {
+            assert_eq!(find_obstacle(&twin, dir.path()), None);
+            fs::hard_link(&one, &other).unwrap();
+        }
         assert!(find_obstacle(&twin, dir.path()).unwrap().contains("README"));
         let todo = find_missing(vec![item("README", "one"), twin], &dir.path().join("staging"), dir.path(), false);
         assert_eq!(todo.unwrap().impossible[0].path, "readme");
@@ -330,6 +332,7 @@ mod tests {
         put_in_place(&staging, there, &above, true, false).unwrap();
     }
 
+    #[cfg(unix)]
     #[test]
     fn a_changed_file_is_replaced_only_if_wanted_and_stays_private() {
         use std::os::unix::fs::PermissionsExt;

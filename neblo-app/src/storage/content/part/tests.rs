@@ -82,6 +82,7 @@ fn unsaved_data_counts_as_missing() {
     assert_eq!(part.missing_ranges(), std::slice::from_ref(&(0..100_000)));
 }
 
+#[cfg(unix)]
 #[test]
 fn data_changed_between_two_runs_is_noticed_and_fetched_again() {
     let setup = Setup::new(LEN);
@@ -415,6 +416,7 @@ fn a_download_without_data_leaves_no_files() {
     assert_eq!(PartFile::find_kept(&setup.target(), &setup.content.root(), LEN as u64), 16_384);
 }
 
+#[cfg(unix)]
 #[test]
 fn pipes_and_devices_are_never_replaced() {
     let error = PartFile::open(Path::new("/dev/null"), [1; 32], 5, true).unwrap_err();

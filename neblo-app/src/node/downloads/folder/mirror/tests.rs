@@ -1,5 +1,6 @@
 //! Tests following on the disk, with a publisher that is only a list of files.
 
+#[cfg(unix)]
 use std::os::unix::fs::symlink;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -110,6 +111,7 @@ fn deleted_files_stay_and_moved_ones_move_without_a_download() {
     assert_eq!((told.len(), ben.read()["gone (old)"].as_str()), (1, "4"));
 }
 
+#[cfg(unix)]
 #[test]
 fn what_the_user_has_removed_stays_away_until_its_publisher_changes_it() {
     let mut ben = Follower { empty_folders: vec!["drafts".into()], ..Follower::new() };
@@ -146,6 +148,7 @@ fn what_the_user_has_removed_stays_away_until_its_publisher_changes_it() {
     assert!(["ugly name", "monday/a", "drafts"].iter().all(|it| ben.path(it).exists()));
 }
 
+#[cfg(unix)]
 #[test]
 fn a_link_in_place_of_a_folder_stays_and_waits_for_its_drive() {
     // On Linux, this is another disk than that of the followed folder.
