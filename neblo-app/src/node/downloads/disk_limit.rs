@@ -4,7 +4,7 @@ use std::path::Path;
 
 use futures::{StreamExt, stream};
 
-use super::running::to_id;
+use super::progress::to_id;
 use crate::{
     formats::units::human,
     node::downloads::Downloads,

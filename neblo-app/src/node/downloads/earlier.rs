@@ -4,7 +4,7 @@ use std::path::Path;
 
 use neblo_platform::rename::rename;
 
-use super::{request::DownloadRequest, running::to_id};
+use super::{progress::to_id, request::DownloadRequest};
 use crate::{
     formats::units::human,
     node::downloads::Downloads,

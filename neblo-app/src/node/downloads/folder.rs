@@ -30,8 +30,8 @@ use self::{
     staging::list_files,
 };
 use super::{
-    destination::CHECKING, drives::OpenFolder, fetch::FetchFailure, progress::DownloadProgress, publishers::Publishers,
-    request::DownloadRequest,
+    destination::CHECKING, drives::OpenFolder, fetch_failure::FetchFailure, progress::DownloadProgress,
+    publishers::Publishers, request::DownloadRequest,
 };
 use crate::{
     model::write_warning,

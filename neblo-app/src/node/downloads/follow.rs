@@ -14,9 +14,8 @@ use tokio_util::sync::CancellationToken;
 use super::{
     destination::{View, compare_views},
     get::explain_other_view,
-    progress::{DownloadProgress, watch_download},
+    progress::{DownloadProgress, to_id, watch_download},
     request::TIMEOUT,
-    running::to_id,
 };
 use crate::{
     formats::codes::{follow::FollowLink, link::LinkError},

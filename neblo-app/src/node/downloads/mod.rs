@@ -10,7 +10,7 @@
 //! | follows a link, version after version | `follow` |
 //! | reuses the data of an earlier version | `earlier` |
 //! | runs one | `fetch`, `folder`; `standard_output` sends it to a command |
-//! | chooses the step after a failure | `recovery` |
+//! | explains a failure, and chooses the next step | `fetch_failure`, `recovery` |
 //! | finds its publishers, or waits for them | `publishers`, `lookups`, `away` |
 //! | moves it to a faster path | `moving_stream` |
 //! | waits for its drive | `drives` |
@@ -22,6 +22,7 @@ mod disk_limit;
 mod drives;
 mod earlier;
 mod fetch;
+mod fetch_failure;
 mod folder;
 mod follow;
 mod get;

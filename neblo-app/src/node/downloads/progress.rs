@@ -115,6 +115,11 @@ impl DownloadProgress {
     }
 }
 
+/// Returns the number that users see for a row of the database.
+pub(super) fn to_id(row: i64) -> u64 {
+    u64::try_from(row).unwrap_or_default()
+}
+
 /// Everything already sent to one watcher.
 #[derive(Debug, Default)]
 struct SentEvents {

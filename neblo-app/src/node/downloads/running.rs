@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     destination::check_destination,
     follow::Followers,
-    progress::DownloadProgress,
+    progress::{DownloadProgress, to_id},
     publishers::Turns,
     request::{DownloadRequest, TIMEOUT},
 };
@@ -306,11 +306,6 @@ pub(super) fn describe_start(row: i64, done: u64, total: u64, download: &Downloa
         total,
         reason: None,
     }
-}
-
-/// Returns the number that users see for a row of the database.
-pub(super) fn to_id(row: i64) -> u64 {
-    u64::try_from(row).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    fetch::explain,
+    fetch_failure::explain,
     progress::{DownloadProgress, watch_download},
     request::DownloadRequest,
 };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-use super::{destination::discard, drives::is_elsewhere, request::DownloadRequest, running::to_id};
+use super::{destination::discard, drives::is_elsewhere, progress::to_id, request::DownloadRequest};
 use crate::{
     formats::codes::link::{Inside, Kind, Target},
     model::{ListedTransfer, Transfer, TransferState},

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, watch};
 
-use super::super::{fetch::explain, progress::DownloadProgress, running::describe_start};
+use super::super::{fetch_failure::explain, progress::DownloadProgress, running::describe_start};
 use crate::{
     formats::{
         codes::link::{Inside, Kind, Link, Target, Wanted},

@@ -2,7 +2,7 @@
 
 use std::{path::Path, sync::Arc};
 
-use super::{super::fetch::FetchFailure, Item, disk::make_folder};
+use super::{super::fetch_failure::FetchFailure, Item, disk::make_folder};
 use crate::storage::content::{Sink, open_folder_file};
 
 /// Opens a file in `staging`. `None` if it is complete. Blocks on the disk.

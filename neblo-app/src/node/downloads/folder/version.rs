@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     super::{
-        drives::OpenFolder, fetch::FetchFailure, progress::DownloadProgress, publishers::Publishers,
+        drives::OpenFolder, fetch_failure::FetchFailure, progress::DownloadProgress, publishers::Publishers,
         request::DownloadRequest,
     },
     Item, Missing,

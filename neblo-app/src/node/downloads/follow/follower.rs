@@ -9,9 +9,9 @@ use tokio_util::sync::CancellationToken;
 use super::{
     super::{
         latest::read_seen,
-        progress::DownloadProgress,
+        progress::{DownloadProgress, to_id},
         request::DownloadRequest,
-        running::{STOPPED, to_id},
+        running::STOPPED,
     },
     Follower,
 };

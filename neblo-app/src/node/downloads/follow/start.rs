@@ -10,9 +10,9 @@ use super::{
     super::{
         destination::{check_destination, choose_destination, find_size},
         folder::written::Written,
-        progress::DownloadProgress,
+        progress::{DownloadProgress, to_id},
         request::DownloadRequest,
-        running::{describe_start, to_id},
+        running::describe_start,
     },
     follower::Attempt,
 };

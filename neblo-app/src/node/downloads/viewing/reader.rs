@@ -14,7 +14,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
     super::{
-        fetch::explain, progress::DownloadProgress, publishers::Publishers, request::DownloadRequest,
+        fetch_failure::explain, progress::DownloadProgress, publishers::Publishers, request::DownloadRequest,
         running::describe_start,
     },
     GIVE_UP_AFTER, MAX_READERS, View,
