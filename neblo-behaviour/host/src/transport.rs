@@ -46,7 +46,8 @@ pub(crate) fn build_transport(
         None => build_tcp(SharedPort::new(tcp::Config::default().nodelay(true)), builder)?,
     };
     let windows = QuicWindows::of(&builder.protocol);
-    let mut quic = QuicConfig::new(&builder.identity, windows, builder.clock.clone(), builder.udp_sockets.clone())?;
+    let sockets = builder.udp_sockets.clone().with_clock(&builder.clock);
+    let mut quic = QuicConfig::new(&builder.identity, windows, builder.clock.clone(), sockets)?;
     quic.monitor = builder.monitor.clone();
     let sockets = GuardedTransport::new(join(build_quic(builder, quic), tcp), builder);
     let all = join(sockets.boxed(), circuits);

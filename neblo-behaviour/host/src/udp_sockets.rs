@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use neblo_behaviour::swarm::clock::{Clock, Sleep};
 use noq::udp::{RecvMeta, Transmit};
 use noq::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpSender};
 use parking_lot::Mutex;
@@ -26,6 +27,25 @@ use self::batches::SinglePeerBatches;
 pub(crate) struct UdpSockets {
     users: Arc<Mutex<Vec<Weak<dyn Release>>>>,
     closed: CancellationToken,
+    /// Replaces tokio's timers.
+    clock: Option<Clock>,
+}
+
+#[derive(Debug)]
+struct ClockTimer {
+    clock: Clock,
+    sleep: Sleep,
+}
+
+impl AsyncTimer for ClockTimer {
+    fn reset(mut self: Pin<&mut Self>, at: Instant) {
+        let after = at.saturating_duration_since(self.clock.now());
+        self.sleep.reset(after);
+    }
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        self.sleep.poll_unpin(cx)
+    }
 }
 
 /// Something that keeps a socket open.
@@ -47,6 +67,11 @@ struct Closable<T> {
 }
 
 impl UdpSockets {
+    /// Uses the timers of a program's own clock, if that tells real time. The default clock's would wake a thread for each packet.
+    pub(crate) fn with_clock(self, clock: &Clock) -> Self {
+        Self { clock: (clock.is_system() && *clock != Clock::system()).then(|| clock.clone()), ..self }
+    }
+
     /// Frees all ports now, and ends the tasks.
     pub(crate) fn close(&self) {
         self.closed.cancel();
@@ -65,7 +90,10 @@ impl UdpSockets {
 
 impl Runtime for UdpSockets {
     fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
-        TokioRuntime.new_timer(at)
+        match &self.clock {
+            Some(clock) => Box::pin(ClockTimer { clock: clock.clone(), sleep: clock.sleep_until(at) }),
+            None => TokioRuntime.new_timer(at),
+        }
     }
 
     fn spawn(&self, task: BoxFuture<'static, ()>) {

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Env, data_dir::is_running};
 use crate::{
-    frontend::api::Client,
+    frontend::{api::Client, output::wait_for_message},
     problem::{Code, Problem},
 };
 
@@ -23,7 +23,7 @@ pub(super) const DETACHED: &str = "NEBLO_DETACHED";
 pub(super) const LOG_FILE: &str = "neblo.log";
 /// A log of this size is put aside, in place of the last one. A node writes a few lines a day, so this lasts for years.
 const MAX_LOG: u64 = 1 << 20;
-/// Interval at which a node looks at the size of its log.
+/// Interval at which a node looks at the size of its log, while it writes messages.
 const CHECK_LOG_EVERY: Duration = Duration::from_secs(5);
 /// Time for a node to open its sockets. A slow disk with a large database may need most of it.
 const STARTS_WITHIN: Duration = Duration::from_secs(60);
@@ -98,6 +98,7 @@ async fn wait_for_start(child: &mut Child, data_dir: &Path, log: &Path, begins: 
 /// Keeps the log of a running node short. It never returns.
 pub(super) async fn keep_log_short(data_dir: &Path) -> std::convert::Infallible {
     loop {
+        wait_for_message().await;
         sleep(CHECK_LOG_EVERY).await;
         let path = data_dir.join(LOG_FILE);
         let _is_tried_again = crate::tasks::spawn_blocking(move || limit_log(&path)).await;

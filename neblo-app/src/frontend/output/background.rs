@@ -10,6 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use tokio::sync::Notify;
 
 /// Most bytes that wait. Hours of messages fit, and some seconds of `NEBLO_LOG=debug`.
 const MAX_WAITING: usize = 1 << 20;
@@ -116,6 +117,7 @@ impl Queue {
 
 /// The queue of this process, once it has one.
 static QUEUE: OnceLock<Arc<Queue>> = OnceLock::new();
+static HAS_MESSAGE: Notify = Notify::const_new();
 
 /// Returns the queue. The first call starts its thread.
 fn queue() -> &'static Queue {
@@ -144,6 +146,12 @@ fn write(place: Destination, text: &[u8]) -> io::Result<()> {
 /// Writes a message as soon as the output takes it.
 pub(super) fn push(place: Destination, text: &[u8]) {
     queue().push(place, text);
+    HAS_MESSAGE.notify_one();
+}
+
+/// Waits until there has been a message since the last call.
+pub(crate) async fn wait_for_message() {
+    HAS_MESSAGE.notified().await;
 }
 
 /// Waits until all messages are written. It gives up after a second, because the output may stand still for ever.

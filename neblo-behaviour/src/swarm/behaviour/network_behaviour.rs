@@ -130,6 +130,10 @@ impl NetworkBehaviour for Behaviour {
             let has_deadlines = !self.with_deadlines.is_empty() || self.streams.has_undecided();
             let is_connected = !self.peers.is_empty();
             self.sleep.set_watching(is_connected);
+            if !has_deadlines {
+                // This poll has looked at the clocks, and saves a wakeup.
+                self.timers.skip_check_within(LOOK_EVERY - CHECK_EVERY);
+            }
             let every = has_deadlines.then_some(CHECK_EVERY).or(is_connected.then_some(LOOK_EVERY));
             if self.timers.poll(cx, every).is_pending() {
                 return Poll::Pending;

@@ -108,6 +108,12 @@ impl Timers {
         self.check_at.take_if(|at| *at <= now).is_some()
     }
 
+    /// Skips the next check if it would come within this time.
+    pub(super) fn skip_check_within(&mut self, time: Duration) {
+        let now = self.now();
+        self.check_at.take_if(|at| *at <= now + time);
+    }
+
     /// Ready when a timer has expired or a check of the deadlines is due. `check_every` is its interval.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>, check_every: Option<Duration>) -> Poll<()> {
         let now = self.now();
