@@ -323,8 +323,8 @@ async fn receive(
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
-    use std::os::fd::AsRawFd;
+    #[cfg(unix)]
+    use std::{io::Write, os::fd::AsRawFd};
 
     use super::*;
 
@@ -342,6 +342,7 @@ mod tests {
         assert_eq!(read_service(&format!("{named}.old")).unwrap_err().code, Code::Usage);
     }
 
+    #[cfg(unix)]
     #[test]
     fn a_link_may_come_from_a_pipe_before_or_after_the_port() {
         let expected = ConnectLink { network: "home".into(), key: [3; 32], password: [7; 16] };
