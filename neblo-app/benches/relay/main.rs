@@ -27,6 +27,7 @@
 //!
 //! `connection` in place of `tor` compares a connection of the library with a raw stream, and fails below 0.9 of its speed.
 //! `answers --released PROGRAM` times small requests beside large transfers on home lines. `full-circle` runs 150 members.
+//! `crowd` and `idle` compare a new album and an idle node with Debian's `syncthing`.
 //! `programs` compares a client of the node's API with an embedded node.
 //!
 //! The benchmark fails if the bytes differ or NEBLO reaches less than 0.6 of the chain's speed without delay. It also
@@ -139,6 +140,12 @@ enum Role {
     /// Time small requests beside large transfers on home lines, in turns with an earlier release
     #[cfg(target_os = "linux")]
     Answers(network::answers::Options),
+    /// Time a new album's way to five friends, with and without a keeper, and with Syncthing
+    #[cfg(target_os = "linux")]
+    Crowd(network::crowd::Options),
+    /// Count the wakeups and the processor time of idle nodes, beside Syncthing
+    #[cfg(target_os = "linux")]
+    Idle(network::idle::Options),
     /// Run a circle of 150 members, and measure its leader
     #[cfg(target_os = "linux")]
     FullCircle,
@@ -160,6 +167,10 @@ fn main() -> anyhow::Result<()> {
         Some(Role::Connection(options)) => runtime.block_on(connection::run(&options)),
         #[cfg(target_os = "linux")]
         Some(Role::Answers(options)) => runtime.block_on(network::answers::run(&options)),
+        #[cfg(target_os = "linux")]
+        Some(Role::Crowd(options)) => runtime.block_on(network::crowd::run(&options)),
+        #[cfg(target_os = "linux")]
+        Some(Role::Idle(options)) => runtime.block_on(network::idle::run(&options)),
         #[cfg(target_os = "linux")]
         Some(Role::FullCircle) => runtime.block_on(network::full_circle::run()),
         #[cfg(target_os = "linux")]

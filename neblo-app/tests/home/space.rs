@@ -52,7 +52,12 @@ impl Space {
     }
 
     /// Limits what a device sends. Packets wait in its queue for that long at most.
-    pub(crate) fn limit_rate(&self, device: &str, megabits: u8, queue: Duration) -> Result<(), String> {
+    pub(crate) fn limit_rate(
+        &self,
+        device: &str,
+        megabits: impl std::fmt::Display,
+        queue: Duration,
+    ) -> Result<(), String> {
         let limit = format!("tbf rate {megabits}mbit burst 16kb latency {}ms", queue.as_millis());
         self.feed("tc", &["-batch", "-"], format!("qdisc add dev {device} root {limit}\n")).map(drop)
     }

@@ -1,6 +1,5 @@
 //! Times small requests to an exposed port, alone and beside large transfers, in circles on home lines.
 
-mod circle;
 mod service;
 
 use std::collections::BTreeMap;
@@ -9,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-use self::circle::Circle;
 use self::service::{Caller, Direction, Service};
+use super::circle::Circle;
 use super::homes::describe_faults;
 
 /// Time for a transfer to reach its speed.

@@ -39,12 +39,13 @@ pub(super) struct Internet {
 
 impl Internet {
     /// Connects a host for each of these uploads in Mbit/s.
-    pub(super) fn connect(uploads: &[u8], faults: Faults) -> anyhow::Result<(Self, Vec<Host>)> {
+    pub(super) fn connect(uploads: &[impl Copy + Into<f64>], faults: Faults) -> anyhow::Result<(Self, Vec<Host>)> {
         let internet =
             Space::new().map_err(|why| anyhow!("home lines need root, unshare, setpriv, nsenter, ip and tc: {why}"))?;
         internet.set_links(&["link add internet type bridge", "link set internet up"]).map_err(|why| anyhow!(why))?;
-        let hosts =
-            (1..).zip(uploads.iter().copied()).map(|(number, line)| Host::connect(&internet, number, line, faults));
+        let hosts = (1..)
+            .zip(uploads.iter().copied())
+            .map(|(number, line)| Host::connect(&internet, number, line.into(), faults));
         let hosts = hosts.collect::<Result<Vec<_>, _>>().map_err(|why| anyhow!(why))?;
         Ok((Self { _space: internet }, hosts))
     }
@@ -58,7 +59,7 @@ pub(super) struct Host {
 
 impl Host {
     /// Connects a host to the bridge. Each has a /24 of its own, because NEBLO limits the members from one network.
-    fn connect(internet: &Space, number: u8, line: u8, faults: Faults) -> Result<Self, String> {
+    fn connect(internet: &Space, number: u8, line: f64, faults: Faults) -> Result<Self, String> {
         let (space, address, plug) = (Space::new()?, Ipv4Addr::new(198, 18, number, 2), format!("host{number}"));
         Wire::lay([(internet, &plug), (&space, "wan")], faults)?;
         internet.set_links(&[format!("link set {plug} master internet up")])?;
@@ -85,10 +86,18 @@ impl Host {
 
     /// Returns the bytes of all packets on its line, in both directions.
     pub(super) fn count_traffic(&self) -> anyhow::Result<u64> {
+        Ok(self.read_counters()?.iter().sum())
+    }
+
+    pub(super) fn count_sent(&self) -> anyhow::Result<u64> {
+        self.read_counters()?.pop().context("no counter")
+    }
+
+    fn read_counters(&self) -> anyhow::Result<Vec<u64>> {
         let devices = std::fs::read_to_string(format!("/proc/{}/net/dev", self.space.process_id()))?;
         let counters = devices.lines().find_map(|line| line.trim().strip_prefix("wan:")).context("no line")?;
         // Each direction has eight counters, and the first is its bytes.
-        counters.split_whitespace().step_by(8).map(|bytes| Ok(bytes.parse::<u64>()?)).sum()
+        counters.split_whitespace().step_by(8).map(|bytes| Ok(bytes.parse::<u64>()?)).collect()
     }
 }
 

@@ -68,7 +68,7 @@ const FIGURES: [&str; 6] = [
     "direct, a small request in ms",
 ];
 
-fn find_median(values: &mut [f64]) -> f64 {
+pub(super) fn find_median(values: &mut [f64]) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]
 }

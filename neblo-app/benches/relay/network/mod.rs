@@ -2,17 +2,25 @@
 
 #[cfg(target_os = "linux")]
 pub(crate) mod answers;
+#[cfg(target_os = "linux")]
+mod circle;
+#[cfg(target_os = "linux")]
+pub(crate) mod crowd;
 mod folder;
 #[cfg(target_os = "linux")]
 pub(crate) mod full_circle;
 #[cfg(target_os = "linux")]
 mod homes;
 #[cfg(target_os = "linux")]
+pub(crate) mod idle;
+#[cfg(target_os = "linux")]
 pub(crate) mod lines;
 mod node;
 mod pair;
 #[cfg(target_os = "linux")]
 pub(crate) mod programs;
+#[cfg(target_os = "linux")]
+mod syncthing;
 mod transfer;
 mod tunnel;
 

@@ -12,12 +12,12 @@ use crate::network::node::Node;
 /// Time for the members to measure their lines, and to move their paths to the fast ones.
 const SETTLING: Duration = Duration::from_secs(20);
 /// Kilobytes that a line carries in each megabit, without the headers of packets.
-const PAYLOAD_PER_MEGABIT: u32 = 117;
+const PAYLOAD_PER_MEGABIT: f64 = 117.0;
 
 pub(super) struct Circle {
     pub(super) nodes: Vec<Node>,
     pub(super) hosts: Vec<Host>,
-    uploads: Vec<u8>,
+    uploads: Vec<f64>,
     _internet: Internet,
     _dir: TempDir,
 }
@@ -25,7 +25,7 @@ pub(super) struct Circle {
 impl Circle {
     pub(super) async fn start(
         program: &Path,
-        uploads: &[u8],
+        uploads: &[impl Copy + Into<f64>],
         faults: Faults,
         known_lines: bool,
     ) -> anyhow::Result<Self> {
@@ -34,7 +34,7 @@ impl Circle {
         for (number, host) in hosts.iter().enumerate() {
             let data_dir = dir.path().join(format!("node-{number}"));
             if known_lines {
-                let rate = u32::from(uploads[number]) * PAYLOAD_PER_MEGABIT;
+                let rate = uploads[number].into() * PAYLOAD_PER_MEGABIT;
                 std::fs::create_dir(&data_dir)?;
                 std::fs::write(data_dir.join("neblo.toml"), format!("[limits]\nrelayed_rate = \"{rate} kB/s\"\n"))?;
             }
@@ -57,7 +57,13 @@ impl Circle {
         }
         wait_until_ready(&nodes).await?;
         tokio::time::sleep(SETTLING).await;
-        Ok(Self { nodes, hosts, uploads: uploads.into(), _internet: internet, _dir: dir })
+        Ok(Self {
+            nodes,
+            hosts,
+            uploads: uploads.iter().map(|line| (*line).into()).collect(),
+            _internet: internet,
+            _dir: dir,
+        })
     }
 
     /// Returns the bytes of all packets that the members have sent and received.
@@ -74,7 +80,7 @@ impl Circle {
         let relayed = self.count_relayed().await?;
         let find_limit = |member: usize| {
             let passes = ((relayed[member] - before[member]) as f64 / moved).round() + f64::from(member == sender);
-            f64::from(self.uploads[member]) / passes
+            self.uploads[member] / passes
         };
         Ok((0..self.nodes.len()).map(find_limit).fold(f64::INFINITY, f64::min))
     }
