@@ -6,6 +6,7 @@
 //! | publishes files, and serves them | `publications` |
 //! | downloads | `downloads` |
 //! | keeps copies for others | `keeper` |
+//! | chooses the source for both | `steering` |
 //! | searches, and answers searches as a leader | `search` |
 //! | exposes local ports, and connects to those of others | `tunnels` |
 //! | lets other programs dial, listen and post | `programs` |
@@ -42,6 +43,7 @@ mod released;
 mod search;
 mod served_streams;
 mod service;
+mod steering;
 #[cfg(test)]
 pub(crate) mod tests;
 #[cfg_attr(test, allow(clippy::disallowed_methods, reason = "its tests use real sockets"))]

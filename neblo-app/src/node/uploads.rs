@@ -8,7 +8,8 @@ use super::served_streams::{ActiveStream, Activity};
 use crate::{
     storage::{content::Root, disks::Disk},
     streams::transfer::{
-        Catalogue, EarlyRequest, Precedence, RateLimiter, ServeOptions, keeping::FOR_A_COPY, serve_from,
+        Catalogue, EarlyRequest, GrowingCatalogue, Precedence, RateLimiter, ServeOptions, keeping::FOR_A_COPY,
+        serve_from, serve_growing,
     },
 };
 
@@ -22,6 +23,20 @@ pub(super) struct Uploads {
 impl Uploads {
     pub(super) fn new(rate: RateLimiter) -> Self {
         Self { precedence: Precedence::new(rate.clock().clone()), rate }
+    }
+
+    /// Serves a stream to a copy that may still grow.
+    pub(super) async fn serve_growing(
+        &self,
+        stream: AnonymousStream,
+        activity: Activity,
+        disk: Disk,
+        catalogue: Arc<impl GrowingCatalogue>,
+    ) {
+        let stream = self.precedence.wrap(ActiveStream::new(stream, activity, self.rate.clock().clone()), false);
+        let options = ServeOptions { upload: self.rate.clone(), ..ServeOptions::default() };
+        let ended = serve_growing(&disk, stream, catalogue, &options).await;
+        tracing::debug!(target: "neblo", ?ended, "served a growing copy");
     }
 
     /// Serves a stream to the publication of `root`, which lies on `disk`. `early` came with its handshake.

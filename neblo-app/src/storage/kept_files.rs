@@ -38,8 +38,8 @@ use crate::{
         },
     },
     storage::content::{
-        Attributes, Content, ContentError, Fingerprint, MAX_ATTRIBUTES, MAX_MANIFEST, MAX_SMALL, MAX_WINDOW, Manifest,
-        Outboards, PartError, PartFile, Root, Sink, find_root, hash_file, open_folder_file,
+        Attributes, Content, ContentError, Fingerprint, FolderFile, MAX_ATTRIBUTES, MAX_MANIFEST, MAX_SMALL,
+        MAX_WINDOW, Manifest, Outboards, PartError, PartFile, Root, find_root, hash_file, open_readable_file,
     },
 };
 
@@ -139,8 +139,8 @@ impl KeptFiles {
     }
 
     /// Opens a file to be fetched. `None` if it is complete.
-    pub(crate) fn open_sink(&self, root: Root, len: u64) -> Result<Option<Arc<dyn Sink>>, PartError> {
-        open_folder_file(self.locate(&root), root, len, Some(Attributes::default()))
+    pub(crate) fn open_sink(&self, root: Root, len: u64) -> Result<Option<FolderFile>, PartError> {
+        open_readable_file(self.locate(&root), root, len, Some(Attributes::default()))
     }
 
     /// Builds the hash tree of a file, unless it has or needs none. Returns false if the file has other bytes.

@@ -23,18 +23,29 @@ pub(crate) struct KeeperMark {
     identity: [u8; 32],
     #[serde(rename = "s", with = "byte_array")]
     signature: [u8; 64],
+    /// Whether it serves copies while they grow. Release 0.2.4 does not.
+    #[serde(rename = "g", default)]
+    serves_growing: bool,
 }
 
 impl KeeperMark {
     pub(crate) fn encode(identity: &Keypair, row_key: &[u8; 32]) -> Vec<u8> {
-        let mark = Self { identity: identity.public().to_bytes(), signature: sign(identity, &write_keeper(row_key)) };
+        let mark = Self {
+            identity: identity.public().to_bytes(),
+            signature: sign(identity, &write_keeper(row_key)),
+            serves_growing: true,
+        };
         // It is far shorter than the limit.
         cbor::encode(&mark, MAX_ENCODED).unwrap_or_default()
     }
 
+    pub(crate) fn serves_growing(payload: &[u8]) -> bool {
+        cbor::decode(payload, MAX_ENCODED).is_ok_and(|mark: Self| mark.serves_growing)
+    }
+
     /// Returns the keeper that an untrusted row names, if its signature is right.
     pub(crate) fn read(payload: &[u8], row_key: &[u8; 32]) -> Option<PeerId> {
-        let Self { identity, signature } = cbor::decode(payload, MAX_ENCODED).ok()?;
+        let Self { identity, signature, .. } = cbor::decode(payload, MAX_ENCODED).ok()?;
         to_peer(&identity).filter(|_| verify(&identity, &write_keeper(row_key), &signature))
     }
 }

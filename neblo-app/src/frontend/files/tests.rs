@@ -1,6 +1,7 @@
 //! Tests a small network of whole nodes, on the test kit.
 
 mod comeback;
+mod crowd;
 mod year;
 
 use std::fs;

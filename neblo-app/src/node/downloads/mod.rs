@@ -12,7 +12,6 @@
 //! | runs one | `fetch`, `folder`; `standard_output` sends it to a command |
 //! | explains a failure, and chooses the next step | `fetch_failure`, `recovery` |
 //! | finds its publishers, or waits for them | `publishers`, `lookups`, `away` |
-//! | moves it to a faster path | `moving_stream` |
 //! | waits for its drive | `drives` |
 //! | lists and stops downloads | `transfers`, `progress` |
 
@@ -28,7 +27,6 @@ mod follow;
 mod get;
 mod latest;
 mod lookups;
-mod moving_stream;
 mod pending;
 mod places;
 mod progress;

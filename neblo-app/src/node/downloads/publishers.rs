@@ -12,7 +12,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::{
     lookups::{Found, WINDOW_AGAIN},
-    moving_stream::{MovingStream, has_moved},
     progress::DownloadProgress,
     request::DownloadRequest,
 };
@@ -22,10 +21,11 @@ use crate::{
         context::versions::{WINDOW, explain_lookup},
         downloads::Downloads,
         failure,
+        steering::{MovingStream, Steering, has_moved},
     },
     problem::{Code, NextStep, NodeProblem},
     storage::content::Root,
-    streams::transfer::{EarlyRequest, NoMoreSources, Sources, StreamEnd},
+    streams::transfer::{EarlyRequest, NoMoreSources, Sources, Status, StreamEnd},
 };
 
 /// Pauses after failures. The first is short, because a broken path is often repaired at once.
@@ -66,7 +66,10 @@ pub(super) struct Publishers {
     allow_weak: watch::Receiver<bool>,
     progress: watch::Sender<DownloadProgress>,
     after_restart: bool,
+    steering: Steering,
     finder: Finder,
+    /// Whether the finder has opened the last stream.
+    is_listed: bool,
     /// The fault of the excluded publishers. Wrong data takes precedence over all other faults.
     fault: Option<NodeProblem>,
     /// Gives it a turn.
@@ -105,7 +108,14 @@ impl Publishers {
         turns: Arc<Semaphore>,
     ) -> Self {
         let root = download.publication().root;
+        let counted = progress.clone();
+        let count_remaining = move || {
+            let transfer = &counted.borrow().transfer;
+            transfer.total.saturating_sub(transfer.done)
+        };
         Self {
+            steering: Steering::for_download(downloads.node.clone(), root, count_remaining),
+            is_listed: false,
             finder: downloads.create_finder(root).with_hits(download.known_hits.clone()),
             downloads,
             root,
@@ -250,6 +260,7 @@ impl Sources for Publishers {
         if has_moved(end) {
             return;
         }
+        self.steering.record_end(end);
         self.has_failed = true;
         let at_fault = end.is_publishers_fault();
         if at_fault && self.is_from_keeper {
@@ -261,7 +272,7 @@ impl Sources for Publishers {
             if at_fault { progress.record_wait(end.to_string()) } else { progress.record_break(end.to_string()) }
         });
         if at_fault
-            && self.finder.exclude_last()
+            && (!self.is_listed || self.finder.exclude_last())
             && self.fault.as_ref().is_none_or(|fault| fault.code != Code::Integrity)
         {
             self.fault = Some(explain_fault(end));
@@ -281,26 +292,25 @@ impl Publishers {
                 self.turn.take_if(|_| self.retry_turn.is_some());
             }
             let faster_paths = self.downloads.node.net.watch_faster_paths();
-            self.finder.set_weak_anonymity(self.allows_weak());
-            if !self.finder.has_next() {
-                self.look_up(early).await.map_err(|problem| self.end(problem))?;
+            let handle = self.downloads.node.handle().clone().with_weak_anonymity(self.allows_weak());
+            let mut opened = self.steering.connect(&handle, early).await;
+            self.is_listed = opened.is_none();
+            self.is_from_keeper = false;
+            if self.is_listed {
+                opened = self.connect_to_listed(early).await?;
             }
-            if self.finder.has_next() {
-                self.progress.send_modify(|progress| progress.record_step("a path to its publisher is being built"));
-            }
-            match self.finder.connect(early).await {
-                Some((hit, Ok((stream, is_sent)))) => {
-                    self.is_from_keeper = self.downloads.node.find_present_keeper(&hit).is_some();
-                    (self.failures, self.has_failed, self.retry_turn) = (0, false, None);
-                    self.turn = self.turn.take().or_else(|| self.turns.clone().try_acquire_owned().ok());
-                    if self.turn.is_none() {
-                        return Err(NoMoreSources { why: "other downloads come first".to_owned() });
-                    }
-                    self.progress.send_modify(|progress| progress.record_connected(&clock));
-                    return Ok((MovingStream::new(stream, faster_paths), is_sent));
+            if let Some((stream, is_sent)) = opened {
+                self.was_found = true;
+                (self.failures, self.has_failed, self.retry_turn) = (0, false, None);
+                self.turn = self.turn.take().or_else(|| self.turns.clone().try_acquire_owned().ok());
+                if self.turn.is_none() {
+                    return Err(NoMoreSources { why: "other downloads come first".to_owned() });
                 }
-                Some((_, Err(failure))) => self.check_failure(&failure)?,
-                None => {}
+                self.progress.send_modify(|progress| {
+                    progress.publishers = progress.publishers.max(1);
+                    progress.record_connected(&clock);
+                });
+                return Ok((self.steering.watch(stream, handle, faster_paths), is_sent));
             }
             let pause = PAUSE.after(self.failures);
             (self.failures, self.has_failed) = (self.failures.saturating_add(1), true);
@@ -311,6 +321,30 @@ impl Publishers {
                 return Err(NoMoreSources { why: "its publishers are away".to_owned() });
             }
             clock.sleep(pause).await;
+        }
+    }
+
+    /// Tries the next rows. `None` if none of them answers.
+    async fn connect_to_listed(&mut self, early: &[u8]) -> Result<Option<(AnonymousStream, bool)>, NoMoreSources> {
+        if self.steering.is_revoked() {
+            // A keeper whose source has ended may close its streams before it knows the reason.
+            self.fault.get_or_insert_with(|| explain_fault(&Status::NotOffered.into()));
+        }
+        self.finder.set_weak_anonymity(self.allows_weak());
+        if !self.finder.has_next() {
+            self.look_up(early).await.map_err(|problem| self.end(problem))?;
+        }
+        if self.finder.has_next() {
+            self.progress.send_modify(|progress| progress.record_step("a path to its publisher is being built"));
+        }
+        match self.finder.connect(early).await {
+            Some((hit, Ok(opened))) => {
+                self.is_from_keeper = self.downloads.node.find_present_keeper(&hit).is_some();
+                self.steering.record_listed(&hit);
+                Ok(Some(opened))
+            }
+            Some((_, Err(failure))) => self.check_failure(&failure).map(|()| None),
+            None => Ok(None),
         }
     }
 
@@ -366,7 +400,6 @@ mod tests {
         formats::codes::link::{Kind, Link},
         node::tests::start_node,
         storage::content::SliceError,
-        streams::transfer::Status,
     };
 
     #[test]

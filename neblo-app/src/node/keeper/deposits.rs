@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use futures::{FutureExt, StreamExt};
-use neblo_behaviour::swarm::{AnonymousStream, IncomingStream};
+use neblo_behaviour::swarm::AnonymousStream;
 use neblo_behaviour::topic::{Posts, TopicEvent};
 use tokio::sync::Semaphore;
 
@@ -18,7 +18,7 @@ use crate::{
         revocation::RevocationRow,
     },
     problem::NodeProblem,
-    streams::transfer::keeping::{DepositAnswer, FOR_A_BATCH, answer_deposit, read_batch, receive_deposit},
+    streams::transfer::keeping::{DepositAnswer, answer_deposit, read_batch, receive_deposit},
 };
 
 /// Deposits that a keeper takes at once. It closes further streams, and their publishers try again.
@@ -47,12 +47,9 @@ pub(super) struct BatchRounds {
 }
 
 impl Keeper {
-    /// Handles a stream to the keeper's own row.
-    pub(super) async fn take_deposit(self, stream: IncomingStream) {
-        let Ok(_permit) = self.shared.deposits.permits.try_acquire() else { return stream.refuse().await };
-        let Ok((mut stream, early)) = stream.accept_early().await else { return };
-        let row = if early == FOR_A_BATCH { receive_deposit(&mut stream, self.node.clock()).await.ok() } else { None };
-        let Some(row) = row else { return };
+    pub(super) async fn take_deposit(self, mut stream: AnonymousStream) {
+        let Ok(_permit) = self.shared.deposits.permits.try_acquire() else { return };
+        let Ok(row) = receive_deposit(&mut stream, self.node.clock()).await else { return };
         let copy = self.read_deposit(&row);
         let answer = match &copy {
             Some(copy) => {

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Keeper,
     copies::{Beginning, Copies, CopyError},
+    growth::{Growth, STEP},
     sources::CopySources,
 };
 use crate::{
@@ -27,6 +28,8 @@ use crate::{
 const GIVE_UP_AFTER: Duration = Duration::from_secs(60);
 /// Interval at which it looks at the free space while files arrive.
 const CHECK_SPACE_EVERY: Duration = Duration::from_secs(1);
+/// Windows under way. They are a quarter as long as those of a download, or shorter.
+const WINDOWS: usize = 64;
 /// Most files, and most bytes of small ones, that are open together.
 const GROUP_FILES: usize = 64;
 const GROUP_BYTES: u64 = 4 * MAX_SMALL;
@@ -65,6 +68,7 @@ struct CopyJob {
     folder: KeptFolder,
     files: KeptFiles,
     fetcher: Fetcher<CopySources>,
+    growth: Arc<Growth>,
     cancel: CancellationToken,
 }
 
@@ -79,20 +83,55 @@ impl Keeper {
     ) -> Result<(), CopyError> {
         let _working = self.shared.working.read().await;
         let folder = self.copies().attached().ok_or(CopyError::Unavailable)?;
-        let options =
-            FetchOptions { no_progress: GIVE_UP_AFTER, download: self.download.clone(), ..FetchOptions::default() };
-        let fetcher = Fetcher::new(CopySources::new(self.clone(), id, stream), options);
+        let options = FetchOptions {
+            no_progress: GIVE_UP_AFTER,
+            download: self.download.clone(),
+            windows: WINDOWS,
+            first: STEP,
+            ..FetchOptions::default()
+        };
+        let growth = Arc::new(Growth::new(self.node.clock().clone()));
+        let fetcher = Fetcher::new(CopySources::new(self.clone(), id, growth.clone(), stream), options);
         // The padding hides the exact length from the publisher's relays.
         let fetcher = fetcher.with_padding(false).with_disk(self.node.disks.find(&folder.0));
-        let job = CopyJob { files: folder.find(&id.key), keeper: self.clone(), id, folder, fetcher, cancel };
+        let job = CopyJob {
+            files: folder.find(&id.key),
+            keeper: self.clone(),
+            id,
+            folder,
+            fetcher,
+            growth: growth.clone(),
+            cancel,
+        };
         let _one_at_a_time = self.shared.key_locks.lock(job.files.path()).await;
         let is_check = matches!(task, Task::Check);
+        self.register_growth(id, &task, &growth);
         let done = if is_check { job.check().await } else { job.complete(task).await };
+        self.state().growing.remove(&id);
+        self.state().urgent.take_if(|urgent| *urgent == id);
+        growth.end();
         if !is_check {
             // It may have written a file that was withdrawn meanwhile.
             self.change(move |copies| copies.tidy_key(id.key)).await?;
         }
         done
+    }
+
+    fn register_growth(&self, id: LeaseId, task: &Task, growth: &Arc<Growth>) {
+        let is_new = match task {
+            Task::Deposit(_) | Task::Check => return,
+            Task::Complete => false,
+            Task::Take(row) => {
+                let is_recent =
+                    Metadata::decode_since(&row.hit.payload).is_none_or(|day| self.node.today().abs_diff(day) <= 1);
+                self.is_fast()
+                    && row.is_listed
+                    && (is_recent || self.copies().ledger().list_relatives(id.key, false).next().is_some())
+            }
+        };
+        let mut state = self.state();
+        state.growing.insert(id, growth.clone());
+        state.urgent = state.urgent.or(is_new.then_some(id));
     }
 }
 
@@ -216,6 +255,7 @@ impl CopyJob {
         let bytes = self.read(move |_, _| Ok(counted.iter().map(count).fold(0, u64::saturating_add))).await?;
         let space = estimate_space(bytes, missing.len());
         self.change(move |copies, id, today| copies.make_space(id.key, space, today)).await?;
+        self.growth.plan(&missing);
         let (fetched, has_progress) = self.fetch_groups(&missing).await;
         if has_progress && fetched.is_err() {
             let (id, today) = (self.id, self.keeper.node.today());
@@ -228,12 +268,14 @@ impl CopyJob {
 
     /// Also returns whether any data has arrived.
     async fn fetch_groups(&mut self, missing: &[(Root, u64)]) -> (Result<(), CopyError>, bool) {
-        let Self { keeper, folder, files, fetcher, cancel, .. } = self;
+        let Self { keeper, folder, files, fetcher, growth, cancel, .. } = self;
         let (sender, groups) = mpsc::channel(1);
         let opening = async {
             for group in list_groups(missing) {
                 let (group, files, at) = (group.to_vec(), files.clone(), files.path());
-                let open = move || Ok(group.into_iter().map(|(root, len)| files.open_sink(root, len)).collect());
+                let growth = growth.clone();
+                let open =
+                    move || Ok(group.into_iter().map(|(root, len)| growth.open_sink(&files, root, len)).collect());
                 let sinks: Result<Vec<Option<Arc<dyn Sink>>>, PartError> = keeper.node.run_at(at, open).await?;
                 if sender.send(sinks.map_err(FetchError::from)?).await.is_err() {
                     break;

@@ -9,6 +9,7 @@
 //! | fetches them | `fetch`, `sources` |
 //! | takes those that publishers hand over for a batch | `deposits` |
 //! | announces and serves them | `rows`, `serve` |
+//! | serves them while they arrive | `growth`, `serve_growing` |
 //!
 //! It knows nothing of its user's downloads and publications. So what it keeps says nothing about them.
 
@@ -17,16 +18,19 @@ mod copies;
 mod deposits;
 mod duty;
 mod fetch;
+mod growth;
 mod ledger;
 mod quota;
 mod report;
 mod rounds;
 mod rows;
 mod serve;
+mod serve_growing;
 mod sources;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -37,10 +41,10 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use self::{copies::Copies, deposits::Deposits, rows::OfferedCopies};
+use self::{copies::Copies, deposits::Deposits, growth::Growth, rows::OfferedCopies};
 use super::{context::Context, path_locks::PathLocks, run_blocking, served_streams::ServedStreams, uploads::Uploads};
 use crate::{
-    formats::metadata::{keeper::Declined, kept_copy::Owner},
+    formats::metadata::{keeper::Declined, kept_copy::Owner, lease::LeaseId},
     model::KeeperTrouble,
     problem::NodeProblem,
     storage::kept_files::KeptFolder,
@@ -89,6 +93,10 @@ struct State {
     may_serve: bool,
     /// The time of the last round. It is on the wall clock, which also runs while the computer sleeps.
     awake_at: Option<SystemTime>,
+    /// The copies that are being fetched. Deposits are not among them.
+    growing: BTreeMap<LeaseId, Arc<Growth>>,
+    /// The one among them for which friends may be waiting. Its publisher serves it like a friend's download, and the others last.
+    urgent: Option<LeaseId>,
     /// Cancels all jobs.
     jobs: CancellationToken,
     /// Why a job has failed, if that is the keeper's fault.
@@ -102,6 +110,10 @@ struct State {
 }
 
 impl State {
+    fn is_serving(&self, clock: &Clock) -> bool {
+        self.may_serve && !self.has_slept(clock)
+    }
+
     /// Returns whether the computer has slept since the last round. It may have missed revocations then.
     fn has_slept(&self, clock: &Clock) -> bool {
         self.awake_at.is_some_and(|at| clock.system_time().duration_since(at).is_ok_and(|pause| pause > SLEPT_AFTER))

@@ -63,8 +63,13 @@ impl OfferedCopies {
         publication: &PublicationId,
         now: Instant,
     ) -> Option<(LeaseId, Option<CancellationToken>)> {
-        let (id, copy) = self.copies.get_key_value(self.ids.get(publication)?)?;
-        Some((*id, (copy.serves_from <= now).then(|| copy.ended.clone())))
+        let id = *self.ids.get(publication)?;
+        Some((id, self.find_served(id, now)))
+    }
+
+    /// Returns the token that ends the streams of a copy, if it is served.
+    pub(super) fn find_served(&self, id: LeaseId, now: Instant) -> Option<CancellationToken> {
+        self.copies.get(&id).filter(|copy| copy.serves_from <= now).map(|copy| copy.ended.clone())
     }
 
     fn remove(&mut self, id: LeaseId) {

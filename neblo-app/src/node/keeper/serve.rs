@@ -17,7 +17,7 @@ use crate::{
     storage::content::{Attributes, Content, ContentError, Root},
     streams::transfer::{
         Catalogue, Status,
-        keeping::{WITH_A_LEASE, receive_lease},
+        keeping::{FOR_A_BATCH, FOR_A_GROWING_COPY, WITH_A_LEASE, receive_lease},
     },
 };
 
@@ -26,14 +26,15 @@ impl Keeper {
     pub(in crate::node) fn accept(&self, stream: IncomingStream) -> Option<IncomingStream> {
         let now = self.node.clock().now();
         if self.state().offered.is_keepers_row(stream.publication) {
-            self.shared.served_streams.spawn(stream, now, |stream, _| self.clone().take_deposit(stream));
+            self.shared
+                .served_streams
+                .spawn(stream, now, |stream, activity| self.clone().serve_own_row(stream, activity));
             return None;
         }
         let Some((id, ended)) = self.state().offered.find(&stream.publication, now) else { return Some(stream) };
-        let may_serve = Some(self.state()).is_some_and(|state| state.may_serve && !state.has_slept(self.node.clock()));
+        let may_serve = self.state().is_serving(self.node.clock());
         let reader = self.copies().read(id, self.node.today()).filter(|_| may_serve);
-        let (keeper, runtime) = (self.clone(), runtime::Handle::current());
-        let served = reader.zip(ended).map(|(reader, ended)| ServedCopy { keeper, runtime, reader, ended });
+        let served = reader.zip(ended).map(|(reader, ended)| ServedCopy::new(self.clone(), reader, ended));
         self.shared.served_streams.spawn(stream, now, |stream, activity| async move {
             match served {
                 Some(served) => served.serve(stream, activity).await,
@@ -43,6 +44,15 @@ impl Keeper {
         None
     }
 
+    async fn serve_own_row(self, stream: IncomingStream, activity: Activity) {
+        let Ok((stream, early)) = stream.accept_early().await else { return };
+        match &early[..] {
+            FOR_A_BATCH => self.take_deposit(stream).await,
+            FOR_A_GROWING_COPY => self.serve_growing(stream, activity).await,
+            _ => {}
+        }
+    }
+
     /// Takes an untrusted lease. Returns whether its copy now lasts as long as that says.
     async fn renew(&self, lease: Lease) -> bool {
         let today = self.node.today();
@@ -50,14 +60,18 @@ impl Keeper {
     }
 }
 
-struct ServedCopy {
-    keeper: Keeper,
+pub(super) struct ServedCopy {
+    pub(super) keeper: Keeper,
     runtime: runtime::Handle,
-    reader: CopyReader,
+    pub(super) reader: CopyReader,
     ended: CancellationToken,
 }
 
 impl ServedCopy {
+    pub(super) fn new(keeper: Keeper, reader: CopyReader, ended: CancellationToken) -> Self {
+        Self { keeper, runtime: runtime::Handle::current(), reader, ended }
+    }
+
     async fn serve(self, stream: IncomingStream, activity: Activity) {
         let Ok((mut stream, mut early)) = stream.accept_early().await else { return };
         let (keeper, id) = (self.keeper.clone(), self.reader.copy.id());

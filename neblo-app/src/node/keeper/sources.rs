@@ -1,14 +1,16 @@
 //! Opens streams to the sources of one copy. A keeper does that in the open, so its user's paths carry none of it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use neblo_behaviour::swarm::{AnonymousStream, Hit};
 use parking_lot::Mutex;
 use rand::seq::SliceRandom;
 
-use super::Keeper;
+use super::{Keeper, growth::Growth};
 use crate::{
     formats::metadata::lease::LeaseId,
+    node::steering::{MovingStream, Steering, has_moved, rank_row},
     streams::transfer::{NoMoreSources, Sources, StreamEnd, keeping::FOR_A_COPY},
 };
 
@@ -19,6 +21,8 @@ const MAX_TRIED: usize = 8;
 pub(super) struct CopySources {
     keeper: Keeper,
     id: LeaseId,
+    growth: Arc<Growth>,
+    steering: Steering,
     /// The stream of a publisher that hands the copy over. The lock only keeps a job `Sync`.
     deposit: Mutex<Option<AnonymousStream>>,
     last: Option<[u8; 32]>,
@@ -27,8 +31,10 @@ pub(super) struct CopySources {
 }
 
 impl CopySources {
-    pub(super) fn new(keeper: Keeper, id: LeaseId, deposit: Option<AnonymousStream>) -> Self {
-        Self { keeper, id, deposit: deposit.into(), last: None, excluded: BTreeSet::new() }
+    pub(super) fn new(keeper: Keeper, id: LeaseId, growth: Arc<Growth>, deposit: Option<AnonymousStream>) -> Self {
+        let counted = growth.clone();
+        let steering = Steering::for_copy(keeper.node.clone(), id, move || counted.count_lacking());
+        Self { keeper, id, growth, steering, deposit: deposit.into(), last: None, excluded: BTreeSet::new() }
     }
 
     fn list_hits(&self) -> Vec<Hit> {
@@ -40,29 +46,39 @@ impl CopySources {
             holder.is_none_or(|it| it.keeper != me && present.contains(&it.keeper)) && !self.excluded.contains(&hit.key)
         });
         rows.shuffle(&mut rand::rng());
-        rows.sort_by_key(|(holder, _)| holder.map_or(1, |holder| if holder.is_whole { 0 } else { 2 }));
+        rows.sort_by_key(|(holder, _)| rank_row(*holder));
         rows.into_iter().take(MAX_TRIED).map(|(_, hit)| hit).collect()
     }
 }
 
 impl Sources for CopySources {
-    type Stream = AnonymousStream;
+    type Stream = MovingStream<AnonymousStream>;
 
-    async fn open(&mut self) -> Result<AnonymousStream, NoMoreSources> {
+    async fn open(&mut self) -> Result<Self::Stream, NoMoreSources> {
         if let Some(stream) = self.deposit.get_mut().take() {
-            return Ok(stream);
+            return Ok(MovingStream::fixed(stream, self.keeper.node.clock().clone()));
         }
         let handle = self.keeper.node.handle().clone().without_anonymity();
-        for hit in self.list_hits() {
-            if let Ok((stream, _)) = handle.connect_early(&hit, true, FOR_A_COPY).await {
-                self.last = Some(hit.key);
-                return Ok(stream);
-            }
+        let early = if self.keeper.state().urgent == Some(self.id) { &[] } else { FOR_A_COPY };
+        self.last = None;
+        let mut opened = self.steering.connect(&handle, early).await;
+        let mut hits = self.list_hits().into_iter();
+        while opened.is_none()
+            && let Some(hit) = hits.next()
+        {
+            opened = handle.connect_early(&hit, true, early).await.ok();
+            self.steering.record_listed(&hit);
+            self.last = Some(hit.key);
         }
-        Err(NoMoreSources { why: "no source answers".to_owned() })
+        let (stream, _) = opened.ok_or_else(|| NoMoreSources { why: "no source answers".to_owned() })?;
+        self.growth.record_source();
+        Ok(self.steering.watch(stream, handle, self.keeper.node.net.watch_faster_paths()))
     }
 
     fn report_end(&mut self, end: &StreamEnd) {
+        if !has_moved(end) {
+            self.steering.record_end(end);
+        }
         self.excluded.extend(self.last.take().filter(|_| end.is_publishers_fault()));
     }
 }

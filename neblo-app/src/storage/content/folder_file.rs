@@ -13,19 +13,43 @@ pub(crate) fn open_folder_file(
     len: u64,
     attributes: Option<Attributes>,
 ) -> Result<Option<Arc<dyn Sink>>, PartError> {
-    let file: Arc<dyn Sink> = if len <= MAX_SMALL {
-        Arc::new(SmallFile::new(path, root, len, attributes.unwrap_or_default())?)
+    Ok(open_readable_file(path, root, len, attributes)?.map(|file| file.sink))
+}
+
+/// A file that is to arrive.
+pub(crate) struct FolderFile {
+    pub(crate) sink: Arc<dyn Sink>,
+    large: Option<Arc<LargeFile>>,
+}
+
+impl FolderFile {
+    /// Returns a handle of the partial data. A small file has none.
+    pub(crate) fn share_part(&self) -> Option<std::io::Result<fs::File>> {
+        self.large.as_ref().map(|large| large.part.share())
+    }
+}
+
+/// Like [`open_folder_file`], for a caller that also reads the file while it arrives.
+pub(crate) fn open_readable_file(
+    path: PathBuf,
+    root: Root,
+    len: u64,
+    attributes: Option<Attributes>,
+) -> Result<Option<FolderFile>, PartError> {
+    let file = if len <= MAX_SMALL {
+        FolderFile { sink: Arc::new(SmallFile::new(path, root, len, attributes.unwrap_or_default())?), large: None }
     } else {
         // After a crash, something else may have the final name.
         let _ = fs::remove_file(&path);
         let part = PartFile::open(&path, root, len, false)?;
         attributes.iter().for_each(|attributes| part.set_described(*attributes));
-        Arc::new(LargeFile { part, is_finished: Mutex::new(false) })
+        let large = Arc::new(LargeFile { part, is_finished: Mutex::new(false) });
+        FolderFile { sink: large.clone(), large: Some(large) }
     };
-    if !file.missing().is_empty() {
+    if !file.sink.missing().is_empty() {
         return Ok(Some(file));
     }
-    file.save()?;
+    file.sink.save()?;
     Ok(None)
 }
 

@@ -148,6 +148,11 @@ impl PartFile {
         &self.part_path
     }
 
+    /// Returns another handle of the partial data, for reading.
+    pub(super) fn share(&self) -> io::Result<File> {
+        self.file.try_clone()
+    }
+
     /// Path of the finished file.
     pub fn destination(&self) -> &Path {
         &self.destination

@@ -39,6 +39,24 @@ pub fn max_slice_len(window: u64) -> u64 {
     window.saturating_add(pairs.saturating_mul(64))
 }
 
+/// Returns the length of the slice for a window of content that has `len` bytes.
+pub(crate) fn measure_slice(range: &Range<u64>, len: u64) -> u64 {
+    let pairs = count_pairs(len.div_ceil(GROUP), range.start / GROUP, range.end.div_ceil(GROUP));
+    range.end.saturating_sub(range.start).saturating_add(pairs.saturating_mul(64))
+}
+
+/// Counts the pairs of hashes that verify the groups `from..to` of a tree with `all` groups.
+fn count_pairs(all: u64, from: u64, to: u64) -> u64 {
+    if all <= 1 || from >= to {
+        return 0;
+    }
+    let left = all.next_power_of_two() / 2;
+    let right = all.saturating_sub(left);
+    let pairs_left = count_pairs(left, from.min(left), to.min(left));
+    let pairs_right = count_pairs(right, from.saturating_sub(left), to.saturating_sub(left));
+    pairs_left.saturating_add(pairs_right).saturating_add(1)
+}
+
 /// Verifies a slice and returns the bytes of `range`.
 pub(super) fn decode(root: &Root, len: u64, range: &Range<u64>, slice: &[u8]) -> Result<Vec<u8>, SliceError> {
     let refused = SliceError::Range { start: range.start, end: range.end };
@@ -92,6 +110,10 @@ pub trait Sink: Send + Sync + 'static {
     fn write_slice(&self, range: Range<u64>, slice: &[u8]) -> Result<(), PartError>;
     /// Saves the received data, so that it survives a crash.
     fn save(&self) -> Result<(), PartError>;
+    /// The longest window that it wants now, in whole groups.
+    fn limit_window(&self) -> u64 {
+        super::MAX_WINDOW
+    }
     /// Whether to ask the publisher for attributes of the file, or of the files that a manifest lists.
     fn wants_attributes(&self) -> bool {
         false

@@ -9,7 +9,10 @@ use serde::{Deserialize, Serialize};
 use super::{WireError, wire};
 use crate::formats::{
     cbor,
-    metadata::{MAX_ENCODED, lease::Lease},
+    metadata::{
+        MAX_ENCODED,
+        lease::{Lease, LeaseId},
+    },
 };
 
 /// The early data of a keeper that fetches a copy. Other requesters come first. It is no valid CBOR.
@@ -18,6 +21,8 @@ pub(crate) const FOR_A_COPY: &[u8] = b"\xffk";
 pub(crate) const WITH_A_LEASE: &[u8] = b"\xffl";
 /// The early data of a publisher that hands a keeper something for a batch.
 pub(crate) const FOR_A_BATCH: &[u8] = b"\xffb";
+/// The early data of somebody who asks a keeper for a copy that may still grow.
+pub(crate) const FOR_A_GROWING_COPY: &[u8] = b"\xffg";
 /// Time for a lease or its answer.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(10);
 
@@ -50,6 +55,33 @@ pub(crate) async fn receive_lease<S: AsyncRead + AsyncWrite + Unpin, F: Future<O
     let is_accepted = accept(read_in_time(stream, clock).await?).await;
     wire::write(stream, &is_accepted).await?;
     Ok(stream.flush().await?)
+}
+
+/// Asks a keeper for its copy of a version. Returns the bytes that it still lacks, or `None` if it does not serve it. A transfer follows.
+pub(crate) async fn ask_for_copy<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    clock: &Clock,
+    id: LeaseId,
+) -> Result<Option<u64>, WireError> {
+    wire::write(stream, &id).await?;
+    stream.flush().await?;
+    read_in_time(stream, clock).await
+}
+
+/// Receives such a request.
+pub(crate) async fn receive_copy_request<S: AsyncRead + Unpin>(
+    stream: &mut S,
+    clock: &Clock,
+) -> Result<LeaseId, WireError> {
+    read_in_time(stream, clock).await
+}
+
+pub(crate) async fn answer_copy_request<S: AsyncWrite + Unpin>(
+    stream: &mut S,
+    lacking: Option<u64>,
+) -> Result<(), WireError> {
+    wire::write(stream, &lacking).await?;
+    Ok(if lacking.is_some() { stream.flush().await } else { stream.close().await }?)
 }
 
 /// A keeper's answer to a row that a publisher hands over for a batch.

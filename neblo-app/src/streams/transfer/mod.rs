@@ -10,6 +10,7 @@
 //! | who | does | in |
 //! |---|---|---|
 //! | publisher | answers requests | `serve` |
+//! | keeper | answers them while the content still arrives | `serve_growing` |
 //! | requester | opens a stream, and replaces it if it breaks | `fetch` |
 //! | requester | requests windows over one stream, and verifies and writes them | `publisher_stream`, `queue`, `saving` |
 //! | requester | hides the length of the download | `padding` |
@@ -25,6 +26,7 @@ mod queue;
 mod rate;
 mod saving;
 mod serve;
+mod serve_growing;
 pub(crate) mod wire;
 
 pub use early::EarlyRequest;
@@ -35,6 +37,7 @@ pub use publisher_stream::StreamEnd;
 pub use rate::RateLimiter;
 pub(crate) use serve::serve_from;
 pub use serve::{Catalogue, ServeError, ServeOptions, Served, serve, serve_early};
+pub(crate) use serve_growing::{GrowingCatalogue, serve_growing};
 pub use wire::{MAX_MESSAGE, Status, WireError};
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use std::{iter, ops::Range};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::wire::Window;
-use crate::storage::content::{GROUP, Root};
+use crate::storage::content::{GROUP, Root, measure_slice};
 
 /// Data in a large record of a stream. `neblo-behaviour` defines it.
 pub(super) const RECORD: u64 = 16_364;
@@ -171,21 +171,7 @@ fn round_up(records: u64) -> u64 {
 
 /// Bytes of the answer to a window of content that has `len` bytes.
 fn answer_len(range: &Range<u64>, len: u64) -> u64 {
-    let pairs = count_pairs(len.div_ceil(GROUP), range.start / GROUP, range.end.div_ceil(GROUP));
-    let data = range.end.saturating_sub(range.start);
-    data.saturating_add(pairs.saturating_mul(64)).saturating_add(HEADER)
-}
-
-/// Counts the pairs of hashes that verify the groups `from..to` of a tree with `all` groups.
-fn count_pairs(all: u64, from: u64, to: u64) -> u64 {
-    if all <= 1 || from >= to {
-        return 0;
-    }
-    let left = all.next_power_of_two() / 2;
-    let right = all.saturating_sub(left);
-    let pairs_left = count_pairs(left, from.min(left), to.min(left));
-    let pairs_right = count_pairs(right, from.saturating_sub(left), to.saturating_sub(left));
-    pairs_left.saturating_add(pairs_right).saturating_add(1)
+    measure_slice(range, len).saturating_add(HEADER)
 }
 
 #[cfg(test)]

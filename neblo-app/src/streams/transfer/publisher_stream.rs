@@ -230,9 +230,10 @@ impl<W: AsyncWrite + Unpin> Requester<'_, W> {
                 let mut start = range.start;
                 while start < range.end && content.refused.get().is_none() {
                     let early = self.early.take();
+                    let size = self.window_size.load(Ordering::Relaxed).min(content.sink.limit_window().max(GROUP));
                     let end = match &early {
                         Some(EarlyRequest(window)) => window.end,
-                        None => start.saturating_add(self.window_size.load(Ordering::Relaxed)).min(range.end),
+                        None => start.saturating_add(size).min(range.end),
                     };
                     self.wait_for_room(&(start..end)).await?;
                     if let Some(padding) = self.padding {
@@ -290,7 +291,10 @@ impl<W: AsyncWrite + Unpin> Requester<'_, W> {
 }
 
 /// Waits for `next`. If that takes time, it flushes all requests together first.
-async fn flush_before_pause<W: AsyncWrite + Unpin, T>(writer: &mut W, next: impl Future<Output = T>) -> io::Result<T> {
+pub(super) async fn flush_before_pause<W: AsyncWrite + Unpin, T>(
+    writer: &mut W,
+    next: impl Future<Output = T>,
+) -> io::Result<T> {
     futures::pin_mut!(next);
     if let Some(next) = next.as_mut().now_or_never() {
         return Ok(next);

@@ -148,10 +148,10 @@ where
     Ok(served)
 }
 
-struct Answer {
-    response: Response,
+pub(super) struct Answer {
+    pub(super) response: Response,
     /// The slice, and the attributes if the requester wants them.
-    data: Vec<u8>,
+    pub(super) data: Vec<u8>,
     /// Bytes of content in the slice.
     content_len: u64,
 }
@@ -206,7 +206,7 @@ async fn make_answers<R: AsyncRead + Unpin>(
 }
 
 /// Prepares one answer. `open` is the content of the previous request.
-fn make_answer(
+pub(super) fn make_answer(
     catalogue: &dyn Catalogue,
     open: Option<Arc<dyn Content>>,
     window: &Window,
@@ -299,17 +299,26 @@ async fn write_answers<W: AsyncWrite + Unpin>(
     };
     // The other side of this stream ends too.
     drop(answers);
+    Err(end_with_refusal(writer, status, options).await)
+}
+
+/// Tells the requester why the publication has ended.
+pub(super) async fn end_with_refusal<W: AsyncWrite + Unpin>(
+    writer: &mut W,
+    status: Status,
+    options: &ServeOptions,
+) -> ServeError {
     let goodbye = async {
         wire::write(writer, &Response::Refused(status)).await?;
         writer.close().await.map_err(WireError::from)
     };
     // A requester that does not read learns only that the stream broke.
     let _told = options.upload.clock().timeout(GOODBYE, goodbye).await;
-    Err(ServeError::Stopped)
+    ServeError::Stopped
 }
 
 /// Writes a slice. If the publication ends meanwhile, it stops within the slice, and returns the reason.
-async fn write_data<W: AsyncWrite + Unpin>(
+pub(super) async fn write_data<W: AsyncWrite + Unpin>(
     writer: &mut W,
     mut rest: &[u8],
     options: &ServeOptions,
@@ -371,7 +380,7 @@ fn choose_portion(rate: Option<u64>) -> usize {
 
 impl ServeOptions {
     /// Waits for `future`, but not longer than a requester may be idle.
-    async fn within<F: Future>(&self, future: F) -> Result<F::Output, ServeError> {
+    pub(super) async fn within<F: Future>(&self, future: F) -> Result<F::Output, ServeError> {
         self.upload.clock().timeout(self.idle, future).await.map_err(|_| ServeError::Idle)
     }
 }

@@ -81,7 +81,9 @@ impl Year<'_> {
     async fn start(&mut self, node: usize, clock_error: i64) {
         let data = self.locate_data(node);
         if fs::create_dir(&data).is_ok() {
-            fs::write(data.join("neblo.toml"), "join_cost = 0\n[paths]\nreturn_within = 0\n").unwrap();
+            // A film then takes some seconds.
+            let limits = if PUBLISHERS.contains(&node) { "[limits]\nupload_rate = \"64 KiB/s\"\n" } else { "" };
+            fs::write(data.join("neblo.toml"), format!("join_cost = 0\n[paths]\nreturn_within = 0\n{limits}")).unwrap();
             self.machines.push(self.net.add_machine());
             self.codes.push(if node == WATCHER { String::new() } else { self.nodes[&WATCHER].invite().await.unwrap() });
         }
@@ -151,6 +153,51 @@ impl Year<'_> {
         self.publish(&name, PublishOptions { later: is_later.then_some(true), no_dates, ..PublishOptions::default() })
             .await;
         name
+    }
+
+    /// Returns whether a keeper serves an album to those who ask for it, and then whether a copy still grows.
+    async fn ask_keepers(&self, name: &str) -> Option<bool> {
+        let mut served = Vec::new();
+        for keeper in KEEPERS.filter(|keeper| self.nodes.contains_key(keeper)) {
+            served.extend(self.service(keeper).keeper.list_askable().await);
+        }
+        served.into_iter().filter(|(served, _)| served == name).map(|(_, is_growing)| is_growing).min()
+    }
+
+    /// Publishes a film with the next of four choices, asks the keepers for it while it is on its way, and takes it back.
+    async fn share_film(&mut self, publisher: usize) {
+        let number = self.count("a film");
+        let name = format!("film{number}");
+        self.write_file(&name, "a.txt");
+        fs::write(self.dir.join(&name).join("film"), name.repeat(100_000)).unwrap();
+        let later = (number % 4 == 2).then_some(true);
+        let options = PublishOptions {
+            later,
+            no_copies: number % 4 == 3,
+            unlisted: number.is_multiple_of(4),
+            no_dates: true,
+            ..PublishOptions::default()
+        };
+        let batch = later.map(|_| BatchSchedule::default().find_next(self.now()));
+        self.albums.insert(name.clone(), Album { publisher, batch, ..Album::default() });
+        self.publish(&name, options).await;
+        if self.albums[&name].is_unpublished {
+            return;
+        }
+        self.watch(2).await;
+        let is_growing = self.ask_keepers(&name).await;
+        let may_be_served = number % 4 == 1 || batch.is_some_and(|batch| batch <= self.now());
+        assert!(may_be_served || is_growing.is_none(), "{name} is served against its publisher's choice");
+        if is_growing == Some(true) {
+            self.count("a growing copy");
+            let listed = self.service(publisher).publications.list_publications().await.unwrap();
+            let listed = listed.iter().find(|listed| listed.publication.name == name).unwrap();
+            assert_eq!(listed.copies.unwrap_or(0), 0, "the growing copy of {name} counts as kept");
+        }
+        self.unpublish(&name).await;
+        if self.albums[&name].gone_at.is_some_and(|time| time <= self.now()) {
+            assert_eq!(self.ask_keepers(&name).await, None, "{name} is served after its withdrawal");
+        }
     }
 
     async fn unpublish(&mut self, name: &str) {
@@ -272,6 +319,7 @@ impl Year<'_> {
             10..15 => self.adopt(&name).await,
             15 => self.damage_choices(&name).await,
             16 if !self.counts.contains_key("a removal") => self.remove(publisher).await,
+            17.. => self.share_film(publisher).await,
             _ => {}
         }
         self.watch(4).await;
@@ -363,6 +411,11 @@ fn play(seeds: Range<u64>, days: u64) {
         for keeper in KEEPERS {
             year.service(keeper).keeper.configure(KeepRequest::new(Some(100_000_000), None)).await.unwrap();
         }
+        year.watch(10).await;
+        for publisher in PUBLISHERS.cycle().take(4) {
+            year.share_film(publisher).await;
+        }
+        assert!(year.counts.contains_key("a growing copy"));
         while year.skipped < days * DAY {
             year.play_session().await;
         }

@@ -1,6 +1,6 @@
 //! Checks the files of a copy, and finds those that it lacks. Reading takes long, so it runs beside the changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use neblo_platform::durable::sync_all_below;
@@ -84,7 +84,7 @@ impl Copies {
         Ok(())
     }
 
-    /// Lists root and length of the files that a copy lacks. `None` if it lacks its list.
+    /// Lists root and length of the files that a copy lacks, in the order in which friends fetch them. `None` if it lacks its list.
     pub(in crate::node::keeper) fn list_missing(&self, id: LeaseId) -> Result<Option<Vec<(Root, u64)>>, CopyError> {
         let (copy, files) = self.find_files(id)?;
         let is_missing = |(root, len): &(Root, u64)| copy.corrupt.contains(root) || !files.has(root, *len);
@@ -130,9 +130,10 @@ impl Copies {
 }
 
 /// Lists all that a copy needs, with the list of a folder. `None` if that is damaged.
-fn list_all(copy: &KeptCopy, files: &KeptFiles) -> Option<BTreeMap<Root, u64>> {
+fn list_all(copy: &KeptCopy, files: &KeptFiles) -> Option<Vec<(Root, u64)>> {
     let manifest = if copy.is_folder() { Some(files.read_manifest(&copy.root())?) } else { None };
     let mut all = list_needed(copy, manifest.as_ref());
     all.insert(copy.root(), copy.metadata.len);
-    Some(all)
+    let roots = manifest.iter().flat_map(|manifest| manifest.files()).map(|file| file.root);
+    Some(roots.chain([copy.root()]).filter_map(|root| all.remove_entry(&root)).collect())
 }

@@ -26,9 +26,16 @@ pub(in crate::node::keeper) struct CopyReader {
 impl Copies {
     /// Opens a copy, if it is served today. A damaged folder still serves its other files. It does not touch the disk.
     pub(in crate::node::keeper) fn read(self: &Arc<Self>, id: LeaseId, today: u32) -> Option<CopyReader> {
+        let reader = self.read_growing(id, today)?;
+        let row = self.ledger().describe_row(&reader.copy, today)?;
+        (row.is_whole || reader.copy.is_folder()).then_some(reader)
+    }
+
+    /// Does the same for a copy that needs no row, because it is being fetched.
+    pub(in crate::node::keeper) fn read_growing(self: &Arc<Self>, id: LeaseId, today: u32) -> Option<CopyReader> {
         let (folder, copy) = self.attached().zip(self.find(id))?;
-        let row = self.ledger().describe_row(&copy, today)?;
-        let is_served = (row.is_whole || copy.is_folder()) && !self.is_withdrawn(id, &copy.root());
+        let is_live = self.ledger().is_live(&copy, today);
+        let is_served = is_live && !copy.is_hidden && !self.is_withdrawn(id, &copy.root());
         is_served.then(|| CopyReader {
             copies: self.clone(),
             copy,
@@ -38,7 +45,7 @@ impl Copies {
     }
 
     /// Returns whether a file of a version is taken back. It asks the catalogue too, so it needs no round.
-    fn is_withdrawn(&self, id: LeaseId, root: &Root) -> bool {
+    pub(in crate::node::keeper) fn is_withdrawn(&self, id: LeaseId, root: &Root) -> bool {
         let leases = self.leases.read();
         leases.find_revocation(id).is_some()
             || leases.find_changes(id).is_some_and(|changes| changes.is_withdrawn(root))
@@ -109,10 +116,20 @@ impl CopyReader {
 
     /// Opens a file, if it belongs to this version and is not withdrawn.
     pub(in crate::node::keeper) fn open(&self, root: &Root) -> Option<Result<Arc<dyn Content>, ContentError>> {
+        self.open_growing(root, None)
+    }
+
+    /// Does the same, but takes the `arriving` content in place of the file.
+    pub(in crate::node::keeper) fn open_growing(
+        &self,
+        root: &Root,
+        arriving: Option<Arc<dyn Content>>,
+    ) -> Option<Result<Arc<dyn Content>, ContentError>> {
         let (id, copies) = (self.copy.id(), self.copies.clone());
         let is_offered =
             (*root == self.copy.root() || self.find_file(root).is_some()) && !copies.is_withdrawn(id, root);
-        is_offered.then(|| Ok(Arc::new(RevocableContent { content: self.files.open(root)?, copies, id }) as _))
+        let open = || arriving.map_or_else(|| self.files.open(root), Ok);
+        is_offered.then(|| Ok(Arc::new(RevocableContent { content: open()?, copies, id }) as _))
     }
 
     pub(in crate::node::keeper) fn read_attributes(&self, root: &Root) -> Vec<Attributes> {

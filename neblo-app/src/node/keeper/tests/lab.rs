@@ -334,7 +334,7 @@ impl Lab {
                     copies.discard_corrupt(id, &root)?;
                 }
                 let content = &source.files.iter().find(|file| file.root() == root).unwrap().content;
-                let sink = copies.attached().unwrap().find(&id.key).open_sink(root, len).unwrap().unwrap();
+                let sink = copies.attached().unwrap().find(&id.key).open_sink(root, len).unwrap().unwrap().sink;
                 assert!(len <= MAX_WINDOW);
                 sink.write_slice(0..len, &encode(content, len).unwrap()).and_then(|()| sink.save()).unwrap();
             }

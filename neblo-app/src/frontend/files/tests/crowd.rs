@@ -1,0 +1,173 @@
+//! Friends fetch an album while keepers do. The publisher's upload is limited, so virtual time tells how often the album has left it.
+
+use std::ops::Range;
+use std::path::PathBuf;
+
+use futures::future::join_all;
+
+use super::*;
+use crate::model::KeepRequest;
+
+const KEEPER: usize = 0;
+const PUBLISHER: usize = 1;
+const SECOND_KEEPER: usize = 2;
+const FRIENDS: Range<usize> = 3..6;
+/// An album is a little longer than the longest small file.
+const ALBUM_LEN: usize = 1_200_000;
+/// Time in which the publisher sends it once.
+const CROSSING: Duration = Duration::from_secs(12);
+
+struct Circle<'a> {
+    net: &'a Testnet,
+    nodes: Vec<Files>,
+    machines: Vec<Machine>,
+    dir: tempfile::TempDir,
+}
+
+impl<'a> Circle<'a> {
+    async fn start(net: &'a Testnet, keeper_limits: &str) -> Self {
+        let mut circle = Self { net, nodes: Vec::new(), machines: Vec::new(), dir: tempfile::tempdir().unwrap() };
+        for number in 0..FRIENDS.end {
+            let data = circle.locate(&format!("node-{number}"));
+            let limits = [keeper_limits, "upload_rate = \"100 kB/s\""].get(number).copied().unwrap_or_default();
+            fs::create_dir(&data).unwrap();
+            fs::write(data.join("neblo.toml"), format!("join_cost = 0\n[limits]\n{limits}\n")).unwrap();
+            let options = match circle.nodes.first() {
+                Some(founder) => Options::from_code(&data, &founder.invite().await.unwrap()),
+                None => Options::new(&data, "crowd").save_circle(),
+            };
+            circle.machines.push(net.add_machine());
+            let options = options.unwrap().with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(true);
+            circle.nodes.push(join(&circle.machines[number], options).await);
+            net.advance(Duration::from_secs(2)).await;
+        }
+        circle
+    }
+
+    fn locate(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    async fn keep(&self, keeper: usize, size: u64) {
+        self.nodes[keeper].node().service().keeper.configure(KeepRequest::new(Some(size), None)).await.unwrap();
+    }
+
+    async fn settle(&self) {
+        self.net.advance(Duration::from_secs(20)).await;
+    }
+
+    /// Adds an album's worth of files with these numbers to a folder.
+    fn write(&self, name: &str, files: Range<usize>) -> PathBuf {
+        let folder = self.locate(name);
+        fs::create_dir_all(&folder).unwrap();
+        for file in files.clone() {
+            let mut bytes = vec![0; ALBUM_LEN / files.len()];
+            blake3::Hasher::new().update(format!("{name} {file}").as_bytes()).finalize_xof().fill(&mut bytes);
+            fs::write(folder.join(file.to_string()), bytes).unwrap();
+        }
+        folder
+    }
+
+    async fn publish(&self, path: &Path) -> String {
+        self.nodes[PUBLISHER].publish(path).await.unwrap()
+    }
+
+    /// Returns the time until these friends have the content of `source`, in crossings.
+    async fn fetch(&self, friends: Range<usize>, link: &str, source: &Path) -> f64 {
+        let began = self.net.elapsed();
+        let fetch = async |friend: usize| {
+            let to = self.locate(&format!("fetched-{friend}-{}", began.as_millis()));
+            self.nodes[friend].get(link, &to, |_, _| {}).await.unwrap();
+            assert!(fs::read(&to).ok() == fs::read(source).ok());
+            for file in fs::read_dir(source).into_iter().flatten().map(Result::unwrap) {
+                assert!(fs::read(to.join(file.file_name())).unwrap() == fs::read(file.path()).unwrap());
+            }
+        };
+        join_all(friends.map(fetch)).await;
+        (self.net.elapsed() - began).div_duration_f64(CROSSING)
+    }
+}
+
+#[test]
+fn an_album_a_large_file_and_a_new_version_leave_the_publisher_once() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net, "").await;
+        circle.keep(KEEPER, 100_000_000).await;
+        circle.keep(SECOND_KEEPER, 100_000_000).await;
+        for (name, files) in [("album", 0..5), ("album", 5..9), ("film", 0..1)] {
+            circle.settle().await;
+            let folder = circle.write(name, files.clone());
+            let source = if files.len() == 1 { folder.join("0") } else { folder };
+            let crossings = circle.fetch(FRIENDS, &circle.publish(&source).await, &source).await;
+            assert!(crossings < 1.4, "{name} {files:?} took {crossings} crossings");
+        }
+    });
+}
+
+#[test]
+fn the_last_photo_does_not_wait_and_a_withdrawal_ends_a_growing_copy() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net, "").await;
+        circle.keep(KEEPER, 100_000_000).await;
+        circle.settle().await;
+        let album = circle.write("album", 10..40);
+        let link = circle.publish(&album).await;
+        let crossings = circle.fetch(3..4, &format!("{link}/39"), &album.join("39")).await;
+        assert!(crossings < 0.3, "it took {crossings} crossings");
+
+        let withdrawing = async {
+            net.advance(CROSSING / 6).await;
+            circle.nodes[PUBLISHER].unpublish(&link).await.unwrap();
+        };
+        let (fetched, ()) = futures::join!(circle.nodes[4].get(&link, circle.locate("late"), |_, _| {}), withdrawing);
+        let problem = fetched.unwrap_err();
+        assert!(problem.message.contains("stopped sharing"), "{problem}");
+    });
+}
+
+#[test]
+fn nobody_waits_for_a_keeper_that_is_full_or_slow() {
+    for (limits, size, most) in [("", 1_000_000, 1.3), ("upload_rate = \"10 kB/s\"", 100_000_000, 1.6)] {
+        neblo_testing::run(async |net| {
+            let circle = Circle::start(&net, limits).await;
+            circle.keep(KEEPER, size).await;
+            circle.settle().await;
+            let album = circle.write("album", 0..5);
+            let crossings = circle.fetch(3..4, &circle.publish(&album).await, &album).await;
+            assert!(crossings < most, "{limits} {size}: it took {crossings} crossings");
+        });
+    }
+}
+
+#[test]
+fn a_download_keeps_its_bytes_when_a_growing_copy_falls_silent() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net, "").await;
+        circle.keep(SECOND_KEEPER, 100_000_000).await;
+        circle.settle().await;
+        let album = circle.write("album", 0..10);
+        let link = circle.publish(&album).await;
+        let dying = async {
+            net.advance(CROSSING * 5 / 6).await;
+            net.isolate(&circle.machines[SECOND_KEEPER]);
+        };
+        let (crossings, ()) = futures::join!(circle.fetch(3..4, &link, &album), dying);
+        assert!((1.1..2.0).contains(&crossings), "it took {crossings} crossings");
+    });
+}
+
+#[test]
+fn running_downloads_move_to_a_keeper_that_starts_late() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net, "").await;
+        circle.settle().await;
+        let album = circle.write("album", 0..10);
+        let link = circle.publish(&album).await;
+        let starting = async {
+            net.advance(CROSSING / 6).await;
+            circle.keep(KEEPER, 100_000_000).await;
+        };
+        let (crossings, ()) = futures::join!(circle.fetch(FRIENDS, &link, &album), starting);
+        assert!(crossings < 2.2, "it took {crossings} crossings");
+    });
+}

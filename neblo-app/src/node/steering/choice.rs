@@ -1,0 +1,227 @@
+//! Chooses the source of a download (design D38). It has no clock and no network.
+//!
+//! A whole copy comes first, then a growing one, then the publisher. A keeper that does not help loses the download, and may win it back.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use libp2p::PeerId;
+use neblo_behaviour::protocol::backoff::Backoff;
+
+use crate::formats::metadata::keeper::Holder;
+
+/// Keepers that may fail before the publisher gets its turn. Any member can claim to be one.
+const MAX_TRIED_KEEPERS: usize = 2;
+/// Streams from one keeper that may disappoint. It then gets no further one.
+const MAX_LETDOWNS: u32 = 3;
+/// Pauses before a keeper is asked again.
+const RETRY: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(30) };
+/// A stream that has brought so many bytes was useful. If it breaks, a relay is the likely cause.
+const USEFUL_BYTES: u64 = 512 * 1024;
+/// Waiting time that shows the speed of a source.
+const SAMPLE_TIME: Duration = Duration::from_secs(5);
+/// A download tries the publisher if it would take longer than this from the keeper. A trial costs it up to a tenth of that.
+const TRIAL_FROM_SECONDS: u64 = 40;
+/// A shorter download tries it too if it gets fewer bytes in a second.
+const TRICKLE_RATE: u64 = 48 * 1024;
+/// A download that ends sooner stays where it is. A move loses the bytes under way.
+const MOVE_FROM_SECONDS: u64 = 5;
+/// Bytes by which a keeper may lag behind a download that moves to it.
+const MAX_LAG: u64 = 256 * 1024;
+
+/// Ranks a row by its holder, the best lowest. A listed copy that is not whole is damaged or stalled.
+pub(in crate::node) fn rank_row(holder: Option<Holder>) -> u8 {
+    holder.map_or(1, |holder| if holder.is_whole { 0 } else { 2 })
+}
+
+/// What the catalogue says about one version. It leaves out keepers that are away.
+#[derive(Debug, Default)]
+pub(super) struct Offers {
+    pub(super) has_publisher: bool,
+    pub(super) holders: Vec<Holder>,
+    /// The keepers that serve growing copies and have not declined this one, in the order that all members agree on.
+    pub(super) keepers: Vec<PeerId>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Source {
+    /// Any row that answers, and those of keepers first.
+    #[default]
+    Listed,
+    /// The publisher, although a keeper has a row.
+    Publisher,
+    Growing(PeerId),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Stay,
+    /// Ask this keeper how far it is, and go on meanwhile.
+    Ask(PeerId),
+    Move,
+}
+
+/// Why a stream has ended early.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    Unanswered,
+    Broken,
+    Silent,
+    /// Its source has refused, or has sent wrong data.
+    Faulty,
+}
+
+/// Bytes that have arrived, and the time that the download has waited for them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Sample {
+    pub(super) bytes: u64,
+    pub(super) waited: Duration,
+}
+
+impl Sample {
+    pub(super) fn add(&mut self, more: Self) {
+        self.bytes = self.bytes.saturating_add(more.bytes);
+        self.waited = self.waited.saturating_add(more.waited);
+    }
+
+    /// Returns the bytes in a second, and begins again, once it is long enough.
+    fn take_rate(&mut self) -> Option<u64> {
+        let Self { bytes, waited } = (self.waited >= SAMPLE_TIME).then(|| std::mem::take(self))?;
+        Some((bytes as f64 / waited.as_secs_f64()) as u64)
+    }
+}
+
+#[derive(Debug, Default)]
+struct KeeperRecord {
+    /// Set while the download stays away from it.
+    retry_at: Option<Instant>,
+    retries: u32,
+    letdowns: u32,
+    /// Its rate, if the download has left it for that.
+    slow_rate: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct SourceChoice {
+    current: Source,
+    /// The target of a move.
+    next: Option<Source>,
+    /// Whether the present stream leads to the row of a whole copy.
+    has_whole_copy: bool,
+    keepers: BTreeMap<PeerId, KeeperRecord>,
+    publisher_rate: Option<u64>,
+    has_publisher_failed: bool,
+    sample: Sample,
+    /// Bytes of the present stream.
+    received: u64,
+}
+
+/// Whether one rate is clearly higher. Otherwise the keeper wins, because it spares the publisher's path.
+fn is_faster(publisher: u64, keeper: u64) -> bool {
+    publisher > keeper.saturating_add(keeper / 2)
+}
+
+impl SourceChoice {
+    /// Chooses the source of the next stream.
+    pub(super) fn choose(&mut self, offers: &Offers) -> Source {
+        let is_avoided = |keeper: &PeerId| self.keepers.get(keeper).is_some_and(|record| record.retry_at.is_some());
+        let growing = offers.keepers.iter().take(MAX_TRIED_KEEPERS).find(|keeper| !is_avoided(keeper));
+        let source = match (self.next.take(), growing) {
+            (Some(next), _) => next,
+            _ if offers.holders.iter().any(|holder| holder.is_whole && !is_avoided(&holder.keeper)) => Source::Listed,
+            (_, Some(keeper)) if offers.has_publisher => Source::Growing(*keeper),
+            _ if self.may_use_publisher(offers) && !offers.holders.is_empty() => Source::Publisher,
+            _ => Source::Listed,
+        };
+        if std::mem::replace(&mut self.current, source) != source {
+            self.sample = Sample::default();
+        }
+        self.received = 0;
+        self.has_whole_copy = false;
+        source
+    }
+
+    fn may_use_publisher(&self, offers: &Offers) -> bool {
+        offers.has_publisher && !self.has_publisher_failed
+    }
+
+    /// Records which row has answered.
+    pub(super) fn record_listed(&mut self, holder: Option<Holder>) {
+        self.has_whole_copy = holder.is_some_and(|holder| holder.is_whole);
+    }
+
+    pub(super) fn record_sample(&mut self, sample: Sample) {
+        self.received = self.received.saturating_add(sample.bytes);
+        self.sample.add(sample);
+    }
+
+    pub(super) fn record_end(&mut self, ending: Ending, now: Instant) {
+        match (self.current, ending) {
+            (Source::Listed, _) => {}
+            (_, Ending::Broken) if self.received >= USEFUL_BYTES => {}
+            (Source::Publisher, _) => self.has_publisher_failed = true,
+            (Source::Growing(keeper), Ending::Unanswered) => self.avoid(keeper, 0, now),
+            (Source::Growing(keeper), Ending::Broken | Ending::Silent) => self.avoid(keeper, 1, now),
+            (Source::Growing(keeper), Ending::Faulty) => self.avoid(keeper, MAX_LETDOWNS, now),
+        }
+    }
+
+    fn avoid(&mut self, keeper: PeerId, letdowns: u32, now: Instant) {
+        let record = self.keepers.entry(keeper).or_default();
+        record.retry_at = Some(now + RETRY.after(record.retries));
+        record.retries = record.retries.saturating_add(1);
+        record.letdowns = record.letdowns.saturating_add(letdowns);
+    }
+
+    /// Decides about a running stream. The download still needs `remaining` bytes.
+    pub(super) fn review(&mut self, offers: &Offers, remaining: u64, now: Instant) -> Step {
+        let rate = self.sample.take_rate();
+        let takes_longer = |seconds: u64, rate: u64| remaining > rate.saturating_mul(seconds);
+        if let Source::Growing(keeper) = self.current {
+            let Some(rate) =
+                rate.filter(|rate| self.may_use_publisher(offers) && takes_longer(MOVE_FROM_SECONDS, *rate))
+            else {
+                return Step::Stay;
+            };
+            let is_worth_a_trial = rate < TRICKLE_RATE || takes_longer(TRIAL_FROM_SECONDS, rate);
+            if !self.publisher_rate.map_or(is_worth_a_trial, |publisher| is_faster(publisher, rate)) {
+                return Step::Stay;
+            }
+            self.avoid(keeper, 1, now);
+            self.keepers.entry(keeper).or_default().slow_rate = Some(rate);
+            self.publisher_rate = None;
+            self.next = Some(Source::Publisher);
+            return Step::Move;
+        }
+        self.publisher_rate = rate.or(self.publisher_rate);
+        if self.has_whole_copy || !takes_longer(MOVE_FROM_SECONDS, self.publisher_rate.unwrap_or(TRICKLE_RATE)) {
+            return Step::Stay;
+        }
+        let may_help = |record: &KeeperRecord| {
+            let is_slower = record
+                .slow_rate
+                .is_some_and(|rate| self.publisher_rate.is_none_or(|publisher| is_faster(publisher, rate)));
+            !is_slower && record.letdowns < MAX_LETDOWNS && record.retry_at <= Some(now)
+        };
+        offers
+            .keepers
+            .iter()
+            .find(|keeper| self.keepers.get(keeper).is_none_or(may_help))
+            .map_or(Step::Stay, |keeper| Step::Ask(*keeper))
+    }
+
+    /// Takes the answer of a keeper: the bytes that it lacks. Both fetch in the same order, so that tells who is ahead.
+    pub(super) fn record_answer(&mut self, keeper: PeerId, lacking: Option<u64>, remaining: u64, now: Instant) -> Step {
+        let max_lag = MAX_LAG.max(self.publisher_rate.unwrap_or_default());
+        if remaining == 0 || lacking.is_none_or(|lacking| lacking > remaining.saturating_add(max_lag)) {
+            self.avoid(keeper, 0, now);
+            return Step::Stay;
+        }
+        self.keepers.entry(keeper).or_default().retry_at = None;
+        self.next = Some(Source::Growing(keeper));
+        Step::Move
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,226 @@
+//! Leads a download or a keeper's job to its source. `choice` decides, and this module gives it the facts and opens the streams.
+
+mod choice;
+mod moving_stream;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::FutureExt;
+use libp2p::PeerId;
+use neblo_behaviour::swarm::{AnonymousStream, Handle, Hit};
+use parking_lot::{Mutex, MutexGuard};
+use tokio_util::sync::CancellationToken;
+
+pub(super) use self::choice::rank_row;
+use self::choice::{Ending, Offers, Sample, Source, SourceChoice, Step};
+pub(super) use self::moving_stream::{MovingStream, has_moved};
+use super::context::Context;
+use crate::{
+    formats::metadata::{
+        keeper::{Declined, KeeperMark},
+        lease::LeaseId,
+    },
+    storage::content::Root,
+    streams::transfer::{
+        StreamEnd,
+        keeping::{FOR_A_GROWING_COPY, ask_for_copy},
+    },
+};
+
+/// Time for a keeper to answer. It may first have to reach the publisher, and to fetch the list of files.
+const KEEPER_ANSWERS_WITHIN: Duration = Duration::from_secs(4);
+const REVIEW_EVERY: Duration = Duration::from_secs(1);
+
+/// Steers one download. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct Steering(Arc<Shared>);
+
+struct Shared {
+    node: Arc<Context>,
+    /// The content of a download. `None` for a keeper's job.
+    root: Option<Root>,
+    /// Stays empty for a publication without a lease, so no keeper is ever asked for it.
+    version: OnceLock<LeaseId>,
+    count_remaining: Box<dyn Fn() -> u64 + Send + Sync>,
+    choice: Mutex<SourceChoice>,
+    sample: Arc<Mutex<Sample>>,
+    /// The stream to the keeper to which the download moves.
+    prepared: Mutex<Option<AnonymousStream>>,
+}
+
+impl Steering {
+    pub(super) fn for_download(
+        node: Arc<Context>,
+        root: Root,
+        count_remaining: impl Fn() -> u64 + Send + Sync + 'static,
+    ) -> Self {
+        Self::new(node, Some(root), OnceLock::new(), Box::new(count_remaining))
+    }
+
+    pub(super) fn for_copy(
+        node: Arc<Context>,
+        id: LeaseId,
+        count_remaining: impl Fn() -> u64 + Send + Sync + 'static,
+    ) -> Self {
+        Self::new(node, None, id.into(), Box::new(count_remaining))
+    }
+
+    fn new(
+        node: Arc<Context>,
+        root: Option<Root>,
+        version: OnceLock<LeaseId>,
+        count_remaining: Box<dyn Fn() -> u64 + Send + Sync>,
+    ) -> Self {
+        Self(Arc::new(Shared {
+            node,
+            root,
+            version,
+            count_remaining,
+            choice: Mutex::default(),
+            sample: Arc::default(),
+            prepared: Mutex::default(),
+        }))
+    }
+
+    /// Returns the choice, with the latest bytes counted.
+    fn choice(&self) -> MutexGuard<'_, SourceChoice> {
+        let mut choice = self.0.choice.lock();
+        choice.record_sample(std::mem::take(&mut self.0.sample.lock()));
+        choice
+    }
+
+    /// Opens a stream to the chosen source, and tells whether it has taken the early data. `None` lets the caller try the listed rows.
+    pub(super) async fn connect(&self, handle: &Handle, early: &[u8]) -> Option<(AnonymousStream, bool)> {
+        self.find_version();
+        loop {
+            let offers = self.read_offers();
+            let source = self.choice().choose(&offers);
+            tracing::debug!(target: "neblo", ?source, "chose a source");
+            let prepared = self.0.prepared.lock().take();
+            let opened = match (source, prepared) {
+                (Source::Listed, _) => return None,
+                (Source::Publisher, _) => connect_to(handle, self.list_publishers(), None, early).await,
+                (Source::Growing(_), Some(stream)) => Some((stream, false)),
+                (Source::Growing(keeper), None) => self.ask(handle, keeper).await.map(|(stream, _)| (stream, false)),
+            };
+            if opened.is_some() {
+                return opened;
+            }
+            self.choice().record_end(Ending::Unanswered, handle.clock().now());
+        }
+    }
+
+    pub(super) fn is_revoked(&self) -> bool {
+        self.0.version.get().is_some_and(|id| self.0.node.catalogue.leases.read().find_revocation(*id).is_some())
+    }
+
+    /// Records which listed row has answered.
+    pub(super) fn record_listed(&self, hit: &Hit) {
+        let holder =
+            self.0.node.catalogue.leases.read().find_row((hit.subgroup, hit.registration)).and_then(|row| row.holder);
+        self.choice().record_listed(holder);
+    }
+
+    pub(super) fn record_end(&self, end: &StreamEnd) {
+        let ending = match end {
+            _ if end.is_publishers_fault() => Ending::Faulty,
+            StreamEnd::Wire(_) => Ending::Broken,
+            _ => Ending::Silent,
+        };
+        self.choice().record_end(ending, self.0.node.clock().now());
+    }
+
+    /// Lets a stream end once there is a better source, or a faster path.
+    pub(super) fn watch(
+        &self,
+        stream: AnonymousStream,
+        handle: Handle,
+        faster_paths: CancellationToken,
+    ) -> MovingStream<AnonymousStream> {
+        self.find_version();
+        let review = faster_paths.run_until_cancelled_owned(self.clone().wait_for_move(handle));
+        MovingStream::new(stream, review.map(drop).boxed(), self.0.sample.clone(), self.0.node.clock().clone())
+    }
+
+    async fn wait_for_move(self, handle: Handle) {
+        let clock = handle.clock();
+        let mut step = Step::Stay;
+        while step != Step::Move {
+            clock.sleep(REVIEW_EVERY).await;
+            let offers = self.read_offers();
+            step = self.choice().review(&offers, (self.0.count_remaining)(), clock.now());
+            if let Step::Ask(keeper) = step {
+                let (stream, lacking) = self.ask(&handle, keeper).await.unzip();
+                step = self.choice().record_answer(keeper, lacking, (self.0.count_remaining)(), clock.now());
+                *self.0.prepared.lock() = stream.filter(|_| step == Step::Move);
+            }
+        }
+    }
+
+    /// Opens a stream to a keeper's copy. Also returns the bytes that this lacks.
+    async fn ask(&self, handle: &Handle, keeper: PeerId) -> Option<(AnonymousStream, u64)> {
+        let id = *self.0.version.get()?;
+        let leases = &self.0.node.catalogue.leases;
+        let rows = leases.read().keepers().filter(|(owner, _)| *owner == keeper).map(|(_, hit)| hit.clone()).collect();
+        let asking = async {
+            let (mut stream, _) = connect_to(handle, rows, Some(keeper), FOR_A_GROWING_COPY).await?;
+            let lacking = ask_for_copy(&mut stream, handle.clock(), id).await.ok()??;
+            Some((stream, lacking))
+        };
+        handle.clock().timeout(KEEPER_ANSWERS_WITHIN, asking).await.ok()?
+    }
+
+    /// Finds the lease of a download's content. Several people may share it.
+    fn find_version(&self) {
+        let Some(root) = self.0.root.filter(|_| self.0.version.get().is_none()) else { return };
+        let leases = self.0.node.catalogue.leases.read();
+        let rows = leases.iter().filter(|row| row.root == root && leases.find_revocation(row.lease.id).is_none());
+        if let Some(row) = rows.min_by_key(|row| rank_row(row.holder)) {
+            self.0.version.get_or_init(|| row.lease.id);
+        }
+    }
+
+    fn list_publishers(&self) -> Vec<Hit> {
+        let leases = self.0.node.catalogue.leases.read();
+        let rows = self.0.version.get().into_iter().flat_map(|id| leases.rows(*id));
+        rows.filter(|row| row.holder.is_none()).map(|row| row.hit.clone()).collect()
+    }
+
+    fn read_offers(&self) -> Offers {
+        let node = &self.0.node;
+        let present = node.keepers.borrow().present.clone();
+        let leases = node.catalogue.leases.read();
+        let Some(&id) = self.0.version.get().filter(|id| leases.find_revocation(**id).is_none()) else {
+            return Offers::default();
+        };
+        let rank = |keeper: &PeerId| *blake3::hash(&[&id.key[..], &keeper.to_bytes()].concat()).as_bytes();
+        // A keeper follows only those before it, so two never wait for each other.
+        let own_rank = self.0.root.is_none().then(|| rank(&node.net.peer_id()));
+        let may_grow = |(keeper, hit): &&(PeerId, Hit)| {
+            present.contains(keeper)
+                && own_rank.is_none_or(|own| rank(keeper) < own)
+                && KeeperMark::serves_growing(&hit.payload)
+                && Declined::read(&hit.payload, &hit.key).is_some_and(|declined| !declined.contains(id))
+        };
+        let mut keepers: Vec<_> = leases.keepers().filter(may_grow).map(|(keeper, _)| *keeper).collect();
+        keepers.sort_by_cached_key(rank);
+        keepers.dedup();
+        let holders = leases.holders(id).map(|(holder, _)| holder);
+        let holders = holders
+            .filter(|holder| present.contains(&holder.keeper) && own_rank != Some(rank(&holder.keeper)))
+            .collect();
+        Offers { has_publisher: leases.rows(id).any(|row| row.holder.is_none()), holders, keepers }
+    }
+}
+
+/// Opens a stream to one of these rows. The node refuses that if `server` is its first relay.
+async fn connect_to(
+    handle: &Handle,
+    rows: Vec<Hit>,
+    server: Option<PeerId>,
+    early: &[u8],
+) -> Option<(AnonymousStream, bool)> {
+    let mut finder = handle.find(Vec::new(), 0, |_| true).with_hits(rows).with_servers(move |_| server);
+    finder.connect(early).await?.1.ok()
+}
