@@ -62,6 +62,7 @@ build_standard_library() {
 }
 
 # Checks the code for a target with the compiler and the linter. That links nothing, so it needs no C compiler for the target.
+# Further arguments select cargo's targets. The default is all.
 lint_for() {
     local target=$1 tool=$target_dir/no-c-compiler
     add_target "$target"
@@ -75,5 +76,7 @@ END
     chmod +x "$tool"
     export "CC_${target//-/_}=$tool" "AR_${target//-/_}=$tool"
 
-    exec cargo clippy --locked --target "$target" --workspace --all-targets --keep-going -- -D warnings
+    shift
+    [ $# != 0 ] || set -- --workspace --all-targets
+    exec cargo clippy --locked --target "$target" --keep-going "$@" -- -D warnings
 }
