@@ -14,6 +14,8 @@ use neblo_behaviour::Clock;
 
 /// Interval at which the client starts tests of new addresses.
 const PROBE_EVERY: Duration = Duration::from_secs(2);
+/// Time after its last news for which the client goes on looking. On a busy machine, its timer can be seconds late.
+const PROBES_LAST: Duration = Duration::from_secs(30);
 
 /// Most tests in an hour. Libp2p repeats a test that breaks. Over a slow uplink each one breaks, after sending up to 100 kB.
 const MAX_TESTS: usize = 100;
@@ -93,7 +95,7 @@ impl NetworkBehaviour for DialTests {
                 // The client waits for the result, so it does not test this address again.
                 Poll::Ready(ToSwarm::NotifyHandler { .. }) if !self.count_test(self.clock.now()) => {}
                 Poll::Pending => {
-                    self.news_at.take_if(|at| self.clock.is_system() && self.clock.elapsed(*at) > 2 * PROBE_EVERY);
+                    self.news_at.take_if(|at| self.clock.is_system() && self.clock.elapsed(*at) > PROBES_LAST);
                     return Poll::Pending;
                 }
                 polled => return polled,
