@@ -26,7 +26,9 @@ const TRIAL_FROM_SECONDS: u64 = 40;
 const TRICKLE_RATE: u64 = 48 * 1024;
 /// A download that ends sooner stays where it is. A move loses the bytes under way.
 const MOVE_FROM_SECONDS: u64 = 5;
-/// Bytes by which a keeper may lag behind a download that moves to it.
+/// Longest wait for a keeper that catches up. All who wait leave it the publisher's path.
+pub(super) const CATCH_UP_WITHIN: Duration = Duration::from_secs(10);
+/// Bytes by which a keeper may lag behind a download that moves to it. A long download allows a tenth of its rest.
 const MAX_LAG: u64 = 256 * 1024;
 
 /// Ranks a row by its holder, the best lowest. A listed copy that is not whole is damaged or stalled.
@@ -212,7 +214,8 @@ impl SourceChoice {
 
     /// Takes the answer of a keeper: the bytes that it lacks. Both fetch in the same order, so that tells who is ahead.
     pub(super) fn record_answer(&mut self, keeper: PeerId, lacking: Option<u64>, remaining: u64, now: Instant) -> Step {
-        let max_lag = MAX_LAG.max(self.publisher_rate.unwrap_or_default());
+        let reachable = self.publisher_rate.unwrap_or_default().saturating_mul(CATCH_UP_WITHIN.as_secs());
+        let max_lag = MAX_LAG.max(reachable.min(remaining / 10));
         if remaining == 0 || lacking.is_none_or(|lacking| lacking > remaining.saturating_add(max_lag)) {
             self.avoid(keeper, 0, now);
             return Step::Stay;

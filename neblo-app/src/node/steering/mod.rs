@@ -13,7 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::choice::rank_row;
-use self::choice::{Ending, Offers, Sample, Source, SourceChoice, Step};
+use self::choice::{CATCH_UP_WITHIN, Ending, Offers, Sample, Source, SourceChoice, Step};
 pub(super) use self::moving_stream::{MovingStream, has_moved};
 use super::context::Context;
 use crate::{
@@ -45,8 +45,8 @@ struct Shared {
     count_remaining: Box<dyn Fn() -> u64 + Send + Sync>,
     choice: Mutex<SourceChoice>,
     sample: Arc<Mutex<Sample>>,
-    /// The stream to the keeper to which the download moves.
-    prepared: Mutex<Option<AnonymousStream>>,
+    /// The stream to the keeper to which the download moves, and the bytes that it lacked.
+    prepared: Mutex<Option<(AnonymousStream, u64)>>,
 }
 
 impl Steering {
@@ -98,16 +98,19 @@ impl Steering {
             let source = self.choice().choose(&offers);
             tracing::debug!(target: "neblo", ?source, "chose a source");
             let prepared = self.0.prepared.lock().take();
+            let ending = if prepared.is_some() { Ending::Silent } else { Ending::Unanswered };
             let opened = match (source, prepared) {
                 (Source::Listed, _) => return None,
                 (Source::Publisher, _) => connect_to(handle, self.list_publishers(), None, early).await,
-                (Source::Growing(_), Some(stream)) => Some((stream, false)),
+                (Source::Growing(keeper), Some(answer)) => {
+                    self.let_catch_up(handle, keeper, answer).await.map(|stream| (stream, false))
+                }
                 (Source::Growing(keeper), None) => self.ask(handle, keeper).await.map(|(stream, _)| (stream, false)),
             };
             if opened.is_some() {
                 return opened;
             }
-            self.choice().record_end(Ending::Unanswered, handle.clock().now());
+            self.choice().record_end(ending, handle.clock().now());
         }
     }
 
@@ -153,9 +156,35 @@ impl Steering {
             if let Step::Ask(keeper) = step {
                 let (stream, lacking) = self.ask(&handle, keeper).await.unzip();
                 step = self.choice().record_answer(keeper, lacking, (self.0.count_remaining)(), clock.now());
-                *self.0.prepared.lock() = stream.filter(|_| step == Step::Move);
+                *self.0.prepared.lock() = stream.zip(lacking).filter(|_| step == Step::Move);
             }
         }
+    }
+
+    /// Waits until a keeper is as far as the download, for as long as it advances. Its stream would count as silent meanwhile.
+    async fn let_catch_up(
+        &self,
+        handle: &Handle,
+        keeper: PeerId,
+        answer: (AnonymousStream, u64),
+    ) -> Option<AnonymousStream> {
+        let clock = handle.clock();
+        let began = clock.now();
+        let mut advanced_at = began;
+        let (mut stream, mut lacking) = answer;
+        while lacking > (self.0.count_remaining)() {
+            drop(stream);
+            if clock.elapsed(began) > CATCH_UP_WITHIN || clock.elapsed(advanced_at) > KEEPER_ANSWERS_WITHIN {
+                return None;
+            }
+            clock.sleep(REVIEW_EVERY / 2).await;
+            let before = lacking;
+            (stream, lacking) = self.ask(handle, keeper).await?;
+            if lacking < before {
+                advanced_at = clock.now();
+            }
+        }
+        Some(stream)
     }
 
     /// Opens a stream to a keeper's copy. Also returns the bytes that this lacks.
@@ -165,8 +194,9 @@ impl Steering {
         let rows = leases.read().keepers().filter(|(owner, _)| *owner == keeper).map(|(_, hit)| hit.clone()).collect();
         let asking = async {
             let (mut stream, _) = connect_to(handle, rows, Some(keeper), FOR_A_GROWING_COPY).await?;
-            let lacking = ask_for_copy(&mut stream, handle.clock(), id).await.ok()??;
-            Some((stream, lacking))
+            let lacking = ask_for_copy(&mut stream, handle.clock(), id).await.ok()?;
+            tracing::debug!(target: "neblo", lacking, "asked a keeper");
+            Some((stream, lacking?))
         };
         handle.clock().timeout(KEEPER_ANSWERS_WITHIN, asking).await.ok()?
     }

@@ -28,6 +28,9 @@ const SLOW_PORTION: usize = 1_000;
 /// data, so each must get its turn in time.
 const SLOW: u64 = 512 * 1024;
 
+/// Requests that wait for their answers. Our requesters send fewer. Further ones stay in the stream.
+const MAX_READ_AHEAD: usize = 1_100;
+
 /// Time to tell a requester that the publication has ended. A slow path still holds earlier data.
 const GOODBYE: Duration = Duration::from_secs(5);
 
@@ -139,9 +142,14 @@ where
     let (reader, mut writer) = stream.split();
     // One answer is written, one waits and one is prepared, so memory holds at most three windows.
     let (answers, waiting) = mpsc::channel(1);
-    let making = make_answers(disk, reader, first, catalogue.clone(), answers, &options);
+    let (requests, received) = mpsc::channel(MAX_READ_AHEAD);
+    let making = make_answers(disk, received, first, catalogue.clone(), answers, &options);
     let writing = write_answers(&mut writer, waiting, &options, catalogue.wait_for_end());
-    let (made, served) = future::join(making, writing).await;
+    let (made, served) = tokio::select! {
+        biased;
+        ended = future::join(making, writing) => ended,
+        Some(error) = read_requests(reader, requests) => return Err(error.into()),
+    };
     let served = served?;
     made?;
     options.within(writer.close()).await??;
@@ -162,10 +170,28 @@ impl Answer {
     }
 }
 
-/// Reads requests and prepares the answers in order. Ends when the requester has finished or the writer has stopped.
-async fn make_answers<R: AsyncRead + Unpin>(
+type ReadRequest = Result<Option<Request>, WireError>;
+
+/// Reads requests ahead of their answers, and returns the error if the stream breaks.
+///
+/// Over TCP, writes succeed for a while after the requester has left. They would take the line from those who stay.
+async fn read_requests<R: AsyncRead + Unpin>(mut reader: R, requests: mpsc::Sender<ReadRequest>) -> Option<io::Error> {
+    loop {
+        let request = match wire::read(&mut reader).await {
+            Err(WireError::Io(error)) => return Some(error),
+            request => request,
+        };
+        let is_last = !matches!(request, Ok(Some(Request::Window(_))));
+        if requests.send(request).await.is_err() || is_last {
+            return None;
+        }
+    }
+}
+
+/// Prepares the answers in order. Ends when the requester has finished or the writer has stopped.
+async fn make_answers(
     disk: &Disk,
-    mut reader: R,
+    mut requests: mpsc::Receiver<ReadRequest>,
     mut first: Option<EarlyRequest>,
     catalogue: Arc<dyn Catalogue>,
     answers: mpsc::Sender<Answer>,
@@ -176,7 +202,7 @@ async fn make_answers<R: AsyncRead + Unpin>(
         let request = match first.take() {
             Some(EarlyRequest(window)) => Some(Request::Window(window)),
             None => tokio::select! {
-                request = options.within(wire::read(&mut reader)) => request??,
+                request = options.within(requests.recv()) => request?.ok_or(ServeError::Gone)??,
                 () = answers.closed() => return Ok(()),
             },
         };

@@ -6,7 +6,10 @@ use std::path::PathBuf;
 use futures::future::join_all;
 
 use super::*;
-use crate::model::KeepRequest;
+use crate::{
+    formats::codes::link::Link,
+    model::{GetOptions, KeepRequest},
+};
 
 const KEEPER: usize = 0;
 const PUBLISHER: usize = 1;
@@ -112,7 +115,15 @@ fn the_last_photo_does_not_wait_and_a_withdrawal_ends_a_growing_copy() {
         circle.settle().await;
         let album = circle.write("album", 10..40);
         let link = circle.publish(&album).await;
-        let crossings = circle.fetch(3..4, &format!("{link}/39"), &album.join("39")).await;
+        let last = format!("{}/39", link.parse::<Link>().unwrap().short());
+        let began = net.elapsed();
+        let output = circle.locate("last").display().to_string();
+        circle.nodes[3]
+            .get_once(GetOptions { target: last, output, ..GetOptions::default() }, &mut |_, _| {})
+            .await
+            .unwrap();
+        assert!(fs::read(circle.locate("last")).unwrap() == fs::read(album.join("39")).unwrap());
+        let crossings = (net.elapsed() - began).div_duration_f64(CROSSING);
         assert!(crossings < 0.3, "it took {crossings} crossings");
 
         let withdrawing = async {
@@ -127,7 +138,8 @@ fn the_last_photo_does_not_wait_and_a_withdrawal_ends_a_growing_copy() {
 
 #[test]
 fn nobody_waits_for_a_keeper_that_is_full_or_slow() {
-    for (limits, size, most) in [("", 1_000_000, 1.3), ("upload_rate = \"10 kB/s\"", 100_000_000, 1.6)] {
+    // The slow keeper would need ten crossings. Its own download takes one, because so slow a publisher gives nobody precedence.
+    for (limits, size, most) in [("", 1_000_000, 1.3), ("upload_rate = \"10 kB/s\"", 100_000_000, 2.2)] {
         neblo_testing::run(async |net| {
             let circle = Circle::start(&net, limits).await;
             circle.keep(KEEPER, size).await;
