@@ -36,7 +36,7 @@ pub(in crate::node) fn rank_row(holder: Option<Holder>) -> u8 {
     holder.map_or(1, |holder| if holder.is_whole { 0 } else { 2 })
 }
 
-/// What the catalogue says about one version. It leaves out keepers that are away.
+/// The sources that the catalogue lists for one version, without keepers that are away.
 #[derive(Debug, Default)]
 pub(super) struct Offers {
     pub(super) has_publisher: bool,
