@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::harness::{choose_deadline, wait_until};
 use crate::ipfs::found;
 use crate::lab::{Families, Host, Lab};
-use crate::miniupnpd::{ALLOW, DENY, Miniupnpd, Protocol, count_mappings};
+use crate::miniupnpd::{ALLOW, DENY, Miniupnpd, Protocol, count_lasting_mappings, count_mappings};
 use crate::nodes::Net;
 use crate::router::Kind;
 
@@ -64,7 +64,7 @@ pub(crate) fn each_protocol() {
         });
         assert!(substitutes[0] != port && substitutes[0] == substitutes[1], "{port}: {substitutes:?}");
 
-        assert_eq!(count_mappings(&net.hosts[number]), 2);
+        assert_eq!(count_lasting_mappings(&net.hosts[number]), 2);
         net.nodes[number].run(&["stop"]).expect(0);
         wait_until(WITHIN, "the ports are closed", || (count_mappings(&net.hosts[number]) == 0).then_some(()));
     }

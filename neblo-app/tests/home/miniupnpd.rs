@@ -93,3 +93,8 @@ pub(crate) fn count_mappings(host: &Host) -> usize {
     let table = host.router().list_table("asked").expect("each router has the table");
     table.matches(&format!("dnat ip to {}:", host.address)).count()
 }
+
+/// Counts them several times, and returns the most. The daemon renews a mapping by deleting it and adding it again.
+pub(crate) fn count_lasting_mappings(host: &Host) -> usize {
+    (0..20).map(|_| count_mappings(host)).max().unwrap_or_default()
+}
