@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, swarm::SwarmEvent};
+use neblo_behaviour::Clock;
 use neblo_behaviour::swarm::address_policy::with_spare_port;
 use neblo_behaviour::swarm::{Event, clock::Sleep};
 use rand::seq::IteratorRandom;
@@ -136,12 +137,24 @@ pub(super) async fn run_swarm(
         }
         is_idle = activity.is_settled(now) && reach.is_idle() && !has_backlog(swarm);
         if is_idle {
-            let is_alone = uses_sockets && swarm.list_connected().is_empty();
-            let deadlines = reach.find_next_retry(swarm, now).into_iter().chain(is_alone.then(|| now + LONE_REST));
+            let next_look = uses_sockets.then(|| now + choose_longest_rest(swarm, &shared.clock));
+            let deadlines = reach.find_next_retry(swarm, now).into_iter().chain(next_look);
             rest.reset(deadlines.fold(published_at + LONGEST_REST, Ord::min) - now);
         } else {
             timer.reset(POLL_EVERY);
         }
+    }
+}
+
+/// Returns how long the swarm may rest, so that the behaviour still notices the machine's sleep at once.
+fn choose_longest_rest(swarm: &dyn AnySwarm, clock: &Clock) -> Duration {
+    if *clock == Clock::system() {
+        // Its timers stand still while the machine sleeps, so none expires when it wakes.
+        POLL_EVERY
+    } else if swarm.list_connected().is_empty() {
+        LONE_REST
+    } else {
+        LONGEST_REST
     }
 }
 

@@ -52,6 +52,11 @@ impl Bridges {
         self.pauses.insert(bridge, now + ASK_AGAIN_AFTER);
     }
 
+    /// Whether a friend still needs a bridge.
+    pub(super) fn is_waiting(&self) -> bool {
+        !self.stuck.is_empty()
+    }
+
     /// Counts the friends for which no bridge has turned up within a minute.
     pub(super) fn count_cut_off(&self, now: Instant) -> usize {
         self.stuck.values().filter(|stuck| now >= stuck.since + DIAL.longest).count()

@@ -57,6 +57,8 @@ pub(crate) struct Meeting {
     answered: Vec<Multiaddr>,
     /// When the last search ended, and how many have followed each other.
     searched: Option<(Instant, u32)>,
+    /// When the next search begins.
+    search_due: Option<Instant>,
     /// Whether any host has answered the last search. `None` before it has ended.
     pub(super) is_answered: Option<bool>,
     /// Writers of notes that the last search has dialled.
@@ -81,6 +83,7 @@ impl Meeting {
             answered: Vec::new(),
             searching: Vec::new(),
             searched: None,
+            search_due: None,
             is_answered: None,
             dialled: BTreeSet::new(),
             found: BTreeMap::new(),
@@ -113,12 +116,24 @@ impl Meeting {
         let (unix, addresses) = (self.clock.unix_seconds(), swarm.external_addresses().cloned().collect());
         let Some(dht) = swarm.behaviour_mut().dht.as_mut().map(|dht| &mut dht.inner) else { return };
         let longest = if needs_relay { SEARCH_FOR_RELAYS } else { SEARCH.longest };
-        let is_due = self.searched.is_none_or(|(at, before)| now >= at + SEARCH.after(before).min(longest));
+        self.search_due = self.searched.map(|(at, before)| at + SEARCH.after(before).min(longest));
+        let is_due = self.search_due.is_none_or(|due| now >= due);
         if (is_due || self.check_due.is_some_and(|due| now >= due)) && self.searching.is_empty() {
             self.search(dht, unix, now);
         }
         let key = self.derive_key(unix / DAY);
         self.note.maintain(dht, key, addresses, now);
+    }
+
+    /// Whether a relay or the DHT has yet to answer.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.reservations.is_waiting() || !self.searching.is_empty() || self.note.is_being_written()
+    }
+
+    /// Lists when it searches, writes or asks a relay again.
+    pub(super) fn list_retries(&self) -> impl Iterator<Item = Instant> {
+        let deadlines = [self.search_due, self.check_due, Some(self.note.due())];
+        deadlines.into_iter().flatten().chain(self.reservations.list_retries())
     }
 
     fn search(&mut self, dht: &mut Dht, unix: u64, now: Instant) {

@@ -249,13 +249,16 @@ impl AddressManager {
     /// Whether nothing here waits for an answer.
     pub(crate) fn is_idle(&self) -> bool {
         let is_reserving = self.reservations.is_waiting() || self.mesh_reservations.is_waiting();
-        !is_reserving && self.meeting.is_none() && self.learns_since.is_none() && self.callers.is_empty()
+        let is_meeting = self.meeting.as_ref().is_some_and(Meeting::is_waiting) || self.bridges.is_waiting();
+        !is_reserving && !is_meeting && self.learns_since.is_none() && self.callers.is_empty()
     }
 
-    /// Returns when this node tries a relay or a hole again.
+    /// Returns when this node tries a relay, a hole or the DHT again.
     pub(crate) fn find_next_retry(&self, swarm: &dyn AnySwarm, now: Instant) -> Option<Instant> {
         let relays = self.reservations.list_retries().chain(self.mesh_reservations.list_retries());
-        relays.chain(swarm.behaviour().dcutr.inner.list_retries()).filter(|at| *at > now).min()
+        let holes = swarm.behaviour().dcutr.inner.list_retries();
+        let meetings = self.meeting.iter().flat_map(Meeting::list_retries);
+        relays.chain(holes).chain(meetings).filter(|at| *at > now).min()
     }
 
     /// Waits until the machine's network or the router's answers change.

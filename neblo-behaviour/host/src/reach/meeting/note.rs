@@ -71,6 +71,15 @@ impl Note {
         }
     }
 
+    /// Returns when the node writes it next.
+    pub(super) fn due(&self) -> Instant {
+        self.due
+    }
+
+    pub(super) fn is_being_written(&self) -> bool {
+        matches!(self.step, Step::Finding(_) | Step::Sending(..))
+    }
+
     /// Whether a search that begins now should find the note.
     pub(super) fn is_sent(&self) -> bool {
         self.step == Step::Sent
