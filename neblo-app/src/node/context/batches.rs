@@ -45,12 +45,7 @@ impl Context {
         allow_weak: bool,
     ) -> Result<AnonymousStream, Failure> {
         let row = self.catalogue.leases.read().keepers().find(|(other, _)| *other == keeper).cloned();
-        let (handle, (_, hit)) = (self.handle().clone().with_weak_anonymity(allow_weak), row.ok_or(Failure::NotFound)?);
-        let mut finder = handle.find(Vec::new(), 0, |_| true).with_hits(vec![hit]).with_servers(move |_| Some(keeper));
-        match finder.connect(FOR_A_BATCH).await {
-            Some((_, Ok((stream, true)))) => Ok(stream),
-            Some((_, Err(failure))) => Err(failure),
-            _ => Err(Failure::NoPath),
-        }
+        let (_, hit) = row.ok_or(Failure::NotFound)?;
+        self.connect_to_keeper(keeper, hit, FOR_A_BATCH, allow_weak).await
     }
 }

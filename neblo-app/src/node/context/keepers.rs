@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::PeerId;
-use neblo_behaviour::swarm::Hit;
+use neblo_behaviour::Failure;
+use neblo_behaviour::swarm::{AnonymousStream, Hit};
 
 use super::Context;
 use crate::{
@@ -20,6 +21,8 @@ use crate::{
 
 /// Interval at which a node looks for keepers in the member list.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Tries to open a stream to a keeper that is here. Each has half as much time again as the last, for slow lines and busy computers.
+const MAX_CONNECT_TRIES: usize = 4;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::node) struct Keepers {
@@ -68,6 +71,28 @@ impl Context {
             };
             lists.iter().map(answer).max()
         }
+    }
+
+    /// Opens a stream to one of a keeper's rows. `early` says what it is for.
+    pub(in crate::node) async fn connect_to_keeper(
+        &self,
+        keeper: PeerId,
+        hit: Hit,
+        early: &[u8],
+        allow_weak: bool,
+    ) -> Result<AnonymousStream, Failure> {
+        let handle = self.handle().clone().with_weak_anonymity(allow_weak);
+        let mut finder = handle.find(Vec::new(), 0, |_| true).with_servers(move |_| Some(keeper));
+        for _ in 0..MAX_CONNECT_TRIES {
+            finder = finder.with_hits(vec![hit.clone()]);
+            match finder.connect(early).await {
+                Some((_, Ok((stream, true)))) => return Ok(stream),
+                Some((_, Err(Failure::TimedOut))) if self.keepers.borrow().present.contains(&keeper) => {}
+                Some((_, Err(failure))) => return Err(failure),
+                _ => return Err(Failure::NoPath),
+            }
+        }
+        Err(Failure::TimedOut)
     }
 
     /// Returns the keeper behind a hit, if it is here.

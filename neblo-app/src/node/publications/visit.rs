@@ -46,11 +46,8 @@ impl Publications {
             return Err(VisitError::Unreachable);
         };
         let lease = lessor.sign(&publication.metadata).filter(|lease| lease.id == id).ok_or(VisitError::Unreachable)?;
-        let handle = self.node.handle().clone().with_weak_anonymity(publication.allow_weak);
-        let mut finder = handle.find(Vec::new(), 0, |_| true).with_hits(vec![hit]).with_servers(move |_| Some(keeper));
-        let Some((_, Ok((mut stream, true)))) = finder.connect(WITH_A_LEASE).await else {
-            return Err(VisitError::Unreachable);
-        };
+        let stream = self.node.connect_to_keeper(keeper, hit, WITH_A_LEASE, publication.allow_weak).await;
+        let mut stream = stream.map_err(|_| VisitError::Unreachable)?;
         if !send_lease(&mut stream, self.node.clock(), &lease).await.map_err(|_| VisitError::Unreachable)? {
             return Err(VisitError::Failed);
         }
