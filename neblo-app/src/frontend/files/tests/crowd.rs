@@ -1,10 +1,13 @@
 //! Friends fetch an album while keepers do. The publisher's upload is limited, so virtual time tells how often the album has left it.
 
+mod liar;
+
 use std::ops::Range;
 use std::path::PathBuf;
 
 use futures::future::join_all;
 
+use self::liar::{Liar, Lie};
 use super::*;
 use crate::{
     formats::codes::link::Link,
@@ -28,11 +31,13 @@ struct Circle<'a> {
 }
 
 impl<'a> Circle<'a> {
-    async fn start(net: &'a Testnet, keeper_limits: &str) -> Self {
+    /// `limits` has a line of settings for some of the nodes.
+    async fn start(net: &'a Testnet, limits: &[(usize, &str)]) -> Self {
         let mut circle = Self { net, nodes: Vec::new(), machines: Vec::new(), dir: tempfile::tempdir().unwrap() };
         for number in 0..FRIENDS.end {
             let data = circle.locate(&format!("node-{number}"));
-            let limits = [keeper_limits, "upload_rate = \"100 kB/s\""].get(number).copied().unwrap_or_default();
+            let mut lines = limits.iter().chain(&[(PUBLISHER, "upload_rate = \"100 kB/s\"")]);
+            let limits = lines.find(|(node, _)| *node == number).map_or("", |(_, line)| line);
             fs::create_dir(&data).unwrap();
             fs::write(data.join("neblo.toml"), format!("join_cost = 0\n[limits]\n{limits}\n")).unwrap();
             let options = match circle.nodes.first() {
@@ -94,7 +99,7 @@ impl<'a> Circle<'a> {
 #[test]
 fn an_album_a_large_file_and_a_new_version_leave_the_publisher_once() {
     neblo_testing::run(async |net| {
-        let circle = Circle::start(&net, "").await;
+        let circle = Circle::start(&net, &[]).await;
         circle.keep(KEEPER, 100_000_000).await;
         circle.keep(SECOND_KEEPER, 100_000_000).await;
         for (name, files) in [("album", 0..5), ("album", 5..9), ("film", 0..1)] {
@@ -110,7 +115,7 @@ fn an_album_a_large_file_and_a_new_version_leave_the_publisher_once() {
 #[test]
 fn the_last_photo_does_not_wait_and_a_withdrawal_ends_a_growing_copy() {
     neblo_testing::run(async |net| {
-        let circle = Circle::start(&net, "").await;
+        let circle = Circle::start(&net, &[]).await;
         circle.keep(KEEPER, 100_000_000).await;
         circle.settle().await;
         let album = circle.write("album", 10..40);
@@ -141,7 +146,7 @@ fn nobody_waits_for_a_keeper_that_is_full_or_slow() {
     // The slow keeper would need ten crossings. Its own download takes one, because so slow a publisher gives nobody precedence.
     for (limits, size, most) in [("", 1_000_000, 1.3), ("upload_rate = \"10 kB/s\"", 100_000_000, 2.2)] {
         neblo_testing::run(async |net| {
-            let circle = Circle::start(&net, limits).await;
+            let circle = Circle::start(&net, &[(KEEPER, limits)]).await;
             circle.keep(KEEPER, size).await;
             circle.settle().await;
             let album = circle.write("album", 0..5);
@@ -152,9 +157,52 @@ fn nobody_waits_for_a_keeper_that_is_full_or_slow() {
 }
 
 #[test]
+fn nobody_waits_for_a_keeper_that_is_busy_with_other_albums() {
+    const SLOW_PUBLISHER: usize = 5;
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net, &[(SLOW_PUBLISHER, "upload_rate = \"20 kB/s\"")]).await;
+        circle.keep(KEEPER, 100_000_000).await;
+        circle.settle().await;
+        // With one, the keeper still takes the new album on. With four, it has no job left.
+        for (name, others) in [("first", 0..1), ("second", 1..4)] {
+            for other in others.clone() {
+                circle.nodes[SLOW_PUBLISHER].publish(circle.write(&format!("other {other}"), 0..5)).await.unwrap();
+            }
+            let keeper = &circle.nodes[KEEPER].node().service().keeper;
+            let count_growing = async || keeper.list_askable().await.iter().filter(|(_, grows)| *grows).count();
+            net.wait_until(async || count_growing().await == others.end).await;
+            let album = circle.write(name, 0..5);
+            let crossings = circle.fetch(3..4, &circle.publish(&album).await, &album).await;
+            assert!(crossings < 1.3, "the {name} album took {crossings} crossings");
+        }
+    });
+}
+
+#[test]
+fn a_download_leaves_a_keeper_that_lies() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net, &[]).await;
+        let liar = Liar::join(&net, &circle.nodes[0].invite().await.unwrap()).await;
+        circle.settle().await;
+        // Silence and a trickle cost seconds, and a liar gets a few chances.
+        for (lie, most) in [(Lie::WrongData, 1.2), (Lie::Silence, 2.0), (Lie::Trickle, 1.7)] {
+            let film = circle.write(&format!("{lie:?}"), 0..1).join("0");
+            let link = circle.publish(&film).await;
+            let mut streams = 0;
+            let crossings = tokio::select! {
+                biased;
+                crossings = circle.fetch(3..4, &link, &film) => crossings,
+                () = liar.serve(lie, fs::read(&film).unwrap(), &mut streams) => unreachable!("the liar's node runs"),
+            };
+            assert!(streams > 0 && crossings < most, "{lie:?}: it took {crossings} crossings, and {streams} streams");
+        }
+    });
+}
+
+#[test]
 fn a_download_keeps_its_bytes_when_a_growing_copy_falls_silent() {
     neblo_testing::run(async |net| {
-        let circle = Circle::start(&net, "").await;
+        let circle = Circle::start(&net, &[]).await;
         circle.keep(SECOND_KEEPER, 100_000_000).await;
         circle.settle().await;
         let album = circle.write("album", 0..10);
@@ -169,9 +217,25 @@ fn a_download_keeps_its_bytes_when_a_growing_copy_falls_silent() {
 }
 
 #[test]
+fn a_publisher_checks_its_copy_although_a_stream_takes_seconds_to_open() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net, &[]).await;
+        circle.keep(KEEPER, 100_000_000).await;
+        circle.settle().await;
+        net.set_delay(Duration::from_millis(300));
+        fs::write(circle.locate("note"), "calm").unwrap();
+        circle.publish(&circle.locate("note")).await;
+        let count_rows = async || circle.nodes[PUBLISHER].handle().status().await.unwrap().publications;
+        assert_eq!(count_rows().await, 1);
+        let took = net.wait_until(async || count_rows().await == 0).await;
+        assert!(took < Duration::from_secs(120), "it has withdrawn its row after {took:?}");
+    });
+}
+
+#[test]
 fn running_downloads_move_to_a_keeper_that_starts_late() {
     neblo_testing::run(async |net| {
-        let circle = Circle::start(&net, "").await;
+        let circle = Circle::start(&net, &[]).await;
         circle.settle().await;
         let album = circle.write("album", 0..10);
         let link = circle.publish(&album).await;
