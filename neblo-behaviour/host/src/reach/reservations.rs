@@ -79,6 +79,9 @@ pub(super) struct Reservations {
     pending: Vec<ListenerId>,
     /// Listeners that this node no longer needs.
     useless: Vec<ListenerId>,
+    /// Granted reservations that this node has ended, until their listeners have closed. Their relays get no new request meanwhile,
+    /// because libp2p would then go on advertising the old address.
+    closing: Vec<(ListenerId, PeerId)>,
 }
 
 impl Reservations {
@@ -176,6 +179,7 @@ impl Reservations {
         }
         self.pending.retain(|pending| *pending != listener);
         self.useless.retain(|useless| *useless != listener);
+        self.closing.retain(|(closing, _)| *closing != listener);
         self.lose(listener, now);
     }
 
@@ -249,6 +253,8 @@ impl Reservations {
     fn remove_useless(&mut self, need: RelayNeed, now: Instant) -> Vec<ListenerId> {
         self.backoffs.retain(|_, backoff| now < backoff.until + LONGEST_BACKOFF);
         self.full.retain(|relay| self.backoffs.contains_key(relay));
+        let granted = self.all.iter().filter(|reservation| reservation.granted);
+        let granted: Vec<_> = granted.map(|reservation| (reservation.listener, reservation.relay)).collect();
         let is_lost = |it: &&Reservation| {
             // The reservation itself lasts as long as the connection. A new relay may not have stated its addresses yet.
             now > it.since + RESERVED_WITHIN && !(it.granted && self.is_dialable(it))
@@ -262,6 +268,7 @@ impl Reservations {
             !is_needed
         });
         useless.extend(unneeded.map(|reservation| reservation.listener));
+        self.closing.extend(granted.into_iter().filter(|(listener, _)| useless.contains(listener)));
         useless
     }
 
@@ -287,10 +294,11 @@ impl Reservations {
         let has = |v6: bool| self.all.iter().any(|reservation| serves_version(&reservation.address, v6));
         let prefers_v6 = over == RelayVersions::V6 || over == RelayVersions::Each && has(false) && !has(true);
         let is_used = |peer: &PeerId| self.all.iter().any(|reservation| reservation.relay == *peer);
+        let is_closing = |peer: &PeerId| self.closing.iter().any(|(_, relay)| relay == peer);
         let backs_off = |peer: &PeerId| self.backoffs.get(peer).is_some_and(|backoff| backoff.until > now);
         let used = self.all.iter().filter_map(|reservation| self.offers.get(&reservation.relay));
         let networks: BTreeSet<_> = used.flat_map(|offer| &offer.addresses).filter_map(prefix).collect();
-        let offers = offers.filter(|(peer, _)| !is_used(peer) && !backs_off(peer));
+        let offers = offers.filter(|(peer, _)| !is_used(peer) && !is_closing(peer) && !backs_off(peer));
         let offers = offers.filter_map(|(peer, offer)| {
             let best = choose_relay_address(&offer.addresses, offer.connected_at, over, prefers_v6)?;
             let near = offer.addresses.iter().filter_map(prefix).any(|prefix| networks.contains(&prefix));
@@ -323,6 +331,20 @@ mod tests {
         let address = if v6 { V6 } else { V4 }.parse().unwrap();
         reservations.all.push(Reservation { listener, relay, address, since, granted: false });
         listener
+    }
+
+    #[test]
+    fn a_relay_is_asked_again_only_after_its_last_reservation_has_closed() {
+        let mut reservations = Reservations::default();
+        let now = Clock::system().now();
+        let listener = add(&mut reservations, false, now);
+        let relay = add_offer(&mut reservations, &[V4, V6]);
+        reservations.all[0].relay = relay;
+        reservations.grant(listener);
+        assert_eq!(reservations.remove_useless(RelayNeed::new(1, RelayVersions::V6), now), [listener]);
+        assert_eq!(reservations.choose(RelayVersions::V6, now), None);
+        reservations.on_closed(listener, false, now);
+        assert_eq!(reservations.choose(RelayVersions::V6, now), Some((relay, V6.parse().unwrap())));
     }
 
     #[test]
