@@ -94,7 +94,8 @@ impl Behaviour {
     ///
     /// # Errors
     ///
-    /// [`Invalid`](Failure::Invalid): the name is too long, or another swarm of this node uses it.
+    /// - [`Invalid`](Failure::Invalid): the name is too long, or another swarm of this node uses it.
+    /// - [`NoCatalogue`](Failure::NoCatalogue): the network has the paper's paths.
     pub fn new(neblo: &Handle, name: &str, peer: PeerId) -> Result<Self, Failure> {
         let name = format!("libp2p/{name}");
         let listener = neblo.listen_at_once(&name, ListenOptions::waiting(Pause::AllTraffic))?;

@@ -103,9 +103,14 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// [`Invalid`](Failure::Invalid): the name is too long.
+    /// - [`Invalid`](Failure::Invalid): the name is too long.
+    /// - [`NoCatalogue`](Failure::NoCatalogue): the network has the paper's paths.
     pub fn watch_listeners(&self, name: &str) -> Result<Listeners, Failure> {
-        Ok(Listeners::new(check_name(name)?, self.catalogue()))
+        let name = check_name(name)?;
+        if !self.shared.has_catalogue {
+            return Err(Failure::NoCatalogue);
+        }
+        Ok(Listeners::new(name, self.catalogue()))
     }
 
     /// Returns a handle whose connections wait this long for another path when theirs is cut. The default is 15 minutes.

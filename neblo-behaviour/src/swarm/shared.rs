@@ -64,6 +64,8 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) limiter: RateLimiter,
     pub(crate) catalogue: Mutex<CatalogueCopy>,
+    /// False with the paper's paths. The catalogue then stays empty.
+    pub(crate) has_catalogue: bool,
     pub(crate) posts: Mutex<PostIndex>,
     pub(crate) drafts: Mutex<Drafts>,
     pub(crate) unsaved_posts: Mutex<UnsavedPosts>,
@@ -103,6 +105,7 @@ impl Shared {
             counters: Counters::default(),
             limiter: RateLimiter::new(config.relay_rate),
             catalogue: Mutex::default(),
+            has_catalogue: true,
             posts: Mutex::default(),
             drafts: Mutex::default(),
             unsaved_posts: Mutex::default(),

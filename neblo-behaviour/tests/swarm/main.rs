@@ -5,6 +5,7 @@ mod compose;
 mod connections;
 mod handlers;
 mod messaging;
+mod paper;
 mod quic;
 mod released;
 mod search;

@@ -87,7 +87,7 @@ impl From<Failure> for ProgramProblem {
     fn from(failure: Failure) -> Self {
         let reason = match failure {
             Failure::Closed | Failure::Left => return Self::new(Reason::NotRunning, failure),
-            Failure::Invalid(_) | Failure::NoCircle => Reason::Invalid,
+            Failure::Invalid(_) | Failure::NoCircle | Failure::NoCatalogue => Reason::Invalid,
             Failure::NotFound | Failure::Gone | Failure::UnknownPost => Reason::NotFound,
             Failure::TooWeak { .. } | Failure::TooFew { .. } | Failure::LeadsAlone => Reason::TooFewPeople,
             _ => Reason::Network,

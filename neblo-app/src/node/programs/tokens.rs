@@ -7,6 +7,7 @@ use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::sync::Arc;
 
+use neblo_behaviour::Failure;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
@@ -173,7 +174,11 @@ impl Tokens {
         }
         // These calls send nothing, and refuse the names that the framework cannot use.
         for name in grant.find.iter().chain(&grant.listen) {
-            drop(self.environment.handle.watch_listeners(name)?);
+            match self.environment.handle.watch_listeners(name) {
+                // Listening needs no catalogue.
+                Err(Failure::NoCatalogue) if !grant.find.contains(name) => {}
+                watch => drop(watch?),
+            }
         }
         for topic in &grant.topics {
             check_topic(topic)?;

@@ -123,6 +123,9 @@ pub enum Failure {
     /// A withdrawal's token has no checksum, and no member that is online knows its post.
     #[error("nobody who is online knows this post: check the token, and that it is for this circle")]
     UnknownPost,
+    /// The call reads the catalogue, and a network with the paper's paths has none.
+    #[error("this needs the catalogue, which a network with the paper's path policy lacks: dial an address or a name")]
+    NoCatalogue,
 }
 
 impl Failure {
@@ -159,7 +162,7 @@ impl Failure {
             Self::Refused | Self::Suppressed | Self::ServerIsFirstRelay | Self::CodeRefused | Self::Removed => {
                 (ErrorKind::PermissionDenied, false)
             }
-            Self::NoReceiver | Self::NoCircle | Self::OldLeader => (ErrorKind::Unsupported, false),
+            Self::NoReceiver | Self::NoCircle | Self::NoCatalogue | Self::OldLeader => (ErrorKind::Unsupported, false),
             Self::Invalid(_) => (ErrorKind::InvalidInput, false),
             Self::StreamRefused(Refusal::Protocol) | Self::ClocksDiffer => (ErrorKind::InvalidData, false),
             Self::AlreadySubscribed => (ErrorKind::AlreadyExists, false),

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::codec::{Blob, from_bytes, to_bytes};
 use crate::context::{Contact, Peer, random_bytes};
-use crate::interface::{Event, PublicationId, Verdict, day_at};
+use crate::interface::{Event, PublicationId, Verdict, day_at, read_key_query};
 
 /// Most rows, paths and searches kept.
 const MAX_ROWS: usize = 200_000;
@@ -47,6 +47,8 @@ struct Row {
 pub(super) struct Leader<P> {
     rows: BTreeMap<u64, Row>,
     by_content: BTreeMap<(Connection, PublicationId), u64>,
+    /// The key and the number of each row.
+    by_key: BTreeSet<([u8; 32], u64)>,
     /// The last peer of each path that ends here. On the leader's own path, this may be the leader itself.
     ends: BTreeMap<Connection, P>,
     /// Searches that the application has not answered yet.
@@ -118,6 +120,7 @@ impl<P: Peer> Paper<P> {
         if let Entry::Vacant(entry) = self.leader.by_content.entry((connection, content.id())) {
             let row = u64::from_be_bytes(random_bytes(ctx.rng));
             entry.insert(row);
+            self.leader.by_key.insert((content.key, row));
             let payload = content.payload.clone().into_inner();
             ctx.out.emit(PaperEvent::Application(Event::RowAdded { row, payload }));
             self.leader.rows.insert(row, Row { connection, content });
@@ -135,6 +138,7 @@ impl<P: Peer> Paper<P> {
         for row in gone {
             if let Some(found) = self.leader.rows.remove(&row) {
                 self.leader.by_content.remove(&(found.connection, found.content.id()));
+                self.leader.by_key.remove(&(found.content.key, row));
             }
             ctx.out.emit(PaperEvent::Application(Event::RowRemoved { row }));
         }
@@ -204,8 +208,14 @@ impl<P: Peer> Paper<P> {
         }
         let ask = self.next_number();
         self.leader.searches.insert(ask, Search { leader, requester: lookup.connection });
-        ctx.out.arm(ANSWER_WITHIN, PaperTimer::EndSearch(ask));
         let query = lookup.query.into_inner();
+        if let Some(key) = read_key_query(&query) {
+            // Publishers prove nothing here, so a row may claim another's key. Its stream then fails the handshake.
+            let rows = self.leader.by_key.range((key, 0)..=(key, u64::MAX));
+            let rows: Vec<_> = rows.take(usize::from(MAX_HITS)).map(|(_, row)| *row).collect();
+            return self.answer(ctx, ask, &rows);
+        }
+        ctx.out.arm(ANSWER_WITHIN, PaperTimer::EndSearch(ask));
         ctx.out.emit(PaperEvent::Application(Event::DirectoryAsked { ask, query, limit: MAX_HITS }));
     }
 

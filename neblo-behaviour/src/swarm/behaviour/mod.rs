@@ -184,7 +184,9 @@ impl Behaviour {
     pub fn with_swarm_config(keypair: &Keypair, config: Config, swarm: SwarmConfig) -> Self {
         let network = config.network_hash();
         let me = keypair.public().to_peer_id();
-        let shared = Arc::new(Shared::new(&swarm));
+        let mut shared = Shared::new(&swarm);
+        shared.has_catalogue = !config.path_policy.is_paper();
+        let shared = Arc::new(shared);
         let mut rng = StdRng::from_rng(&mut *shared.rng.lock());
         let (incarnation, max_frame) = (rng.next_u64(), MAX_FRAME as u32);
         let greeting =

@@ -43,6 +43,7 @@ impl Handle {
     ///
     /// The node keeps the catalogue from the first call on, and [`open`](Self::open) then finds services in it. It holds about 100,000
     /// publications, in 40 MB of payloads at most. If some are missing, its state is [`Partial`](CatalogueState::Partial).
+    /// With the paper's paths, it stays empty and partial.
     pub fn catalogue(&self) -> Catalogue {
         self.resume_catalogue(&[])
     }
