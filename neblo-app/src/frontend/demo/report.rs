@@ -126,8 +126,12 @@ impl PathShown {
             let names = relays.iter().map(|relay| format!("#{relay}"));
             names.collect::<Vec<_>>().join(" ")
         };
+        let mut nodes: Vec<_> = [self.requester, self.publisher].into_iter().chain(self.relays()).collect();
+        nodes.sort_unstable();
+        let has_repeat = nodes.windows(2).any(|pair| pair[0] == pair[1]);
+        let note = if has_repeat { ". A node may appear twice: if it could not, others could rule it out" } else { "" };
         format!(
-            "#{} asks, relays {} in its subgroup and {} in that of #{}, who serves: {} hops",
+            "#{} asks, relays {} in its subgroup and {} in that of #{}, who serves: {} hops{note}",
             self.requester,
             list(&self.requester_relays),
             list(&self.publisher_relays),
