@@ -5,6 +5,6 @@ mod examples;
 mod frameless;
 mod fuzz;
 mod golden;
+mod named_tests;
 mod samples;
 mod stock;
-mod threats;

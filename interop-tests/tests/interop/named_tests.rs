@@ -1,4 +1,4 @@
-//! Checks that the tests in `docs/attacks.md` exist. `cargo test` also succeeds if no test has the given name.
+//! Checks that the tests in `docs/attacks.md` and `docs/papers.md` exist. `cargo test` also succeeds if no test has the given name.
 
 use std::fs;
 use std::path::Path;
@@ -39,13 +39,23 @@ fn list_tests(folder: &Path, parent: &str, tests: &mut Vec<String>) {
 
 #[test]
 fn every_test_of_an_attack_exists() {
+    check_tests_exist("docs/attacks.md", 80);
+}
+
+#[test]
+fn every_test_of_a_mechanism_exists() {
+    check_tests_exist("docs/papers.md", 20);
+}
+
+/// Checks the tests in the last column of a page's tables. It has more than `least`.
+fn check_tests_exist(page: &str, least: usize) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let folders = FOLDERS.map(|(word, folder)| {
         let mut tests = Vec::new();
         list_tests(&root.join(folder), "", &mut tests);
         (word, tests)
     });
-    let document = fs::read_to_string(root.join("docs/attacks.md")).unwrap();
+    let document = fs::read_to_string(root.join(page)).unwrap();
     let (mut found, mut missing) = (0, Vec::new());
     for row in document.lines().filter(|line| line.starts_with('|')) {
         let mut tests = None;
@@ -62,5 +72,5 @@ fn every_test_of_an_attack_exists() {
         }
     }
     assert_eq!(missing, Vec::<String>::new());
-    assert!(found > 80, "{found} tests");
+    assert!(found > least, "{found} tests");
 }
