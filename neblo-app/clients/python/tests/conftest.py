@@ -2,8 +2,10 @@
 
 import secrets
 from collections.abc import AsyncIterator, Iterator
+from pathlib import Path
 
 import pytest
+from mock_node import MockNode, run_mock
 from processes import Member, dial_new, run_circle
 
 import neblo
@@ -20,6 +22,12 @@ def own_circle() -> Iterator[list[Member]]:
     """A circle whose members a test may stop."""
     with run_circle(5) as members:
         yield members
+
+
+@pytest.fixture
+async def mock(tmp_path: Path) -> AsyncIterator[MockNode]:
+    async with run_mock(tmp_path) as node:
+        yield node
 
 
 @pytest.fixture

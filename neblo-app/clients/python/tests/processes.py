@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
@@ -53,6 +54,15 @@ class Member:
         self.kill()
         self._process = Popen([NEBLO, "up", "--json", "--data-dir", self.data_dir], stdout=PIPE)
         assert b"bootstrap" in self._process.stdout.readline()
+
+    @contextmanager
+    def suspend(self) -> Iterator[None]:
+        """Freezes a member that has a process of its own."""
+        self._process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._process.send_signal(signal.SIGCONT)
 
     def kill(self) -> None:
         if self._process:

@@ -2,15 +2,19 @@
 
 import asyncio
 import os
+import ssl
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from pathlib import Path
 from subprocess import check_output
 
 import httpx
 import pytest
+import trustme
 from aiohttp import web
 from fastapi import FastAPI, Request, Response
+from mock_node import MockNode
 from processes import EXAMPLES, Member, dial_new
 from wsproto import ConnectionType, WSConnection, events
 
@@ -76,6 +80,32 @@ async def test_an_app_has_its_lifespan_and_learns_nothing_of_httpx(
     assert seen == [("started", None, None), ("started", None, None), "stopped"]
 
 
+async def test_an_app_that_fails_to_start_raises_with_its_cause(mock: MockNode) -> None:
+    @asynccontextmanager
+    async def live(_: FastAPI) -> AsyncIterator[None]:
+        yield {}["database"]
+
+    listener, _ = await mock.listen()
+    with pytest.raises(RuntimeError, match="failed to start") as failure:
+        await neblo.asgi.serve(listener, FastAPI(lifespan=live))
+    assert isinstance(failure.value.__cause__, KeyError)
+
+
+async def test_httpx_speaks_tls_and_keeps_a_user_agent_of_yours(ends: list[neblo.Connection]) -> None:
+    authority = trustme.CA()
+    verify, server = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.configure_trust(verify)
+    authority.issue_cert("service.localhost").configure_cert(server)
+    async with httpx.AsyncClient(transport=neblo.httpx.Transport(ends[0], verify=verify), timeout=120) as client:
+        getting = asyncio.create_task(client.get("https://service.localhost/", headers={"user-agent": "mine"}))
+        reader, writer = await ends[1].accept_stream()
+        await writer.start_tls(server)
+        assert b"user-agent: mine\r\n" in await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.0 200 OK\r\n\r\nsecret")
+        writer.close()
+        assert (await getting).text == "secret"
+
+
 async def test_httpx_gets_its_own_errors(ends: list[neblo.Connection]) -> None:
     async with httpx.AsyncClient(transport=neblo.httpx.Transport(ends[0]), timeout=120) as client:
         getting = asyncio.create_task(client.get(URL))
@@ -93,10 +123,11 @@ async def test_httpx_gets_its_own_errors(ends: list[neblo.Connection]) -> None:
 
 
 async def test_aiohttp_serves_as_a_protocol(service: tuple[neblo.Listener, neblo.Connection]) -> None:
-    async def greet(_: web.BaseRequest) -> web.Response:
-        return web.Response(text="hello")
+    async def greet(request: web.BaseRequest) -> web.StreamResponse:
+        return web.FileResponse(__file__) if request.path == "/file" else web.Response(text="hello")
 
     serving = asyncio.create_task(service[0].serve_protocol(web.Server(greet)))
     async with httpx.AsyncClient(transport=neblo.httpx.Transport(service[1]), timeout=120) as client:
         assert (await client.get(URL)).text == "hello"
+        assert (await client.get(URL + "file")).content == Path(__file__).read_bytes()
     serving.cancel()

@@ -3,6 +3,8 @@
 import asyncio
 import sys
 from collections.abc import AsyncIterator
+from contextlib import suppress
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -58,6 +60,56 @@ async def test_a_post_is_read_and_withdrawn(circle: list[Member]) -> None:
     assert refusal.value.is_retryable
 
 
+async def test_a_post_that_is_tried_again_does_not_double(circle: list[Member]) -> None:
+    topic = (await circle[1].find()).topic("tried again")
+    # The attempts end at later and later steps of the call, until one succeeds.
+    for attempt in count():
+        with suppress(asyncio.TimeoutError):
+            receipt = await asyncio.wait_for(topic.post("once"), 0.001 * 1.5**attempt)
+            break
+    last = await topic.post("last")
+    posts = []
+    async for event in topic.read():
+        if isinstance(event, neblo.Post):
+            posts.append(event.id)
+        if {receipt.id, last.id} <= set(posts):
+            break
+    assert attempt > 0 and sorted(posts) == sorted([receipt.id, last.id])
+
+
+async def test_a_reader_catches_up_behind_the_posts_that_its_node_has(circle: list[Member]) -> None:
+    topic = (await circle[1].find()).topic("caught up")
+    receipt = await topic.post("early")
+    assert (await read_change(topic.read())).id == receipt.id
+    events = topic.read()
+    post, caught_up = await anext(events), await anext(events)
+    assert (post.id, post.expires_at) == (receipt.id, receipt.expires_at) and isinstance(caught_up, neblo.CaughtUp)
+    await topic.post("late")
+    assert (await read_change(topic.read(caught_up.cursor))).payload == b"late"
+
+
+async def test_only_a_listed_listener_is_found_and_it_may_be_off(circle: list[Member]) -> None:
+    hidden = await (await circle[1].find()).listen("sought", unlisted=True)
+    await hidden.ready()
+    node = await circle[2].find()
+    await (await dial_new(node, hidden.address)).close()
+    async with await (await circle[3].find()).listen("sought") as listed:
+        added = neblo.ListenerEvent("added", listed.address)
+        assert await anext(node.watch_listeners("sought")) == added
+    assert await anext(node.watch_listeners("sought")) == added
+
+
+async def test_the_link_of_an_exposed_port_is_dialled(circle: list[Member]) -> None:
+    def greet(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writer.write(b"hello")
+        writer.close()
+
+    async with await asyncio.start_server(greet, "127.0.0.1", 0) as server:
+        link = circle[1].run("expose", str(server.sockets[0].getsockname()[1]))[-1]["link"]
+        reader, _writer = await (await dial_new(await circle[2].find(), link)).open_stream()
+        assert await reader.read() == b"hello"
+
+
 async def test_the_nodes_own_topic_is_refused(circle: list[Member]) -> None:
     topic = (await circle[1].find()).topic("neblo revocations")
     for call in (topic.post("forged"), anext(topic.read())):
@@ -94,20 +146,36 @@ async def test_a_program_goes_on_after_its_node_has_stopped_or_died(own_circle: 
                 with pytest.raises(neblo.Error, match="broke"):
                     await connection.wait_until_closed()
             member.start()
+    # Opening a stream needs no answer of the other end.
+    with member.suspend():
+        await connection.open_stream()
 
 
 async def test_a_listener_and_a_caller_wait_for_four_people(own_circle: list[Member]) -> None:
     node, caller = await own_circle[1].find(), await neblo.find_node(own_circle[2].data_dir, allow_weak=True)
     early = await caller.listen("early")
     await early.ready()
+    with_token = await neblo.find_node(token=own_circle[1].grant("caller", "--dial", early.address))
     paused = await dial_new(node, early.address, pause="all-traffic")
+    without_new_streams = [await node.dial(early.address, pause="new-callers"), await with_token.dial(early.address)]
+    unpaused = await node.dial(early.address)
+    silent = await node.listen("silent", pause="all-traffic")
+    await silent.ready()
+    _silent_caller, silenced = await dial_new(caller, silent.address), await silent.accept()
+    old_streams = [(await it.open_stream(), await early.accept_stream()) for it in without_new_streams]
     for member in own_circle[3:]:
         member.run("stop")
     await wait_for_state(node.states(), "too_few_people")
     listener = await node.listen("patient", unlisted=True)
-    failures = await asyncio.gather(caller.dial(listener.address), paused.open_stream(), return_exceptions=True)
-    assert isinstance(failures[0], neblo.NotFound) and failures[1].reason == "too_few_people"
-    assert await paused.is_resuming()
+    opening = [connection.open_stream() for connection in (paused, *without_new_streams)]
+    failures = await asyncio.gather(caller.dial(listener.address), *opening, return_exceptions=True)
+    assert isinstance(failures[0], neblo.NotFound)
+    assert [failure.reason for failure in failures[1:]] == 3 * ["too_few_people"]
+    assert await paused.is_resuming() and await silenced.is_resuming()
+    for (_, writer), (reader, _) in [*old_streams, (await unpaused.open_stream(), await early.accept_stream())]:
+        writer.write(b"goes on")
+        writer.write_eof()
+        assert await reader.read() == b"goes on"
     own_circle[3].start()
     await listener.ready()
     await (await dial_new(caller, listener.address)).close()
@@ -161,6 +229,29 @@ async def test_a_closed_listener_leaves_its_connections(service: tuple[neblo.Lis
         assert not near.is_closed() and not await near.is_resuming()
     await far.wait_until_closed()
     assert near.is_closed() and far.is_closed()
+
+
+async def test_a_closed_listener_lets_its_handlers_finish_and_frees_its_name(circle: list[Member]) -> None:
+    async def echo(reader: neblo.Reader, writer: neblo.Writer) -> None:
+        async for line in reader:
+            writer.write(line)
+
+    node = await circle[1].find()
+    listener = await node.listen("closing")
+    serving = asyncio.create_task(listener.serve(echo))
+    await listener.ready()
+    streams = [await (await dial_new(await caller.find(), listener.address)).open_stream() for caller in circle[2:4]]
+    for reader, writer in streams:
+        writer.write(b"before\n")
+        assert await reader.readline() == b"before\n"
+    listener.close()
+    with pytest.raises(neblo.Error, match="is closed"):
+        await serving
+    (await node.listen("closing")).close()
+    for reader, writer in streams:
+        writer.write(b"after\n")
+        writer.write_eof()
+        assert await reader.read() == b"after\n"
 
 
 async def test_a_keeper_holds_posts_and_withdrawals_for_later(own_circle: list[Member]) -> None:

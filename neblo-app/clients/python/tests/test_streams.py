@@ -37,6 +37,18 @@ async def test_each_direction_ends_by_itself(ends: Ends) -> None:
     await asyncio.gather(*(end.wait_until_closed() for end in ends))
 
 
+async def test_closing_after_the_other_end_has_closed_is_no_failure(ends: Ends) -> None:
+    reader, writer = await ends[0].open_stream()
+    writer.write(b"question\n")
+    far_reader, far_writer = await ends[1].accept_stream()
+    async with far_writer:
+        far_writer.write(await far_reader.readline())
+    assert await reader.read() == b"question\n"
+    writer.close()
+    await writer.wait_closed()
+    await ends[0].close()
+
+
 async def test_a_slow_reader_slows_the_writer_and_a_cancelled_write_is_no_end(ends: Ends) -> None:
     _, writer = await ends[0].open_stream()
     written = await fill(writer)

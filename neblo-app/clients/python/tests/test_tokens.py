@@ -57,6 +57,8 @@ def test_the_port_refuses_other_calls_and_web_pages(circle: list[Member]) -> Non
     for headers in ({"origin": "null"}, {"host": "site.example"}, {"authorization": ""}):
         assert request(token, "GET", "/v1/framework", **headers) == 403
     assert request(token + "0", "GET", "/v1/framework") == 403
+    with pytest.raises(neblo.Forbidden):
+        asyncio.run(neblo.find_node(token=token + "0"))
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as another user")

@@ -4,25 +4,34 @@ import asyncio
 import os
 import secrets
 import ssl
-from collections.abc import Awaitable, Callable
+import tempfile
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 
 import pytest
 import trustme
 import uvloop
+from mock_node import MockNode
 from processes import Member, dial_new
 
 import neblo
-from neblo._frames import END, Decoder, encode_data, encode_header
+from neblo._frames import END, REFUSE, Decoder, encode_data, encode_header
 
 Stream = tuple[neblo.Reader, neblo.Writer]
 
 
+@asynccontextmanager
+async def open_ends(circle: list[Member]) -> AsyncIterator[tuple[neblo.Connection, Stream, Stream]]:
+    async with await (await circle[1].find()).listen(secrets.token_hex(8)) as listener:
+        await listener.ready()
+        connection = await dial_new(await circle[2].find(), listener.address)
+        yield connection, await connection.open_stream(), await listener.accept_stream()
+
+
 def run_on_both_loops(test: Callable[[Stream, Stream], Awaitable[None]]) -> Callable[..., None]:
     async def run_with_stream(circle: list[Member]) -> None:
-        async with await (await circle[1].find()).listen(secrets.token_hex(8)) as listener:
-            await listener.ready()
-            connection = await dial_new(await circle[2].find(), listener.address)
-            await test(await connection.open_stream(), await listener.accept_stream())
+        async with open_ends(circle) as (_connection, near, far):
+            await test(near, far)
 
     @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
     def run_test(circle: list[Member], run: Callable[..., None], caplog: pytest.LogCaptureFixture) -> None:
@@ -72,6 +81,52 @@ async def test_a_failed_handshake_names_its_cause(near: Stream, far: Stream) -> 
         await near[0].read()
 
 
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
+def test_closing_the_connection_delivers_all_of_a_closed_tls_writer(
+    circle: list[Member], run: Callable[..., None], caplog: pytest.LogCaptureFixture
+) -> None:
+    async def send() -> None:
+        async with open_ends(circle) as (connection, near, far):
+            assert await start_tls(near, far) == [None, None]
+            reading = asyncio.create_task(far[0].read())
+            # The first write fills the socket, so TLS holds the second one back.
+            near[1].write(bytes(1_000_000))
+            near[1].write(b"last")
+            near[1].close()
+            await connection.close()
+            assert await reading == bytes(1_000_000) + b"last"
+            await near[1].wait_closed()
+            assert not caplog.records
+
+    run(send())
+
+
+async def test_a_cancelled_handshake_ends_the_stream(ends: list[neblo.Connection]) -> None:
+    reader, writer = await ends[0].open_stream()
+    starting = asyncio.create_task(writer.start_tls(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), server_hostname="site"))
+    far_reader, _far_writer = await ends[1].accept_stream()
+    await far_reader.readexactly(1)
+    starting.cancel()
+    with pytest.raises(ConnectionResetError):
+        await reader.read()
+    assert writer.is_closing()
+
+
+async def test_the_loop_sends_a_file_and_leaves_the_reader_alone(ends: list[neblo.Connection]) -> None:
+    reader, writer = await ends[0].open_stream()
+    far_reader, far_writer = await ends[1].accept_stream()
+    far_writer.write(b"_unread")
+    far_writer.write_eof()
+    await reader.readexactly(1)
+    reading = asyncio.create_task(far_reader.read())
+    with tempfile.TemporaryFile() as file:
+        file.write(content := os.urandom(1_000_000))
+        file.seek(0)
+        assert await asyncio.get_running_loop().sendfile(writer.transport, file) == len(content)
+    writer.write_eof()
+    assert (await reading, await reader.read()) == (content, b"unread")
+
+
 class Recorder(asyncio.Protocol):
     def __init__(self) -> None:
         self.calls = asyncio.Queue()
@@ -112,6 +167,24 @@ async def test_a_lost_socket_fails_a_writer_whose_reader_is_behind(near: Stream,
     with pytest.raises(ConnectionResetError, match="your node"):
         await near[0].read()
     near[1].close()
+
+
+@pytest.mark.parametrize("is_blocked", [True, False])
+async def test_a_protocol_that_does_not_read_hears_that_its_writes_fail(mock: MockNode, is_blocked: bool) -> None:
+    _, writer, socket = await mock.open_stream()
+    transport, protocol = writer.transport, Recorder()
+    transport.pause_reading()
+    transport.set_protocol(protocol)
+    if is_blocked:
+        transport.write(bytes(4_000_000))
+        assert await protocol.calls.get() == "pause"
+        socket.close()
+    else:
+        socket.writer.write(encode_header(REFUSE))
+        while not transport.is_closing():
+            transport.write(b"more")
+            await asyncio.sleep(0.01)
+    assert isinstance(await protocol.calls.get(), ConnectionError)
 
 
 @run_on_both_loops

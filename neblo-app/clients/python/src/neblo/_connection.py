@@ -48,7 +48,8 @@ class Connection:
     async def close(self) -> None:
         """Closes the connection, and waits until the other end has all bytes that you wrote.
 
-        It waits while bytes move, and 30 s more. It raises an `Error` if any may be lost. Cancelled, it still closes.
+        The node waits while bytes move, and 30 s more. An `Error` says that some may be lost.
+        Cancelled, the call still closes.
         End your writers first. The reader of an unfinished one gets an error, and the logger `neblo` warns you.
         """
         closing = self._start_closing()

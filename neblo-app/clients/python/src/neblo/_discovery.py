@@ -17,7 +17,7 @@ class SocketEndpoint:
     """The socket in a node's data directory."""
 
     def __init__(self, data_dir: Path) -> None:
-        self._path = str(data_dir.absolute() / "neblo.sock")
+        self.address = str(data_dir.absolute() / "neblo.sock")
         self.header = ("neblo-program", PROGRAM_ID)
         self.off_message = (
             f"no NEBLO node runs in {data_dir}: start yours with `neblo up`, "
@@ -25,7 +25,7 @@ class SocketEndpoint:
         )
 
     async def connect(self, protocol: asyncio.Protocol) -> None:
-        await asyncio.get_running_loop().create_unix_connection(lambda: protocol, self._path)
+        await asyncio.get_running_loop().create_unix_connection(lambda: protocol, self.address)
 
 
 class PortEndpoint:
@@ -35,12 +35,12 @@ class PortEndpoint:
         parts = re.fullmatch(r"neblo-token:([0-9]{1,5}):[0-9A-Za-z]+", token.strip())
         if not parts or int(parts[1]) > 0xFFFF:
             raise Error("this is no token: copy all that `neblo grant` has printed")
-        self._port = int(parts[1])
+        self.address = int(parts[1])
         self.header = ("authorization", f"Bearer {parts[0]}")
-        self.off_message = f"no NEBLO node has port {self._port}: it is off, or all tokens were taken back"
+        self.off_message = f"no NEBLO node has port {self.address}: it is off, or all tokens were taken back"
 
     async def connect(self, protocol: asyncio.Protocol) -> None:
-        await asyncio.get_running_loop().create_connection(lambda: protocol, "127.0.0.1", self._port)
+        await asyncio.get_running_loop().create_connection(lambda: protocol, "127.0.0.1", self.address)
 
 
 Endpoint = SocketEndpoint | PortEndpoint

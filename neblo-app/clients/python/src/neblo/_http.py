@@ -3,7 +3,7 @@
 import asyncio
 import json
 from collections.abc import AsyncGenerator
-from contextlib import closing
+from contextlib import closing, suppress
 from http import HTTPStatus
 from typing import Any, cast
 
@@ -11,6 +11,7 @@ import h11
 
 from ._discovery import Endpoint
 from ._errors import Error, Forbidden, NodeTooOld, NotRunning, decode_error
+from ._tasks import spawn
 
 Json = dict[str, Any]
 
@@ -19,6 +20,9 @@ RECONNECT_PAUSE = 0.25
 # The longest answer or event. The longest post takes 11 KiB.
 MAX_ANSWER = 1 << 20
 STOPPED = "the NEBLO node has stopped"
+
+# The cancelled calls of `ask_once` that have an answer, or may still get one.
+_unclaimed: dict[object, asyncio.Task[Any]] = {}
 
 
 class Call(asyncio.Protocol):
@@ -58,7 +62,7 @@ class Call(asyncio.Protocol):
     @classmethod
     async def start(cls, endpoint: Endpoint, path: str, request: Json | None, *, upgrades: bool = False) -> "Call":
         """Sends a request, and waits until the node has accepted it."""
-        headers = [("host", "127.0.0.1"), ("content-type", "application/json"), endpoint.header]
+        headers = _write_headers(endpoint)
         if upgrades:
             headers += [("connection", "upgrade"), ("upgrade", "neblo-stream")]
         call = cls()
@@ -73,6 +77,18 @@ class Call(asyncio.Protocol):
 
     def close(self) -> None:
         self.socket.close()
+
+    def give_up(self) -> None:
+        """Makes the node end the call. An answer that is under way can still be read."""
+        if not self.socket.is_closing():
+            with suppress(OSError):
+                self.socket.write_eof()
+
+    async def exchange(self, endpoint: Endpoint, path: str, request: Json) -> Any:
+        with closing(self):
+            self._send(path, _write_headers(endpoint), request)
+            await self._check_status()
+            return await self.read_answer()
 
     async def read_answer(self) -> Any:
         while await self._read_more():
@@ -128,6 +144,10 @@ class Call(asyncio.Protocol):
         return part
 
 
+def _write_headers(endpoint: Endpoint) -> list[tuple[str, str]]:
+    return [("host", "127.0.0.1"), ("content-type", "application/json"), endpoint.header]
+
+
 def _parse(text: bytes) -> Any:
     try:
         return json.loads(text)
@@ -149,6 +169,36 @@ async def _connect(endpoint: Endpoint, call: Call) -> None:
 async def ask(endpoint: Endpoint, path: str, request: Json | None) -> Any:
     with closing(await Call.start(endpoint, path, request)) as call:
         return await call.read_answer()
+
+
+async def ask_once(endpoint: Endpoint, path: str, request: Json) -> Any:
+    """Like `ask`. But if the answer crosses a cancellation, the next equal call gets it, and sends nothing."""
+    key = (endpoint.address, endpoint.header, path, json.dumps(request))
+    while earlier := _unclaimed.get(key):
+        if not earlier.done():
+            await asyncio.wait([earlier])
+        elif _has_succeeded(_unclaimed.pop(key)):
+            return earlier.result()
+
+    def forget_failure(task: asyncio.Task[Any]) -> None:
+        if _unclaimed.get(key) is task and not _has_succeeded(task):
+            del _unclaimed[key]
+
+    call = Call()
+    await _connect(endpoint, call)
+    asking = spawn(call.exchange(endpoint, path, request))
+    try:
+        await asyncio.wait([asking])
+    except asyncio.CancelledError:
+        call.give_up()
+        _unclaimed[key] = asking
+        asking.add_done_callback(forget_failure)
+        raise
+    return asking.result()
+
+
+def _has_succeeded(task: asyncio.Task[Any]) -> bool:
+    return not (task.cancelled() or task.exception())
 
 
 async def subscribe(endpoint: Endpoint, path: str, request: Json) -> AsyncGenerator[Json | NotRunning, None]:

@@ -67,7 +67,10 @@ class Registration:
 
 
 class Listener:
-    """Accepts anonymous connections at its `address`. It waits while the node is off, and ends with your program."""
+    """Accepts anonymous connections at its `address`. It waits while the node is off.
+
+    It ends when you close it or drop it, and with your program. `async with listener:` closes it.
+    """
 
     def __init__(self, endpoint: Endpoint, listening: Json, events: Events) -> None:
         async def accept(listener_id: str) -> Connection:
@@ -95,17 +98,19 @@ class Listener:
     async def serve(self, handler: Handler) -> NoReturn:
         """Runs `handler` for each stream. Returning from that closes the stream, and an exception resets it.
 
-        The logger `neblo` gets each such exception.
+        The logger `neblo` gets each such exception. Cancelling the call cancels the handlers.
+        When the listener ends, the call raises an `Error`, and the handlers go on.
         """
         handlers: set[asyncio.Task[None]] = set()
         try:
             while True:
-                task = asyncio.create_task(_run_handler(handler, *await self.accept_stream()))
+                task = spawn(_run_handler(handler, *await self.accept_stream()))
                 handlers.add(task)
                 task.add_done_callback(handlers.discard)
-        finally:
+        except asyncio.CancelledError:
             for task in handlers:
                 task.cancel()
+            raise
 
     async def serve_protocol(self, create_protocol: Callable[[], asyncio.BaseProtocol]) -> NoReturn:
         """Gives each stream to a new protocol, as `loop.create_server` does. aiohttp's server is such a factory."""
@@ -120,9 +125,12 @@ class Listener:
                 logger.exception("a protocol has failed, so its stream is reset")
 
     def close(self) -> None:
-        """Refuses new callers. The connections that you have accepted go on."""
+        """Refuses new callers. The connections and streams that you have accepted go on."""
         self._following.cancel()
         self._registration.fail(create_error("ended", "the listener is closed"))
+        # A cancelled call may hold a caller, who would wait for good.
+        self._next_connection.drop()
+        self._next_stream.drop()
 
     async def __aenter__(self) -> "Listener":
         return self

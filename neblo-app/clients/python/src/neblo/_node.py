@@ -58,8 +58,9 @@ class Node:
         pause: Literal["new-callers", "all-traffic"] | None = None,
         resume_timeout: float | None = None,
     ) -> Connection:
-        """Opens a connection to a listener's address, or to the link of an exposed port. It waits a minute at most.
+        """Opens a connection to a listener's address, or to the link of an exposed port.
 
+        The node gives up after a minute at most.
         A connection that has lost its path waits `resume_timeout` seconds for another one, by default 15 minutes.
         While fewer than four people are online, `pause` stops its new streams or all its traffic. Without `pause`,
         only the new streams of a token stop.

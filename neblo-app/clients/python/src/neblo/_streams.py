@@ -45,7 +45,8 @@ class Writer(asyncio.StreamWriter):
     async def drain(self) -> None:
         """Waits while the other end does not read.
 
-        If you cancel that, `close` breaks the stream after its last byte. Another `drain` or `write_eof` prevents it.
+        While it waits, and after you have cancelled it, `close` breaks the stream after its last byte.
+        A `drain` that returns prevents that, and so does `write_eof`.
         """
         self._is_drain_cancelled = True
         # A writer that never has to wait must still let the node's refusal in.
@@ -55,7 +56,10 @@ class Writer(asyncio.StreamWriter):
         self._check_failure()
 
     async def start_tls(self, sslcontext: SSLContext, *, server_hostname: str | None = None, **timeouts: Any) -> None:
-        """Goes on with TLS, also under uvloop. The end that has accepted the stream is the server."""
+        """Goes on with TLS, also under uvloop. The end that has accepted the stream is the server.
+
+        As with asyncio, a handshake that fails or is cancelled ends the stream.
+        """
         await self.drain()
         self._protocol.has_tls = True
         # uvloop's own call takes only uvloop's transports. That of asyncio works with any loop.
@@ -147,11 +151,11 @@ class StreamGroup:
         self._open.add(frames)
         frames.task.add_done_callback(lambda _: self._open.discard(frames))
         if self.is_closing:
-            frames.break_writing(CLOSED_EARLY)
+            frames.prepare_for_close(CLOSED_EARLY)
         return protocol.reader, Writer(frames, is_accepted=verb == "accept")
 
     def end_writing(self) -> None:
         """Tells the node that no stream has further bytes. It waits for that before it closes the connection."""
         self.is_closing = True
         for frames in self._open:
-            frames.break_writing(CLOSED_EARLY)
+            frames.prepare_for_close(CLOSED_EARLY)

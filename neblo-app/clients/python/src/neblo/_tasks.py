@@ -52,8 +52,11 @@ class PendingCall(Generic[T]):
                 if not task.cancelled():
                     return task.result()
 
-    async def cancel(self) -> None:
-        """Ends the call itself, and drops its result."""
+    def drop(self) -> asyncio.Task[T] | None:
+        """Ends the call itself, and drops its result. Returns its task if that has yet to end."""
         task, self._task = self._task, None
-        if task and task.cancel():
+        return task if task and task.cancel() else None
+
+    async def cancel(self) -> None:
+        if task := self.drop():
             await asyncio.wait([task])

@@ -9,7 +9,7 @@ from datetime import datetime, timezone
 from ._discovery import Endpoint
 from ._errors import NotRunning
 from ._events import shield_events
-from ._http import Call, Json, ask, subscribe
+from ._http import Call, Json, ask, ask_once, subscribe
 
 
 @dataclass(frozen=True)
@@ -60,8 +60,8 @@ class Topic:
     async def post(self, payload: bytes | str) -> Receipt:
         """Posts up to 8 KiB, and returns once two computers have the post. It stays for 30 days.
 
-        After a failure, the post may still appear. Call again with the same payload, from this process or with
-        the same token: it does not double.
+        After a failure or a timeout, the post may still appear. Call again with the same payload, from this process
+        or with the same token. It doubles only if your node or your process has died just as the receipt left.
         """
         return await self._send_post(payload, later=False)
 
@@ -102,12 +102,15 @@ class Topic:
 
     async def _send_post(self, payload: bytes | str, later: bool) -> Receipt:
         encoded = b64encode(payload.encode() if isinstance(payload, str) else payload).decode()
-        answer = await self._send("/v1/topics/post", payload=encoded, later=later)
+        answer = await ask_once(self._endpoint, "/v1/topics/post", self._write_request(payload=encoded, later=later))
         times = _to_time(answer["appears_at"]), _to_time(answer["expires_at"])
         return Receipt(answer["id"], answer["withdrawal_token"], *times, answer["has_second_copy"])
 
     async def _send(self, path: str, **fields: object) -> Json:
-        return dict(await ask(self._endpoint, path, {"topic": self._name, "allow_weak": self._allow_weak, **fields}))
+        return dict(await ask(self._endpoint, path, self._write_request(**fields)))
+
+    def _write_request(self, **fields: object) -> Json:
+        return {"topic": self._name, "allow_weak": self._allow_weak, **fields}
 
 
 def _decode_event(event: Json) -> Post | Withdrawn | CaughtUp | None:

@@ -1,6 +1,8 @@
 """One stream of a connection, as a transport of asyncio."""
 
 import asyncio
+from asyncio.constants import _SendfileMode
+from asyncio.transports import _FlowControlMixin
 from collections import deque
 from typing import Any
 
@@ -10,15 +12,17 @@ from ._reader import ReaderProtocol
 from ._tasks import spawn
 
 
-class FrameTransport(asyncio.Transport, asyncio.Protocol):
+class FrameTransport(_FlowControlMixin, asyncio.Protocol):
     """The transport for the program's protocol, and the protocol for the socket to the node."""
 
     # `start_tls` asks for this, and for `_force_close`.
     _start_tls_compatible = True
+    # `loop.sendfile` asks for this, for the base class and for `_protocol_paused`.
+    _sendfile_compatible = _SendfileMode.FALLBACK
 
     def __init__(self, socket: asyncio.Transport, protocol: ReaderProtocol) -> None:
-        super().__init__()
         self._loop = asyncio.get_running_loop()
+        super().__init__(loop=self._loop)
         self._socket = socket
         self._protocol: Any = protocol
         self._first_protocol = protocol
@@ -26,6 +30,8 @@ class FrameTransport(asyncio.Transport, asyncio.Protocol):
         # What the protocol has yet to get. The socket pauses with it, so this is two reads at most.
         self._input: deque[bytes | int] = deque()
         self._is_paused = False
+        # The protocol was told to stop writing.
+        self._protocol_paused = False
         # END or ABORT, once the protocol has had it.
         self._last_input: int | None = None
         self._is_closing = False
@@ -48,7 +54,9 @@ class FrameTransport(asyncio.Transport, asyncio.Protocol):
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
         """The new protocol also gets what waits in the reader, because the other end may have sent that at once."""
         former, self._protocol = self._protocol, protocol
-        if former is protocol or not isinstance(former, ReaderProtocol):
+        # `loop.sendfile` only borrows the transport, and reads nothing.
+        is_borrowed = type(protocol).__name__ == "_SendfileFallbackProtocol"
+        if former is protocol or is_borrowed or not isinstance(former, ReaderProtocol):
             return
         if self._is_lost.is_set():
             # `start_tls` has yet to queue its `connection_made`.
@@ -66,6 +74,8 @@ class FrameTransport(asyncio.Transport, asyncio.Protocol):
             for frame in encode_data(data):
                 self.has_written = True
                 self._send(frame)
+        elif self._is_paused:
+            self._fail_other_protocol()
 
     def can_write_eof(self) -> bool:
         return True
@@ -79,6 +89,15 @@ class FrameTransport(asyncio.Transport, asyncio.Protocol):
             self._warn_of_loss(reason)
             self.failure = self.failure or ConnectionAbortedError(reason)
             self._end_writing(ABORT)
+
+    def prepare_for_close(self, reason: str) -> None:
+        """Ends this direction because the connection closes. Only an unfinished message breaks."""
+        if self.is_writing and self._first_protocol.has_tls and self._first_protocol.is_closed_here:
+            # TLS holds bytes back while the socket is full, and would then wait for the other end's last word.
+            self.resume_writing()
+            self.close()
+        else:
+            self.break_writing(reason)
 
     def is_closing(self) -> bool:
         return self._is_closing
@@ -157,12 +176,22 @@ class FrameTransport(asyncio.Transport, asyncio.Protocol):
             self._protocol.resume_writing()
         self._input.append(ABORT)
         self._deliver()
+        if self._protocol_paused:
+            self._fail_other_protocol()
 
     def pause_writing(self) -> None:
+        self._protocol_paused = True
         self._protocol.pause_writing()
 
     def resume_writing(self) -> None:
-        self._protocol.resume_writing()
+        if self._protocol_paused:
+            self._protocol_paused = False
+            self._protocol.resume_writing()
+
+    def _fail_other_protocol(self) -> None:
+        """Tells a protocol that its writes fail. One that has paused its reading would never reach the break."""
+        if self.failure and not (self._is_closing or isinstance(self._protocol, ReaderProtocol)):
+            self._force_close(self.failure)
 
     def _send(self, frame: bytes) -> None:
         # uvloop raises `RuntimeError` for a closed socket.

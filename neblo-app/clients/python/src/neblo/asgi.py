@@ -1,6 +1,7 @@
 """Serves an ASGI app, such as one of FastAPI. It needs the packages `uvicorn` and `wsproto`."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any, NoReturn
 
@@ -18,6 +19,7 @@ async def serve(listener: Listener, app: Callable[..., Any]) -> NoReturn:
     """Serves HTTP and WebSockets until it is cancelled, and runs the app's lifespan. It opens no port.
 
     It sends neither `Date` nor `Server`. The app sees no address of a caller, not even one in `X-Forwarded-For`.
+    If the app fails to start, it raises `RuntimeError`, whose cause is the app's exception.
     """
     config = uvicorn.Config(
         app,
@@ -33,9 +35,30 @@ async def serve(listener: Listener, app: Callable[..., Any]) -> NoReturn:
     config.load()
     server = uvicorn.Server(config)
     server.lifespan = config.lifespan_class(config)
-    await server.startup(sockets=[])
+    await _start_app(server)
     shared = {"config": config, "server_state": server.server_state, "app_state": server.lifespan.state}
     try:
         await listener.serve_protocol(partial(config.http_protocol_class, **shared))
     finally:
         await server.shutdown()
+
+
+async def _start_app(server: uvicorn.Server) -> None:
+    app = server.config.loaded_app
+    cause: Exception | None = None
+
+    async def run_lifespan(*arguments: Any) -> None:
+        nonlocal cause
+        try:
+            await app(*arguments)
+        except Exception as error:
+            cause = error
+            raise
+
+    server.config.loaded_app = run_lifespan
+    # After a failure, uvicorn ends the whole process or only sets a flag, depending on its version.
+    with suppress(SystemExit):
+        await server.startup(sockets=[])
+    server.config.loaded_app = app
+    if server.lifespan.should_exit:
+        raise RuntimeError("the app has failed to start") from cause
