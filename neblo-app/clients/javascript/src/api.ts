@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { Endpoint } from './discovery.js';
 import { hasReason, ignore, NebloError } from './errors.js';
-import { runAbortable } from './waiting.js';
+import { Outcome, runAbortable } from './waiting.js';
 
 /** Milliseconds between attempts to reach a node that is off. */
 export const RECONNECT_PAUSE = 250;
@@ -132,6 +132,32 @@ function explainUnreachable(endpoint: Endpoint, cause: NodeJS.ErrnoException): N
 export function ask<T>(endpoint: Endpoint, path: string, fields?: object, signal?: AbortSignal): Promise<T> {
   const call = new Call(endpoint, path, fields);
   return call.readAnswer<T>(signal).finally(() => call.close());
+}
+
+/** The aborted calls of `askOnce` that have an answer, or may still get one. */
+const unclaimed = new Map<string, { call: Call; answer: Outcome<unknown> }>();
+
+/** Like `ask`. But if the answer crosses the signal, the next equal call gets it, and sends nothing. */
+export async function askOnce<T>(endpoint: Endpoint, path: string, fields: object, signal?: AbortSignal): Promise<T> {
+  signal?.throwIfAborted();
+  const key = JSON.stringify([endpoint, path, fields]);
+  for (let earlier; (earlier = unclaimed.get(key));) {
+    const socket = earlier.call.socket.ref();
+    await earlier.answer.waitUntilSettled(signal).finally(() => socket.unref());
+    if (unclaimed.get(key) === earlier && unclaimed.delete(key)) return earlier.answer.promise as Promise<T>;
+  }
+  const call = new Call(endpoint, path, fields);
+  const answer = new Outcome(call.readAnswer<T>().finally(() => call.close()));
+  try {
+    await answer.waitUntilSettled(signal);
+  } catch (reason) {
+    // This makes the node end the call. An answer that is under way can still be read.
+    call.socket.end().unref();
+    unclaimed.set(key, { call, answer });
+    answer.promise.catch(() => unclaimed.get(key)?.call === call && unclaimed.delete(key));
+    throw reason;
+  }
+  return answer.promise;
 }
 
 /** Yields the events of a long call, and one error each time that the node goes. Then it sends `fields` again. */

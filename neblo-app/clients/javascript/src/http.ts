@@ -1,13 +1,6 @@
 /** Puts Node's HTTP client and server on streams. */
 
-import {
-  Agent,
-  createServer,
-  type IncomingMessage,
-  type RequestListener,
-  type Server,
-  ServerResponse,
-} from 'node:http';
+import { Agent, type IncomingMessage, type RequestListener, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 
 import type { Stream } from './stream.js';
@@ -30,10 +23,43 @@ class ResponseWithoutDate<Request extends IncomingMessage> extends ServerRespons
   override sendDate = false;
 }
 
-/** Returns a server without a port. It serves the streams that it gets with the event `connection`. */
-export function createStreamServer(app?: RequestListener): Server {
-  const server = createServer({ ServerResponse: ResponseWithoutDate }, app);
-  // This starts its time limits for slow callers.
-  process.nextTick(() => server.emit('listening'));
-  return server;
+/** A server without a port. It serves the streams that `take` gives it. */
+export class StreamServer extends Server {
+  readonly #stopAccepting: () => void;
+  #openStreams = 0;
+  #isClosing = false;
+  #isClosed = false;
+
+  constructor(stopAccepting: () => void, app?: RequestListener) {
+    super({ ServerResponse: ResponseWithoutDate }, app);
+    this.#stopAccepting = stopAccepting;
+    this.once('close', () => (this.#isClosed = true));
+    // This starts its time limits for slow callers.
+    process.nextTick(() => this.emit('listening'));
+  }
+
+  take(stream: Stream): void {
+    this.#openStreams++;
+    stream.once('close', () => {
+      this.#openStreams--;
+      this.#closeIfDone();
+    });
+    this.emit('connection', stream);
+  }
+
+  /** Without a port, Node's own call would report an error, and would not wait for the requests under way. */
+  override close(done?: (error?: Error) => void): this {
+    if (this.#isClosed) return super.close(done);
+    if (done) this.once('close', done);
+    if (this.#isClosing) return this;
+    this.#isClosing = true;
+    this.#stopAccepting();
+    this.closeIdleConnections();
+    this.#closeIfDone();
+    return this;
+  }
+
+  #closeIfDone(): void {
+    if (this.#isClosing && !this.#openStreams) super.close();
+  }
 }

@@ -5,7 +5,7 @@ import { RECONNECT_PAUSE, subscribe } from './api.js';
 import { type Connection, requestConnection } from './connection.js';
 import type { Endpoint } from './discovery.js';
 import { hasReason, ignore, NebloError, warn } from './errors.js';
-import { createStreamServer } from './http.js';
+import { StreamServer } from './http.js';
 import { requestStream, type Stream } from './stream.js';
 import { type Abortable, Outcome, PendingCall, runAbortable } from './waiting.js';
 
@@ -16,7 +16,7 @@ interface ListenEvent {
   address: string;
 }
 
-type Handler = (stream: Stream) => Promise<unknown>;
+type Handler = (stream: Stream) => unknown;
 
 /** Accepts anonymous connections. It waits while the node is off, and keeps your program running until you close it. */
 export class Listener {
@@ -68,9 +68,10 @@ export class Listener {
   }
 
   /**
-   * Runs `handler` for each stream, until the listener is closed. Returning from the handler closes the stream.
+   * Runs `handler` for each stream, until the listener is closed. An async handler's return closes the stream.
+   * A handler that returns no promise ends the stream itself, as one of `net.createServer` does.
    *
-   * An exception resets it. That, and each error of a stream, becomes a warning of the process.
+   * An exception resets the stream. That, and each error of a stream, becomes a warning of the process.
    */
   serve(handler: Handler): Promise<void> {
     return this.#acceptAll(stream => void runHandler(handler, stream));
@@ -79,15 +80,16 @@ export class Listener {
   /**
    * Serves an app of `node:http` or Express. It opens no port, and sends no `Date`.
    *
-   * The server emits `error` if the listener fails. Closing it closes the listener.
+   * The server emits `error` if the listener fails.
+   * Closing it closes the listener, and its event `close` comes after the last request.
    */
   serveHttp(app?: RequestListener): Server {
-    const server = createStreamServer(app).once('close', () => this.close());
-    this.#acceptAll(stream => server.emit('connection', stream)).catch((error: unknown) => server.emit('error', error));
+    const server = new StreamServer(() => this.close(), app);
+    this.#acceptAll(stream => server.take(stream)).catch((error: unknown) => server.emit('error', error));
     return server;
   }
 
-  /** Refuses new callers. The connections that you have accepted go on. */
+  /** Refuses new callers. The connections and streams that you have accepted go on. */
   close(): void {
     this.#isClosed = true;
     this.#ending.abort(new NebloError('ended', 'the listener is closed'));
@@ -143,12 +145,18 @@ export class Listener {
 async function runHandler(handler: Handler, stream: Stream): Promise<void> {
   stream.on('error', error => warn('a stream broke', error));
   try {
-    await handler(stream);
+    const result = handler(stream);
+    if (!isThenable(result)) return;
+    await result;
     stream.destroySoon();
   } catch (error) {
     if (error !== stream.errored) warn('a handler has failed, so its stream is reset', error);
     stream.destroy();
   }
+}
+
+function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
 }
 
 export async function startListener(endpoint: Endpoint, fields: object, signal?: AbortSignal): Promise<Listener> {

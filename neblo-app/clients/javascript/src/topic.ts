@@ -1,6 +1,6 @@
 /** Posts to everybody in the circle, without a name or address on the post. */
 
-import { ask, Call, subscribe } from './api.js';
+import { ask, askOnce, Call, subscribe } from './api.js';
 import type { Endpoint } from './discovery.js';
 import { NebloError } from './errors.js';
 import { Events } from './events.js';
@@ -64,8 +64,8 @@ export class Topic {
   /**
    * Posts up to 8 KiB, and returns once two computers have the post. It stays for 30 days.
    *
-   * After a failure, the post may still appear. Call again with the same payload, from this process or with the same
-   * token: it does not double.
+   * After a failure or an abort, the post may still appear. Call again with the same payload, from this process or
+   * with the same token. It doubles only if your node or your process has died just as the receipt left.
    */
   post(payload: Uint8Array | string, { signal }: Abortable = {}): Promise<Receipt> {
     return this.#sendPost(payload, false, signal);
@@ -120,7 +120,7 @@ export class Topic {
 
   async #sendPost(payload: Uint8Array | string, later: boolean, signal?: AbortSignal): Promise<Receipt> {
     const fields = { payload: Buffer.from(payload).toString('base64'), later };
-    const receipt = await this.#send<WireReceipt>('post', fields, signal);
+    const receipt = await askOnce<WireReceipt>(this.#endpoint, '/v1/topics/post', this.#writeRequest(fields), signal);
     return {
       id: receipt.id,
       withdrawalToken: receipt.withdrawal_token,
@@ -131,8 +131,11 @@ export class Topic {
   }
 
   #send<T>(verb: string, fields: object, signal?: AbortSignal): Promise<T> {
-    const all = { topic: this.#name, allow_weak: this.#allowWeak, ...fields };
-    return ask(this.#endpoint, `/v1/topics/${verb}`, all, signal);
+    return ask(this.#endpoint, `/v1/topics/${verb}`, this.#writeRequest(fields), signal);
+  }
+
+  #writeRequest(fields: object): object {
+    return { topic: this.#name, allow_weak: this.#allowWeak, ...fields };
   }
 }
 

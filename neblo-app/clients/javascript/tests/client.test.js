@@ -6,10 +6,12 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import http from 'node:http';
+import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { buffer, text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { test } from 'node:test';
+import { promisify } from 'node:util';
 import express from 'express';
 import { findNode } from 'neblo';
 import { WebSocket, WebSocketServer } from 'ws';
@@ -47,6 +49,35 @@ test('wrong input is refused, and no circle is guessed', async context => {
   await assert.rejects(findNode(), /several circles/);
 });
 
+test('a receipt that crosses an abort goes to the next call', async context => {
+  const dataDir = mkdtempSync(`${tmpdir()}/neblo-`);
+  const mock = net.createServer({ allowHalfOpen: true }).listen(`${dataDir}/neblo.sock`);
+  context.after(() => mock.close(() => rmSync(dataDir, { recursive: true })));
+  const take = async () => {
+    const [socket] = await once(mock, 'connection');
+    await once(socket, 'data');
+    return socket;
+  };
+  const answer = (socket, id) => socket.end(`HTTP/1.1 200 OK\r\n\r\n${JSON.stringify({ id })}`);
+  void take().then(answer);
+  const topic = (await findNode({ dataDir })).topic('name');
+  for (const wasAnswered of [true, false]) {
+    const aborting = new AbortController();
+    const posting = assert.rejects(topic.post('once', aborting), { name: 'AbortError' });
+    const socket = await take();
+    aborting.abort();
+    await Promise.all([posting, once(socket, 'end')]);
+    if (wasAnswered) {
+      answer(socket, 'first');
+      assert.equal((await topic.post('once')).id, 'first');
+    } else {
+      socket.destroy();
+    }
+    void take().then(socket => answer(socket, 'second'));
+    assert.equal((await topic.post('once')).id, 'second');
+  }
+});
+
 test('events end while a call waits for one', async () => {
   const states = node.states();
   while ((await states.next()).value.kind !== 'ready');
@@ -64,6 +95,28 @@ test('a handler reads to the end, and then answers or fails aloud', async contex
   assert((await warning)[0].cause instanceof SyntaxError);
   listener.close();
   await serving;
+});
+
+test('a handler that returns no promise keeps its stream', async context => {
+  const { listener, connection } = await connect(context);
+  void listener.serve(stream => stream.pipe(stream));
+  assert.equal(await text((await connection.openStream()).end('echo')), 'echo');
+});
+
+test('closing a server lets its requests finish, and reports no error', async context => {
+  const { listener, connection } = await connect(context);
+  const server = listener.serveHttp();
+  const request = http.get('http://service.localhost/', { agent: connection.createAgent() });
+  const [, response] = await once(server, 'request');
+  let isClosed = false;
+  const closing = promisify(server.close.bind(server))().then(() => (isClosed = true));
+  await assert.rejects(listener.ready(), { reason: 'ended' });
+  response.write('first ');
+  const [answer] = await once(request, 'response');
+  assert.equal(isClosed, false);
+  response.end('last');
+  assert.equal(await text(answer), 'first last');
+  await closing;
 });
 
 test('an unfinished message warns its sender, and fails each kind of reader after its last byte', async context => {
