@@ -24,6 +24,10 @@ const SAMPLE_TIME: Duration = Duration::from_secs(5);
 const TRIAL_FROM_SECONDS: u64 = 40;
 /// A shorter download tries it too if it gets fewer bytes in a second.
 const TRICKLE_RATE: u64 = 48 * 1024;
+/// Factor on both limits while the download has all that the keeper has. It is finite, because the keeper may lie about that.
+const CAUGHT_UP_PATIENCE: u64 = 4;
+/// Bytes by which a download that has caught up seems to lag. It counts a window only once that is whole.
+const MAX_UNDER_WAY: u64 = 512 * 1024;
 /// A download that ends sooner stays where it is. A move loses the bytes under way.
 const MOVE_FROM_SECONDS: u64 = 5;
 /// Longest wait for a keeper that catches up. All who wait leave it the publisher's path.
@@ -112,6 +116,8 @@ pub(super) struct SourceChoice {
     has_whole_copy: bool,
     keepers: BTreeMap<PeerId, KeeperRecord>,
     publisher_rate: Option<u64>,
+    /// The last rate of the present growing copy.
+    keeper_rate: u64,
     has_publisher_failed: bool,
     sample: Sample,
     /// Bytes of the present stream.
@@ -185,15 +191,14 @@ impl SourceChoice {
             else {
                 return Step::Stay;
             };
-            let is_worth_a_trial = rate < TRICKLE_RATE || takes_longer(TRIAL_FROM_SECONDS, rate);
-            if !self.publisher_rate.map_or(is_worth_a_trial, |publisher| is_faster(publisher, rate)) {
-                return Step::Stay;
-            }
-            self.avoid(keeper, 1, now);
-            self.keepers.entry(keeper).or_default().slow_rate = Some(rate);
-            self.publisher_rate = None;
-            self.next = Some(Source::Publisher);
-            return Step::Move;
+            self.keeper_rate = rate;
+            let is_slow = |factor: u64| rate < TRICKLE_RATE / factor || takes_longer(TRIAL_FROM_SECONDS * factor, rate);
+            return match self.publisher_rate {
+                Some(publisher) if is_faster(publisher, rate) => self.leave(keeper, now),
+                None if is_slow(CAUGHT_UP_PATIENCE) => self.leave(keeper, now),
+                None if is_slow(1) => Step::Ask(keeper),
+                _ => Step::Stay,
+            };
         }
         self.publisher_rate = rate.or(self.publisher_rate);
         if self.has_whole_copy || !takes_longer(MOVE_FROM_SECONDS, self.publisher_rate.unwrap_or(TRICKLE_RATE)) {
@@ -212,8 +217,22 @@ impl SourceChoice {
             .map_or(Step::Stay, |keeper| Step::Ask(*keeper))
     }
 
+    /// Moves from a slow keeper to the publisher.
+    fn leave(&mut self, keeper: PeerId, now: Instant) -> Step {
+        self.avoid(keeper, 1, now);
+        self.keepers.entry(keeper).or_default().slow_rate = Some(self.keeper_rate);
+        self.publisher_rate = None;
+        self.next = Some(Source::Publisher);
+        Step::Move
+    }
+
     /// Takes the answer of a keeper: the bytes that it lacks. Both fetch in the same order, so that tells who is ahead.
     pub(super) fn record_answer(&mut self, keeper: PeerId, lacking: Option<u64>, remaining: u64, now: Instant) -> Step {
+        if self.current == Source::Growing(keeper) {
+            // A keeper that passes on all that it gets waits for the publisher's path. A trial would only take bytes from that.
+            let is_caught_up = lacking.is_some_and(|lacking| remaining <= lacking.saturating_add(MAX_UNDER_WAY));
+            return if is_caught_up { Step::Stay } else { self.leave(keeper, now) };
+        }
         let reachable = self.publisher_rate.unwrap_or_default().saturating_mul(CATCH_UP_WITHIN.as_secs());
         let max_lag = MAX_LAG.max(reachable.min(remaining / 10));
         if remaining == 0 || lacking.is_none_or(|lacking| lacking > remaining.saturating_add(max_lag)) {

@@ -83,6 +83,19 @@ fn a_slow_keeper_has_the_download_only_while_the_publisher_is_no_faster() {
 }
 
 #[test]
+fn a_download_that_has_caught_up_with_its_keeper_leaves_the_publishers_path_alone() {
+    let rate = MB / 20;
+    let mut download = Download::begin();
+    assert_eq!(download.run(rate, 4 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.answer(4 * MB - MB / 4, 4 * MB), Step::Stay);
+    assert_eq!(download.run(rate, 3 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.answer(MB, 3 * MB), Step::Move, "the keeper has more than it sends");
+    assert_eq!(download.choose(), Source::Publisher);
+
+    assert_eq!(Download::begin().run(rate, 10 * MB), Step::Move, "no claim keeps a download for minutes");
+}
+
+#[test]
 fn liars_cost_a_bounded_number_of_tries() {
     let mut download = Download::begin();
     assert_eq!(download.end(Ending::Faulty), Source::Listed);
