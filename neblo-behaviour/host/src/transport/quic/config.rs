@@ -9,7 +9,10 @@ use libp2p::identity::Keypair;
 use neblo_behaviour::{Clock, swarm::QuicWindows};
 use noq::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use noq::rustls::client::Resumption;
-use noq::{ClientConfig, Endpoint, EndpointConfig, MtuDiscoveryConfig, NoneTokenStore, ServerConfig, TransportConfig};
+use noq::{
+    AckFrequencyConfig, ClientConfig, Endpoint, EndpointConfig, MtuDiscoveryConfig, NoneTokenStore, ServerConfig,
+    TransportConfig,
+};
 use socket2::Type;
 
 use super::congestion::BbrFactory;
@@ -30,6 +33,9 @@ const MAX_WAITING: usize = 256;
 const WAITING_BYTES: u64 = 16 * 1024;
 /// Largest packet within this machine, where the work for each packet limits the speed. An endpoint's receive buffer grows with it.
 const LOOPBACK_PACKET: u16 = 4_000;
+/// Packets that a peer acknowledges together. A relay's acknowledgements share its slow uplink with the data, and take 4 % of it with
+/// QUIC's usual two.
+const PACKETS_PER_ACK: u32 = 4;
 /// The receive buffer of a socket. With Linux's usual 208 KiB, a fast download overflows it hundreds of times.
 const RECEIVE_BUFFER: usize = 2 << 20;
 
@@ -50,6 +56,9 @@ impl QuicConfig {
         let (mut transport, mut loopback) = (configure_connections(windows)?, configure_connections(windows)?);
         // Packets keep the 1,200 bytes that every path carries. Larger ones save 1 % of a line, but stall for seconds if the MTU falls.
         transport.mtu_discovery_config(None);
+        let mut acknowledgements = AckFrequencyConfig::default();
+        acknowledgements.ack_eliciting_threshold((PACKETS_PER_ACK - 1).into());
+        transport.ack_frequency_config(Some(acknowledgements));
         let mut discovery = MtuDiscoveryConfig::default();
         discovery.upper_bound(LOOPBACK_PACKET);
         loopback.mtu_discovery_config(Some(discovery));
