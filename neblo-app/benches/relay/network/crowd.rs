@@ -101,7 +101,7 @@ async fn measure_circle(options: &Options, number: u16) -> anyhow::Result<[Optio
         };
         outcomes[case] = Some(measure(options, &circle.hosts, &label(case), sharing).await?);
         (PUBLISHER + 1..=last).try_for_each(|fetcher| check_folder(&album, &locate_copy(fetcher)))?;
-        circle.nodes[PUBLISHER].unpublish(album.display().to_string()).await?;
+        circle.nodes[PUBLISHER].run(&["unpublish", &album.to_string_lossy()]).await?;
     }
     println!("circle {number}: the keeper needed {} MiB", process::read_own_peak(circle.nodes[KEEPER].id()?)? >> 20);
     circle.nodes.clear();

@@ -51,7 +51,7 @@ impl<'a> Syncthing<'a> {
         };
         let mut devices = String::new();
         for host in hosts {
-            let output = String::from_utf8(prepare(host, &["generate", "--skip-port-probing"]).output().await?.stdout)?;
+            let output = String::from_utf8(prepare(host, &["generate", "--skip-port-probing"]).output().await?.stderr)?;
             let id = output
                 .split_whitespace()
                 .skip_while(|word| *word != "ID:")
