@@ -21,8 +21,8 @@ pub struct Topic {
 impl Topic {
     /// Posts up to 8 KiB, and returns once two computers have the post. It stays for 30 days.
     ///
-    /// After a failure, the post may still appear. Call again with the same payload, from this process or with the same token:
-    /// it does not double.
+    /// After a failure, the post may still appear. Call again with the same payload, from this process or with the same token.
+    /// It doubles only if you have dropped the call, or your node has died, just as the receipt left.
     pub async fn post(&self, payload: impl AsRef<[u8]>) -> Result<Receipt, Error> {
         self.send_post(payload.as_ref(), false).await
     }
