@@ -170,7 +170,10 @@ async fn leave_foreign_peer_alone(negotiation: Version) {
     let foreign = tcp_idle(theirs, |_| libp2p::ping::Behaviour::default(), 2 * PATIENCE, negotiation).await;
     let peer = contact(&foreign);
     // Another behaviour opened this connection, so NEBLO sends nothing.
-    node.dial(foreign.external_addresses().next().unwrap().clone()).unwrap();
+    let address = foreign.external_addresses().next().unwrap().clone();
+    // Wine cannot dial from a listener's port.
+    node.dial(libp2p::swarm::dial_opts::DialOpts::unknown_peer_id().address(address).allocate_new_port().build())
+        .unwrap();
     let mut both = (node, foreign);
     let turn = |both: &mut (Swarm<Behaviour>, Swarm<libp2p::ping::Behaviour>), cx: &mut std::task::Context<'_>| {
         both.0.turn(cx) | both.1.turn(cx)

@@ -132,6 +132,8 @@ async fn start_router(server: SocketAddr, hosts: [&str; 2]) -> (SocketAddr, Arc<
                     outside[choice.load(SeqCst)].send_to(&up[..len], server).await
                 }
                 Ok(len) = outside[choice.load(SeqCst)].recv(&mut down) => inside.send_to(&down[..len], client).await,
+                // Windows reports a packet that is too long for the buffer as an error.
+                else => continue,
             };
         }
     });
