@@ -1,12 +1,15 @@
-//! Fuzzes parsers with random bytes and damaged samples.
+//! Fuzzes parsers with random bytes and damaged samples, and keeps the [`Tally`] of seeded checkers.
 
 #[cfg(fuzzing_libfuzzer)]
 mod guided;
+mod tally;
 
 use std::time::{Duration, Instant};
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
+
+pub use self::tally::Tally;
 
 /// Inputs of a quick run, for each parser.
 const QUICK: u64 = 4_000;
