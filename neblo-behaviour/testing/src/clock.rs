@@ -23,10 +23,18 @@ const STOP_LIMIT: Duration = Duration::from_secs(2);
 const VIRTUAL_STEP: Duration = Duration::from_millis(5);
 const REAL_STEP: Duration = Duration::from_millis(1);
 
+/// Says whether time jumps ahead while all tasks are idle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Time {
+    Virtual,
+    Real,
+}
+
 /// Virtual time as one machine sees it. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct MachineClock {
     runtime: Handle,
+    time: Time,
     /// When the test began.
     start: Instant,
     faults: Arc<Mutex<Faults>>,
@@ -44,9 +52,9 @@ struct Faults {
 }
 
 impl MachineClock {
-    pub(crate) fn new(runtime: Handle, start: Instant) -> Self {
+    pub(crate) fn new(runtime: Handle, time: Time, start: Instant) -> Self {
         let faults = Arc::new(Faults { stalled_until: start, wall_at_start: START }.into());
-        Self { runtime, start, faults, thread: thread::current().id(), thread_timers: Arc::default() }
+        Self { runtime, time, start, faults, thread: thread::current().id(), thread_timers: Arc::default() }
     }
 
     /// Returns the virtual time, on any thread.
@@ -107,6 +115,9 @@ impl TimeSource for MachineClock {
     }
 
     fn hold(&self) -> Option<Box<dyn Send + Sync>> {
+        if self.is_system() {
+            return None;
+        }
         let (guard, dropped) = mpsc::sync_channel(0);
         let (clock, mut stopped) = (self.clone(), self.stop(dropped, STOP_LIMIT));
         self.runtime.spawn(async move {
@@ -116,6 +127,10 @@ impl TimeSource for MachineClock {
             }
         });
         Some(Box::new(guard))
+    }
+
+    fn is_system(&self) -> bool {
+        self.time == Time::Real
     }
 }
 

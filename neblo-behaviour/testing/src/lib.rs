@@ -16,5 +16,5 @@ pub use member::Member;
 pub use neblo_behaviour;
 pub use neblo_host;
 pub use node::Node;
-pub use run::{run, run_seeds};
+pub use run::{run, run_in_real_time, run_seeds};
 pub use testnet::Testnet;

@@ -11,7 +11,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::clock::MachineClock;
+use crate::clock::{MachineClock, Time};
 use crate::machine::Machine;
 use crate::wire::{Endpoint, Wire, to_link};
 
@@ -41,13 +41,14 @@ struct Inner {
     wire: Arc<Wire>,
     next_machine: Cell<u16>,
     clock: Clock,
+    time: Time,
     start: Instant,
     time_limit: Cell<Instant>,
 }
 
 /// # Settings and machines
 impl Testnet {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64, time: Time) -> Self {
         let (start, mut config) = (Instant::now(), Config::default().with_join_cost(0));
         config.max_streams_per_neighbour = MAX_STREAMS_PER_NEIGHBOUR;
         Self(Rc::new(Inner {
@@ -56,7 +57,8 @@ impl Testnet {
             config: config.into(),
             wire: Arc::new(Wire::new()),
             next_machine: FIRST_MACHINE.into(),
-            clock: Clock::new(MachineClock::new(tokio::runtime::Handle::current(), start)),
+            clock: Clock::new(MachineClock::new(tokio::runtime::Handle::current(), time, start)),
+            time,
             start,
             time_limit: (start + TIME_LIMIT).into(),
         }))
@@ -77,9 +79,9 @@ impl Testnet {
 
     /// Adds a machine on which nothing runs yet.
     pub fn add_machine(&self) -> Machine {
-        let Inner { rng, config, wire, next_machine, start, .. } = &*self.0;
+        let Inner { rng, config, wire, next_machine, time, start, .. } = &*self.0;
         let machine = next_machine.replace(next_machine.get().checked_add(1).expect("a test has fewer machines"));
-        let clock = MachineClock::new(tokio::runtime::Handle::current(), *start);
+        let clock = MachineClock::new(tokio::runtime::Handle::current(), *time, *start);
         let rng = StdRng::from_rng(&mut *rng.borrow_mut());
         Machine::new(Endpoint { wire: wire.clone(), machine, clock }, config.borrow().clone(), rng)
     }
