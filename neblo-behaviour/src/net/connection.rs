@@ -12,6 +12,7 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc, watch};
 use super::control::Control;
 use super::pause::CallerGate;
 use super::resumable::{Status, StreamState};
+use super::stats::ConnectionStats;
 use super::stream::{OpenRequest, Stream, StreamGuard};
 use crate::protocol::interface::Failure;
 use crate::swarm::open_connections::{Close, CloseOrder};
@@ -134,6 +135,18 @@ impl Connection {
     /// Returns the number of its streams, from both ends.
     pub fn count_streams(&self) -> usize {
         self.control.count_streams()
+    }
+
+    /// Returns the moving average of its round trip, or `None` until its present path is measured.
+    ///
+    /// An end measures that at the start of each path, and while it sends. So the value of an end that only reads is old.
+    pub fn rtt(&self) -> Option<Duration> {
+        self.stats().rtt
+    }
+
+    /// Returns the bytes that it has carried, and what it knows of its path. After its end, they stay as they were.
+    pub fn stats(&self) -> ConnectionStats {
+        *self.control.stats.lock()
     }
 
     /// Returns why this caller [pauses](crate::Handle::with_dial_pause), if it does now.

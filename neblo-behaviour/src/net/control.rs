@@ -10,6 +10,7 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use super::stats::ConnectionStats;
 use crate::budget::Account;
 use crate::swarm::open_connections::{Close, CloseOrder, OpenConnections};
 
@@ -36,6 +37,8 @@ pub(super) struct Control {
     /// One permit for each stream that the other end may open.
     pub(super) inbound: Arc<Semaphore>,
     pub(super) account: Account,
+    /// The driver updates them after each turn.
+    pub(super) stats: Mutex<ConnectionStats>,
     is_closed_by_peer: AtomicBool,
     orders: Mutex<Orders>,
     /// The streams that have work for the driver.
@@ -47,9 +50,17 @@ pub(super) struct Control {
 
 impl Control {
     pub(super) fn new(account: Account) -> Self {
-        let (outbound, inbound) = (Semaphore::new(MAX_STREAMS).into(), Semaphore::new(MAX_INBOUND).into());
-        let (is_closed_by_peer, orders, changed, driver, node) = Default::default();
-        Self { outbound, inbound, account, is_closed_by_peer, orders, changed, driver, node }
+        Self {
+            outbound: Semaphore::new(MAX_STREAMS).into(),
+            inbound: Semaphore::new(MAX_INBOUND).into(),
+            account,
+            stats: Mutex::default(),
+            is_closed_by_peer: AtomicBool::new(false),
+            orders: Mutex::default(),
+            changed: Mutex::default(),
+            driver: AtomicWaker::new(),
+            node: Mutex::default(),
+        }
     }
 
     pub(super) fn count_streams(&self) -> usize {

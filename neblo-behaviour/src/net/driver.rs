@@ -44,6 +44,7 @@ use self::timers::{Deadline, IdleTimer, Stopwatch};
 use super::connection::{Connection, End, Loss, Outcome};
 use super::control::{Control, MAX_INBOUND, MAX_STREAMS, Orders};
 use super::resumable::{RESUME_TIMEOUT, ResumableStream, Status, StreamState};
+use super::stats::ConnectionStats;
 use super::stream::{MAX_CHUNK, OpenRequest, SharedStream, StreamGuard};
 use crate::budget::{Account, MultiplexedStream, Multiplexer};
 use crate::swarm::clock::Clock;
@@ -174,6 +175,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         // Yamux wakes the streams when it ends. Their users must then find the reason, so it stays locked until it is known.
         let has_ended = self.outcome.clone().send_if_modified(|outcome| {
             *outcome = self.poll_work(cx).is_ready().then(|| self.conclude());
+            self.update_stats();
             outcome.is_some()
         });
         self.socket.lock().end_turn(cx);
@@ -181,6 +183,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             cx.waker().wake_by_ref();
         }
         if has_ended { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    fn update_stats(&self) {
+        let window = self.delivery.window();
+        *self.control.stats.lock() = ConnectionStats {
+            sent_bytes: self.streams.payload,
+            received_bytes: self.socket.lock().received,
+            rtt: window.smoothed_rtt,
+            min_rtt: window.min_rtt,
+            congestion_window: window.limit(),
+        };
     }
 
     /// Ready once the connection has ended. Its state then tells how.
@@ -302,7 +315,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     /// Sends as much as the window allows, and then the signals that are due.
     fn send(&mut self, cx: &mut Context<'_>, now: Instant) -> Result<(), ConnectionError> {
         self.control.take_changed().into_iter().for_each(|stream| self.streams.update(stream, &mut self.delivery));
-        if self.delivery.min_rtt().is_none() {
+        if self.delivery.window().min_rtt.is_none() {
             // This ping measures the empty path, so it goes first.
             self.send_urgent_ping(now);
         }
@@ -316,7 +329,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         self.run_yamux(cx)?;
         let ((cork, timer), output) = (&mut self.cork, self.socket.lock().count_output());
         let may_wait = (1..MAX_CHUNK).contains(&output) && !self.closing.has_begun();
-        let until = may_wait.then(|| cork.reserve(now, self.delivery.min_rtt())).flatten();
+        let until = may_wait.then(|| cork.reserve(now, self.delivery.window().min_rtt)).flatten();
         if until.is_some() && timer.poll(cx, &self.clock, until).is_pending() {
             self.socket.lock().is_corked = true;
         } else if self.is_written() {
@@ -373,7 +386,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     /// Yamux measures real time. On another clock it gets no answer, so that a seed repeats a test.
     fn answer_yamux_ping(&mut self, cx: &mut Context<'_>, now: Instant) {
         let ((waiting, deadline), mut socket) = (&mut self.yamux_ping, self.socket.lock());
-        let rtt = self.delivery.target_rtt().unwrap_or(Duration::MAX);
+        let rtt = self.delivery.window().target().unwrap_or(Duration::MAX);
         let due = waiting.find_deadline(socket.yamux_ping.is_some() && self.clock.is_system(), now, rtt);
         if deadline.poll(cx, &self.clock, due).is_ready() {
             socket.answer_yamux_ping();

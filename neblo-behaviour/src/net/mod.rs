@@ -72,6 +72,7 @@ mod port;
 mod resumable;
 mod segments;
 mod start;
+mod stats;
 mod stream;
 #[cfg(feature = "tokio")]
 mod tokio_io;
@@ -84,6 +85,7 @@ pub use self::connector::Connector;
 pub use self::listener::{ListenOptions, Listener};
 pub use self::listeners::{ListenerEvent, Listeners};
 pub use self::pause::Pause;
+pub use self::stats::ConnectionStats;
 pub use self::stream::Stream;
 pub use self::transport::Transport;
 

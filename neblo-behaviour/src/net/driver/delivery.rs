@@ -58,12 +58,8 @@ impl Delivery {
         position <= self.confirmed
     }
 
-    pub(super) fn min_rtt(&self) -> Option<Duration> {
-        self.window.min_rtt
-    }
-
-    pub(super) fn target_rtt(&self) -> Option<Duration> {
-        self.window.target()
+    pub(super) fn window(&self) -> &Window {
+        &self.window
     }
 
     pub(super) fn has_room(&self, is_small_stream: bool) -> bool {
@@ -123,7 +119,7 @@ impl Delivery {
     pub(super) fn take_urgent_ping(&mut self, now: Instant) -> Option<u32> {
         let last = self.urgent.back().map_or(self.confirmed, |ping| ping.position);
         let (covered, in_flight) = (self.position - last, self.position - self.confirmed);
-        let pings = self.target_rtt().map_or(PINGS_PER_WINDOW, |rtt| rtt.div_duration_f64(MIN_PING_INTERVAL) as u64);
+        let pings = self.window.target().map_or(PINGS_PER_WINDOW, |rtt| rtt.div_duration_f64(MIN_PING_INTERVAL) as u64);
         let interval = (self.window.limit() / pings.clamp(1, PINGS_PER_WINDOW)).max(MAX_CHUNK as u64);
         let is_blocked = self.urgent.is_empty() && !self.has_room(false);
         if covered < interval && self.wanted <= last && !is_blocked || self.urgent.len() >= MAX_URGENT_PINGS {

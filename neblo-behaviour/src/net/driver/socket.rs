@@ -36,6 +36,8 @@ pub(super) struct Socket<S> {
     pub(super) is_corked: bool,
     /// Bytes of streams that Yamux has written.
     pub(super) payload: u64,
+    /// Bytes of streams that Yamux has read.
+    pub(super) received: u64,
     /// A ping of Yamux. It stays here, because the driver knows the round trip.
     pub(super) yamux_ping: Option<u32>,
     yamux_pong: Option<u32>,
@@ -56,6 +58,7 @@ impl<S: AsyncWrite + Unpin> Socket<S> {
             output: VecDeque::new(),
             is_corked: false,
             payload: 0,
+            received: 0,
             yamux_ping: None,
             yamux_pong: None,
             write_error: None,
@@ -152,6 +155,9 @@ impl<S: AsyncRead + Unpin> Socket<S> {
             return self.write_error.map_or(Poll::Pending, |kind| Poll::Ready(Err(kind.into())));
         };
         *budget = budget.saturating_sub(read);
+        if self.reading.is_in_body() {
+            self.received += read as u64;
+        }
         self.reading.advance(&buffer[..read], |header| {
             self.signals.extend(Signal::decode(header));
             if header.kind != PING {

@@ -63,7 +63,7 @@ pub(super) struct Window {
     /// The shortest round trip on this path.
     pub(super) min_rtt: Option<Duration>,
     /// The moving average.
-    smoothed_rtt: Option<Duration>,
+    pub(super) smoothed_rtt: Option<Duration>,
     /// The last probe's round trip, or the lowest average since. Single pongs would take jitter for a queue, and empty the window.
     recent_rtt: Duration,
 }

@@ -50,6 +50,30 @@ async fn time_requests(net: &Testnet, caller: &Connection, callee: &Connection) 
 }
 
 #[test]
+fn a_connection_tells_its_round_trip_and_its_bytes() {
+    run(async |net| {
+        let members = start_slow_circle(&net).await;
+        let (_listener, caller, callee) = connect(members[1].handle(), members[2].handle()).await;
+        let measured = time_requests(&net, &caller, &callee).await;
+        for rtt in [caller.rtt().unwrap(), callee.rtt().unwrap()] {
+            assert!(rtt.abs_diff(measured) < measured / 4, "{rtt:?}, but a request takes {measured:?}");
+        }
+
+        let before = callee.stats();
+        let (mut near, mut far) = open(&caller, &callee).await;
+        tokio::spawn(async move { far.write_all(&create_bytes(1_000_000, 0)).await });
+        read_all(&mut near).await.unwrap();
+        caller.close().await.unwrap();
+        let sender = callee.stats();
+        let sent = sender.sent_bytes - before.sent_bytes;
+        assert!((1_000_000..1_001_000).contains(&sent), "{sender:?}");
+        assert_eq!(caller.stats().received_bytes, sender.sent_bytes);
+        assert_eq!(caller.stats().sent_bytes, sender.received_bytes);
+        assert!(sender.rtt > sender.min_rtt && sender.congestion_window >= 32 * 1024, "{sender:?}");
+    });
+}
+
+#[test]
 fn a_request_stays_quick_beside_one_download_and_beside_eight() {
     run(async |net| {
         let members = start_slow_circle(&net).await;
