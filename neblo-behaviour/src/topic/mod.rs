@@ -33,24 +33,18 @@ mod cursor;
 mod reader;
 mod receipt;
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 pub use self::cursor::{Cursor, InvalidCursor};
 pub use self::reader::{Posts, TopicEvent};
 pub use self::receipt::{InvalidToken, Receipt, WithdrawalToken};
 pub use crate::protocol::interface::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord};
-use crate::protocol::interface::{Failure, TopicEntry};
+use crate::protocol::interface::{Failure, Retries, TopicEntry};
 use crate::swarm::Handle;
 use crate::swarm::posts::{Draft, to_day, to_system_time};
 pub use crate::swarm::posts::{Post, PostId};
 
 const TOO_LONG: Failure = Failure::Invalid("a post has at most 8 KiB");
-/// Pause before another attempt.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Attempts after a refusal that may not last: a new leader has yet to hear of its holders, or a batch has just passed.
-const MAX_REFUSED_ATTEMPTS: u32 = 6;
-/// Days after its own on which a post can still be there, if its author has tried it again a week later.
-const LONGEST_STAY_DAYS: u32 = POST_LIFETIME_DAYS + 8;
 
 /// # Topics
 ///
@@ -169,26 +163,22 @@ impl Topic {
     }
 
     async fn keep_posting(&self, draft: &mut Draft, payload: &[u8], is_for_batch: bool) -> Result<Receipt, Failure> {
-        let mut refused = 0;
+        let mut retries = Retries::default();
         let circle_id = self.handle.shared.posts.lock().circle_id;
         loop {
             let time = self.choose_time(is_for_batch);
             let (secret, day) = draft.prepare(self.handle.clock(), to_day(time)).await;
             let (post, withdrawal) = TopicEntry::create(self.name.as_bytes(), payload, day, secret).ok_or(TOO_LONG)?;
             let was_unclear = std::mem::replace(&mut draft.may_have_arrived, true);
-            let failure = match self.handle.send_entry(post, is_for_batch.then_some(time)).await {
+            let failure = match self.handle.send_entry(post.clone(), is_for_batch.then_some(time)).await {
                 Ok(submitted) => {
                     return Ok(Receipt::new(withdrawal, submitted.batch().unwrap_or(time), &submitted, &circle_id));
                 }
                 Err(failure) => failure,
             };
-            draft.may_have_arrived = match failure {
-                Failure::TimedOut | Failure::Closed | Failure::Left => true,
-                // Release 0.2.3 refuses a post of an earlier day, unless it has that already.
-                Failure::ClocksDiffer if refused > MAX_REFUSED_ATTEMPTS / 2 && day != to_day(time) => false,
-                _ => was_unclear,
-            };
-            self.pause_after(failure, &mut refused).await?;
+            draft.may_have_arrived = retries.may_have_arrived(&post, time, &failure, was_unclear);
+            retries.record(failure)?;
+            self.handle.clock().sleep(Retries::PAUSE).await;
         }
     }
 
@@ -201,28 +191,21 @@ impl Topic {
         if is_intact == Some(false) {
             return Err(Failure::Invalid("the token is mistyped, or is for another circle"));
         }
-        if is_intact == Some(true)
-            && !entry.may_be_held()
-            && entry.day().saturating_add(LONGEST_STAY_DAYS) < to_day(now)
-        {
+        if is_intact == Some(true) && Retries::is_needless(entry, now) {
             return Ok(now);
         }
         let attempts = async {
-            let mut refused = 0;
+            let mut retries = Retries::default();
             loop {
                 let time = self.choose_time(is_for_batch);
                 match self.handle.send_entry(entry.clone(), is_for_batch.then_some(time)).await {
                     Ok(submitted) => return Ok(submitted.batch().unwrap_or(time)),
-                    // A leader of release 0.2.3 refuses to withdraw what has expired.
-                    Err(Failure::ClocksDiffer)
-                        if entry.day().saturating_add(POST_LIFETIME_DAYS) < to_day(now)
-                            && !entry.may_be_held()
-                            && !is_for_batch =>
-                    {
+                    Err(failure) if !is_for_batch && Retries::is_refused_as_expired(entry, now, &failure) => {
                         return Ok(now);
                     }
-                    Err(failure) => self.pause_after(failure, &mut refused).await?,
+                    Err(failure) => retries.record(failure)?,
                 }
+                self.handle.clock().sleep(Retries::PAUSE).await;
             }
         };
         self.limit_time(attempts).await
@@ -232,21 +215,6 @@ impl Topic {
     fn choose_time(&self, is_for_batch: bool) -> u64 {
         let now = self.handle.read_network_time();
         if is_for_batch { self.schedule.find_next(now) } else { now }
-    }
-
-    /// Waits before another attempt, or returns a failure that will last.
-    async fn pause_after(&self, failure: Failure, refused: &mut u32) -> Result<(), Failure> {
-        match failure {
-            Failure::NoPath | Failure::TimedOut | Failure::TooWeak { .. } => {}
-            Failure::NoHolder | Failure::ClocksDiffer | Failure::ServerIsFirstRelay | Failure::UnknownPost
-                if *refused < MAX_REFUSED_ATTEMPTS =>
-            {
-                *refused += 1
-            }
-            failure => return Err(failure),
-        }
-        self.handle.clock().sleep(RETRY_PAUSE).await;
-        Ok(())
     }
 
     async fn limit_time<T>(&self, attempts: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {

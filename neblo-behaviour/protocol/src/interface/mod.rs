@@ -8,6 +8,7 @@ mod details;
 mod event;
 mod handlers;
 mod publication;
+mod retries;
 mod stream;
 mod topics;
 
@@ -23,6 +24,8 @@ pub use handlers::{
 };
 pub use publication::{Announcement, Hit, PublicationId, in_turn, key_query, publication_id};
 pub(crate) use publication::{day_at, read_key_query};
+#[doc(hidden)]
+pub use retries::{DEFAULT_DEADLINE, Retries};
 pub(crate) use stream::OWN_STREAMS;
 pub use stream::{Refusal, StreamHeader, StreamLoad};
 pub use topics::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord, Submitted, TopicEntry};

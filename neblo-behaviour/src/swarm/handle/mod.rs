@@ -93,9 +93,8 @@ pub(crate) use self::service::NO_EXPIRY;
 pub(crate) use self::service_link::check_name;
 
 use super::shared::Shared;
+use crate::protocol::interface::DEFAULT_DEADLINE;
 
-/// Default time limit of calls that wait for the network. Tuned by hand: a subgroup and its paths take seconds, longer on a busy machine.
-const DEADLINE: Duration = Duration::from_secs(60);
 /// Time limit for joining a network. Tuned by hand: a small ring admits one node at a time, and waits 40 s for one that is silent.
 const JOINED_WITHIN: Duration = Duration::from_secs(600);
 /// Pause before a retry.
@@ -180,10 +179,10 @@ impl Handle {
             service_seed,
             allow_weak: false,
             is_open: false,
-            deadline: DEADLINE,
+            deadline: DEFAULT_DEADLINE,
             resume_timeout: None,
             dial_pause: None,
-            polled_within: DEADLINE,
+            polled_within: DEFAULT_DEADLINE,
             joined_within: JOINED_WITHIN,
         }
     }

@@ -7,7 +7,7 @@ use futures::FutureExt;
 
 use super::circle::check_answer;
 use super::{Handle, Request};
-use crate::protocol::interface::{Answer, Command, Failure, PostRecord, Submitted, TopicEntry};
+use crate::protocol::interface::{Answer, Command, Failure, PostRecord, Retries, Submitted, TopicEntry};
 use crate::swarm::posts::{Drafts, keep_saving, to_day, to_system_time};
 
 /// # Holding and saving posts
@@ -63,7 +63,7 @@ impl Handle {
 
     /// Makes one attempt to hand an entry over.
     pub(crate) async fn send_entry(&self, entry: TopicEntry, batch: Option<u64>) -> Result<Submitted, Failure> {
-        let (allow_weak, max_wait) = (self.allow_weak, self.deadline / 4);
+        let (allow_weak, max_wait) = (self.allow_weak, Retries::limit_wait(self.deadline));
         match self.run(|token| Command::SubmitEntry { token, entry, batch, allow_weak, max_wait }).await? {
             Answer::Submitted(submitted) => Ok(submitted),
             _ => Err(Failure::Closed),
