@@ -175,7 +175,10 @@ impl<P: Peer> Topics<P> {
         let due: Vec<_> = self.batches.held.iter().filter(|(_, held)| held.batch <= batch).map(|(id, _)| *id).collect();
         let held = due.iter().filter_map(|id| Some((*id, self.batches.remove(id)?)));
         let (tombstones, mut others): (Vec<_>, Vec<_>) = held.partition(|(_, held)| is_marker(&held.entry));
-        let (mut records, order) = (Vec::new(), last.saturating_mul(1_000));
+        // The lifetime of a post counts from this time, so a late batch bears its true one.
+        let time = if ctx.unix.saturating_sub(last) > CLOCK_TOLERANCE { ctx.unix } else { last };
+        let order = time.saturating_mul(1_000);
+        let mut records = Vec::new();
         // A tombstone may be for a post of the same batch.
         for (_, Held { entry, .. }) in tombstones {
             records.extend(self.offer_entry(ctx, Stamped { entry, order }, Origin::Own, None));
@@ -183,7 +186,7 @@ impl<P: Peer> Topics<P> {
         others.retain(|(id, held)| self.may_appear(id, held, ctx.unix));
         let posts: Vec<_> = others.iter().filter(|(_, held)| !held.entry.is_withdrawal()).map(|(id, _)| *id).collect();
         let entries = others.into_iter().map(|(_, held)| held.entry);
-        for entry in create_release_lists(&posts, day_at(last)).into_iter().chain(entries) {
+        for entry in create_release_lists(&posts, day_at(time)).into_iter().chain(entries) {
             records.extend(self.offer_entry(ctx, Stamped { entry, order }, Origin::Own, None));
         }
         records.extend(due.iter().map(|id| record_held(id, None)));

@@ -50,9 +50,9 @@ pub(super) fn find_latest_day(unix: u64) -> u32 {
     day_at(unix.saturating_add(MIDNIGHT_TOLERANCE)).saturating_add(BatchSchedule::MAX_PERIOD_DAYS)
 }
 
-/// Returns the first day whose posts are still there at this time.
+/// Returns the first day whose posts are still there at this time. A post from the first hour of a day may belong to the day before.
 pub(super) fn find_oldest_day(unix: u64) -> u32 {
-    day_at(unix).saturating_sub(POST_LIFETIME_DAYS)
+    day_at(unix.saturating_sub(MIDNIGHT_TOLERANCE)).saturating_sub(POST_LIFETIME_DAYS)
 }
 
 impl Log {
