@@ -1,114 +1,171 @@
-//! Compares a history with the contract. It knows nothing of how nodes work. Times are true seconds since 1970.
+//! Compares a history with the contract. It knows nothing of how nodes work.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use neblo_protocol::interface::{Failure, TopicEntry};
+use neblo_fuzz::Tally;
+use neblo_protocol::interface::Failure;
 
-pub(super) const DAY: u64 = 86_400;
+use super::history::{Call, DAY, History, Meeting, Note, Sighting};
+
+/// The contract's time for which a post stays.
+pub(super) const LIFETIME: u64 = 30 * DAY;
 /// Clocks that differ by less count as the same.
 const CLOCK_TOLERANCE: u64 = 600;
+/// People that a call needs.
+const ENOUGH_MEMBERS: usize = 4;
+/// Seconds after an accident from which on calls must succeed again. Each has its own deadline on top.
+const RECOVERY: u64 = 10;
+/// A flood takes the room of its day, and that of its batch.
+const FLOOD_LASTS: u64 = 3 * DAY;
 
-pub(super) type Id = [u8; 16];
-
-#[derive(Debug)]
-pub(super) struct Call {
-    pub(super) member: u32,
-    pub(super) ended: u64,
-    /// False if its member was the only holder, which is the contract's exception.
-    pub(super) has_second_copy: bool,
-    /// The time at which its entry is due.
-    pub(super) result: Result<u64, Failure>,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rule {
+    PostingSucceedsInCalmTimes,
+    WithdrawingSucceedsInCalmTimes,
+    APostAppears,
+    APostStays,
+    APostStaysOnItsLastDay,
+    NoPostAppearsEarly,
+    AWithdrawnPostNeverAppears,
+    AWithdrawnPostGoes,
+    ARecallTellsNothing,
+    NoPostComesTwice,
+    AFloodSilencesNoQuietTopic,
+    MembersWhoMeetHaveTheSamePosts,
+    ARelayCannotTellAnAuthorsVisit,
 }
 
-/// A post of a quiet program, and all calls about it.
-#[derive(Debug)]
-pub(super) struct Note {
-    pub(super) post: TopicEntry,
-    pub(super) token: TopicEntry,
-    pub(super) is_for_batch: bool,
-    pub(super) calls: Vec<Call>,
-    pub(super) withdrawals: Vec<Call>,
-}
-
-/// A node has offered its readers something that it did not have before.
-#[derive(Debug)]
-pub(super) struct Sighting {
-    pub(super) member: u32,
-    pub(super) at: u64,
-    pub(super) is_withdrawal: bool,
-}
-
-/// A moment at which all remaining members have been together for a while.
-pub(super) struct Meeting {
-    pub(super) at: u64,
-    /// Whether that has lasted for several batches, so that nothing may be overdue.
-    pub(super) is_last: bool,
-    pub(super) posts: BTreeMap<u32, BTreeSet<Id>>,
-}
-
-#[derive(Default)]
-pub(super) struct History {
-    pub(super) notes: Vec<Note>,
-    pub(super) sightings: BTreeMap<Id, Vec<Sighting>>,
-    pub(super) meetings: Vec<Meeting>,
-    /// The member that is gone for good.
-    pub(super) lost: Option<u32>,
-    /// Handovers that a relay counts in a short visit with three posts for later, and in the same visit without them.
-    pub(super) visits: [usize; 2],
-}
-
-/// Returns an example for each kind of fault.
-pub(super) fn find_faults(history: &History) -> BTreeMap<&'static str, String> {
-    let mut faults = BTreeMap::new();
+pub(super) fn check(history: &History, tally: &mut Tally<Rule>) {
     for note in &history.notes {
-        let sightings = history.sightings.get(&note.post.compute_id()).map_or(&[][..], Vec::as_slice);
-        for kind in check_note(history, note, sightings) {
-            faults.entry(kind).or_insert_with(|| format!("{note:?}, {sightings:?}, lost: {:?}", history.lost));
+        let sightings = note.ids.last().and_then(|id| history.sightings.get(id)).map_or(&[][..], Vec::as_slice);
+        let case = Case { history, note, sightings };
+        case.check_calls(tally);
+        case.check_appearance(tally);
+        case.check_withdrawal(tally);
+    }
+    for meeting in history.meetings.iter().filter(|meeting| meeting.posts.values().any(|posts| !posts.is_empty())) {
+        let counts: Vec<_> = meeting.posts.iter().map(|(member, posts)| (member, posts.len())).collect();
+        let are_same = meeting.posts.values().collect::<BTreeSet<_>>().len() == 1;
+        tally.check(Rule::MembersWhoMeetHaveTheSamePosts, are_same, (meeting.at, counts));
+    }
+    let [with_posts, without] = history.visits;
+    if with_posts > 0 {
+        tally.check(Rule::ARelayCannotTellAnAuthorsVisit, with_posts <= 2 * without, history.visits);
+    }
+}
+
+/// One note, with the sightings of its post.
+struct Case<'a> {
+    history: &'a History,
+    note: &'a Note,
+    sightings: &'a [Sighting],
+}
+
+impl std::fmt::Debug for Case<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:?}, {:?}, lost: {:?}", self.note, self.sightings, self.history.lost)
+    }
+}
+
+impl Case<'_> {
+    fn list_shown(&self) -> impl Iterator<Item = &Sighting> {
+        self.sightings.iter().filter(|sighting| !sighting.is_withdrawal)
+    }
+
+    fn find_appearance(&self) -> Option<u64> {
+        Some(self.list_shown().next()?.at)
+    }
+
+    fn is_shown_at(&self, meeting: &Meeting) -> bool {
+        meeting.posts.values().any(|posts| self.note.ids.last().is_some_and(|id| posts.contains(id)))
+    }
+
+    /// Returns the first of these calls that has promised something, and when its entry is due.
+    fn find_promise<'c>(&self, calls: &'c [Call]) -> Option<(&'c Call, u64)> {
+        let mut calls = calls.iter().filter(|call| call.has_second_copy || self.history.lost != Some(call.member));
+        calls.find_map(|call| Some((call, *call.result.as_ref().ok()?)))
+    }
+
+    fn is_calm(&self, call: &Call) -> bool {
+        let situation = call.situation;
+        let has_accident =
+            self.history.accidents.iter().any(|time| (call.began..=call.ended + RECOVERY).contains(&(time + RECOVERY)));
+        situation.online >= ENOUGH_MEMBERS
+            && (situation.has_holder || !call.is_for_batch)
+            && !situation.is_split
+            && !situation.has_wrong_clock
+            && !has_accident
+    }
+
+    fn check_calls(&self, tally: &mut Tally<Rule>) {
+        for call in &self.note.calls {
+            tally.check_unless(!self.is_calm(call), Rule::PostingSucceedsInCalmTimes, call.result.is_ok(), call);
+        }
+        for call in &self.note.withdrawals {
+            let knows_post =
+                self.sightings.iter().any(|sighting| sighting.member == call.member && sighting.at < call.began);
+            // Only the author's node knows where an overdue post is.
+            let is_author = self.note.calls.first().is_some_and(|first| first.member == call.member);
+            let is_overdue = self.find_promise(&self.note.calls).is_none_or(|(_, due)| due <= call.ended);
+            let reaches_post = knows_post || call.situation.has_all_holders && (is_author || !is_overdue);
+            let is_excused = !self.is_calm(call) || !reaches_post;
+            tally.check_unless(is_excused, Rule::WithdrawingSucceedsInCalmTimes, call.result.is_ok(), (call, self));
+        }
+        for call in self.note.calls.iter().chain(&self.note.withdrawals) {
+            let is_refused = matches!(call.result, Err(Failure::NoRoom | Failure::Overloaded));
+            let is_flooded =
+                self.history.floods.iter().any(|flood| (*flood..flood + FLOOD_LASTS).contains(&call.began));
+            if is_refused || is_flooded && call.result.is_ok() {
+                tally.check(Rule::AFloodSilencesNoQuietTopic, !is_refused, call);
+            }
         }
     }
-    for meeting in history.meetings.iter().filter(|it| it.posts.values().collect::<BTreeSet<_>>().len() > 1) {
-        let counts: Vec<_> = meeting.posts.iter().map(|(member, posts)| (member, posts.len())).collect();
-        faults.insert("members end with different posts", format!("at {}: {counts:?}", meeting.at));
-    }
-    if history.visits[0] > 2 * history.visits[1] {
-        faults.insert("a relay can tell an author's visit", format!("{:?} handovers", history.visits));
-    }
-    faults
-}
 
-fn check_note(history: &History, note: &Note, sightings: &[Sighting]) -> Vec<&'static str> {
-    let id = note.post.compute_id();
-    let shown: Vec<_> = sightings.iter().filter(|it| !it.is_withdrawal).collect();
-    let appeared = shown.first().map(|it| it.at);
-    let find_due = |calls: &[Call]| {
-        let mut calls = calls.iter().filter(|call| call.has_second_copy || history.lost != Some(call.member));
-        calls.find_map(|call| Some((call.ended, *call.result.as_ref().ok()?)))
-    };
-    let (posted, withdrawn) = (find_due(&note.calls), find_due(&note.withdrawals));
-    let must_stay = posted.is_some() && note.withdrawals.is_empty();
-    let survived = shown.iter().find(|it| Some(it.member) != history.lost).map(|it| it.at);
-    let is_shown = |meeting: &Meeting| meeting.posts.values().any(|posts| posts.contains(&id));
-    // A batch keeps its own time, which can be three days before it is released.
-    let is_in_lifetime =
-        |at| survived.zip(appeared).is_some_and(|(from, first)| (from..first + 26 * DAY).contains(&at));
-    let must_be_gone =
-        |meeting: &Meeting| withdrawn.is_some_and(|(ended, due)| meeting.is_last || due <= ended && ended < meeting.at);
-    let has_come_back = |(at, later): (usize, &Sighting)| {
-        !later.is_withdrawal && sightings[..at].iter().any(|it| it.member == later.member)
-    };
-    let is_refused = |call: &Call| matches!(call.result, Err(Failure::NoRoom | Failure::Overloaded));
-    let rules = [
-        ("a post is lost", must_stay && survived.is_none()),
-        ("a post goes too soon", must_stay && history.meetings.iter().any(|it| is_in_lifetime(it.at) && !is_shown(it))),
-        (
-            "a post appears early",
-            note.is_for_batch && posted.zip(appeared).is_some_and(|((_, due), at)| at + CLOCK_TOLERANCE < due),
-        ),
-        ("a withdrawn post appears", withdrawn.zip(appeared).is_some_and(|((ended, _), at)| at > ended)),
-        ("a withdrawn post stays", history.meetings.iter().any(|it| must_be_gone(it) && is_shown(it))),
-        ("a withdrawal tells of a post that never appeared", appeared.is_none() && !sightings.is_empty()),
-        ("a post comes twice", sightings.iter().enumerate().any(has_come_back)),
-        ("a flood silences a quiet topic", note.calls.iter().chain(&note.withdrawals).any(is_refused)),
-    ];
-    rules.into_iter().filter(|(_, is_broken)| *is_broken).map(|(kind, _)| kind).collect()
+    fn check_appearance(&self, tally: &mut Tally<Rule>) {
+        let appeared = self.find_appearance();
+        let appeared_ids = self.note.ids.iter().filter(|id| self.history.sightings.contains_key(*id)).count();
+        if appeared_ids > 0 {
+            let has_come_back = |(place, later): (usize, &Sighting)| {
+                !later.is_withdrawal && self.sightings[..place].iter().any(|earlier| earlier.member == later.member)
+            };
+            tally.check(
+                Rule::NoPostComesTwice,
+                appeared_ids == 1 && !self.sightings.iter().enumerate().any(has_come_back),
+                self,
+            );
+        }
+        let Some((call, due)) = self.find_promise(&self.note.calls) else { return };
+        if let Some(appeared) = appeared.filter(|_| call.is_for_batch) {
+            tally.check(Rule::NoPostAppearsEarly, appeared + CLOCK_TOLERANCE >= due, self);
+        }
+        if !self.note.withdrawals.is_empty() {
+            return;
+        }
+        let survived = self.list_shown().find(|sighting| Some(sighting.member) != self.history.lost);
+        tally.check(Rule::APostAppears, survived.is_some(), self);
+        let Some((survived, appeared)) = survived.zip(appeared) else { return };
+        let end = appeared + LIFETIME - CLOCK_TOLERANCE;
+        for meeting in self.history.meetings.iter().filter(|meeting| (survived.at..end).contains(&meeting.at)) {
+            let rule = if meeting.at + DAY < end { Rule::APostStays } else { Rule::APostStaysOnItsLastDay };
+            tally.check(rule, self.is_shown_at(meeting), (meeting.at, self));
+        }
+    }
+
+    fn check_withdrawal(&self, tally: &mut Tally<Rule>) {
+        let appeared = self.find_appearance();
+        if appeared.is_none() && !self.note.withdrawals.is_empty() {
+            tally.check(Rule::ARecallTellsNothing, self.sightings.is_empty(), self);
+        }
+        let Some((call, due)) = self.find_promise(&self.note.withdrawals) else { return };
+        let Some(appeared) = appeared.filter(|appeared| *appeared <= call.ended) else {
+            return tally.check(Rule::AWithdrawnPostNeverAppears, appeared.is_none(), self);
+        };
+        let must_be_gone = |meeting: &&Meeting| meeting.is_last || due <= call.ended && call.ended < meeting.at;
+        for meeting in self.history.meetings.iter().filter(must_be_gone) {
+            // After its lifetime, it would be gone anyway.
+            if meeting.at < appeared + LIFETIME || self.is_shown_at(meeting) {
+                tally.check(Rule::AWithdrawnPostGoes, !self.is_shown_at(meeting), (meeting.at, self));
+            }
+        }
+    }
 }

@@ -1,31 +1,50 @@
 //! Holds topics to their contract, which is in the docs of `neblo_behaviour::topic`.
 //!
-//! `weeks` plays a seeded story, `world` carries it out and writes down what programs see, and `checker` reads only that.
+//! `weeks` plays a seeded story. `world` carries it out, with the `calls` of programs, and writes a `history`. `checker` reads only that.
 
+mod bad_histories;
+mod calls;
 mod checker;
+mod history;
 mod weeks;
 mod world;
 
 use std::ops::Range;
 
+use neblo_fuzz::Tally;
+
+use self::checker::Rule::{self, *};
+
+const USUAL_SEEDS: usize = 4;
+/// How often each rule must apply in so many seeds.
+const LEAST: [(Rule, usize); 13] = [
+    (PostingSucceedsInCalmTimes, 25),
+    (WithdrawingSucceedsInCalmTimes, 4),
+    (APostAppears, 25),
+    (APostStays, 50),
+    (APostStaysOnItsLastDay, 15),
+    (NoPostAppearsEarly, 20),
+    (AWithdrawnPostNeverAppears, 4),
+    (AWithdrawnPostGoes, 8),
+    (ARecallTellsNothing, 6),
+    (NoPostComesTwice, 40),
+    (AFloodSilencesNoQuietTopic, 2),
+    (MembersWhoMeetHaveTheSamePosts, 12),
+    (ARelayCannotTellAnAuthorsVisit, 4),
+];
+
 fn check_seeds(seeds: Range<u64>) {
-    let (mut failed, mut calls) = (Vec::new(), std::collections::BTreeMap::new());
+    let mut tally = Tally::default();
     for seed in seeds {
-        let history = weeks::play(seed);
-        for call in history.notes.iter().flat_map(|note| note.calls.iter().chain(&note.withdrawals)) {
-            *calls.entry(format!("{:?}", call.result.as_ref().map(drop))).or_insert(0) += 1;
-        }
-        let faults = checker::find_faults(&history);
-        faults.iter().for_each(|(kind, example)| println!("NEBLO_FIRST_SEED={seed}: {kind}: {example}"));
-        failed.extend((!faults.is_empty()).then_some(seed));
+        tally.begin_seed(seed);
+        checker::check(&weeks::play(seed), &mut tally);
     }
-    println!("calls: {calls:?}");
-    assert!(failed.is_empty(), "these seeds break the contract: {failed:?}");
+    tally.conclude(&LEAST, USUAL_SEEDS);
 }
 
 #[test]
 fn a_few_seeds_keep_the_contract() {
-    check_seeds(crate::all_seeds(0..4));
+    check_seeds(crate::all_seeds(0..USUAL_SEEDS as u64));
 }
 
 #[test]

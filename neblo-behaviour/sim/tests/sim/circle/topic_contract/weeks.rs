@@ -7,17 +7,20 @@ use std::rc::Rc;
 use neblo_protocol::leader_rpc::SEALED_SIZES;
 use neblo_protocol::node::Frame;
 use neblo_protocol::path::PathMessage;
-use neblo_sim::Conditions;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::super::leader_of;
-use super::checker::{DAY, History, find_faults};
+use super::calls::Victim;
+use super::checker::LIFETIME;
+use super::history::{DAY, History};
 use super::world::{MEMBERS, World};
 
 const HOUR: u64 = 3_600;
 const SESSIONS: usize = 12;
+/// A repeat misses about one evening in ten.
+const EVENINGS: usize = 5;
 
 struct Story {
     world: World,
@@ -39,16 +42,13 @@ pub(super) fn play(seed: u64) -> History {
         story.play_session();
     }
     story.settle();
+    story.meet_on_last_days();
     story.world.history
 }
 
 impl Story {
     fn list_remaining(&self) -> Vec<u32> {
         (0..MEMBERS).filter(|member| Some(*member) != self.world.history.lost).collect()
-    }
-
-    fn split(&mut self, partition: Vec<u8>) {
-        self.world.friends.sim.set_conditions(Conditions { partition, ..Conditions::default() });
     }
 
     fn start(&mut self, members: &[u32]) {
@@ -60,8 +60,8 @@ impl Story {
 
     /// Lets all remaining members meet, with right clocks.
     fn gather(&mut self) {
-        self.split(Vec::new());
-        (0..MEMBERS).for_each(|member| self.world.friends.sim.set_clock_offset(member, 0));
+        self.world.split(Vec::new());
+        (0..MEMBERS).for_each(|member| self.world.set_clock_offset(member, 0));
         self.start(&self.list_remaining());
         self.world.friends.wait_until_together(&self.list_remaining(), 900);
     }
@@ -120,9 +120,9 @@ impl Story {
         for member in 0..MEMBERS {
             let offset = *[900, 3_600, 3 * DAY as i64, 400 * DAY as i64].choose(&mut self.rng).unwrap();
             let sign = if self.rng.random() { 1 } else { -1 };
-            self.world.friends.sim.set_clock_offset(member, if member == wrong { sign * offset } else { 0 });
+            self.world.set_clock_offset(member, if member == wrong { sign * offset } else { 0 });
         }
-        self.split(Vec::new());
+        self.world.split(Vec::new());
         self.start(&online);
         self.world.run(20);
         for _ in 0..self.rng.random_range(4..14) {
@@ -145,11 +145,11 @@ impl Story {
             8..14 => self.withdraw_or_retry(member, is_for_batch, victim),
             14 => {
                 let sides = (0..MEMBERS).map(|_| self.rng.random_range(0..2)).collect();
-                self.split(sides);
+                self.world.split(sides);
                 self.world.run(self.rng.random_range(0..60));
             }
-            15 => self.split(Vec::new()),
-            16 => self.world.friends.sim.vanish(important),
+            15 => self.world.split(Vec::new()),
+            16 => self.world.vanish(important),
             17 | 18 if self.floods_left > 0 => {
                 self.floods_left -= 1;
                 let topics = *[1, 1_000].choose(&mut self.rng).unwrap();
@@ -166,7 +166,7 @@ impl Story {
     }
 
     /// Picks a note, mostly a recent one. Its author tries it again if its call has failed. Otherwise, she or this member withdraws it.
-    fn withdraw_or_retry(&mut self, member: u32, is_for_batch: bool, victim: Option<(u32, u64)>) {
+    fn withdraw_or_retry(&mut self, member: u32, is_for_batch: bool, victim: Victim) {
         let notes = &self.world.history.notes;
         let recent = if self.rng.random_bool(0.6) { 4 } else { notes.len() };
         let number = notes.len() - 1 - self.rng.random_range(0..recent);
@@ -186,10 +186,15 @@ impl Story {
             self.world.friends.remove(0, member);
             self.world.run(5);
         }
-        self.world.friends.sim.kill(member);
+        self.world.kill(member);
         self.world.history.lost = Some(member);
-        if self.world.holders.remove(&member) && self.world.holders.is_empty() {
-            self.world.holders.insert((member + 1) % (MEMBERS - 1));
+        self.world.has_lost_holder = self.world.holders.remove(&member);
+        if self.world.holders.is_empty() {
+            let successor = (member + 1) % (MEMBERS - 1);
+            self.world.holders.insert(successor);
+            if self.world.is_online(successor) {
+                self.world.start(successor);
+            }
         }
     }
 
@@ -201,12 +206,34 @@ impl Story {
             self.world.sleep_until(if self.sleeps_at_night { batch + 12 * HOUR } else { batch - 120 });
             self.gather();
             self.world.run(300);
-            // A repeat usually leaves in its author's first hour, but has no deadline.
-            self.world.record_meeting(true);
-            let is_overdue = !find_faults(&self.world.history).is_empty();
-            self.world.history.meetings.pop();
-            self.world.run([HOUR, if is_overdue { 4 * HOUR } else { HOUR / 2 }, 0, 0][round]);
-            self.world.record_meeting(round == 3);
+            if round == 0 && self.world.has_lost_holder {
+                self.spend_evenings();
+            }
+        }
+        self.world.record_meeting(true);
+    }
+
+    /// Gives authors the time to repeat what a lost holder had. A repeat usually leaves in the first hour online, but has no deadline.
+    fn spend_evenings(&mut self) {
+        for _ in 0..EVENINGS {
+            self.world.sleep_until(self.world.now() + HOUR);
+            self.gather();
+            self.world.run(3 * HOUR / 4);
+        }
+    }
+
+    /// For each day on which posts have appeared, all meet shortly before the last of those may go.
+    fn meet_on_last_days(&mut self) {
+        let mut appearances = Vec::from_iter(self.world.history.sightings.values().map(|sightings| sightings[0].at));
+        appearances.sort_unstable();
+        let last_of_days: BTreeMap<_, _> = appearances.into_iter().map(|time| (time / DAY, time)).collect();
+        for time in last_of_days.into_values().map(|appeared| appeared + LIFETIME - HOUR / 2) {
+            if time > self.world.now() {
+                self.world.sleep_until(time);
+                self.gather();
+                self.world.run(130);
+                self.world.record_meeting(true);
+            }
         }
     }
 }

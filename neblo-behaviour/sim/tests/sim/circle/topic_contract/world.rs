@@ -1,4 +1,4 @@
-//! A simulated circle whose members have disks, and call topics as `neblo_behaviour` does.
+//! A simulated circle whose members have disks. It writes down what happens to them, and what their readers get.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,10 +6,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use neblo_protocol::Config;
-use neblo_protocol::interface::{Answer, BatchSchedule, Command, Event, Failure, MAX_POST, Submitted, TopicEntry};
+use neblo_protocol::interface::{BatchSchedule, Command, Event};
+use neblo_sim::Conditions;
 
 use super::super::Friends;
-use super::checker::{Call, DAY, History, Id, Meeting, Note, Sighting};
+use super::calls::Draft;
+use super::history::{History, Id, Meeting, Sighting, Situation};
 
 /// The last member runs a chatty program, and no quiet one.
 pub(super) const MEMBERS: u32 = 8;
@@ -48,7 +50,12 @@ pub(super) struct World {
     pub(super) holders: BTreeSet<u32>,
     pub(super) history: History,
     computers: Rc<RefCell<Vec<Computer>>>,
-    created: u64,
+    clock_offsets: BTreeMap<u32, i64>,
+    pub(super) has_lost_holder: bool,
+    /// One for each note of the history.
+    pub(super) drafts: Vec<Draft>,
+    /// The number of secrets so far.
+    pub(super) created: u64,
 }
 
 impl World {
@@ -63,7 +70,16 @@ impl World {
             if is_post { None } else { saved.borrow_mut().entry(peer).or_default().on_event(event) }
         }));
         (0..MEMBERS).for_each(|member| friends.sim.kill(member));
-        Self { friends, holders, history: History::default(), computers, created: 0 }
+        Self {
+            friends,
+            holders,
+            history: History::default(),
+            computers,
+            clock_offsets: BTreeMap::new(),
+            has_lost_holder: false,
+            drafts: Vec::new(),
+            created: 0,
+        }
     }
 
     pub(super) fn now(&self) -> u64 {
@@ -74,9 +90,54 @@ impl World {
         BatchSchedule::default().find_next(self.now())
     }
 
+    pub(super) fn read_clock(&self, member: u32) -> u64 {
+        self.now().saturating_add_signed(self.clock_offsets.get(&member).copied().unwrap_or(0))
+    }
+
+    pub(super) fn set_clock_offset(&mut self, member: u32, seconds: i64) {
+        self.friends.sim.set_clock_offset(member, seconds);
+        self.clock_offsets.insert(member, seconds);
+    }
+
+    pub(super) fn is_online(&self, member: u32) -> bool {
+        self.friends.sim.living().contains(&member)
+    }
+
+    pub(super) fn describe_situation(&self) -> Situation {
+        let online = self.friends.sim.living();
+        let partition = &self.friends.sim.conditions().partition;
+        Situation {
+            online: online.len(),
+            has_holder: self.holders.iter().any(|holder| online.contains(holder)),
+            has_all_holders: !self.has_lost_holder && self.holders.iter().all(|holder| online.contains(holder)),
+            is_split: !partition.is_empty(),
+            has_wrong_clock: online.iter().any(|member| self.read_clock(*member) != self.now()),
+        }
+    }
+
+    /// Gives each member a side of the network. Without any, the network heals.
+    pub(super) fn split(&mut self, partition: Vec<u8>) {
+        if partition != self.friends.sim.conditions().partition {
+            self.history.accidents.push(self.now());
+            self.friends.sim.set_conditions(Conditions { partition, ..Conditions::default() });
+        }
+    }
+
+    pub(super) fn kill(&mut self, member: u32) {
+        self.history.accidents.push(self.now());
+        self.friends.sim.kill(member);
+    }
+
+    /// Kills a member, and tells nobody.
+    pub(super) fn vanish(&mut self, member: u32) {
+        self.history.accidents.push(self.now());
+        self.friends.sim.vanish(member);
+    }
+
     /// Starts a member, or starts it again.
     pub(super) fn start(&mut self, member: u32) {
         self.record_sightings();
+        self.history.accidents.push(self.now());
         self.friends.restart(member);
         let computer = std::mem::take(&mut self.computers.borrow_mut()[member as usize]);
         let saved = computer.disk.values().cloned().collect();
@@ -101,7 +162,7 @@ impl World {
         self.friends.sim.run(Duration::from_secs(time.saturating_sub(self.now())));
     }
 
-    fn record_sightings(&mut self) {
+    pub(super) fn record_sightings(&mut self) {
         let at = self.now();
         for (member, computer) in (0..).zip(self.computers.borrow_mut().iter_mut()) {
             for (id, is_withdrawal) in computer.news.drain(..) {
@@ -112,100 +173,11 @@ impl World {
 
     pub(super) fn record_meeting(&mut self, is_last: bool) {
         let computers = self.computers.borrow();
-        let list = |member: u32| computers[member as usize].entries.iter().filter(|it| !it.1).map(|it| *it.0).collect();
+        let list = |member: u32| {
+            let entries = computers[member as usize].entries.iter();
+            entries.filter(|(_, is_withdrawal)| !**is_withdrawal).map(|(id, _)| *id).collect()
+        };
         let posts = self.friends.sim.living().into_iter().map(|member| (member, list(member))).collect();
         self.history.meetings.push(Meeting { at: self.now(), is_last, posts });
-    }
-
-    fn create(&mut self, topic: &str, size: usize, is_for_batch: bool) -> (TopicEntry, TopicEntry) {
-        self.created += 1;
-        let day = if is_for_batch { self.find_next_batch() } else { self.now() } / DAY;
-        let secret = blake3::hash(&self.created.to_be_bytes()).into();
-        TopicEntry::create(topic.as_bytes(), &vec![7; size], day as u32, secret).unwrap()
-    }
-
-    fn submit(&mut self, member: u32, entry: TopicEntry, batch: Option<u64>, max_wait: Duration) -> u64 {
-        // Half of the members accept weak anonymity.
-        let allow_weak = member % 2 == 1;
-        self.friends.sim.command(member, |token| Command::SubmitEntry { token, entry, batch, allow_weak, max_wait })
-    }
-
-    /// Makes up to three attempts. `victim` is a member that dies after so many milliseconds.
-    fn call(
-        &mut self,
-        member: u32,
-        entry: &TopicEntry,
-        is_for_batch: bool,
-        mut victim: Option<(u32, u64)>,
-    ) -> (Call, Option<Submitted>) {
-        let mut failure = Failure::TimedOut;
-        for _ in 0..3 {
-            let batch = is_for_batch.then(|| self.find_next_batch());
-            let token = self.submit(member, entry.clone(), batch, Duration::from_secs(15));
-            if let Some((victim, after)) = victim.take() {
-                self.friends.sim.run(Duration::from_millis(after));
-                self.friends.sim.kill(victim);
-            }
-            self.friends.sim.run_until(Duration::from_secs(26), |sim| !sim.answers(member, token).is_empty());
-            self.record_sightings();
-            match self.friends.sim.answers(member, token) {
-                [Answer::Submitted(submitted)] => {
-                    let result = Ok(submitted.batch().or(batch).unwrap_or(self.now()));
-                    return (
-                        Call { member, ended: self.now(), has_second_copy: submitted.has_second_copy(), result },
-                        Some(submitted.clone()),
-                    );
-                }
-                [Answer::Failed(answer)] => failure = answer.clone(),
-                answers => assert!(!self.friends.sim.living().contains(&member), "a call ends with {answers:?}"),
-            }
-            if !matches!(failure, Failure::TimedOut | Failure::NoPath | Failure::ClocksDiffer) {
-                break;
-            }
-            self.run(2);
-        }
-        (Call { member, ended: self.now(), has_second_copy: false, result: Err(failure) }, None)
-    }
-
-    pub(super) fn post(&mut self, member: u32, is_for_batch: bool, victim: Option<(u32, u64)>) {
-        let (post, token) = self.create("board", 100, is_for_batch);
-        let (calls, withdrawals) = (Vec::new(), Vec::new());
-        self.history.notes.push(Note { post, token, is_for_batch, calls, withdrawals });
-        self.try_post(member, self.history.notes.len() - 1, victim);
-    }
-
-    pub(super) fn try_post(&mut self, member: u32, number: usize, victim: Option<(u32, u64)>) {
-        let Note { ref post, is_for_batch, .. } = self.history.notes[number];
-        let (call, submitted) = self.call(member, &post.clone(), is_for_batch, victim);
-        let note = &mut self.history.notes[number];
-        note.calls.push(call);
-        if let Some(submitted) = submitted {
-            let token = submitted.complete_withdrawal(note.token.clone());
-            // Every fourth token is like those of release 0.2.4.
-            note.token = if number.is_multiple_of(4) { token } else { token.with_checksum(&[0; 32]) };
-        }
-    }
-
-    pub(super) fn withdraw(&mut self, member: u32, number: usize, is_for_batch: bool, victim: Option<(u32, u64)>) {
-        let (call, _) = self.call(member, &self.history.notes[number].token.clone(), is_for_batch, victim);
-        self.history.notes[number].withdrawals.push(call);
-    }
-
-    /// Lets the chatty program take all the room that it can, in one topic or in many.
-    pub(super) fn flood(&mut self, is_for_batch: bool, topics: u64) {
-        for size in [MAX_POST, 500, 0] {
-            for _ in 0..40 {
-                let batch = is_for_batch.then(|| self.find_next_batch());
-                let tokens = [(); 30].map(|()| {
-                    let (post, _) = self.create(&format!("sensor {}", self.created % topics), size, is_for_batch);
-                    self.submit(MEMBERS - 1, post, batch, Duration::ZERO)
-                });
-                self.run(3);
-                let has_failed = |token| matches!(self.friends.sim.answers(MEMBERS - 1, token), [Answer::Failed(_)]);
-                if tokens.into_iter().all(has_failed) {
-                    break;
-                }
-            }
-        }
     }
 }
