@@ -19,9 +19,9 @@ pub(super) mod comeback;
 mod keepers;
 pub(super) mod observers;
 mod parting;
-mod revocation_posts;
+pub(super) mod revocation_posts;
 mod revocations;
-mod session;
+pub(super) mod session;
 pub(super) mod small_circle;
 pub(super) mod versions;
 

@@ -41,6 +41,16 @@ const MAX_EXTENSION_DAYS: u32 = 365;
 /// Most posts whose signatures are checked in one go.
 const READ_AT_ONCE: usize = 256;
 
+/// A revocation for the next batch.
+pub(in crate::node) struct DelayedRevocation {
+    pub(in crate::node) row: RevocationRow,
+    pub(in crate::node) allow_weak: bool,
+    /// The keepers that may have a hidden copy. They get it at once.
+    pub(in crate::node) untold: BTreeSet<String>,
+    /// Until this time, it is posted at once if one of those keepers is away.
+    pub(in crate::node) unseen_until: u64,
+}
+
 /// A revocation that stays until its leases have ended. Each check of a changed source signs it again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Queued {
@@ -116,7 +126,7 @@ impl Context {
         }
     }
 
-    fn queue_revocations(&self, rows: Vec<(&RevocationRow, Queued)>) {
+    fn queue_revocations(&self, rows: Vec<(RevocationRow, Queued)>) {
         self.change_batch_revocations(|all| {
             let before = all.len();
             for (row, queued) in rows {
@@ -127,30 +137,20 @@ impl Context {
         self.batch_revocations.added.notify_one();
     }
 
-    /// Tells the keepers with the next batch. The version was deposited at `keepers`, for this `batch`. Blocks on the disk.
-    pub(in crate::node) fn revoke_later(
-        &self,
-        rows: Vec<RevocationRow>,
-        allow_weak: bool,
-        keepers: &BTreeSet<String>,
-        batch: Option<u64>,
-    ) {
-        let describe = |row: &RevocationRow| {
-            let leases = self.catalogue.leases.read();
-            let is_unseen =
-                row.revocation.is_some_and(|it| it.is_final) && leases.iter().all(|it| it.lease.id.key != row.id.key);
-            let untold = if leases.is_listed(row.id) { BTreeSet::new() } else { keepers.clone() };
-            Queued { allow_weak, untold, unseen_until: batch.filter(|_| is_unseen).unwrap_or(0), ..Queued::default() }
+    /// Tells the keepers with the next batch. Blocks on the disk.
+    pub(in crate::node) fn revoke_later(&self, revocations: Vec<DelayedRevocation>) {
+        let describe = |DelayedRevocation { row, allow_weak, untold, unseen_until }| {
+            (row, Queued { allow_weak, untold, unseen_until, ..Queued::default() })
         };
-        self.queue_revocations(rows.iter().map(|row| (row, describe(row))).collect());
+        self.queue_revocations(revocations.into_iter().map(describe).collect());
     }
 
     /// Posts those of these public revocations whose copies have no row. Members pass only the others on. Blocks on the disk.
     pub(in crate::node) fn post_unlisted_revocations(&self, rows: &[RevocationRow]) {
         let is_unlisted = |row: &&RevocationRow| self.catalogue.leases.read().holders(row.id).next().is_none();
-        if self.handle().topic(REVOCATION_TOPIC).is_ok() && *self.attendance.borrow() != Attendance::Removed {
+        if self.handle().topic(REVOCATION_TOPIC).is_ok() {
             let queued = Queued { allow_weak: true, is_public: true, ..Queued::default() };
-            self.queue_revocations(rows.iter().filter(is_unlisted).map(|row| (row, queued.clone())).collect());
+            self.queue_revocations(rows.iter().filter(is_unlisted).map(|row| (row.clone(), queued.clone())).collect());
         }
     }
 

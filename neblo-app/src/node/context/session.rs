@@ -30,7 +30,7 @@ pub(in crate::node) struct Session {
 }
 
 impl Session {
-    pub(super) fn begin(seed: [u8; 32], now: Instant, was_here_lately: bool) -> Self {
+    pub(in crate::node) fn begin(seed: [u8; 32], now: Instant, was_here_lately: bool) -> Self {
         let (first_members, member_count, first_newcomer_at, quorum_at) = Default::default();
         Self { seed, joined_at: now, first_members, member_count, was_here_lately, first_newcomer_at, quorum_at }
     }
@@ -48,7 +48,7 @@ impl Session {
         Self { member_count: 0, ..self }
     }
 
-    pub(super) fn update_members(&mut self, members: BTreeSet<Vec<u8>>, now: Instant) {
+    pub(in crate::node) fn update_members(&mut self, members: BTreeSet<Vec<u8>>, now: Instant) {
         self.member_count = members.len();
         if members.len() >= AnonymitySet::LEAST {
             self.quorum_at.get_or_insert(now);

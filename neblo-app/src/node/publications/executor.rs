@@ -16,11 +16,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use super::ledger::{self, Action, Ending, Event, Job, Lessor, Predecessor, Record, Round, Situation, Version};
 use super::rows::{encode_rows, list_secret_keys};
 use crate::{
-    formats::metadata::revocation::{RevocationRow, Scope},
-    node::{
-        context::{Context, comeback::Attendance},
-        run_blocking,
-    },
+    node::{context::Context, failure::explain, run_blocking},
     problem::NodeProblem,
     storage::store::{Entry, MAX_PUBLICATIONS, Publication, PublicationRow, PublicationState},
     streams::transfer::Status,
@@ -240,7 +236,11 @@ impl Turn<'_> {
     }
 
     fn carry_out(&self, row: PublicationRow, event: Event) -> Result<Vec<Predecessor>, NodeProblem> {
-        let (executor, store, mut inherited, mut saved) = (self.0, self.node().store(), Vec::new(), Ok(()));
+        let executor = self.0;
+        let store = self.node().store();
+        let mut inherited = Vec::new();
+        let mut saved = Ok(());
+        let mut failure = None;
         let change = |change: &mut dyn FnMut(&mut Slot, &mut BTreeMap<_, _>)| {
             let Table { slots, rows } = &mut *executor.table.lock();
             slots.get_mut(&row).into_iter().for_each(|slot| change(slot, rows));
@@ -258,7 +258,8 @@ impl Turn<'_> {
                 Action::Announce(announced, lessor) => {
                     let is_notice = announced.state != PublicationState::Published;
                     let files = if is_notice { Vec::new() } else { list_files() };
-                    let mut offered = executor.announce(&announced, &files, lessor.as_deref()).ok();
+                    let announcing = executor.announce(&announced, &files, lessor.as_deref());
+                    let mut offered = announcing.map_err(|cause| failure = Some(cause)).ok();
                     change(&mut |slot, rows| {
                         slot.offers.extend(offered.take().inspect(|it| _ = rows.insert(it.offer.id(), row)))
                     });
@@ -277,7 +278,14 @@ impl Turn<'_> {
                     }
                     executor.has_withdrawals.notify_one();
                 }
-                Action::Revoke { lessor, rows, ending } => self.revoke(&lessor, rows, ending),
+                Action::RevokeNow(urgent) => {
+                    let rows = urgent.list_rows(&self.node().take_batch_revocations(|key| urgent.hastens(key)));
+                    if urgent.needs_post {
+                        self.node().post_unlisted_revocations(&rows);
+                    }
+                    self.node().revoke(rows, urgent.is_kept);
+                }
+                Action::RevokeLater(delayed) => self.node().revoke_later(delayed),
                 Action::PassOn(versions) => inherited = versions,
                 Action::EndStreams(why) => {
                     change(&mut |slot, _| _ = std::mem::take(&mut slot.stream_end).send_replace(Some(why)))
@@ -289,24 +297,10 @@ impl Turn<'_> {
                 Action::Start(job) => drop(executor.jobs.try_send((row, job))),
             }
         }
+        if let Some(failure) = failure {
+            let reason = explain("announce it", &failure).message;
+            let _is_saved_later = self.carry_out(row, Event::AnnouncementFailed(reason));
+        }
         Ok(saved.map(|()| inherited)?)
-    }
-
-    fn revoke(&self, lessor: &Lessor, mut rows: Vec<RevocationRow>, ending: Option<Ending>) {
-        let node = self.node();
-        // No holder takes the posts of a removed member.
-        if let Some(later) = lessor.later.filter(|_| *node.attendance.borrow() != Attendance::Removed) {
-            return node.revoke_later(rows, later.allow_weak, &lessor.deposited_at, later.batch);
-        }
-        // Earlier versions must not stay listed until the batch.
-        for waiting in ending.map(|_| node.take_batch_revocations(|key| key == lessor.key)).unwrap_or_default() {
-            let ending = ending.filter(|_| waiting.scope() != Scope::Final).unwrap_or(Ending::Unpublished);
-            rows.push(lessor.sign_revocation(waiting.id.serial, ending, node.today()));
-        }
-        let has_copies = !lessor.predecessors.is_empty() || lessor.is_kept(&node.catalogue.leases.read());
-        if !lessor.deposited_at.is_empty() || has_copies && ending == Some(Ending::Unpublished) {
-            node.post_unlisted_revocations(&rows);
-        }
-        node.revoke(rows, has_copies || !lessor.deposited_at.is_empty());
     }
 }

@@ -232,7 +232,7 @@ impl Publications {
     }
 
     pub(super) fn describe_publication(&self, publication: &Publication, look: &Look) -> model::Publication {
-        let describe = |slot @ Slot { record, .. }: &Slot| match (slot.state(), record.source_problem.clone()) {
+        let describe = |slot @ Slot { record, .. }: &Slot| match (slot.state(), record.find_problem()) {
             _ if record.version.is_unreadable => (false, Some(UNREADABLE.to_owned())),
             (OfferState::Held, problem) => (true, problem),
             (OfferState::Failed(failure), problem) => (false, problem.or_else(|| Some(failure::describe(&failure)))),

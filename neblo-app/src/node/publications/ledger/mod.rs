@@ -7,7 +7,7 @@
 //! | whether a publication has a row now | `rows` |
 //! | what follows from a check of its source | `sources` |
 //! | when keepers get it, and serve it alone | `keepers` |
-//! | what keepers must drop | `revocations` |
+//! | what keepers must drop, and when they hear of it | `revocations` |
 
 mod choices;
 mod keepers;
@@ -17,6 +17,8 @@ mod revocations;
 mod rows;
 mod sources;
 mod step;
+#[cfg(test)]
+mod tests;
 mod version;
 
 use rand::Rng;
@@ -50,6 +52,7 @@ pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: 
         Event::Looked { is_unchanged } => step.record.wait.iter_mut().for_each(|it| it.is_unchanged = is_unchanged),
         Event::Joined { is_listed } => step.on_joined(is_listed),
         Event::NewKeyListed => step.finish_key_change(),
+        Event::AnnouncementFailed(reason) => step.on_announcement_failed(reason),
         Event::Suspected => step.check_if_unexplained(),
         Event::Checked { edition, finding } => step.on_checked(edition, finding),
         Event::SourceSwitched => step.check_before_showing(),

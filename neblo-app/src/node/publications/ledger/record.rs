@@ -23,6 +23,14 @@ pub(super) enum Row {
     ChangeNotice,
 }
 
+/// A row that the node could not announce.
+#[derive(Clone, Debug)]
+pub(super) struct FailedRow {
+    pub(super) row: Row,
+    pub(super) reason: String,
+    pub(super) retries_at: Instant,
+}
+
 /// The wait for a random time after the node has joined.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Wait {
@@ -67,6 +75,7 @@ pub(crate) struct Record {
     pub(crate) due_at: Option<Instant>,
 
     pub(super) row: Option<Row>,
+    pub(super) failed_row: Option<FailedRow>,
     /// A new key with its last day. It is saved only after a leader has it, because the node may not know the network's date before.
     pub(crate) new_key: Option<([u8; 32], u32)>,
     pub(super) wait: Option<Wait>,
@@ -99,6 +108,7 @@ impl Record {
             edition,
             due_at: None,
             row: None,
+            failed_row: None,
             new_key: None,
             wait: None,
             is_checked: false,
@@ -141,6 +151,11 @@ impl Record {
     /// Returns whether it has no row, because keepers have it.
     pub(crate) fn is_kept(&self) -> bool {
         self.kept.is_some() && !self.version.is_unreadable
+    }
+
+    /// Tells why its source cannot be served, or its row cannot be announced.
+    pub(crate) fn find_problem(&self) -> Option<String> {
+        self.source_problem.clone().or_else(|| Some(self.failed_row.as_ref()?.reason.clone()))
     }
 
     /// Tells why it has no row yet.

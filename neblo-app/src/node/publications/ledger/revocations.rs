@@ -1,12 +1,17 @@
 //! Takes copies back from keepers: whole publications, single files, and versions that a new one has replaced (design D38).
+//!
+//! The revocations of a publication for later wait for a batch. All others go out at once.
 
 use std::collections::BTreeSet;
 
 use super::lessor::{Ending, Lessor, Predecessor};
 use super::step::{Action, Step};
 use crate::{
-    formats::metadata::revocation::to_prefix,
-    node::context::comeback::Attendance,
+    formats::metadata::{
+        lease::LeaseKey,
+        revocation::{RevocationRow, Scope, to_prefix},
+    },
+    node::context::{comeback::Attendance, revocation_posts::DelayedRevocation},
     storage::{content::Root, index::Leases},
 };
 
@@ -20,7 +25,59 @@ impl Lessor {
     }
 }
 
+/// Revocations that go out at once.
+pub(crate) struct UrgentRevocations {
+    lessor: Lessor,
+    rows: Vec<RevocationRow>,
+    /// With an ending, the rows are for whole versions.
+    ending: Option<Ending>,
+    today: u32,
+    /// Whether a keeper has a copy, even if the catalogue does not list it now.
+    pub(crate) is_kept: bool,
+    /// Whether a copy may have no row, so that only a post reaches its keeper.
+    pub(crate) needs_post: bool,
+}
+
+impl UrgentRevocations {
+    /// Returns whether they take along the revocations that wait under this key. Earlier versions must not stay listed until the batch.
+    pub(crate) fn hastens(&self, key: LeaseKey) -> bool {
+        self.ending.is_some() && key == self.lessor.key
+    }
+
+    /// Lists its rows, and those that replace the `hastened` ones.
+    pub(crate) fn list_rows(&self, hastened: &[RevocationRow]) -> Vec<RevocationRow> {
+        let sign_again = |row: &RevocationRow| {
+            let ending = self.ending.filter(|_| row.scope() != Scope::Final).unwrap_or(Ending::Unpublished);
+            self.lessor.sign_revocation(row.id.serial, ending, self.today)
+        };
+        self.rows.iter().cloned().chain(hastened.iter().map(sign_again)).collect()
+    }
+}
+
 impl Step<'_> {
+    /// Chooses when revocations go out. No other place asks for any.
+    fn send_revocations(&mut self, lessor: Lessor, rows: Vec<RevocationRow>, ending: Option<Ending>) {
+        let leases = self.at.leases;
+        // No holder takes the posts of a removed member.
+        let may_post = *self.at.attendance != Attendance::Removed;
+        if let Some(later) = lessor.later.filter(|_| may_post) {
+            let is_unseen = leases.iter().all(|listed| listed.lease.id.key != lessor.key);
+            let delay = |row: RevocationRow| DelayedRevocation {
+                allow_weak: later.allow_weak,
+                untold: if leases.is_listed(row.id) { BTreeSet::new() } else { lessor.deposited_at.clone() },
+                // Its moment tells nothing if nobody ever sees the publication.
+                unseen_until: later.batch.filter(|_| is_unseen && row.scope() == Scope::Final).unwrap_or(0),
+                row,
+            };
+            return self.actions.push(Action::RevokeLater(rows.into_iter().map(delay).collect()));
+        }
+        let is_deposited = !lessor.deposited_at.is_empty();
+        let is_kept = is_deposited || !lessor.predecessors.is_empty() || lessor.is_kept(leases);
+        let needs_post = may_post && (is_deposited || is_kept && ending == Some(Ending::Unpublished));
+        let revocations = UrgentRevocations { lessor, rows, ending, today: self.at.today(), is_kept, needs_post };
+        self.actions.push(Action::RevokeNow(Box::new(revocations)));
+    }
+
     /// Returns the day on which a revocation is signed, as far as others may know.
     fn choose_signing_day(&self, lessor: &Lessor) -> u32 {
         if lessor.later.is_some() { self.at.window_day } else { self.at.today() }
@@ -32,7 +89,7 @@ impl Step<'_> {
             lessor.sign_revocation(it.serial, if it.is_previews { Ending::Unpublished } else { ending }, day)
         };
         let rows = versions.iter().map(sign).collect();
-        self.actions.push(Action::Revoke { lessor: Box::new(lessor.clone()), rows, ending: Some(ending) });
+        self.send_revocations(lessor.clone(), rows, Some(ending));
     }
 
     /// Tells keepers to stop serving a publication.
@@ -69,7 +126,7 @@ impl Step<'_> {
                 false => rows.extend(lessor.sign_withdrawal(serial, &news, day)),
             }
         }
-        self.actions.push(Action::Revoke { lessor: Box::new(lessor), rows, ending: None });
+        self.send_revocations(lessor, rows, None);
     }
 
     pub(super) fn withdraw_files(&mut self, files: &BTreeSet<Root>) {

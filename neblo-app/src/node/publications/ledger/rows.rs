@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::record::{Row, Wait};
+use super::record::{FailedRow, Row, Wait};
 use super::step::{Action, Job, Situation, Step};
 use super::version::Version;
 use crate::{
@@ -19,6 +19,8 @@ use crate::{
 const RENEWAL_DAYS: u32 = 7;
 /// Interval at which the node looks whether a leader has that.
 const KEY_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Pause after a row that got no offer. The cause lies in the saved publication, so it rarely goes away.
+const ANNOUNCEMENT_PAUSE: Duration = Duration::from_secs(600);
 
 impl Step<'_> {
     fn choose_row(&self) -> Option<Row> {
@@ -46,7 +48,10 @@ impl Step<'_> {
 
     /// Brings the row in line with the record. No other place asks for an announcement.
     pub(super) fn update_row(&mut self) {
-        let (row, today) = (self.choose_row(), self.at.today());
+        let today = self.at.today();
+        let wanted = self.choose_row();
+        self.record.failed_row.take_if(|failed| Some(failed.row) != wanted || failed.retries_at <= self.at.now);
+        let row = wanted.filter(|_| self.record.failed_row.is_none());
         let is_new = row != self.record.row;
         if is_new {
             self.drop_row();
@@ -72,6 +77,12 @@ impl Step<'_> {
         };
         let publication = Publication { secret_key, expiry_day, ..self.record.version.publication.clone() };
         self.actions.push(Action::Announce(Box::new(publication), self.record.version.lessor.clone().map(Box::new)));
+    }
+
+    pub(super) fn on_announcement_failed(&mut self, reason: String) {
+        let retries_at = self.at.now + ANNOUNCEMENT_PAUSE;
+        self.record.failed_row = self.record.row.map(|row| FailedRow { row, reason, retries_at });
+        self.drop_row();
     }
 
     pub(super) fn finish_key_change(&mut self) {
@@ -117,7 +128,9 @@ impl Step<'_> {
         let Publication { metadata, allow_weak, .. } = &self.record.version.publication;
         // Previews have the time of their folder.
         let subject = metadata.find_previewed().unwrap_or(metadata.root);
-        let is_lost_row = !wait.is_listed && wait.is_unchanged == Some(true) && !wait.was_kept;
+        // What keepers serve or hold has no row to lose. Its visits and deposits wait like all news.
+        let needs_row = !wait.was_kept && self.record.kept.is_none() && !self.record.version.choices.is_later;
+        let is_lost_row = needs_row && !wait.is_listed && wait.is_unchanged == Some(true);
         let time = self.at.attendance.choose_time(&subject, is_lost_row, *allow_weak || self.at.allows_weak);
         if time.is_some_and(|time| self.is_due(time)) {
             self.end_wait();

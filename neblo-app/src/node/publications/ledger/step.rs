@@ -12,14 +12,12 @@ use super::{
     choices::Choices,
     lessor::{Ending, Lessor, Predecessor},
     record::Record,
+    revocations::UrgentRevocations,
     version::Version,
 };
 use crate::{
-    formats::metadata::{
-        lease::{Lease, LeaseId},
-        revocation::RevocationRow,
-    },
-    node::context::{Keepers, comeback::Attendance},
+    formats::metadata::lease::{Lease, LeaseId},
+    node::context::{Keepers, comeback::Attendance, revocation_posts::DelayedRevocation},
     storage::{content::Root, index::Leases, store::Publication, traces::Refused},
     streams::transfer::Status,
 };
@@ -125,6 +123,8 @@ pub(crate) enum Event {
         is_listed: bool,
     },
     NewKeyListed,
+    /// The row that it has asked for got no offer, for this reason. An offer itself tries again until a leader has it.
+    AnnouncementFailed(String),
     /// A part of it could not be served.
     Suspected,
     Checked {
@@ -181,12 +181,8 @@ pub(crate) enum Action {
     },
     /// Withdraw these rows, even if an earlier run has announced them.
     SaveWithdrawal(Box<Publication>),
-    /// Tell the keepers. With an `ending`, the rows are for whole versions.
-    Revoke {
-        lessor: Box<Lessor>,
-        rows: Vec<RevocationRow>,
-        ending: Option<Ending>,
-    },
+    RevokeNow(Box<UrgentRevocations>),
+    RevokeLater(Vec<DelayedRevocation>),
     /// Give these to the next version.
     PassOn(Vec<Predecessor>),
     EndStreams(Status),
