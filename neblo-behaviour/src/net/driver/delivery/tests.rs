@@ -1,4 +1,4 @@
-//! A sender on a model of a path: one queue before a line, and a delay with jitter.
+//! Senders on a model of a path: one queue before a line, and a delay with jitter.
 
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
@@ -16,25 +16,40 @@ struct Path {
     now: Instant,
     /// When the queue is empty.
     drained: Instant,
-    /// The pongs on their way. `None` confirms a chunk of another sender, whose window is fixed.
-    pongs: VecDeque<(Instant, Option<u32>)>,
-    sender: Delivery,
+    /// The pongs on their way, each with the number of its sender. `None` confirms a chunk of a competitor whose window is fixed.
+    pongs: VecDeque<(Instant, Option<(usize, u32)>)>,
+    senders: Vec<Delivery>,
     rng: StdRng,
 }
 
 impl Path {
     fn new(seed: u64, megabits: f64, rtt: u64) -> Self {
-        let (now, mut sender, rng) = (Clock::system().now(), Delivery::default(), StdRng::seed_from_u64(seed));
+        let now = Clock::system().now();
+        let mut path = Self {
+            rate: megabits * MBIT,
+            rtt: Duration::from_millis(rtt),
+            jitter: Duration::ZERO,
+            now,
+            drained: now,
+            pongs: VecDeque::new(),
+            senders: Vec::new(),
+            rng: StdRng::seed_from_u64(seed),
+        };
+        path.add_sender();
+        path
+    }
+
+    fn add_sender(&mut self) {
+        let mut sender = Delivery::default();
         sender.begin_path();
-        let (rate, rtt) = (megabits * MBIT, Duration::from_millis(rtt));
-        Self { rate, rtt, jitter: Duration::ZERO, now, drained: now, pongs: VecDeque::new(), sender, rng }
+        self.senders.push(sender);
     }
 
     fn queue_chunk(&mut self) {
         self.drained = self.drained.max(self.now) + Duration::from_secs_f64(MAX_CHUNK as f64 / self.rate);
     }
 
-    fn queue_pong(&mut self, value: Option<u32>) {
+    fn queue_pong(&mut self, value: Option<(usize, u32)>) {
         let mut arrival = self.drained.max(self.now) + self.rtt.mul_f64(self.rng.random_range(1.0..1.05));
         for _ in 0..7 {
             if !self.jitter.is_zero() && self.rng.random_bool(0.25) {
@@ -49,29 +64,52 @@ impl Path {
         self.queue_pong(None);
     }
 
-    /// Sends for this many seconds. Returns the sender's share of the line, and the median wait in the queue.
-    fn run(&mut self, seconds: u64) -> (f64, Duration) {
-        let (end, before, mut waits) = (self.now + Duration::from_secs(seconds), self.sender.confirmed, Vec::new());
+    /// Lets a sender fill its window. Notes how long each chunk waits in the queue.
+    fn fill_window(&mut self, number: usize, waits: &mut Vec<Duration>) {
+        loop {
+            if let Some(ping) = self.senders[number].take_urgent_ping(self.now) {
+                self.queue_pong(Some((number, ping)));
+            }
+            if !self.senders[number].has_room(false) {
+                return assert!(self.senders[number].has_room(true), "a small stream need not wait");
+            }
+            waits.push(self.drained.saturating_duration_since(self.now));
+            self.senders[number].record_sent(MAX_CHUNK, false);
+            self.queue_chunk();
+        }
+    }
+
+    /// Sends for this time. Returns each sender's share of the line, and the median wait in the queue.
+    fn run_for(&mut self, time: Duration) -> (Vec<f64>, Duration) {
+        let end = self.now + time;
+        let before = Vec::from_iter(self.senders.iter().map(|sender| sender.confirmed));
+        let mut waits = Vec::new();
+        let mut woken = 0..self.senders.len();
         while self.now < end {
-            if let Some(ping) = self.sender.take_urgent_ping(self.now) {
-                self.queue_pong(Some(ping));
-            }
-            if self.sender.has_room(false) {
-                waits.push(self.drained.saturating_duration_since(self.now));
-                self.sender.record_sent(MAX_CHUNK, false);
-                self.queue_chunk();
-                continue;
-            }
-            assert!(self.sender.has_room(true), "a small stream need not wait");
+            std::mem::take(&mut woken).for_each(|number| self.fill_window(number, &mut waits));
             let (arrival, pong) = self.pongs.pop_front().expect("a blocked sender waits for a pong");
             self.now = self.now.max(arrival);
             match pong {
-                Some(value) => _ = self.sender.on_pong(value, self.now),
+                Some((number, value)) => {
+                    self.senders[number].on_pong(value, self.now);
+                    woken = number..number + 1;
+                }
                 None => self.send_competing_chunk(),
             }
         }
         waits.sort();
-        ((self.sender.confirmed - before) as f64 / self.rate / seconds as f64, waits[waits.len() / 2])
+        let find_share =
+            |(sender, before): (&Delivery, u64)| (sender.confirmed - before) as f64 / self.rate / time.as_secs_f64();
+        (
+            self.senders.iter().zip(before).map(find_share).collect(),
+            waits.get(waits.len() / 2).copied().unwrap_or_default(),
+        )
+    }
+
+    /// Sends for this many seconds. Returns the share of all senders together, and the median wait.
+    fn run(&mut self, seconds: u64) -> (f64, Duration) {
+        let (shares, wait) = self.run_for(Duration::from_secs(seconds));
+        (shares.iter().sum(), wait)
     }
 
     #[track_caller]
@@ -126,7 +164,7 @@ fn the_window_starts_again_on_a_new_path() {
     for (megabits, rtt) in [(8.0, 500), (2.0, 140), (100.0, 200)] {
         path.run(5);
         (path.rate, path.rtt) = (megabits * MBIT, Duration::from_millis(rtt));
-        path.sender.begin_path();
+        path.senders[0].begin_path();
         path.assert_full_and_quick_after(5);
     }
 }
@@ -140,6 +178,31 @@ fn a_sender_keeps_a_share_of_a_queue_that_another_one_fills() {
         path.run(30);
         let (share, _) = path.run(60);
         assert!((0.3..0.6).contains(&share), "{share}");
+    }
+}
+
+/// Lets senders begin within 20 s. Returns the least share, the sum of all, and the median wait, in the second minute.
+fn share_line(mut path: Path, count: usize) -> (f64, f64, Duration) {
+    for _ in 1..count {
+        let pause = path.rng.random_range(Duration::ZERO..Duration::from_secs(20) / count as u32);
+        path.run_for(pause);
+        path.add_sender();
+    }
+    path.run(50);
+    let (shares, wait) = path.run_for(Duration::from_secs(60));
+    (shares.iter().copied().fold(1.0, f64::min), shares.iter().sum(), wait)
+}
+
+#[test]
+fn one_to_eight_senders_fill_a_line_and_two_keep_its_queue_short() {
+    for count in 1..=8 {
+        for seed in 0..3 {
+            let (least, sum, wait) = share_line(Path::new(seed, 8.0, 280), count);
+            println!("{count} senders wait {wait:?}, and the slowest has {least:.3} of the line");
+            assert!(sum > 0.93 && least > 0.0, "{count} senders: {least}, {sum}");
+            // More senders drive each other up, which is a limit of design D42.
+            assert!(count > 2 || wait < Duration::from_millis(180) && least > 0.15, "{count} senders: {wait:?}");
+        }
     }
 }
 
