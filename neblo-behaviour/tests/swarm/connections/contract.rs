@@ -1,61 +1,109 @@
 //! Holds connections to the contract in the docs of `net`.
 //!
-//! A seed draws a circle, a random `program` for each end of some connections, and `accidents`. The programs record their calls in a
-//! `history`. The `checker` reads only that. An `endpoint` is either a connection or the muxer that `net::Transport` gives to a swarm.
+//! A seed draws a circle and some connections. `common` runs programs on them, and checks their history. An `endpoint` is either a
+//! connection or the muxer that `net::Transport` gives to a swarm.
 
-mod accidents;
-mod checker;
+mod bad_histories;
+mod common;
 mod endpoint;
-mod history;
-mod program;
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
-use futures::future::{join, join_all};
-use neblo_testing::{Member, run_seeds};
+use futures::future::join;
+use neblo_fuzz::Tally;
+use neblo_testing::{Machine, Member, run_in_real_time, run_seeds};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
-use self::history::{History, Recorder, Side};
-use self::program::Program;
+use self::common::accidents::Victim;
+use self::common::checker::{self, Rule, Rule::*};
+use self::common::history::{Action, Action::*, History, Recorder, Setting, Side};
+use self::common::program::Program;
+use self::common::{RESUME_TIMEOUT, choose, draw_time, run_programs};
+use self::endpoint::Embedded;
 use super::*;
 
-/// The programs' choice of how long a cut connection lasts. It is longer than any accident.
-const RESUME_TIMEOUT: Duration = Duration::from_secs(200);
-/// Time after which a call that still waits counts as hanging. It allows for the programs' pauses, and for slow relays.
-const HANG_TIMEOUT: Duration = RESUME_TIMEOUT.saturating_add(Duration::from_secs(600));
+/// Some programs choose this time for a cut connection. It is longer than all accidents together.
+const SHORT_RESUME_TIMEOUT: Duration = Duration::from_secs(200);
 /// Bytes a second that each relay carries on the slowest lines.
 const SLOWEST_RELAYS: u64 = 125_000;
+/// The first members run the programs.
+const ENDS: usize = 3;
+/// An end that dies or leaves excuses lost bytes. So that happens only for a quarter of the seeds, with the second of these lists.
+const ENDINGS: [&[Action]; 2] = [
+    &[CloseConnection, CloseConnection, CloseConnection, DropConnection, Shutdown],
+    &[CloseConnection, CloseConnection, DropConnection, Shutdown, Leave],
+];
 
-fn choose<T: Copy>(rng: &mut StdRng, options: &[T]) -> T {
-    options[rng.random_range(0..options.len())]
+const USUAL_SEEDS: usize = 12;
+/// How often each rule must apply in so many seeds.
+const LEAST: [(Rule, usize); 14] = [
+    (OnlyAcceptedBytesAreRead, 50),
+    (ABrokenMessageNeverLooksFinished, 15),
+    (AcceptedBytesArrive, 20),
+    (AllBytesOfAConnectionArrive, 6),
+    (AllBytesArriveAfterAnAccident, 3),
+    (CloseFailsIfBytesAreLost, 2),
+    (ShutdownFailsIfBytesAreLost, 1),
+    (AReaderLearnsSoonOfALeave, 1),
+    (NoCallHangs, 500),
+    (ACrashShowsInTime, 1),
+    (AnErrorHasItsDocumentedKind, 80),
+    (CallsOfStreamsSucceedInCalmTimes, 150),
+    (CloseSucceedsInCalmTimes, 3),
+    (ShutdownSucceedsInCalmTimes, 1),
+];
+
+impl Victim for Member {
+    fn machine(&self) -> &Machine {
+        self
+    }
+
+    async fn stop(&mut self) {
+        Member::stop(self).await;
+    }
+
+    fn kill(&mut self) {
+        Member::kill(self);
+    }
+
+    async fn restart(&mut self) {
+        Member::restart(self).await;
+    }
 }
 
-/// Draws one of these times in milliseconds, and then a time up to it.
-fn draw_time(rng: &mut StdRng, longest: &[u64]) -> Duration {
-    let longest = choose(rng, longest);
-    Duration::from_millis(rng.random_range(0..=longest))
-}
-
-async fn start_circle(net: &Testnet, rng: &mut StdRng) -> (Vec<Member>, Recorder) {
+async fn start_circle(net: &Testnet, rng: &mut StdRng) -> (Vec<Member>, Setting) {
     net.set_delay(Duration::from_millis(choose(rng, &[1, 20, 20, 60])));
-    let (count, rate) = (rng.random_range(4..=8), choose(rng, &[None, None, Some(500_000), Some(SLOWEST_RELAYS)]));
+    let count = rng.random_range(4..=8);
+    let rate = choose(rng, &[None, None, Some(500_000), Some(SLOWEST_RELAYS)]);
     let start =
         async move |builder: neblo_testing::neblo_host::Builder| Ok((builder.with_relay_rate(rate).start().await?, ()));
     let mut members = net.start_circle_with(count, start).await;
     // The founder leads, and may so get any role.
     members.rotate_left(rng.random_range(0..count));
-    (members, Recorder::new(net.clock(), rate == Some(SLOWEST_RELAYS)))
+    let setting = Setting {
+        members: count,
+        has_slowest_relays: rate == Some(SLOWEST_RELAYS),
+        resume_timeout: choose(rng, &[RESUME_TIMEOUT, RESUME_TIMEOUT, SHORT_RESUME_TIMEOUT]),
+        is_through_node: false,
+    };
+    (members, setting)
 }
 
 async fn record_history(net: &Testnet) -> History {
     let rng = &mut StdRng::seed_from_u64(net.seed());
-    let (mut members, recorder) = start_circle(net, rng).await;
-    let (mut programs, mut listeners) = (Vec::new(), Vec::new());
+    let (mut members, setting) = start_circle(net, rng).await;
+    let recorder = Recorder::new(net.clock(), setting);
+    let are_ends_mortal = matches!(net.seed() % 12, 0 | 3 | 9);
+    let endings = ENDINGS[usize::from(are_ends_mortal)];
+    let mut programs = Vec::new();
+    let mut listeners = Vec::new();
     for connection in 0..rng.random_range(1..=2) {
-        let ends = [0, rng.random_range(1..=2)];
-        let [server, caller] = ends.map(|member| members[member].handle().clone().with_resume_timeout(RESUME_TIMEOUT));
-        let endpoints = if rng.random_ratio(1, 4) {
+        let side = Side { connection, member: 0, opposite: rng.random_range(1..ENDS) };
+        let [server, caller] = [side.member, side.opposite].map(|member| match members[member].handle().clone() {
+            handle if setting.resume_timeout == RESUME_TIMEOUT => handle,
+            handle => handle.with_resume_timeout(setting.resume_timeout),
+        });
+        let links = if rng.random_ratio(1, 4) {
             endpoint::connect_swarms(&server, &caller, rng).await
         } else {
             listeners.push(server.listen(&format!("service {connection}")).await.unwrap());
@@ -64,15 +112,13 @@ async fn record_history(net: &Testnet) -> History {
         if let Some(listener) = listeners.last().filter(|_| rng.random_ratio(1, 3)) {
             let _cancelled = net.clock().timeout(draw_time(rng, &[50, 1_500]), caller.dial(listener.address())).await;
         }
-        for (member, endpoint) in ends.into_iter().zip(endpoints) {
-            let program = Program { side: Side { connection, member }, recorder: recorder.clone() };
-            programs.push(program.run(endpoint, members[member].host().clone(), StdRng::from_rng(rng)));
+        for (side, link) in [side, side.flip()].into_iter().zip(links) {
+            let endpoint = Embedded { link, host: members[side.member].host().clone() };
+            programs.push(Program { side, recorder: recorder.clone(), endings }.run(endpoint, StdRng::from_rng(rng)));
         }
     }
-    let running = net.clock().timeout(HANG_TIMEOUT, join_all(programs.into_iter().map(tokio::spawn)));
-    let (ended, ()) = join(running, accidents::cause(net, &mut members, &recorder, rng)).await;
-    // The checker names the calls that hang.
-    ended.into_iter().flatten().for_each(Result::unwrap);
+    let mortal = if are_ends_mortal { 0..ENDS } else { ENDS..members.len() };
+    run_programs(net, programs, &mut members, mortal, &recorder, rng).await;
     let count_places = |listener: &mut Listener| {
         while let Some(Ok(_unused)) = listener.accept().now_or_never() {}
         listener.count_connections()
@@ -82,36 +128,49 @@ async fn record_history(net: &Testnet) -> History {
 }
 
 fn check_seeds(seeds: Range<u64>) {
-    let (mut failed, mut outcomes) = (BTreeMap::<_, Vec<u64>>::new(), BTreeMap::<_, usize>::new());
+    let mut tally = Tally::default();
     run_seeds(seeds, async |net| {
         let history = record_history(&net).await;
-        if std::env::var_os("NEBLO_SEED").is_some() {
-            history.calls.iter().for_each(|call| println!("{call:?}"));
-            history.accidents.iter().for_each(|accident| println!("{accident:?}"));
-        }
-        for call in &history.calls {
-            *outcomes.entry((call.action, call.outcome)).or_default() += 1;
-        }
-        for (rule, call) in checker::find_violations(&history) {
-            println!("seed {}: {rule}: {call:?}", net.seed());
-            failed.entry(rule).or_default().push(net.seed());
-        }
+        history.print_if_repeated();
+        tally.begin_seed(net.seed());
+        checker::check(&history, &mut tally);
     });
-    outcomes.iter().for_each(|(outcome, count)| println!("{count:>8} {outcome:?}"));
-    assert!(failed.is_empty(), "NEBLO_SEED repeats a seed, and prints its history: {failed:?}");
+    let applies_mostly =
+        [AllBytesOfAConnectionArrive, AllBytesArriveAfterAnAccident].map(|rule| tally.applies_mostly(rule));
+    tally.conclude(&LEAST, USUAL_SEEDS);
+    assert!(applies_mostly == [true; 2] || std::env::var_os("NEBLO_SEED").is_some(), "most connections have an excuse");
+}
+
+fn read_seeds(usual_count: u64) -> Range<u64> {
+    let read = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("a whole number"));
+    let first = read("NEBLO_FIRST_SEED", 1);
+    first..first + read("NEBLO_SEEDS", usual_count)
 }
 
 #[test]
 fn a_few_seeds_keep_the_contract() {
-    check_seeds(1..13);
+    check_seeds(1..1 + USUAL_SEEDS as u64);
 }
 
 #[test]
 #[ignore = "takes many minutes"]
 fn many_seeds_keep_the_contract() {
-    let read = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("a whole number"));
-    let first = read("NEBLO_FIRST_SEED", 1);
-    check_seeds(first..first + read("NEBLO_SEEDS", 2_000));
+    check_seeds(read_seeds(2_000));
+}
+
+/// Yamux enlarges its windows only in real time. The seeds mostly wait, so all run at once.
+#[test]
+#[ignore = "takes up to 20 minutes on a quiet machine"]
+fn seeds_in_real_time_keep_the_contract() {
+    let start =
+        |seed| (seed, std::thread::spawn(move || run_in_real_time(seed, async |net| record_history(&net).await)));
+    let mut tally = Tally::default();
+    for (seed, thread) in Vec::from_iter(read_seeds(36).map(start)) {
+        tally.begin_seed(seed);
+        checker::check(&thread.join().unwrap(), &mut tally);
+    }
+    // Chance decides more here, so a rule may apply a third as often.
+    tally.conclude(&LEAST, 3 * USUAL_SEEDS);
 }
 
 #[test]
