@@ -2,6 +2,8 @@
 
 mod comeback;
 mod crowd;
+#[cfg(all(unix, feature = "commands"))]
+mod programs;
 mod year;
 
 use std::fs;
@@ -12,6 +14,7 @@ use futures::{AsyncReadExt, AsyncWriteExt};
 use neblo_testing::{Machine, Testnet};
 
 use super::{Files, Options};
+use crate::node::DataDir;
 use crate::problem::Code;
 use crate::tasks;
 
@@ -35,6 +38,16 @@ async fn start(net: &Testnet, dir: &Path, count: usize) -> Vec<Files> {
         nodes.push(join(&net.add_machine(), options(dir, number).with_peers(peers).with_weak_anonymity(true)).await);
     }
     nodes
+}
+
+/// Starts a member of a circle with the default settings. Without a code, it is the founder.
+async fn start_member(net: &Testnet, machine: &Machine, data: &Path, code: Option<&str>) -> Files {
+    if fs::create_dir(data).is_ok() {
+        fs::write(data.join("neblo.toml"), "join_cost = 0\n").unwrap();
+    }
+    net.wait_until(async || DataDir::open(data).is_ok()).await;
+    let options = code.map_or_else(|| Options::new(data, "club").save_circle(), |code| Options::from_code(data, code));
+    join(machine, options.unwrap().with_listen(["/ip4/127.0.0.1/tcp/0"])).await
 }
 
 #[test]
@@ -99,7 +112,7 @@ fn programs_found_join_and_resume_a_circle() {
         let code = code.await;
         assert!(code.parse::<crate::formats::codes::invitation::Invitation>().is_err(), "it would lose its pass");
         // The tasks of the first node end a moment later.
-        net.wait_until(async || crate::node::DataDir::open(&ann).is_ok()).await;
+        net.wait_until(async || DataDir::open(&ann).is_ok()).await;
         let another = local(Options::new(&ann, "another")).found().await;
         assert!(another.unwrap_err().hint.unwrap().contains("folder of its own"));
         let founder = found("Familie Müller").await;

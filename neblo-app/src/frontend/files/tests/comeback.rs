@@ -3,18 +3,9 @@
 use neblo_behaviour::net::{Address, ListenOptions, Listener, Pause};
 
 use super::*;
-use crate::{model::ExposeRequest, node::DataDir};
+use crate::model::ExposeRequest;
 
 const MINUTE: Duration = Duration::from_secs(60);
-
-async fn start_member(net: &Testnet, machine: &Machine, data: &Path, code: Option<&str>) -> Files {
-    if fs::create_dir(data).is_ok() {
-        fs::write(data.join("neblo.toml"), "join_cost = 0\n").unwrap();
-    }
-    net.wait_until(async || DataDir::open(data).is_ok()).await;
-    let options = code.map_or_else(|| Options::new(data, "club").save_circle(), |code| Options::from_code(data, code));
-    join(machine, options.unwrap().with_listen(["/ip4/127.0.0.1/tcp/0"])).await
-}
 
 async fn listen(owner: &Files) -> Listener {
     owner.handle().listen_with("shop", ListenOptions::waiting(Pause::NewCallers)).await.unwrap()
