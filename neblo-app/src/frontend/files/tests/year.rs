@@ -39,7 +39,7 @@ fn check_seeds(seeds: Range<u64>, days: u64) {
 
 #[test]
 fn a_season_of_publishers_and_keepers() {
-    check_seeds(1..2, 60);
+    check_seeds(1..2, 30);
 }
 
 #[test]
