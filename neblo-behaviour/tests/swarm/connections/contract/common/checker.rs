@@ -110,7 +110,12 @@ impl<'a> Checker<'a> {
     }
 
     fn has_lost_bytes(&self, side: Side) -> bool {
-        self.list_calls(side, Write).any(|write| self.is_wanted(write) && !self.has_arrived(write))
+        // A program that drops its connection also drops the streams that have arrived, and that it has not accepted.
+        let dropped = self.causes.list_endings(side.flip(), &[DropConnection]).next().map(|call| call.time.start);
+        let may_be_dropped =
+            |write: &Call| self.find(write.message, Read).is_none() && dropped > Some(write.time.start);
+        self.list_calls(side, Write)
+            .any(|write| self.is_wanted(write) && !self.has_arrived(write) && !may_be_dropped(write))
     }
 
     /// Returns by when the bytes of a write have had the time to arrive.
