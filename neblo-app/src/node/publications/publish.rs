@@ -566,12 +566,11 @@ pub(super) fn save_publication(
     Ok((store.put_with_details(&now, entries, details)?, earlier))
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use super::*;
     use crate::node::tests::start_node;
 
-    #[cfg(unix)]
     #[test]
     fn a_link_that_took_the_place_of_the_checked_file_is_not_followed() {
         neblo_testing::run(async |net| {

@@ -1,12 +1,12 @@
 //! Tests what `neblo publish` does about places, names and dates in files, and the questions that it asks in a terminal.
 
 use std::fs;
-use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
-use crate::harness::{Finished, Net, Node, finish, wait_until};
+#[cfg(target_os = "linux")]
+use crate::harness::{Finished, Node, finish};
+use crate::harness::{Net, wait_until};
 
 const SOON: Duration = Duration::from_secs(90);
 
@@ -23,6 +23,9 @@ fn start() -> Net {
 /// Runs a command in a terminal, and types `answer` there. Both of its outputs end up in `stdout`.
 #[cfg(target_os = "linux")]
 fn run_in_terminal(node: &Node, args: &str, answer: &str) -> Finished {
+    use std::io::Write;
+    use std::process::{Command, Stdio};
+
     let line = format!("'{}' {args} --data-dir '{}'", env!("CARGO_BIN_EXE_neblo"), node.data_dir.display());
     let mut script = Command::new("script");
     script.args(["-qec", &line, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
