@@ -74,10 +74,13 @@ impl<P: Peer> Paper<P> {
         let publication = PublicationId(request.content);
         let (Some(secret), Some(requester_last)) = (self.secret(&publication), request.requester_last) else { return };
         let Some(entry) = self.table.by_previous(&request.owner, None) else { return };
-        let (next, section) = if self.is_leader(entry.next) {
-            (requester_last.clone(), OVER)
-        } else {
-            (self.contact(ctx, entry.next), UP)
+        // The owner may itself be the last peer of both paths. Nothing is left to cross then.
+        let requester_entry =
+            self.find_towards_owner(&request.requester, None).filter(|_| requester_last.peer == self.me);
+        let (next, section) = match requester_entry.and_then(|entry| entry.previous) {
+            _ if !self.is_leader(entry.next) => (self.contact(ctx, entry.next), UP),
+            Some(previous) => (self.contact(ctx, previous), DOWN),
+            None => (requester_last.clone(), OVER),
         };
         let (content, requester, owner) = (request.content, request.requester, request.owner);
         let header = Download { content, requester, owner, requester_last }.header(section);
