@@ -137,7 +137,7 @@ export function ask<T>(endpoint: Endpoint, path: string, fields?: object, signal
 /** The aborted calls of `askOnce` that have an answer, or may still get one. */
 const unclaimed = new Map<string, { call: Call; answer: Outcome<unknown> }>();
 
-/** Like `ask`. But if the answer crosses the signal, the next equal call gets it, and sends nothing. */
+/** Like `ask`. But an aborted call goes on. The next equal call gets its answer, and sends nothing. */
 export async function askOnce<T>(endpoint: Endpoint, path: string, fields: object, signal?: AbortSignal): Promise<T> {
   signal?.throwIfAborted();
   const key = JSON.stringify([endpoint, path, fields]);
@@ -151,8 +151,8 @@ export async function askOnce<T>(endpoint: Endpoint, path: string, fields: objec
   try {
     await answer.waitUntilSettled(signal);
   } catch (reason) {
-    // This makes the node end the call. An answer that is under way can still be read.
-    call.socket.end().unref();
+    // A closed socket would make the node drop an answer that is ready.
+    call.socket.unref();
     unclaimed.set(key, { call, answer });
     answer.promise.catch(() => unclaimed.get(key)?.call === call && unclaimed.delete(key));
     throw reason;

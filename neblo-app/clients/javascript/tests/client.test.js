@@ -66,7 +66,7 @@ test('a receipt that crosses an abort goes to the next call', async context => {
     const posting = assert.rejects(topic.post('once', aborting), { name: 'AbortError' });
     const socket = await take();
     aborting.abort();
-    await Promise.all([posting, once(socket, 'end')]);
+    await posting;
     if (wasAnswered) {
       answer(socket, 'first');
       assert.equal((await topic.post('once')).id, 'first');

@@ -120,7 +120,7 @@ async def test_a_receipt_that_crosses_a_timeout_goes_to_the_next_call(mock: Mock
     topic = (await mock.find()).topic("name")
     posting, call = await mock.begin("topics/post", topic.post("once"))
     posting.cancel()
-    assert await call.reader.read() == b""
+    await asyncio.wait([posting])
     if was_answered:
         call.answer(RECEIPT)
         assert (await topic.post("once")).id == RECEIPT["id"]

@@ -3,7 +3,7 @@
 import asyncio
 import json
 from collections.abc import AsyncGenerator
-from contextlib import closing, suppress
+from contextlib import closing
 from http import HTTPStatus
 from typing import Any, cast
 
@@ -77,12 +77,6 @@ class Call(asyncio.Protocol):
 
     def close(self) -> None:
         self.socket.close()
-
-    def give_up(self) -> None:
-        """Makes the node end the call. An answer that is under way can still be read."""
-        if not self.socket.is_closing():
-            with suppress(OSError):
-                self.socket.write_eof()
 
     async def exchange(self, endpoint: Endpoint, path: str, request: Json) -> Any:
         with closing(self):
@@ -172,7 +166,7 @@ async def ask(endpoint: Endpoint, path: str, request: Json | None) -> Any:
 
 
 async def ask_once(endpoint: Endpoint, path: str, request: Json) -> Any:
-    """Like `ask`. But if the answer crosses a cancellation, the next equal call gets it, and sends nothing."""
+    """Like `ask`. But a cancelled call goes on. The next equal call gets its answer, and sends nothing."""
     key = (endpoint.address, endpoint.header, path, json.dumps(request))
     while earlier := _unclaimed.get(key):
         if not earlier.done():
@@ -190,7 +184,6 @@ async def ask_once(endpoint: Endpoint, path: str, request: Json) -> Any:
     try:
         await asyncio.wait([asking])
     except asyncio.CancelledError:
-        call.give_up()
         _unclaimed[key] = asking
         asking.add_done_callback(forget_failure)
         raise
