@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// What a connection has carried so far, and what it knows of its path. [`Connection::stats`](super::Connection::stats) returns it.
+/// A connection's byte counts so far, and the measurements of its path. [`Connection::stats`](super::Connection::stats) returns it.
 ///
 /// The counts cover all streams and all paths. They include two bytes of framing for each write, or for each 16 KiB of a long one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

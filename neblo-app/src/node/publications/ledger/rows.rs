@@ -128,7 +128,7 @@ impl Step<'_> {
         let Publication { metadata, allow_weak, .. } = &self.record.version.publication;
         // Previews have the time of their folder.
         let subject = metadata.find_previewed().unwrap_or(metadata.root);
-        // What keepers serve or hold has no row to lose. Its visits and deposits wait like all news.
+        // A publication that keepers serve or hold has no row to lose. Its visits and deposits wait like all news.
         let needs_row = !wait.was_kept && self.record.kept.is_none() && !self.record.version.choices.is_later;
         let is_lost_row = needs_row && !wait.is_listed && wait.is_unchanged == Some(true);
         let time = self.at.attendance.choose_time(&subject, is_lost_row, *allow_weak || self.at.allows_weak);

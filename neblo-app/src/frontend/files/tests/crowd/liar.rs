@@ -21,7 +21,7 @@ use crate::{
 /// Bytes in a second.
 const TRICKLE_RATE: u64 = 4_000;
 
-/// What follows its claim.
+/// The way in which it fails a download after its claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lie {
     WrongData,

@@ -54,7 +54,7 @@ pub(super) enum Fact {
     KeepersAsked {
         is_served: bool,
     },
-    /// Its publisher is told of so many copies, while the only one still grows.
+    /// The number of copies that its publisher sees while the only one still grows.
     CopyGrows {
         copies: usize,
     },
