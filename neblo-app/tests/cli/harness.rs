@@ -187,7 +187,9 @@ impl Node {
 
     /// Output of `status --json`.
     pub(crate) fn status(&self) -> Value {
-        self.run(&["status", "--json"]).expect(0).json().remove(0)
+        let status = self.run(&["status", "--json"]);
+        assert_eq!(status.code, Some(0), "{status:#?}\nthe node has printed:\n{}", self.stderr());
+        status.json().remove(0)
     }
 
     /// Its process id.

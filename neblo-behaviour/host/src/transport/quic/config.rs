@@ -9,10 +9,7 @@ use libp2p::identity::Keypair;
 use neblo_behaviour::{Clock, swarm::QuicWindows};
 use noq::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use noq::rustls::client::Resumption;
-use noq::{
-    AckFrequencyConfig, ClientConfig, Endpoint, EndpointConfig, MtuDiscoveryConfig, NoneTokenStore, ServerConfig,
-    TransportConfig,
-};
+use noq::{ClientConfig, Endpoint, EndpointConfig, MtuDiscoveryConfig, NoneTokenStore, ServerConfig, TransportConfig};
 use socket2::Type;
 
 use super::congestion::BbrFactory;
@@ -33,9 +30,6 @@ const MAX_WAITING: usize = 256;
 const WAITING_BYTES: u64 = 16 * 1024;
 /// Largest packet within this machine, where the work for each packet limits the speed. An endpoint's receive buffer grows with it.
 const LOOPBACK_PACKET: u16 = 4_000;
-/// Packets that a peer acknowledges together. A relay's acknowledgements share its slow uplink with the data, and take 4 % of it with
-/// QUIC's usual two.
-const PACKETS_PER_ACK: u32 = 4;
 /// The receive buffer of a socket. With Linux's usual 208 KiB, a fast download overflows it hundreds of times.
 const RECEIVE_BUFFER: usize = 2 << 20;
 
@@ -56,9 +50,6 @@ impl QuicConfig {
         let (mut transport, mut loopback) = (configure_connections(windows)?, configure_connections(windows)?);
         // Packets keep the 1,200 bytes that every path carries. Larger ones save 1 % of a line, but stall for seconds if the MTU falls.
         transport.mtu_discovery_config(None);
-        let mut acknowledgements = AckFrequencyConfig::default();
-        acknowledgements.ack_eliciting_threshold((PACKETS_PER_ACK - 1).into());
-        transport.ack_frequency_config(Some(acknowledgements));
         let mut discovery = MtuDiscoveryConfig::default();
         discovery.upper_bound(LOOPBACK_PACKET);
         loopback.mtu_discovery_config(Some(discovery));
@@ -114,6 +105,8 @@ fn configure_connections(windows: QuicWindows) -> io::Result<TransportConfig> {
     config.max_concurrent_bidi_streams(STREAMS.into()).max_concurrent_uni_streams(0u8.into());
     config.datagram_receive_buffer_size(None);
     config.keep_alive_interval(Some(KEEP_ALIVE)).max_idle_timeout(Some(SILENT.try_into().map_err(io::Error::other)?));
+    // Fewer acknowledgements would save 2 % of a relay's uplink. But noq 1.6 panics if it repeats that request in a small probe.
+    config.ack_frequency_config(None);
     // This bit would show the round trip to all who see the packets.
     config.allow_spin(false);
     config.stream_receive_window(windows.stream.into());
@@ -121,3 +114,6 @@ fn configure_connections(windows: QuicWindows) -> io::Result<TransportConfig> {
     config.congestion_controller_factory(Arc::new(BbrFactory));
     Ok(config)
 }
+
+#[cfg(test)]
+mod tests;
