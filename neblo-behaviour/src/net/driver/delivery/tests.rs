@@ -194,14 +194,17 @@ fn share_line(mut path: Path, count: usize) -> (f64, f64, Duration) {
 }
 
 #[test]
-fn one_to_eight_senders_fill_a_line_and_two_keep_its_queue_short() {
-    for count in 1..=8 {
-        for seed in 0..3 {
-            let (least, sum, wait) = share_line(Path::new(seed, 8.0, 280), count);
-            println!("{count} senders wait {wait:?}, and the slowest has {least:.3} of the line");
-            assert!(sum > 0.93 && least > 0.0, "{count} senders: {least}, {sum}");
-            // More senders drive each other up, which is a limit of design D42.
-            assert!(count > 2 || wait < Duration::from_millis(180) && least > 0.15, "{count} senders: {wait:?}");
+fn one_to_eight_senders_share_a_line_and_keep_its_queue_short() {
+    for (megabits, rtt) in [(8.0, 280), (30.0, 140)] {
+        for count in 1..=8 {
+            let runs = Vec::from_iter((0..5).map(|seed| share_line(Path::new(seed, megabits, rtt), count)));
+            let mut waits = Vec::from_iter(runs.iter().map(|(_, _, wait)| wait.as_millis() as u64));
+            waits.sort_unstable();
+            println!("{count} senders on {megabits} Mbit/s wait {waits:?} ms");
+            assert!(waits[4] <= if count > 4 { rtt * 3 / 2 } else { rtt * 2 / 3 }, "{count} senders: {waits:?}");
+            for (least, sum, _) in runs {
+                assert!(sum > 0.93 && least > 0.15 / count as f64, "{count} senders: {least}, {sum}");
+            }
         }
     }
 }
