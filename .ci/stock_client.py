@@ -7,13 +7,17 @@ import pkgutil
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
+from typing import Any, TypeVar
 
 import httpx
 from neblo_client import Client, models
 from neblo_client.api import default
 from neblo_client.types import File
+
+Found = TypeVar("Found")
 
 program, work = sys.argv[1], Path(sys.argv[2])
 calls = {
@@ -34,7 +38,7 @@ def start(stack: ExitStack, name: str, *args: str) -> tuple[Client, str]:
     ), address
 
 
-def call(name: str, client: Client, **request):
+def call(name: str, client: Client, **request: object) -> Any:
     return calls[name].sync(client=client, **request)
 
 
@@ -44,7 +48,7 @@ def read_events(answer: File) -> list[dict]:
     return events
 
 
-def wait_for(find):
+def wait_for(find: Callable[[], Found]) -> Found:
     deadline = time.monotonic() + 90
     while not (found := find()):
         assert time.monotonic() < deadline, "waited in vain"

@@ -1,8 +1,8 @@
 """The parts of `.ci/promises`.
 
-A snapshot holds the API of a release as claims: lines of Rust that compile only as long as an item keeps its shape. So rustc judges
-them, and an item may move or be hidden as long as its paths stay. Only `record` reads signatures from rustdoc's unstable JSON. The check
-reads it just to find new types, and the rules of macros.
+A snapshot holds the API of a release as claims: lines of Rust that compile only as long as an item keeps its shape.
+So rustc judges them, and an item may move or be hidden as long as its paths stay. Only `record` reads signatures from
+rustdoc's unstable JSON. The check reads it just to find new types, and the rules of macros.
 
     compiler.py    runs cargo, rustc and rustdoc
     surface.py     finds all public items and their paths

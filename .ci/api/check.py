@@ -2,16 +2,22 @@
 
 import functools
 import re
+from collections.abc import Callable, Collection, Iterable
 
 from .claims import Guess, list_claims
+from .compiler import Build
 from .names import Names
-from .snapshot import RULE
+from .snapshot import RULE, Snapshot
 from .surface import Surface
+
+Break = tuple[str, str, str]
 
 FUNCTION = re.compile(r"(?:const |async )?fn ([\w#]+)")
 
 
-def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
+def find_breaks(
+    build: Build, snapshot: Snapshot, on_false_claim: Callable[[str], None] = lambda claim: None
+) -> list[Break]:
     """Returns triples of an item, what it has lost, and the reason."""
     breaks, dependencies = {}, []
     for package, versions in snapshot.dependencies:
@@ -70,7 +76,7 @@ def find_breaks(build, snapshot, on_false_claim=lambda claim: None):
     return sorted((item, what, why) for (item, what), why in breaks.items())
 
 
-def drop_lost_claims(build, snapshot):
+def drop_lost_claims(build: Build, snapshot: Snapshot) -> list[Break]:
     """Removes the claims that no longer hold, and returns the breaks."""
     lost = set()
     breaks = find_breaks(build, snapshot, lost.add)
@@ -78,7 +84,7 @@ def drop_lost_claims(build, snapshot):
     return breaks
 
 
-def find_rigid_types(build, snapshots):
+def find_rigid_types(build: Build, snapshots: Iterable[Snapshot]) -> list[str]:
     """Returns the public types that no release has, and that can never get another field or variant."""
     released = {item for snapshot in snapshots for item in snapshot.list_items()}
     return sorted(
@@ -88,7 +94,7 @@ def find_rigid_types(build, snapshots):
     )
 
 
-def find_additions(build, snapshots):
+def find_additions(build: Build, snapshots: Collection[Snapshot]) -> tuple[list[str], list[str]]:
     """Returns the public items that no release has, and the further crates whose types are public now."""
     surface = load_surface(build)
     names = Names(build, surface)
@@ -111,11 +117,11 @@ def find_additions(build, snapshots):
     return sorted(new_items), sorted({crate.package for crate in names.used.values()} - tied)
 
 
-def name_claim(item, claim):
+def name_claim(item: str, claim: str) -> str:
     label = FUNCTION.match(claim)
     return f"{item}: {label[1]}" if label else item
 
 
 @functools.cache
-def load_surface(build):
+def load_surface(build: Build) -> Surface:
     return Surface(build.document_libraries())

@@ -4,9 +4,12 @@ A result often passes through a tuple in a variable. That rules out coercions, s
 """
 
 import re
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 
+from .names import Names
 from .snapshot import RULE
-from .surface import escape
+from .surface import Item, Surface, escape
 from .syntax import Scope, Unnameable, write_list, write_tuple
 
 AUTO_TRAITS = ["Send", "Sync", "Unpin", "std::panic::UnwindSafe", "std::panic::RefUnwindSafe"]
@@ -18,7 +21,7 @@ class Guess(str):
     """A claim that may be false. Rustdoc does not know the traits of a future, for example, so rustc must try them."""
 
 
-def list_claims(surface, names):
+def list_claims(surface: Surface, names: Names) -> list[tuple[str, str, str]]:
     """Returns triples of a library, the path of an item, and a claim about it."""
     claims = []
     for item, paths in surface.paths.items():
@@ -32,13 +35,13 @@ def list_claims(surface, names):
 class Writer:
     """Writes the claims about one item."""
 
-    def __init__(self, item, path, names):
+    def __init__(self, item: Item, path: str, names: Names) -> None:
         self.item, self.path, self.names = item, path, names
 
-    def open_scope(self):
+    def open_scope(self) -> Scope:
         return Scope(self.item, self.names)
 
-    def open_type(self):
+    def open_type(self) -> tuple[Scope, list[str]]:
         """Returns a scope with the generics of the item, and the arguments that name it there."""
         scope = self.open_scope()
         arguments = [parameter["name"] for parameter in self.item.inner["generics"]["params"]]
@@ -50,7 +53,7 @@ class Writer:
             self.inherit_bounds(scope)
         return scope, arguments
 
-    def write_path_claims(self, path):
+    def write_path_claims(self, path: str) -> Iterator[str]:
         """The item is there, and it is the same under all its paths."""
         kind = self.item.kind
         if kind == "function":
@@ -79,7 +82,7 @@ class Writer:
                 "constructor", f"{path}{'(..)' * (self.item.form[0] == 'tuple')}: {path}{write_list(arguments)}", "", ""
             )
 
-    def write_claims(self):
+    def write_claims(self) -> Iterator[str]:
         kind = self.item.kind
         if kind == "struct":
             yield from self.write_field_claims(self.item, self.path)
@@ -99,22 +102,23 @@ class Writer:
         if kind in ("struct", "enum", "union", "trait"):
             yield from self.write_impl_claims()
 
-    def inherit_bounds(self, scope):
+    def inherit_bounds(self, scope: Scope) -> None:
         """An alias states no bounds, but needs those of the type behind it."""
         path = self.item.inner["type"].get("resolved_path")
         target = path and self.item.get(path["id"])
         if target and target.is_defined and path["args"]:
             arguments = map(scope.write_term, path["args"]["angle_bracketed"]["args"])
             inner = Scope(target, self.names)
+            # The alias may leave out parameters that have a default.
             inner.substitutes = dict(
-                zip((parameter["name"] for parameter in target.inner["generics"]["params"]), arguments)
+                zip((parameter["name"] for parameter in target.inner["generics"]["params"]), arguments, strict=False)
             )
             inner.require(target.inner["generics"])
             scope.predicates += [
                 text for text in inner.predicates if "?Sized" not in text and text.split(":")[0] in scope.parameters
             ]
 
-    def write_default_claims(self):
+    def write_default_claims(self) -> Iterator[str]:
         parameters = self.item.inner["generics"]["params"]
         defaults = {
             parameter["name"]: next(iter(parameter["kind"].values())).get("default") for parameter in parameters
@@ -135,7 +139,7 @@ class Writer:
                 "defaults", f"x: ({self.path}{write_list(required)},)", f"({self.path}{write_list(full)},)", "x"
             )
 
-    def write_field_claims(self, owner, path):
+    def write_field_claims(self, owner: Item, path: str) -> Iterator[str]:
         """The public fields of a struct or variant keep their types. A rigid one has no others."""
         form, fields = owner.form
         scope, _ = self.open_type()
@@ -143,10 +147,8 @@ class Writer:
         reference = f"&{scope.add_lifetime()} " if has_drop else ""
         bindings, types = [], {}
         for index, field in enumerate(filter(None, fields)):
-            try:
+            with suppress(Unnameable):
                 types[f"f{index}"] = reference + scope.write_type(field.inner)
-            except Unnameable:
-                pass
             bindings.append(f"f{index}" if owner.is_rigid and form == "tuple" else f"{escape(field.name)}: f{index}")
         if not owner.is_rigid:
             pattern = f"{path} {{ {', '.join([*bindings, '..'])} }}"
@@ -161,7 +163,7 @@ class Writer:
                 name, f"x: {reference}{scope.substitutes['Self']}", write_tuple(types.values()), body
             )
 
-    def write_enum_claims(self):
+    def write_enum_claims(self) -> Iterator[str]:
         variants = [*map(self.item.get, self.item.inner["variants"])]
         for variant in variants:
             yield from self.write_field_claims(variant, f"{self.path}::{variant.name}")
@@ -179,11 +181,11 @@ class Writer:
                 checks.append(f"let _: [(); 1] = [(); (E::{variant.name} as i128 == {value}) as usize];")
             yield f"fn discriminants() {{ use {self.path} as E; {' '.join(checks)} }}"
 
-    def write_trait_claims(self):
+    def write_trait_claims(self) -> Iterator[str]:
         inner = self.item.inner
         members = [*map(self.item.get, inner["items"])]
 
-        def open_trait():
+        def open_trait() -> tuple[Scope, str]:
             scope, arguments = self.open_type()
             scope.add_predicate("This", self.path + write_list(arguments))
             return scope, f"<This as {self.path}{write_list(arguments)}>"
@@ -208,7 +210,7 @@ class Writer:
         if required != members:
             yield kind(self.write_implementation(members))
 
-    def write_implementation(self, members):
+    def write_implementation(self, members: list[Item]) -> str:
         scope, arguments = self.open_type()
         scope.substitutes = {}
         types, texts = ["This"], []
@@ -236,10 +238,16 @@ class Writer:
                         escape(member.name), inputs, output, body, "async " * member.inner["header"]["is_async"]
                     )
                 )
-        header = f"impl{scope.write_generics()} {self.path}{write_list(arguments)} for Own{write_list(types)}{scope.write_where()}"
-        return f"fn implementation() {{ struct Own{write_list(types)}{write_tuple(types)}; {header} {{ {' '.join(texts)} }} }}"
+        header = (
+            f"impl{scope.write_generics()} {self.path}{write_list(arguments)} "
+            f"for Own{write_list(types)}{scope.write_where()}"
+        )
+        return (
+            f"fn implementation() {{ struct Own{write_list(types)}{write_tuple(types)}; "
+            f"{header} {{ {' '.join(texts)} }} }}"
+        )
 
-    def list_impls(self):
+    def list_impls(self) -> list[Item]:
         impls = map(self.item.get, self.item.inner.get("impls", self.item.inner.get("implementations", [])))
         return [
             impl
@@ -247,7 +255,7 @@ class Writer:
             if impl.is_defined and not impl.inner["blanket_impl"] and not impl.inner["is_negative"]
         ]
 
-    def open_impl(self, impl):
+    def open_impl(self, impl: Item) -> tuple[Scope, str]:
         scope = self.open_type()[0] if impl.inner["is_synthetic"] else self.open_scope()
         scope.elide = scope.add_lifetime
         scope.add_parameters(impl.inner["generics"])
@@ -255,7 +263,7 @@ class Writer:
         scope.require(impl.inner["generics"])
         return scope, f"<{scope.substitutes['Self']}>"
 
-    def write_impl_claims(self):
+    def write_impl_claims(self) -> Iterator[str]:
         # Traits that a type has under the same bounds share one claim.
         traits = {}
         for impl in self.list_impls():
@@ -285,8 +293,8 @@ class Writer:
         for claim, bounds in traits.items():
             yield claim.replace("\0", " + ".join(sorted(set(bounds))))
 
-    def is_claimed_by_type(self, impl):
-        """Whether the item is a trait, and its implementation appears among those of a public type of the same library."""
+    def is_claimed_by_type(self, impl: Item) -> bool | None:
+        """Whether the item is a trait, and a public type of the same library lists this implementation too."""
         path = self.item.kind == "trait" and impl.inner["for"].get("resolved_path")
         owner = path and self.item.get(path["id"])
         return (
@@ -296,8 +304,8 @@ class Writer:
             and impl.id in owner.inner.get("impls", [])
         )
 
-    def write_member_claims(self, member, open_owner):
-        def open_member():
+    def write_member_claims(self, member: Item, open_owner: Callable[[], tuple[Scope, str]]) -> Iterator[str]:
+        def open_member() -> tuple[Scope, str]:
             scope, owner = open_owner()
             return scope, f"{owner}::{escape(member.name)}"
 
@@ -310,13 +318,13 @@ class Writer:
             bounds = " + ".join(filter(None, ["Sized", scope.write_bounds(member.inner["bounds"])]))
             yield scope.write_function(member.name, f"x: {path}", f"impl {bounds}", "x")
 
-    def write_value_claim(self, value, scope, path):
+    def write_value_claim(self, value: Item, scope: Scope, path: str) -> str:
         scope.elide = lambda: "'static"
         text = scope.write_type(value.inner["type"])
         text, expression = (f"&'static {text}", f"&{path}") if value.kind == "static" else (text, f"const {{ {path} }}")
         return scope.write_function(escape(value.name), "", f"({text},)", f"let r = ({expression},); r")
 
-    def write_function_claims(self, function, open_function):
+    def write_function_claims(self, function: Item, open_function: Callable[[], tuple[Scope, str]]) -> Iterator[str]:
         name, signature, header = escape(function.name), function.inner["sig"], function.inner["header"]
         scope, path = open_function()
         try:
@@ -361,5 +369,5 @@ class Writer:
                 )
 
 
-def name_trait(impl):
+def name_trait(impl: Item) -> str:
     return impl.inner["trait"]["path"].split("::")[-1]

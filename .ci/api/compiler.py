@@ -5,12 +5,18 @@ import os
 import re
 import subprocess
 import tempfile
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
-# `--examples` selects no target. It unifies features as `--all-targets` does, so the dependencies that clippy has checked serve here too.
+# An object in the output of cargo or rustdoc.
+Json = dict[str, Any]
+
+# `--examples` selects no target. It unifies features as `--all-targets` does, so the dependencies that clippy has
+# checked serve here too.
 CARGO_CHECK = ["cargo", "check", "--workspace", "--lib", "--examples", "--all-features"]
 
 # The statements for one call of rustc. The calls use all cores.
@@ -34,13 +40,13 @@ class Crate:
     metadata_file: Path
 
     @property
-    def compatible_versions(self):
+    def compatible_versions(self) -> str:
         """The part of the version that cargo holds fixed: 1 for 1.2.3, and 0.2 for 0.2.3."""
         return re.match(r"(0\.)*\d+", self.version)[0]
 
 
 @contextmanager
-def build_libraries(workspace):
+def build_libraries(workspace: Path) -> Iterator["Build"]:
     """Checks the libraries of a workspace anew: those that it publishes, and all named `neblo-*`.
 
     Cargo trusts the dates of files, which lie after a copy. So only crates from registries come from its cache.
@@ -61,7 +67,7 @@ def build_libraries(workspace):
         yield Build(packages, artifacts, Path(scratch))
 
 
-def check_workspace(workspace, env):
+def check_workspace(workspace: Path, env: dict[str, str]) -> dict[str, Json]:
     output = run([*CARGO_CHECK, "--quiet", "--message-format=json-render-diagnostics"], cwd=workspace, env=env)
     messages = map(json.loads, output.splitlines())
     return {
@@ -76,7 +82,7 @@ def check_workspace(workspace, env):
 class Build:
     """The checked libraries of a workspace, and their dependencies."""
 
-    def __init__(self, packages, artifacts, scratch):
+    def __init__(self, packages: dict[str, Json], artifacts: dict[str, Json], scratch: Path) -> None:
         self.scratch = scratch
         self.libraries, self.dependencies, self.features, self.variants = {}, [], {}, {}
         self.verdicts = {}
@@ -90,31 +96,31 @@ class Build:
         self.libraries = dict(sorted(self.libraries.items()))
         self.version = next(iter(self.libraries.values())).version
 
-    def document_libraries(self):
+    def document_libraries(self) -> dict[str, Json]:
         """Returns rustdoc's JSON for each library."""
 
-        def document(library):
+        def document(library: Crate) -> Json:
             options = ["-Zunstable-options", "--output-format=json", "--document-hidden-items", "-o", self.scratch]
             self.repeat_call("rustdoc", library.package, self.features[library.package], options, RUSTC_BOOTSTRAP="1")
             return json.loads((self.scratch / f"{library.name}.json").read_bytes())
 
         with ThreadPoolExecutor(os.cpu_count()) as pool:
-            return dict(zip(self.libraries, pool.map(document, self.libraries.values())))
+            return dict(zip(self.libraries, pool.map(document, self.libraries.values()), strict=True))
 
-    def select_features(self, package, wanted):
+    def select_features(self, package: str, wanted: Collection[str]) -> list[Crate]:
         """Returns all libraries, and among them `package` with only the `wanted` features and those that they imply."""
         self.compile_variants([(package, wanted)])
         variant = self.variants[package, self.expand_features(package, wanted)]
         return list({**self.libraries, package: variant}.values())
 
-    def compile_variants(self, selections):
+    def compile_variants(self, selections: Iterable[tuple[str, Iterable[str]]]) -> None:
         """Compiles each new pair of a package and its wanted features, several at once."""
         keys = dict.fromkeys((package, self.expand_features(package, wanted)) for package, wanted in selections)
         new = [key for key in keys if key not in self.variants]
         with ThreadPoolExecutor(min(os.cpu_count(), MAX_VARIANTS_AT_ONCE)) as pool:
-            self.variants.update(zip(new, pool.map(lambda key: self.compile_variant(*key), new)))
+            self.variants.update(zip(new, pool.map(lambda key: self.compile_variant(*key), new), strict=True))
 
-    def compile_variant(self, package, features):
+    def compile_variant(self, package: str, features: frozenset[str]) -> Crate:
         library = self.libraries[package]
         if features | {"default"} >= set(self.features[package]):
             return library
@@ -122,7 +128,7 @@ class Build:
         self.repeat_call("rustc", package, features, ["--emit=metadata", "-o", file])
         return Crate(package, library.version, library.name, file)
 
-    def expand_features(self, package, wanted):
+    def expand_features(self, package: str, wanted: Iterable[str]) -> frozenset[str]:
         """Returns the `wanted` features and those that they imply, without the name `default`."""
         table, enabled, wanted = self.features[package], set(), list(wanted)
         while wanted:
@@ -132,10 +138,12 @@ class Build:
                 wanted += table[feature]
         return frozenset(enabled - {"default"})
 
-    def repeat_call(self, program, package, features, options, **env):
+    def repeat_call(
+        self, program: str, package: str, features: Iterable[str], options: Iterable[str | Path], **env: str
+    ) -> None:
         call = json.loads((self.scratch / f"{package}.call").read_text())
         command = [program, "--cap-lints=allow", *options, *(f'--cfg=feature="{feature}"' for feature in features)]
-        for argument, value in zip(call["arguments"], [*call["arguments"][1:], ""]):
+        for argument, value in zip(call["arguments"], [*call["arguments"][1:], ""], strict=True):
             if argument in ("--crate-name", "--crate-type", "--extern", "--cfg", "-L") and not value.startswith(
                 "feature="
             ):
@@ -144,10 +152,11 @@ class Build:
                 command.append(argument)
         run(command, cwd=call["cwd"], env=call["env"] | env)
 
-    def find_errors(self, statements, crates):
+    def find_errors(self, statements: Iterable[str], crates: Collection[Crate]) -> dict[str, str]:
         """Returns rustc's first error for each of the statements that does not compile.
 
-        Releases share most claims. So it compiles a statement only once for the same builds of the crates that it names.
+        Releases share most claims. So it compiles a statement only once for the same builds of the crates that it
+        names.
         """
         keys = {
             statement: (statement, *sorted(crate.metadata_file for crate in crates if crate.name in statement))
@@ -156,11 +165,13 @@ class Build:
         new = [statement for statement, key in keys.items() if key not in self.verdicts]
         batches = [new[start : start + BATCH_SIZE] for start in range(0, len(new), BATCH_SIZE)]
         with ThreadPoolExecutor(os.cpu_count()) as pool:
-            for batch, errors in zip(batches, pool.map(lambda batch: self.compile_batch(batch, crates), batches)):
+            for batch, errors in zip(
+                batches, pool.map(lambda batch: self.compile_batch(batch, crates), batches), strict=True
+            ):
                 self.verdicts.update((keys[statement], errors.get(statement)) for statement in batch)
         return {statement: self.verdicts[key] for statement, key in keys.items() if self.verdicts[key] is not None}
 
-    def compile_batch(self, statements, crates):
+    def compile_batch(self, statements: list[str], crates: Iterable[Crate]) -> dict[str, str]:
         """Compiles each of the statements on a line of its own, and returns the errors.
 
         One kind of error hides another, so it tries again without the failed statements until the rest compiles.
@@ -196,7 +207,7 @@ class Build:
         return errors
 
 
-def run(command, cwd, env=None):
+def run(command: Sequence[str | Path], cwd: str | Path, env: dict[str, str] | None = None) -> str:
     result = subprocess.run(
         command, cwd=cwd, env=os.environ | (env or {}), check=False, capture_output=True, encoding="utf-8"
     )

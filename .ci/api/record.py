@@ -1,9 +1,10 @@
 """Records what the libraries offer today."""
 
 import re
+from collections.abc import Iterable
 
 from .claims import Guess, list_claims
-from .compiler import Failure
+from .compiler import Build, Crate, Failure
 from .names import Names
 from .snapshot import RULE, Snapshot
 from .surface import Surface
@@ -11,13 +12,13 @@ from .surface import Surface
 NUMBER = r"\d+"
 
 
-def record_snapshot(build):
+def record_snapshot(build: Build) -> Snapshot:
     surface = Surface(build.document_libraries())
     names = Names(build, surface)
     claims = list_claims(surface, names)
     dependencies = list(names.used.values())
 
-    def find_errors(claims, libraries):
+    def find_errors(claims: list[tuple[str, str, str]], libraries: Iterable[Crate]) -> dict[str, str]:
         return build.find_errors(
             [claim for _, _, claim in claims if not claim.startswith(RULE)], [*libraries, *dependencies]
         )

@@ -3,9 +3,10 @@
 import os
 import re
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path
 
-from .check import find_additions, find_breaks, find_rigid_types
+from .check import Break, find_additions, find_breaks, find_rigid_types
 from .compiler import Failure, build_libraries
 from .record import record_snapshot
 from .snapshot import Snapshot
@@ -50,7 +51,9 @@ BREAKS = {
     "lost_derive": "«#[derive(Clone)]¦» pub struct S<T>(T);",
     "lost_conversion": "pub struct S(u8); «impl From<S> for u8 { fn from(s: S) -> u8 { s.0 } }¦»",
     "lost_impl_for_foreign_type": "pub trait T {} «impl T for u8 {}¦»",
-    "changed_associated_type": "pub struct S(u8); impl std::ops::Not for S { type Output = «u8¦u16»; fn not(self) -> Self::Output { 0 } }",
+    "changed_associated_type": (
+        "pub struct S(u8); impl std::ops::Not for S { type Output = «u8¦u16»; fn not(self) -> Self::Output { 0 } }"
+    ),
     "new_required_method": "pub trait T { «¦fn f(&self);» }",
     "lost_provided_body": "pub trait T { fn f(&self) «{}¦;» }",
     "new_supertrait": "pub trait T «¦: Send» {}",
@@ -87,7 +90,7 @@ FILES = {
 }
 
 
-def run():
+def run() -> None:
     with tempfile.TemporaryDirectory() as folder:
         workspace = Path(folder)
         file = workspace / "0.1.0.witness"
@@ -112,13 +115,14 @@ def run():
             Snapshot.read(file)
         except Failure:
             print(
-                f"Found all {len(BREAKS) + 1} breaks and {len(RIGID)} rigid types, and passed {len(HARMLESS)} harmless changes."
+                f"Found all {len(BREAKS) + 1} breaks and {len(RIGID)} rigid types, "
+                f"and passed {len(HARMLESS)} harmless changes."
             )
         else:
             raise Failure("An edited snapshot was accepted.")
 
 
-def write_workspace(workspace, side):
+def write_workspace(workspace: Path, side: str) -> None:
     for name, text in FILES.items():
         file = workspace / name
         file.parent.mkdir(parents=True, exist_ok=True)
@@ -127,11 +131,11 @@ def write_workspace(workspace, side):
         os.utime(file, (1, 1))
 
 
-def name_case(path):
+def name_case(path: str) -> str:
     return path.partition("::")[2].partition("::")[0]
 
 
-def expect(what, found, expected):
+def expect(what: str, found: Iterable[str | Break], expected: Iterable[str]) -> None:
     found, expected = set(found), set(expected)
     if found != expected:
         raise Failure(

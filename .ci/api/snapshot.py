@@ -8,7 +8,9 @@ neblo_behaviour::Handle              a public item
 """
 
 import hashlib
+from collections.abc import Callable
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from .compiler import Failure
 
@@ -19,23 +21,23 @@ RULE = "rule "
 @dataclass
 class Snapshot:
     # Pairs of a package and its compatible versions.
-    dependencies: list = field(default_factory=list)
+    dependencies: list[tuple[str, str]] = field(default_factory=list)
     # For each library and its sets of features: the claims about each item.
-    sections: dict = field(default_factory=dict)
+    sections: dict[tuple[str, tuple[tuple[str, ...], ...]], dict[str, list[str]]] = field(default_factory=dict)
 
-    def count_claims(self):
+    def count_claims(self) -> int:
         return sum(len(claims) for items in self.sections.values() for claims in items.values())
 
-    def list_items(self):
+    def list_items(self) -> list[str]:
         return [item for items in self.sections.values() for item in items]
 
-    def keep_claims(self, keeps):
+    def keep_claims(self, keeps: Callable[[str, str], bool]) -> None:
         for section, items in self.sections.items():
             kept = {item: [claim for claim in claims if keeps(item, claim)] for item, claims in items.items()}
             self.sections[section] = {item: claims for item, claims in kept.items() if claims}
         self.sections = {section: items for section, items in self.sections.items() if items}
 
-    def write(self, file):
+    def write(self, file: Path) -> None:
         lines = [f"uses {package} {versions}" for package, versions in self.dependencies]
         for (package, feature_sets), items in self.sections.items():
             lines += ["", f"[{package}] {' | '.join(map(' '.join, feature_sets))}".strip()]
@@ -45,7 +47,7 @@ class Snapshot:
         file.write_text(f"{HEADER}{hash_text(body)}\n{body}", "utf-8")
 
     @classmethod
-    def read(cls, file):
+    def read(cls, file: Path) -> "Snapshot":
         header, _, body = file.read_text("utf-8").partition("\n")
         if header != HEADER + hash_text(body):
             raise Failure(f"{file} was edited. Restore it: programs for that release have not changed.")
@@ -63,5 +65,5 @@ class Snapshot:
         return snapshot
 
 
-def hash_text(text):
+def hash_text(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()

@@ -3,6 +3,9 @@
 import json
 import re
 from dataclasses import dataclass
+from typing import Any
+
+from .compiler import Json
 
 
 @dataclass(frozen=True)
@@ -13,7 +16,7 @@ class Item:
     package: str
     id: int
 
-    def get(self, other_id):
+    def get(self, other_id: int) -> "Item":
         """Returns an item that this one refers to. For another library's item, that is its definition there."""
         other = Item(self.surface, self.package, other_id)
         if not other.is_defined and other.summary:
@@ -21,40 +24,41 @@ class Item:
         return other
 
     @property
-    def document(self):
+    def document(self) -> Json:
         return self.surface.documents[self.package]
 
     @property
-    def json(self):
+    def json(self) -> Json:
         return self.document["index"][str(self.id)]
 
     @property
-    def summary(self):
+    def summary(self) -> Json | None:
         return self.document["paths"].get(str(self.id))
 
     @property
-    def is_defined(self):
+    def is_defined(self) -> bool:
         """Whether this library defines it."""
         return str(self.id) in self.document["index"] and self.json["crate_id"] == 0
 
     @property
-    def name(self):
+    def name(self) -> str:
         return self.json["name"]
 
     @property
-    def kind(self):
+    def kind(self) -> str:
         return next(iter(self.json["inner"])) if self.is_defined else "foreign"
 
     @property
-    def inner(self):
+    def inner(self) -> Any:
+        """What is special to its kind: an object, but for a macro its text."""
         return self.json["inner"][self.kind]
 
     @property
-    def is_non_exhaustive(self):
+    def is_non_exhaustive(self) -> bool:
         return "non_exhaustive" in json.dumps(self.json["attrs"])
 
     @property
-    def form(self):
+    def form(self) -> tuple[str, list["Item | None"]]:
         """For a struct or a variant: `unit`, `tuple` or `named`, and its fields. A private field is `None`."""
         kind = self.inner["kind"]
         if isinstance(kind, str):
@@ -65,14 +69,14 @@ class Item:
         return "named", [*map(self.get, named["fields"]), *[None] * named["has_stripped_fields"]]
 
     @property
-    def is_rigid(self):
+    def is_rigid(self) -> bool:
         """Whether programs can name all its fields or variants, so that it can never get another."""
         if self.kind == "enum":
             return not self.is_non_exhaustive
         return self.kind in ("struct", "variant") and not self.is_non_exhaustive and None not in self.form[1]
 
     @property
-    def rules(self):
+    def rules(self) -> list[str]:
         """The patterns that a macro accepts."""
         return [
             " ".join(rule.split())
@@ -83,7 +87,7 @@ class Item:
 class Surface:
     """All that programs can name in some libraries."""
 
-    def __init__(self, documents):
+    def __init__(self, documents: dict[str, Json]) -> None:
         self.documents = documents
         self.definitions = {
             (summary["kind"], *summary["path"]): Item(self, package, int(item_id))
@@ -107,11 +111,11 @@ class Surface:
                 )
             )
 
-    def name(self, item):
+    def name(self, item: Item) -> str:
         """Returns the shortest path of an item in its own library, if possible on the way to its definition."""
         return self.paths[item][0][1]
 
-    def list_foreign_items(self):
+    def list_foreign_items(self) -> list[Item]:
         """Returns the types and traits of other crates that the libraries mention."""
         items = set()
         for package, document in self.documents.items():
@@ -121,13 +125,13 @@ class Surface:
             items |= {root.get(int(number)) for number in re.findall(r'"id": (\d+)', text)}
         return [item for item in items if not item.is_defined]
 
-    def visit(self, package, item, path, parents):
+    def visit(self, package: str, item: Item, path: str, parents: list[Item]) -> None:
         self.paths.setdefault(item, []).append((package, path))
         if item.kind == "module" and item not in parents:
             for name, child in self.list_children(item, []):
                 self.visit(package, child, f"{path}::{escape(name)}", [*parents, item])
 
-    def list_children(self, parent, seen):
+    def list_children(self, parent: Item, seen: list[Item]) -> list[tuple[str, Item]]:
         if parent.kind == "enum":
             return [(variant.name, variant) for variant in map(parent.get, parent.inner["variants"])]
         own, globbed = [], []
@@ -172,9 +176,9 @@ KEYWORDS = {
 }
 
 
-def is_value(item):
+def is_value(item: Item) -> bool:
     return item.kind in ("function", "constant", "static")
 
 
-def escape(name):
+def escape(name: str) -> str:
     return f"r#{name}" if name in KEYWORDS else name

@@ -1,6 +1,13 @@
 """Writes the types and generics of rustdoc's JSON as Rust."""
 
-from .compiler import Failure
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from .compiler import Failure, Json
+from .surface import Item
+
+if TYPE_CHECKING:
+    from .names import Names
 
 
 class Unnameable(Exception):
@@ -10,7 +17,7 @@ class Unnameable(Exception):
 class Scope:
     """The generics of one claim. It collects parameters and bounds while it writes types."""
 
-    def __init__(self, item, names):
+    def __init__(self, item: Item, names: "Names") -> None:
         self.item, self.names = item, names
         self.lifetimes, self.parameters, self.predicates = [], [], []
         # What stands for `Self`, or for another parameter.
@@ -21,13 +28,13 @@ class Scope:
         self.in_argument = False
         self.has_opaque_type = False
 
-    def declare(self, generics):
+    def declare(self, generics: Json) -> list[str]:
         """Adds parameters with their bounds. Returns them as arguments."""
         names = self.add_parameters(generics)
         self.require(generics)
         return names
 
-    def add_parameters(self, generics):
+    def add_parameters(self, generics: Json) -> list[str]:
         names = []
         for parameter in generics["params"]:
             name, [(kind, details)] = parameter["name"], parameter["kind"].items()
@@ -40,7 +47,7 @@ class Scope:
                 declared.append(declaration)
         return names
 
-    def require(self, generics):
+    def require(self, generics: Json) -> None:
         """Adds the bounds of some generics."""
         for parameter in generics["params"]:
             name, [(kind, details)] = parameter["name"], parameter["kind"].items()
@@ -58,31 +65,31 @@ class Scope:
             else:
                 self.predicates.append(f"{self.write_type(details['lhs'])} = {self.write_term(details['rhs'])}")
 
-    def add_predicate(self, subject, bounds):
+    def add_predicate(self, subject: str, bounds: str) -> None:
         # Rustc refuses a second `?Sized`.
         if any(text.startswith(f"{subject}: ") and "?Sized" in text for text in self.predicates):
             bounds = " + ".join(bound for bound in bounds.split(" + ") if bound != "?Sized")
         if bounds and f"{subject}: {bounds}" not in self.predicates:
             self.predicates.append(f"{subject}: {bounds}")
 
-    def add_lifetime(self):
+    def add_lifetime(self) -> str:
         self.lifetimes.append(f"'_{len(self.lifetimes)}")
         return self.lifetimes[-1]
 
-    def write_generics(self):
+    def write_generics(self) -> str:
         return write_list(self.lifetimes + self.parameters)
 
-    def write_where(self):
+    def write_where(self) -> str:
         return f" where {', '.join(self.predicates)}" if self.predicates else ""
 
-    def write_function(self, name, inputs, output, body, qualifier=""):
+    def write_function(self, name: str, inputs: str, output: str | None, body: str, qualifier: str = "") -> str:
         output = f" -> {output}" if output else ""
         return f"{qualifier}fn {name}{self.write_generics()}({inputs}){output}{self.write_where()} {{ {body} }}"
 
-    def write_lifetime(self, lifetime):
+    def write_lifetime(self, lifetime: str | None) -> str:
         return self.elide() if lifetime in (None, "'_") else self.substitutes.get(lifetime, lifetime)
 
-    def write_type(self, json):
+    def write_type(self, json: Json) -> str:
         [(kind, inner)] = json.items()
         if kind == "resolved_path":
             return self.write_path(inner)
@@ -124,16 +131,16 @@ class Scope:
             return f"{owner}::{inner['name']}{self.write_arguments(inner['args'])}"
         raise Failure(f"Unknown kind of type: {kind}")
 
-    def write_pointee(self, json):
+    def write_pointee(self, json: Json) -> str:
         text = self.write_type(json)
         return f"({text})" if text.startswith(("dyn ", "impl ")) and " + " in text else text
 
-    def write_path(self, path, constraints=()):
+    def write_path(self, path: Json, constraints: Iterable[str] = ()) -> str:
         return self.names.name(self.item.get(path["id"]), path["path"]) + self.write_arguments(
             path["args"], constraints
         )
 
-    def write_arguments(self, arguments, constraints=()):
+    def write_arguments(self, arguments: Json | None, constraints: Iterable[str] = ()) -> str:
         if arguments and "parenthesized" in arguments:
             return self.write_signature(**arguments["parenthesized"])
         angled = arguments["angle_bracketed"] if arguments else {"args": [], "constraints": []}
@@ -144,7 +151,7 @@ class Scope:
             texts.append(constraint["name"] + value)
         return write_list([*texts, *constraints])
 
-    def write_term(self, term):
+    def write_term(self, term: Json) -> str:
         [(kind, inner)] = term.items()
         if kind == "lifetime":
             return self.write_lifetime(inner)
@@ -157,14 +164,14 @@ class Scope:
             return text
         return self.substitutes.get(text) or self.names.add_placeholder()
 
-    def write_signature(self, inputs, output):
+    def write_signature(self, inputs: list[Json], output: Json | None) -> str:
         """Writes the signature of a closure or function pointer, whose elided lifetimes are its own."""
         outer, self.elide = self.elide, lambda: "'_"
         text = f"({', '.join(map(self.write_type, inputs))})" + (f" -> {self.write_pointee(output)}" if output else "")
         self.elide = outer
         return text
 
-    def write_bounds(self, bounds):
+    def write_bounds(self, bounds: list[Json]) -> str:
         texts = []
         for bound in bounds:
             [(kind, inner)] = bound.items()
@@ -180,14 +187,14 @@ class Scope:
         return " + ".join(texts)
 
 
-def write_list(texts):
+def write_list(texts: list[str]) -> str:
     return f"<{', '.join(texts)}>" if texts else ""
 
 
-def write_tuple(texts):
+def write_tuple(texts: Iterable[str]) -> str:
     texts = list(texts)
     return f"({', '.join(texts)}{',' * (len(texts) == 1)})"
 
 
-def write_binder(parameters):
+def write_binder(parameters: list[Json]) -> str:
     return f"for{write_list([parameter['name'] for parameter in parameters])} " if parameters else ""

@@ -16,7 +16,7 @@ for nth, colour in enumerate([(200, 40, 40), (30, 160, 60), (40, 60, 200), (20, 
     upright.paste(colour, (96 * (nth % 2), 64 * (nth // 2), 96 * (nth % 2 + 1), 64 * (nth // 2 + 1)))
 
 
-def write(name, picture, orientation=1, **options):
+def write(name: str, picture: Image.Image, orientation: int = 1, **options: int) -> None:
     exif = Image.Exif()
     exif[0x112] = orientation
     exif.get_ifd(0x8769)[0x9003] = "2020:02:03 04:05:06"
@@ -38,19 +38,26 @@ write("limited.heic", upright, color_primaries=1, transfer_characteristics=13, m
 (HERE / "limited.heic").write_bytes((HERE / "limited.heic").read_bytes().replace(b"colrnclx", b"freenclx"))
 
 
-def to_nits(value):
+def to_nits(value: int) -> float:
     return 203 * ((value / 255 + 0.055) / 1.055) ** 2.4
 
 
-def encode_pq(value):
+def encode_pq(value: int) -> int:
     power = (to_nits(value) / 10_000) ** 0.1593017578125
     return round(255 * ((0.8359375 + 18.8515625 * power) / (1 + 18.6875 * power)) ** 78.84375)
 
 
-def encode_hlg(value):
+def encode_hlg(value: int) -> int:
     light = 12 * (to_nits(value) / 1000) ** (1 / 1.2)
     return round(255 * (math.sqrt(light) / 2 if light <= 1 else 0.17883277 * math.log(light - 0.28466892) + 0.55991073))
 
 
 for name, curve, encode in [("pq.heic", 16, encode_pq), ("hlg.heic", 18, encode_hlg)]:
-    write(name, upright.point(encode), color_primaries=1, transfer_characteristics=curve, matrix_coefficients=6, full_range_flag=1)
+    write(
+        name,
+        upright.point(encode),
+        color_primaries=1,
+        transfer_characteristics=curve,
+        matrix_coefficients=6,
+        full_range_flag=1,
+    )

@@ -2,8 +2,17 @@
 
 It needs exiftool and: pip install av pillow pillow-heif python-docx openpyxl odfpy pikepdf
 """
-import os, subprocess, zipfile
-import av, docx, openpyxl, pikepdf, pillow_heif
+
+import os
+import subprocess
+import zipfile
+from pathlib import Path
+
+import av
+import docx
+import openpyxl
+import pikepdf
+import pillow_heif
 from odf import dc, meta, office, opendocument, text
 from PIL import Image
 
@@ -13,10 +22,12 @@ picture = Image.linear_gradient("L").resize((32, 16)).convert("RGB")
 PLACE = ["-GPSLatitude=12.345", "-GPSLatitudeRef=N", "-GPSLongitude=34.567", "-GPSLongitudeRef=W", "-Orientation#=6"]
 XMP = ["-XMP:GPSLatitude=12.345", "-XMP:Creator=Test Writer"]
 
-def write_photo(name, *tags, **options):
+
+def write_photo(name: str, *tags: str, **options: bool) -> None:
     picture.save(name, **options)
     if tags:
         subprocess.run(["exiftool", "-q", "-overwrite_original", *tags, name], check=True)
+
 
 for ending in ("jpg", "png", "webp", "heic", "tif"):
     write_photo(f"place.{ending}", *PLACE, "-Artist=Test Writer")
@@ -56,8 +67,10 @@ picture.save("plain.pdf")
 with pikepdf.open("plain.pdf") as pdf:
     with pdf.open_metadata() as xmp:
         xmp["dc:creator"] = ["Test Writer"]
-    next(iter(pdf.pages[0].images.values())).write(open("place.jpg", "rb").read(), filter=pikepdf.Name.DCTDecode)
-    pdf.pages[0].Annots = [pikepdf.Dictionary(Subtype=pikepdf.Name.Text, Rect=[0, 0, 9, 9], T="Test Reader", Contents="Which one?")]
+    next(iter(pdf.pages[0].images.values())).write(Path("place.jpg").read_bytes(), filter=pikepdf.Name.DCTDecode)
+    pdf.pages[0].Annots = [
+        pikepdf.Dictionary(Subtype=pikepdf.Name.Text, Rect=[0, 0, 9, 9], T="Test Reader", Contents="Which one?")
+    ]
     pdf.save("packed.pdf", object_stream_mode=pikepdf.ObjectStreamMode.generate)
     pdf.save("locked.pdf", encryption=pikepdf.Encryption(user="secret", owner="secret"))
 picture.save("revised.pdf", author="Test Editor")
@@ -66,8 +79,9 @@ subprocess.run(["exiftool", "-q", "-overwrite_original", "-Author=Test Writer", 
 with zipfile.ZipFile("plain.zip", "w") as archive:
     archive.writestr("books.xml", "<author>Test Writer</author>")
 
+
 # Films and sound, and the other kinds of pictures.
-def write_film(name, video=None, sound=None, **tags):
+def write_film(name: str, video: str | None = None, sound: str | None = None, **tags: str) -> None:
     with av.open(name, "w", options={"fflags": "+bitexact"}) as film:
         film.metadata.update(artist="Test Writer", creation_time="2020-02-03T04:05:06Z", **tags)
         frames = video and film.add_stream(video, 5, width=32, height=16)
@@ -81,14 +95,32 @@ def write_film(name, video=None, sound=None, **tags):
             tone.sample_rate, tone.pts = 8000, 0
             film.mux(tones.encode(tone) + tones.encode(None))
 
+
 write_film("place.mp4", "mpeg4", "aac", location="+12.3450-034.5670/")
 write_film("place.mov", "mpeg4", "pcm_s16le")
-subprocess.run(["exiftool", "-q", "-overwrite_original", "-Keys:GPSCoordinates=12.345, -34.567", "-Keys:Model=Test Phone", "place.mov"], check=True)
+subprocess.run(
+    [
+        "exiftool",
+        "-q",
+        "-overwrite_original",
+        "-Keys:GPSCoordinates=12.345, -34.567",
+        "-Keys:Model=Test Phone",
+        "place.mov",
+    ],
+    check=True,
+)
 for ending, codec in {"mp3": "mp3", "flac": "flac", "opus": "libopus", "wav": "pcm_s16le"}.items():
     write_film(f"voice.{ending}", sound=codec)
 write_photo("xmp.gif", *XMP, "-Comment=Test Comment")
 write_photo("plain.gif")
 write_photo("iptc.jpg", "-IPTC:By-line=Test Writer", "-IPTC:City=Test Town")
-write_photo("wide.jpg", *PLACE, "-InteropIndex=R03", "-ColorSpace#=65535", "-SerialNumber=Test 1234", "-DateTimeOriginal=2020:02:03 04:05:06")
+write_photo(
+    "wide.jpg",
+    *PLACE,
+    "-InteropIndex=R03",
+    "-ColorSpace#=65535",
+    "-SerialNumber=Test 1234",
+    "-DateTimeOriginal=2020:02:03 04:05:06",
+)
 write_photo("raw.tif", *PLACE, "-DNGVersion=1.4.0.0")
 os.replace("raw.tif", "place.dng")
