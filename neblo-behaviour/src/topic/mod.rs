@@ -183,7 +183,7 @@ impl Topic {
     }
 
     async fn send_withdrawal(&self, token: &WithdrawalToken, is_for_batch: bool) -> Result<u64, Failure> {
-        let (entry, now) = (token.entry(), self.handle.read_network_time());
+        let entry = token.entry();
         if entry.topic() != self.name.as_bytes() {
             return Err(Failure::Invalid("the token is for another topic"));
         }
@@ -191,18 +191,12 @@ impl Topic {
         if is_intact == Some(false) {
             return Err(Failure::Invalid("the token is mistyped, or is for another circle"));
         }
-        if is_intact == Some(true) && Retries::is_needless(entry, now) {
-            return Ok(now);
-        }
         let attempts = async {
             let mut retries = Retries::default();
             loop {
                 let time = self.choose_time(is_for_batch);
                 match self.handle.send_entry(entry.clone(), is_for_batch.then_some(time)).await {
                     Ok(submitted) => return Ok(submitted.batch().unwrap_or(time)),
-                    Err(failure) if !is_for_batch && Retries::is_refused_as_expired(entry, now, &failure) => {
-                        return Ok(now);
-                    }
                     Err(failure) => retries.record(failure)?,
                 }
                 self.handle.clock().sleep(Retries::PAUSE).await;

@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use super::{Failure, POST_LIFETIME_DAYS, TopicEntry, day_at};
+use super::{Failure, TopicEntry, day_at};
 
 /// Default time limit of calls that wait for the network. A subgroup and its paths take seconds, and longer on a busy machine.
 pub const DEFAULT_DEADLINE: Duration = Duration::from_secs(60);
 /// Attempts after a refusal that may not last: a new leader has yet to hear of its holders, or a batch has just passed.
 const MAX_REFUSED_ATTEMPTS: u32 = 6;
-/// Days after its own on which a post can still be there, if its author has tried it again a week later.
-const LONGEST_STAY_DAYS: u32 = POST_LIFETIME_DAYS + 8;
 
 /// The failed attempts of one call that posts or withdraws. All times are seconds since 1970.
 #[derive(Debug, Default)]
@@ -50,16 +48,5 @@ impl Retries {
             Failure::ClocksDiffer if self.refused > MAX_REFUSED_ATTEMPTS / 2 && post.day() != day_at(due) => false,
             _ => was_unclear,
         }
-    }
-
-    /// Returns whether a withdrawal with a right checksum needs no attempt, because its post has expired.
-    pub fn is_needless(withdrawal: &TopicEntry, now: u64) -> bool {
-        !withdrawal.may_be_held() && withdrawal.day().saturating_add(LONGEST_STAY_DAYS) < day_at(now)
-    }
-
-    /// Returns whether a failed withdrawal at once has succeeded anyway. A leader of release 0.2.3 refuses to withdraw what has expired.
-    pub fn is_refused_as_expired(withdrawal: &TopicEntry, now: u64, failure: &Failure) -> bool {
-        let has_expired = withdrawal.day().saturating_add(POST_LIFETIME_DAYS) < day_at(now);
-        *failure == Failure::ClocksDiffer && has_expired && !withdrawal.may_be_held()
     }
 }

@@ -240,10 +240,15 @@ impl<P: Peer> Topics<P> {
         self.schedule_tick(ctx);
     }
 
-    /// Deletes old posts, if another member agrees on the date. This node's clock may be wrong, and its copy may be the last.
+    /// Returns the first day whose posts are still there, by a date that another member has reached too. This node's clock may be wrong.
+    fn find_agreed_oldest_day(&self, ctx: &TopicCtx<'_, P>) -> Option<u32> {
+        let latest = self.list_partner_clocks(ctx.now).max()?;
+        Some(find_oldest_day(latest.min(ctx.unix)))
+    }
+
+    /// Deletes old posts, if another member agrees on the date. This node's copy may be the last.
     fn expire(&mut self, ctx: &mut TopicCtx<'_, P>) {
-        let Some(latest) = self.list_partner_clocks(ctx.now).max() else { return };
-        let oldest_day = find_oldest_day(latest.min(ctx.unix));
+        let Some(oldest_day) = self.find_agreed_oldest_day(ctx) else { return };
         self.expire_outbox(ctx, oldest_day);
         let expired = self.log.expire(oldest_day);
         if !expired.is_empty() {

@@ -8,7 +8,6 @@ use super::{Call, Step, compute_tag};
 use crate::codec::List;
 use crate::context::{Peer, Time};
 use crate::interface::{Entry, Failure};
-use crate::topics::log::find_oldest_day;
 use crate::topics::message::{Id, Outgoing};
 use crate::topics::room::{DAY_ROOM, HOLDER_ROOM, OWN_RESERVE, measure};
 use crate::topics::{TopicCtx, Topics};
@@ -98,8 +97,9 @@ impl<P: Peer> Topics<P> {
         (id, entry): (Id, &Entry),
         batch: u64,
     ) -> Result<Option<P>, Failure> {
+        let oldest_day = self.find_agreed_oldest_day(ctx).unwrap_or(0);
         let mut outgoing = match self.author.outbox.get(&id) {
-            _ if self.log.is_settled(&id, entry, find_oldest_day(ctx.unix)) => return Ok(None),
+            _ if self.log.is_settled(&id, entry, oldest_day) => return Ok(None),
             Some(record) if record.entry().is_withdrawal() && !entry.is_withdrawal() => return Ok(None),
             Some(Record::Outgoing(outgoing)) if outgoing.entry == *entry => outgoing.clone(),
             _ if !self.author.outbox.fits(entry) => return Err(Failure::NoRoom),

@@ -47,9 +47,11 @@ impl<P: Peer> Topics<P> {
     ) -> Result<Step<P>, Failure> {
         let recall = match self.author.outbox.get(&call.id) {
             Some(Record::Recall(recall)) if !self.is_recall_too_late(&call.id, recall) => recall.clone(),
+            None if !self.log.covers(&call.id, false) && self.is_gone(call, find_oldest_day(ctx.unix)) => {
+                return self.confirm_expiry(ctx, call);
+            }
             _ if self.has_appeared(call) => return self.plan_posting(ctx, call, call.entry.clone(), call.batch),
             None if self.find_caught_up_since().is_none() => return Ok(Step::Wait),
-            None if self.is_gone(call, find_oldest_day(ctx.unix)) => return Ok(Step::Finish),
             None if call.names_no_holder() => return Err(Failure::UnknownPost),
             None if !self.author.outbox.fits(&call.entry) => return Err(Failure::NoRoom),
             _ => self.start_recall(ctx, call),
@@ -73,7 +75,7 @@ impl<P: Peer> Topics<P> {
         let knows_holders = match &call.custody {
             Some(custody) => is_post_known && ctx.unix < custody.batch,
             // An author of release 0.2.3 repeats nothing.
-            None => is_post_known || call.entry.day() < find_oldest_day(ctx.unix),
+            None => is_post_known || Some(call.entry.day()) < self.find_agreed_oldest_day(ctx),
         };
         let is_sure = recall.untold.is_empty() && (recall.is_complete || knows_holders);
         let entry = if needs_withdrawal { call.entry.clone() } else { create_tombstone(secret, recall.day) };
@@ -85,7 +87,10 @@ impl<P: Peer> Topics<P> {
                     self.change_outbox(ctx, call.id, |record| *record = None);
                 }
                 let is_before_batch = call.custody.as_ref().is_some_and(|custody| ctx.unix < custody.batch);
-                Err(if is_before_batch && recall.untold.is_empty() {
+                // It has told all holders that are here, except one that is its first relay.
+                Err(if !self.list_untold(&recall).is_empty() {
+                    Failure::ServerIsFirstRelay
+                } else if is_before_batch && recall.untold.is_empty() {
                     Failure::UnknownPost
                 } else {
                     Failure::Unconfirmed
@@ -119,6 +124,15 @@ impl<P: Peer> Topics<P> {
         let has_expired = due_day.is_some_and(|day| day.saturating_add(delay) < oldest_day);
         self.log.is_outlived(&call.id, &call.entry, oldest_day)
             || has_expired && self.log.list_posts_with_lock(call.entry.compute_lock()).is_empty()
+    }
+
+    /// Ends a withdrawal whose post has expired by this node's clock, once another member agrees on the date.
+    fn confirm_expiry(&self, ctx: &TopicCtx<'_, P>, call: &Call<P>) -> Result<Step<P>, Failure> {
+        match self.find_caught_up_since().and(self.find_agreed_oldest_day(ctx)) {
+            None => Ok(Step::Wait),
+            Some(oldest_day) if self.is_gone(call, oldest_day) => Ok(Step::Finish),
+            Some(_) => Err(Failure::ClocksDiffer),
+        }
     }
 
     /// Puts a recall into the outbox. It takes the place of the post, which the node then repeats no more.

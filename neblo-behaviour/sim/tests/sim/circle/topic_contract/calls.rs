@@ -7,7 +7,7 @@ use neblo_protocol::interface::{
 };
 
 use super::history::{Call, DAY, Note, Situation};
-use super::world::{MEMBERS, World};
+use super::world::{MEMBERS, World, allows_weak_anonymity};
 
 /// Each token with a checksum is for this circle.
 const CIRCLE: [u8; 32] = [0; 32];
@@ -47,13 +47,12 @@ impl World {
     }
 
     fn submit(&mut self, member: u32, entry: TopicEntry, batch: Option<u64>, max_wait: Duration) -> u64 {
-        // Half of the members accept weak anonymity.
-        let allow_weak = member % 2 == 1;
+        let allow_weak = allows_weak_anonymity(member);
         self.friends.sim.command(member, |token| Command::SubmitEntry { token, entry, batch, allow_weak, max_wait })
     }
 
     fn begin_call(&self, member: u32, is_for_batch: bool, victim: Victim) -> OpenCall {
-        let situation = self.describe_situation();
+        let situation = self.describe_situation(member);
         OpenCall { member, is_for_batch, victim, began: self.now(), situation, retries: Retries::default() }
     }
 
@@ -151,17 +150,10 @@ impl World {
     }
 
     fn keep_withdrawing(&mut self, call: &mut OpenCall, token: &TopicEntry) -> Result<(u64, bool), Failure> {
-        let now = self.read_clock(call.member);
-        if token.verify_checksum(&CIRCLE) == Some(true) && Retries::is_needless(token, now) {
-            return Ok((now, true));
-        }
         loop {
             let due = self.choose_time(call.member, call.is_for_batch);
             match self.attempt(call, token.clone(), due) {
                 Ok(submitted) => return Ok((submitted.batch().unwrap_or(due), submitted.has_second_copy())),
-                Err(failure) if !call.is_for_batch && Retries::is_refused_as_expired(token, now, &failure) => {
-                    return Ok((now, true));
-                }
                 Err(failure) => self.pause_after(call, failure)?,
             }
         }

@@ -97,6 +97,16 @@ impl Case<'_> {
             && !has_accident
     }
 
+    /// Returns whether a call was refused for the one reason that the contract allows in calm times.
+    fn is_refused_rightly(call: &Call) -> bool {
+        let situation = call.situation;
+        // The leader is no first relay.
+        let first_relays = situation.online.saturating_sub(2);
+        call.result == Err(Failure::ServerIsFirstRelay)
+            && !situation.allows_weak
+            && 2 * situation.other_holders > first_relays
+    }
+
     fn check_calls(&self, tally: &mut Tally<Rule>) {
         for call in &self.note.calls {
             tally.check_unless(!self.is_calm(call), Rule::PostingSucceedsInCalmTimes, call.result.is_ok(), call);
@@ -108,7 +118,7 @@ impl Case<'_> {
             let is_author = self.note.calls.first().is_some_and(|first| first.member == call.member);
             let is_overdue = self.find_promise(&self.note.calls).is_none_or(|(_, due)| due <= call.ended);
             let reaches_post = knows_post || call.situation.has_all_holders && (is_author || !is_overdue);
-            let is_excused = !self.is_calm(call) || !reaches_post;
+            let is_excused = !self.is_calm(call) || !reaches_post || Self::is_refused_rightly(call);
             tally.check_unless(is_excused, Rule::WithdrawingSucceedsInCalmTimes, call.result.is_ok(), (call, self));
         }
         for call in self.note.calls.iter().chain(&self.note.withdrawals) {

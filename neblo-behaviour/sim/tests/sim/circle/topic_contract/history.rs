@@ -13,6 +13,10 @@ pub(super) type Id = [u8; 16];
 pub(super) struct Situation {
     pub(super) online: usize,
     pub(super) has_holder: bool,
+    /// Holders that are online, besides the caller.
+    pub(super) other_holders: usize,
+    /// Whether the caller accepts weak anonymity.
+    pub(super) allows_weak: bool,
     /// Whether all are online that have ever held posts.
     pub(super) has_all_holders: bool,
     pub(super) is_split: bool,

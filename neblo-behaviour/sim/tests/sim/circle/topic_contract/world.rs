@@ -16,6 +16,11 @@ use super::history::{History, Id, Meeting, Sighting, Situation};
 /// The last member runs a chatty program, and no quiet one.
 pub(super) const MEMBERS: u32 = 8;
 
+/// Half of the members accept weak anonymity.
+pub(super) fn allows_weak_anonymity(member: u32) -> bool {
+    member % 2 == 1
+}
+
 #[derive(Default)]
 struct Computer {
     disk: BTreeMap<String, Vec<u8>>,
@@ -103,12 +108,14 @@ impl World {
         self.friends.sim.living().contains(&member)
     }
 
-    pub(super) fn describe_situation(&self) -> Situation {
+    pub(super) fn describe_situation(&self, caller: u32) -> Situation {
         let online = self.friends.sim.living();
         let partition = &self.friends.sim.conditions().partition;
         Situation {
             online: online.len(),
             has_holder: self.holders.iter().any(|holder| online.contains(holder)),
+            other_holders: self.holders.iter().filter(|holder| online.contains(holder) && **holder != caller).count(),
+            allows_weak: allows_weak_anonymity(caller),
             has_all_holders: !self.has_lost_holder && self.holders.iter().all(|holder| online.contains(holder)),
             is_split: !partition.is_empty(),
             has_wrong_clock: online.iter().any(|member| self.read_clock(*member) != self.now()),
