@@ -49,6 +49,11 @@ pub trait TimeSource: fmt::Debug + Send + Sync + 'static {
     fn is_system(&self) -> bool {
         false
     }
+
+    /// Returns whether it wakes the tasks of all timers as soon as the machine has slept. An idle node then looks for a sleep less often.
+    fn reports_sleep(&self) -> bool {
+        false
+    }
 }
 
 /// A timer of a [`TimeSource`].
@@ -80,6 +85,10 @@ impl Clock {
     /// Returns whether it tells the system's time. The timers inside libp2p follow only that.
     pub fn is_system(&self) -> bool {
         self.0.as_ref().is_none_or(|source| source.is_system())
+    }
+
+    pub(crate) fn reports_sleep(&self) -> bool {
+        self.0.as_ref().is_some_and(|source| source.reports_sleep())
     }
 
     /// Returns the monotonic time.

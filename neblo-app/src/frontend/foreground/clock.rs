@@ -32,6 +32,10 @@ impl TimeSource for KernelClock {
     fn is_system(&self) -> bool {
         true
     }
+
+    fn reports_sleep(&self) -> bool {
+        true
+    }
 }
 
 #[derive(Debug)]

@@ -102,6 +102,9 @@ pub(super) async fn run_swarm(
                 Some(event) => {
                     let concerns_reach = reach.on_swarm_event(swarm, &event);
                     let has_changed = is_change(&event, concerns_reach);
+                    if has_changed && is_idle {
+                        tracing::debug!(target: "neblo", ?event, "the node's rest ends");
+                    }
                     record_event(&shared, event);
                     if !concerns_reach && !has_changed {
                         continue;

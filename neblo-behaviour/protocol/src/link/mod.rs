@@ -103,6 +103,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 ///
 /// Tuned by hand: `ANSWER_WITHIN` and three time-outs, with an eighth more because timers vary.
 const SUSPECTED_FOR: Duration = Duration::from_secs(4);
+/// Least time by which a timer moves to save a wakeup. A busy link would otherwise move it with each frame.
+const MIN_POSTPONEMENT: Duration = Duration::from_secs(1);
 /// Number of unanswered probes or failed dials after which a peer is dead (design D2).
 const MAX_STRIKES: u8 = 3;
 /// Largest nonce of a probe. Tuned by hand: it takes three bytes on the wire, and only has to tell a link's probes apart.
@@ -255,6 +257,16 @@ impl<P: Peer> Links<P> {
             link.time_out(ctx.now)
         });
         self.set_timer(ctx, timer.peer, after);
+    }
+
+    /// Returns whether a timer that expires at `due` will do nothing but wait much longer. It may then as well expire now.
+    #[doc(hidden)]
+    pub fn is_timer_needless(&self, timer: LinkTimer<P>, due: Time) -> bool {
+        let Some(link) = self.links.get(&timer.peer).filter(|link| link.generation == timer.generation) else {
+            return true;
+        };
+        let is_answered = link.probe.is_none_or(|probe| link.last_traffic > probe.sent);
+        is_answered && link.idle_time_left(due, self.probe_after).is_some_and(|left| left >= MIN_POSTPONEMENT)
     }
 
     /// Starts the time-out of a probe again, because it has waited for the connection.

@@ -16,7 +16,7 @@ use libp2p_swarm::{
 
 use super::Behaviour;
 use super::connections::CHECK_EVERY;
-use super::sleep_detector::LOOK_EVERY;
+use super::sleep_detector::choose_check_interval;
 use crate::protocol::Timer;
 use crate::protocol::context::{Contact, Time};
 use crate::protocol::interface::Command;
@@ -127,14 +127,19 @@ impl NetworkBehaviour for Behaviour {
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }
+            if let Some(timer) = self.pop_needless_timer() {
+                self.inputs.push_back(Input::Expired(timer));
+                continue;
+            }
+            let look_every = choose_check_interval(&self.shared.clock);
             let has_deadlines = !self.with_deadlines.is_empty() || self.streams.has_undecided();
             let is_connected = !self.peers.is_empty();
             self.sleep.set_watching(is_connected);
             if !has_deadlines {
                 // This poll has looked at the clocks, and saves a wakeup.
-                self.timers.skip_check_within(LOOK_EVERY - CHECK_EVERY);
+                self.timers.skip_check_within(look_every - CHECK_EVERY);
             }
-            let every = has_deadlines.then_some(CHECK_EVERY).or(is_connected.then_some(LOOK_EVERY));
+            let every = has_deadlines.then_some(CHECK_EVERY).or(is_connected.then_some(look_every));
             if self.timers.poll(cx, every).is_pending() {
                 return Poll::Pending;
             }
@@ -202,6 +207,12 @@ impl Behaviour {
             }
             self.inputs.push_back(Input::Expired(timer));
         }
+    }
+
+    /// Takes the next timer if it is not worth a wakeup. The time-out of a probe that has its answer is such a one.
+    fn pop_needless_timer(&mut self) -> Option<Timer<PeerId>> {
+        let links = self.node.links();
+        self.timers.pop_next_if(|timer, due| matches!(timer, Timer::Link(link) if links.is_timer_needless(*link, due)))
     }
 
     /// Carries out a request of the leaders' multicast.

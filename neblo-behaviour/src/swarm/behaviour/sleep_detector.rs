@@ -11,14 +11,19 @@ use crate::swarm::clock::Clock;
 /// Setting the clock forward looks the same, and costs only new connections.
 const ASLEEP: Duration = Duration::from_secs(20);
 /// Interval at which a node with peers looks at the clocks. Tuned by hand: its user notices no such delay after opening a laptop.
-pub(super) const LOOK_EVERY: Duration = Duration::from_secs(2);
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// Returns the interval between checks. If the clock reports a sleep, they only have to come well within [`ASLEEP`].
+pub(super) fn choose_check_interval(clock: &Clock) -> Duration {
+    if clock.reports_sleep() { ASLEEP / 2 } else { LOOK_EVERY }
+}
 
 /// Both clocks at the last check.
 #[derive(Debug)]
 pub(in crate::swarm) struct SleepDetector {
     awake: Instant,
     wall: SystemTime,
-    /// Whether the next check comes within [`LOOK_EVERY`].
+    /// Whether the next check comes within [its interval](choose_check_interval).
     is_watching: bool,
 }
 

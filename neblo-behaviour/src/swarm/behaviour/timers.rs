@@ -95,6 +95,12 @@ impl Timers {
         None
     }
 
+    /// Removes and returns the next timer before its time, if it passes a test.
+    pub(super) fn pop_next_if(&mut self, test: impl FnOnce(&Timer<PeerId>, Time) -> bool) -> Option<Timer<PeerId>> {
+        self.timers.peek().filter(|Reverse(next)| test(&next.timer, next.at))?;
+        self.timers.pop().map(|Reverse(next)| next.timer)
+    }
+
     fn next_deadline(&self) -> Option<Time> {
         self.timers.peek().map(|Reverse(next)| next.at)
     }

@@ -35,7 +35,9 @@ impl End {
                 Some(DatagramEvent::NewConnection(incoming)) => {
                     self.connection = self.endpoint.accept(incoming, now, &mut Vec::new(), None).ok();
                 }
-                Some(DatagramEvent::ConnectionEvent(_, event)) => self.connection.as_mut().unwrap().1.handle_event(event),
+                Some(DatagramEvent::ConnectionEvent(_, event)) => {
+                    self.connection.as_mut().unwrap().1.handle_event(event)
+                }
                 _ => {}
             }
         }
