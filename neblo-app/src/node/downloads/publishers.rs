@@ -80,6 +80,8 @@ pub(super) struct Publishers {
     retry_turn: Option<OwnedSemaphorePermit>,
     /// Whether its last stream has broken, or the last try has opened none.
     has_failed: bool,
+    /// The time that the last stream to a listed row has needed to open.
+    handshake_time: Duration,
     /// Failures since the last stream.
     failures: u32,
     /// Whether the content ever had a publisher.
@@ -134,6 +136,7 @@ impl Publishers {
             turn: None,
             retry_turn: None,
             has_failed: false,
+            handshake_time: Duration::ZERO,
             failures: 0,
             problem: None,
             is_unknown: false,
@@ -256,6 +259,10 @@ impl Sources for Publishers {
         self.open_stream(&early).await
     }
 
+    fn handshake_time(&self) -> Duration {
+        if self.is_listed { self.handshake_time } else { Duration::ZERO }
+    }
+
     fn report_end(&mut self, end: &StreamEnd) {
         if has_moved(end) {
             return;
@@ -337,8 +344,10 @@ impl Publishers {
         if self.finder.has_next() {
             self.progress.send_modify(|progress| progress.record_step("a path to its publisher is being built"));
         }
+        let began = self.downloads.node.clock().now();
         match self.finder.connect(early).await {
             Some((hit, Ok(opened))) => {
+                self.handshake_time = self.downloads.node.clock().elapsed(began);
                 self.is_from_keeper = self.downloads.node.find_present_keeper(&hit).is_some();
                 self.steering.record_listed(&hit);
                 Ok(Some(opened))

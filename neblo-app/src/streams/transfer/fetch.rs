@@ -46,6 +46,11 @@ pub trait Sources: Send {
         async { self.open().await.map(|stream| (stream, false)) }
     }
 
+    /// Returns how long the handshake of the last stream has taken. That stream may then pause for twice as long.
+    fn handshake_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Reports how an incomplete stream ended. [`StreamEnd::is_publishers_fault`] says whether to avoid its publisher from now on.
     #[allow(deprecated)]
     fn report_end(&mut self, end: &StreamEnd) {
@@ -296,6 +301,9 @@ impl<S: Sources> Fetcher<S> {
                 None => match clock.timeout(time_left, self.open_stream(first)).await {
                     Ok(Ok(stream)) => {
                         opened_at = clock.now();
+                        // Replacing a stream on a slow path would waste what is under way, and slow the path further.
+                        let pause = self.sources.handshake_time().saturating_mul(2);
+                        options.idle = options.idle.max(pause.min(self.options.longest_idle));
                         stream
                     }
                     Ok(Err(_)) if !self.sources.has_turn() => continue,

@@ -114,6 +114,7 @@ struct Publishers {
     ends: Vec<String>,
     /// Rate limit of each stream, in bytes a second.
     rate: Option<u64>,
+    handshake_time: Duration,
     /// Bytes that all streams have carried.
     sent: Arc<AtomicU64>,
     clock: Clock,
@@ -139,6 +140,10 @@ impl Sources for Publishers {
             ServeOptions { upload: RateLimiter::with_clock(self.rate, self.clock.clone()), ..ServeOptions::default() };
         self.tasks.push(tasks::spawn(serve(stream, shelf, options)));
         Ok(here.compat())
+    }
+
+    fn handshake_time(&self) -> Duration {
+        self.handshake_time
     }
 
     fn report_end(&mut self, end: &StreamEnd) {

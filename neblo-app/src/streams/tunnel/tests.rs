@@ -21,8 +21,9 @@ use crate::tasks;
 
 const PASSWORD: Password = [7; 16];
 
+/// Fails if the work hangs. The limit says nothing about speed.
 async fn in_time<T>(work: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(30), work).await.expect("in time")
+    tokio::time::timeout(Duration::from_secs(120), work).await.expect("in time")
 }
 
 fn unlimited() -> Rates {

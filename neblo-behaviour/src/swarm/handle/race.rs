@@ -11,8 +11,8 @@ use crate::swarm::clock::Clock;
 /// Time limit of the first race. It grows by half after each failure. Tuned by hand: a stream opens within a second, and a publisher that
 /// has moved is found again only by another lookup.
 const FIRST_TIME_LIMIT: Duration = Duration::from_secs(3);
-/// Longest time limit of a race.
-const LONGEST_TIME_LIMIT: Duration = Duration::from_secs(10);
+/// Longest time limit of a race. On an overloaded path, a handshake can wait over 10 s behind other streams, and so would each further one.
+const LONGEST_TIME_LIMIT: Duration = Duration::from_secs(25);
 /// Time before another publisher is tried beside the first. Tuned by hand: a stream usually opens within half a second.
 const HEAD_START: Duration = Duration::from_secs(1);
 
@@ -41,7 +41,7 @@ impl Race {
     ///
     /// `connect` opens a stream, for example with [`Handle::connect`](super::Handle::connect). The result is the first stream with its
     /// hit, or a failure when no attempt is left. The first race lasts 3 s at most. Each failure gives the next race more time, up to
-    /// 10 s.
+    /// 25 s.
     pub async fn run<T, F>(
         &mut self,
         first: Hit,

@@ -156,6 +156,22 @@ fn a_low_upload_limit_breaks_no_stream() {
 }
 
 #[test]
+fn a_stream_whose_handshake_was_slow_may_pause_for_longer() {
+    neblo_testing::run(async |net| {
+        for (handshake_time, is_replaced) in [(Duration::ZERO, true), (Duration::from_secs(5), false)] {
+            let content = Arc::new(MemoryContent::new(data(60_000)));
+            let target = Target::new(&*content);
+            let publishers = Publishers::new(&net, [Shelf::of([content as Arc<dyn Content>])]);
+            let publishers = Publishers { rate: Some(4_000), handshake_time, ..publishers };
+            let impatient = FetchOptions { idle: Duration::from_millis(10), ..options(&net) };
+            let mut fetcher = Fetcher::new(publishers, impatient);
+            fetch(&mut fetcher, target.part.clone()).await.unwrap();
+            assert_eq!(!fetcher.finish().await.ends.is_empty(), is_replaced);
+        }
+    });
+}
+
+#[test]
 fn a_publisher_stops_sending_when_the_requester_leaves() {
     neblo_testing::run(async |net| {
         let content = Arc::new(MemoryContent::new(data(2 << 20)));
