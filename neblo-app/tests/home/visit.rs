@@ -1,7 +1,7 @@
 //! Tests that a site in `neblo visit` reaches nothing else. The outside is a device that leads nowhere, and nftables counts what is sent to it.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -51,6 +51,12 @@ fn start_site() -> (String, Receiver<String>) {
             std::thread::spawn(move || {
                 let head = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
                 let path = Vec::from_iter(head).first()?.split(' ').nth(1)?.to_owned();
+                if path == "/stay" {
+                    write!(&stream, "HTTP/1.0 200 OK\r\nContent-Type: application/octet-stream\r\n\r\n{:2048}", "")
+                        .ok()?;
+                    let _has_ended = (&stream).read(&mut [0]);
+                    return sender.send("/left".to_owned()).ok();
+                }
                 if path.starts_with("/tried") || path == "/left" || path == START_PAGE {
                     sender.send(path).ok()?;
                 }
@@ -106,6 +112,8 @@ pub(crate) fn a_site_reaches_the_outside_only_without_visit() {
         let (port, reports) = start_site();
         let link = net.nodes[1].run(&["expose", &port]).expect(0).stdout;
         let read_report = || reports.recv_timeout(choose_timeout(WITHIN)).unwrap();
+        // A page can report twice that it has left.
+        let read_first_report = || std::iter::repeat_with(read_report).find(|path| path != "/left").unwrap();
         let close_browser = || {
             let id = fs::read_to_string(browser.with_extension("pid")).unwrap();
             finish(Command::new("kill").arg(id.trim()).output().unwrap()).expect(0);
@@ -121,7 +129,10 @@ pub(crate) fn a_site_reaches_the_outside_only_without_visit() {
             let (mut visit, opened) =
                 Running::start(command.args(["visit", &page, "--browser"]).arg(&browser), &net.nodes[3]);
             assert_eq!(opened["isolated"], namespaces > 0, "{opened}");
-            assert_eq!([read_report(), read_report(), read_report()], [START_PAGE, "/tried?UTC&en-US", "/left"]);
+            println!("{program} with {namespaces} namespaces has started");
+            assert_eq!(read_first_report(), START_PAGE);
+            assert_eq!(read_report(), "/tried?UTC&en-US");
+            assert_eq!(read_report(), "/left");
             assert!(!fs::read_to_string(browser.with_extension("args")).unwrap().contains(".localhost"));
             assert_eq!(fs::read_to_string(home.join("said")).unwrap().contains("only its settings"), namespaces == 0);
             assert_eq!(count_profiles(home), 1);
@@ -140,7 +151,7 @@ pub(crate) fn a_site_reaches_the_outside_only_without_visit() {
                 .args([&format!("http://{}/", connected.at), "--disable-background-networking"])
                 .stderr(Stdio::null());
             let _control = Running(control.spawn().unwrap());
-            assert!(std::iter::repeat_with(read_report).find(|path| path != "/left").unwrap().contains("Tokyo"));
+            assert!(read_first_report().contains("Tokyo"));
             let leaks = wait_until(WITHIN, "the control leaks in each way", || {
                 let added = Vec::from_iter(count_leaks().iter().zip(&before).map(|(now, before)| now - before));
                 (!added.contains(&0)).then_some(added)
