@@ -11,6 +11,8 @@ HERE = Path(__file__).parent
 RELEASED = HERE / "released"
 # Programs use these through Python's syntax. Only the package itself calls its constructors.
 PROTOCOLS = {"__aenter__", "__aexit__", "__aiter__", "__anext__"}
+# These need further packages, so `import neblo` leaves them out.
+OPTIONAL_MODULES = ["asgi", "httpx"]
 
 
 def list_promises(path: str, item: griffe.Object) -> Iterator[str]:
@@ -41,6 +43,9 @@ def main() -> None:
     package = griffe.load("neblo", search_paths=[HERE / "src"])
     names = map(str, package.exports or [])
     promises = [line for name in names for line in list_promises(name, resolve(package[name]))]
+    for module in OPTIONAL_MODULES:
+        for path in (f"{module}.{name}" for name in package[module].exports or []):
+            promises += list_promises(path, resolve(package[path]))
     if sys.argv[1:] == ["record"]:
         with (RELEASED / f"{version('neblo')}.txt").open("x") as snapshot:
             snapshot.writelines(f"{line}\n" for line in promises)

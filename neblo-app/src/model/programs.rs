@@ -99,6 +99,18 @@ pub(crate) struct ResourceId {
     pub(crate) id: String,
 }
 
+/// A connection's byte counts so far, and the round trip of its path.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ConnectionStats {
+    /// Bytes of streams that have left the node, with their framing.
+    pub(crate) sent_bytes: u64,
+    /// Bytes of streams that have arrived at the node, read or not.
+    pub(crate) received_bytes: u64,
+    /// The moving average of the round trip, once the present path is measured.
+    pub(crate) rtt_ms: Option<f64>,
+}
+
 /// Watches the listeners of a name.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -126,6 +126,8 @@ fn streams_keep_their_contract_through_the_node() {
         near.shutdown().await?;
         near.read_to_end(&mut answer).await?;
         assert!(answer == content);
+        let stats = caller.stats().await?;
+        assert!(stats.sent_bytes >= 1 << 20 && stats.received_bytes >= 1 << 20 && stats.rtt.is_some(), "{stats:?}");
 
         // A reader that waits slows the writer. After a cancelled write, it gets all accepted bytes, and then an error.
         let (mut near, far) = open_pair(&caller, &callee).await;

@@ -10,6 +10,20 @@ import { type Abortable, Outcome, PendingCall } from './waiting.js';
 /** Milliseconds for the report of the end. It comes on another socket, at the same moment as the answer to `close`. */
 const REPORT_TIMEOUT = 1000;
 
+/** A connection's byte counts so far, and the round trip of its path. The counts cover all streams, with their framing. */
+export interface ConnectionStats {
+  readonly sentBytes: number;
+  readonly receivedBytes: number;
+  /** The moving average in milliseconds, once the present path is measured. */
+  readonly rtt: number | undefined;
+}
+
+interface StatsAnswer {
+  sent_bytes: number;
+  received_bytes: number;
+  rtt_ms: number | null;
+}
+
 const forgotten = new FinalizationRegistry<Call>(lease => lease.close());
 
 /**
@@ -59,6 +73,12 @@ export class Connection {
   /** Returns whether it has lost its path, and waits for another one. */
   isResuming({ signal }: Abortable = {}): Promise<boolean> {
     return ask(this.#endpoint, '/v1/resuming', { id: this.#id }, signal);
+  }
+
+  /** Returns its round trip, and the bytes that it has carried. */
+  async stats({ signal }: Abortable = {}): Promise<ConnectionStats> {
+    const answer = await ask<StatsAnswer>(this.#endpoint, '/v1/stats', { id: this.#id }, signal);
+    return { sentBytes: answer.sent_bytes, receivedBytes: answer.received_bytes, rtt: answer.rtt_ms ?? undefined };
   }
 
   /**

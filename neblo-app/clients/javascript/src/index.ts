@@ -1,6 +1,6 @@
 /** Anonymous connections and posts through the NEBLO node that already runs on this computer. Begin with `findNode`. */
 
-export type { Connection } from './connection.js';
+export type { Connection, ConnectionStats } from './connection.js';
 export { NebloError } from './errors.js';
 export type { Events } from './events.js';
 export type { Listener } from './listener.js';

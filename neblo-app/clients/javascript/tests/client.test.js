@@ -154,6 +154,15 @@ test('an answer that nobody reads holds up neither the closing nor the process',
   assert(connection.isClosed());
 });
 
+test('a connection tells its bytes and its round trip', async context => {
+  const { listener, connection } = await connect(context);
+  (await connection.openStream()).end(Buffer.alloc(500_000)).resume();
+  await once((await listener.acceptStream()).end().resume(), 'end');
+  const { sentBytes, receivedBytes, rtt } = await connection.stats();
+  assert(sentBytes >= 500_000 && sentBytes < 510_000 && receivedBytes < 100);
+  assert(rtt > 0 && rtt < 60_000);
+});
+
 test('http, Express and ws take the streams, and no answer has the time', async context => {
   const { listener, connection } = await connect(context);
   const server = listener.serveHttp(express().put('/', (request, response) => request.pipe(response)));

@@ -218,6 +218,19 @@ async def test_a_closed_listener_leaves_its_connections(service: tuple[neblo.Lis
     assert near.is_closed() and far.is_closed()
 
 
+async def test_a_connection_tells_its_bytes_and_its_round_trip(service: tuple[neblo.Listener, neblo.Connection]) -> None:
+    listener, near = service
+    async with near:
+        _reader, writer = await near.open_stream()
+        writer.write(bytes(500_000))
+        writer.write_eof()
+        reader, _writer = await listener.accept_stream()
+        assert len(await reader.read()) == 500_000
+        stats = await near.stats()
+        assert 500_000 <= stats.sent_bytes < 510_000 and stats.received_bytes < 100
+        assert stats.rtt is not None and 0 < stats.rtt < 60
+
+
 async def test_a_closed_listener_lets_its_handlers_finish_and_frees_its_name(circle: list[Member]) -> None:
     async def echo(reader: neblo.Reader, writer: neblo.Writer) -> None:
         async for line in reader:

@@ -1,6 +1,7 @@
 //! A program's end of a connection.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, watch};
@@ -13,6 +14,18 @@ use crate::stream::Stream;
 
 /// `None` while the connection is open.
 type Outcome = Option<Result<(), Error>>;
+
+/// A connection's byte counts so far, and the round trip of its path. The counts cover all streams, with their framing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ConnectionStats {
+    /// Bytes that have left your node.
+    pub sent_bytes: u64,
+    /// Bytes that have arrived at your node, read or not.
+    pub received_bytes: u64,
+    /// The moving average of the round trip. `None` until the present path is measured.
+    pub rtt: Option<Duration>,
+}
 
 /// An encrypted connection between two programs that do not know each other. Cheap to clone.
 ///
@@ -62,6 +75,17 @@ impl Connection {
     /// Returns whether it has lost its path, and waits for another one.
     pub async fn is_resuming(&self) -> Result<bool, Error> {
         self.api.call("/v1/resuming", &json!({ "id": *self.id })).await
+    }
+
+    /// Returns its round trip, and the bytes that it has carried.
+    pub async fn stats(&self) -> Result<ConnectionStats, Error> {
+        let answer: Value = self.api.call("/v1/stats", &json!({ "id": *self.id })).await?;
+        let rtt_ms: Option<f64> = read_field(&answer, "rtt_ms")?;
+        Ok(ConnectionStats {
+            sent_bytes: read_field(&answer, "sent_bytes")?,
+            received_bytes: read_field(&answer, "received_bytes")?,
+            rtt: rtt_ms.and_then(|milliseconds| Duration::try_from_secs_f64(milliseconds / 1_000.0).ok()),
+        })
     }
 
     /// Returns whether it has ended, or is closing.

@@ -13,7 +13,7 @@ mod subscription;
 mod topic;
 mod watches;
 
-pub use self::connection::Connection;
+pub use self::connection::{Connection, ConnectionStats};
 pub use self::error::{Error, Reason};
 pub use self::listener::{ListenOptions, Listener, Pause};
 pub use self::node::Node;

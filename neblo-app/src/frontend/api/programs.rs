@@ -12,9 +12,9 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 
 use super::{
-    ConnectionEvent, DialRequest, Framework, Grant, ListPostsEvent, ListPostsRequest, ListenEvent, ListenRequest,
-    NewToken, PostReceipt, PostRequest, ReadEvent, ReadRequest, ResourceId, RevokeRequest, StateEvent, StatesRequest,
-    TokenList, WatchEvent, WatchRequest, WithdrawRequest, WithdrawalReceipt,
+    ConnectionEvent, ConnectionStats, DialRequest, Framework, Grant, ListPostsEvent, ListPostsRequest, ListenEvent,
+    ListenRequest, NewToken, PostReceipt, PostRequest, ReadEvent, ReadRequest, ResourceId, RevokeRequest, StateEvent,
+    StatesRequest, TokenList, WatchEvent, WatchRequest, WithdrawRequest, WithdrawalReceipt,
     requests::{Argument, OptionalJson},
     responses::{Answer, ErrorResponse, Events, forward_events},
 };
@@ -120,6 +120,10 @@ pub(super) async fn close(Caller(program): Caller, Json(connection): Json<Resour
 
 pub(super) async fn is_resuming(Caller(program): Caller, Json(connection): Json<ResourceId>) -> Answer<bool> {
     Ok(Json(program.is_resuming(&connection.id).await?))
+}
+
+pub(super) async fn read_stats(Caller(program): Caller, Json(connection): Json<ResourceId>) -> Answer<ConnectionStats> {
+    Ok(Json(program.read_stats(&connection.id).await?))
 }
 
 pub(super) async fn open_stream(

@@ -70,6 +70,7 @@ routes! {
     post "/v1/listen" programs::listen: "Listens under a name, until the caller disconnects",
     post "/v1/accept" programs::accept: "Waits for a listener's next connection, and holds it until the caller disconnects",
     post "/v1/resuming" programs::is_resuming: "Says whether a connection has lost its path, and waits for another one",
+    post "/v1/stats" programs::read_stats: "Tells a connection's round trip, and the bytes that it has carried",
     post "/v1/close" programs::close: "Closes a connection. It succeeds only if all bytes have arrived",
     post "/v1/streams/open" programs::open_stream: "Opens a stream of a connection",
     post "/v1/streams/accept" programs::accept_stream: "Waits for the next stream of a connection, or of any caller of a listener",

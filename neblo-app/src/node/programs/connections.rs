@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     formats::codes::service::ServiceAddress,
-    model::{ConnectionEvent, DialRequest, ListenEvent, ListenRequest, Pause},
+    model::{ConnectionEvent, ConnectionStats, DialRequest, ListenEvent, ListenRequest, Pause},
     node::pauses::{convert_pause, fail_if_paused, set_dial_pause},
     problem::{ProgramProblem, Reason},
 };
@@ -121,6 +121,13 @@ impl Program {
         self.registry
             .run_with(id, |entry| ready(expect_connection(entry).map(|(connection, _)| connection.is_resuming())))
             .await
+    }
+
+    pub(crate) async fn read_stats(&self, id: &str) -> Result<ConnectionStats, ProgramProblem> {
+        let (connection, _) = self.registry.run_with(id, |entry| ready(expect_connection(entry))).await?;
+        let stats = connection.stats();
+        let rtt_ms = stats.rtt.map(|rtt| rtt.as_secs_f64() * 1_000.0);
+        Ok(ConnectionStats { sent_bytes: stats.sent_bytes, received_bytes: stats.received_bytes, rtt_ms })
     }
 
     /// Closes a connection. It succeeds only if the other end has all bytes, also those that were still in the program's sockets.

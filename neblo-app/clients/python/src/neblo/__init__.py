@@ -3,7 +3,7 @@
 Begin with `node = await neblo.find_node()`.
 """
 
-from ._connection import Connection
+from ._connection import Connection, ConnectionStats
 from ._errors import Error, Forbidden, LimitReached, NodeTooOld, NotFound, NotRunning
 from ._listener import Listener
 from ._node import ListenerEvent, Node, State, find_node
@@ -14,6 +14,7 @@ from ._topics import CaughtUp, Post, Receipt, Topic, Withdrawn
 __all__ = [
     "CaughtUp",
     "Connection",
+    "ConnectionStats",
     "Error",
     "Forbidden",
     "LimitReached",

@@ -1,6 +1,7 @@
 """A program's end of a connection."""
 
 import asyncio
+from dataclasses import dataclass
 from functools import partial
 
 from ._discovery import Endpoint
@@ -9,6 +10,18 @@ from ._http import Call, Json, ask
 from ._reader import Reader
 from ._streams import StreamGroup, Writer
 from ._tasks import PendingCall, spawn
+
+
+@dataclass(frozen=True)
+class ConnectionStats:
+    """The bytes that a connection has carried, with their framing, and its round trip.
+
+    `rtt` is a moving average in seconds. It is `None` until the present path is measured.
+    """
+
+    sent_bytes: int
+    received_bytes: int
+    rtt: float | None
 
 
 class Connection:
@@ -44,6 +57,12 @@ class Connection:
     async def is_resuming(self) -> bool:
         """Returns whether it has lost its path, and waits for another one."""
         return bool(await ask(self._endpoint, "/v1/resuming", {"id": self._id}))
+
+    async def stats(self) -> ConnectionStats:
+        """Returns its round trip, and the bytes that it has carried."""
+        answer = await ask(self._endpoint, "/v1/stats", {"id": self._id})
+        rtt = None if answer["rtt_ms"] is None else answer["rtt_ms"] / 1000
+        return ConnectionStats(answer["sent_bytes"], answer["received_bytes"], rtt)
 
     async def close(self) -> None:
         """Closes the connection, and waits until the other end has all bytes that you wrote.
