@@ -106,6 +106,7 @@ async fn fill_tunnels(at: String) {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn strangers_and_tunnels_stay_within_the_limit_while_a_download_goes_on() {
     let dir = tempdir().unwrap();
     let dir = dir.path();

@@ -82,6 +82,7 @@ fn arrange(net: &mut Net) -> Cast {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_download_survives_the_loss_of_relays_and_leaders() {
     let mut net = Net::with_config(2 * SUBGROUP, SUBGROUP, CONFIG);
     let Cast { publisher, requester, leaders } = arrange(&mut net);

@@ -31,6 +31,7 @@ fn ask(mut session: &TcpStream, line: &[u8]) {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_session_survives_relays_that_leave_and_die_and_a_node_that_sleeps() {
     let mut net = Net::with_config(8, 20, CONFIG);
     net.wait_ready(WITHIN);

@@ -175,6 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "runs in .ci/long-tests"]
     fn measured_points_are_near_the_formulas() {
         let wanted = [(0.0, 10), (0.5, NO_TTL), (0.7, 10), (1.0, 10), (1.0, 15), (1.0, 20)];
         for point in parallel(&wanted, 2, |(p, ttl)| measure(*p, *ttl)).unwrap() {

@@ -51,6 +51,7 @@ fn the_first_relay_knows_the_owner_and_no_other_suspects_anybody() {
 /// Without a relay count, the peer before the first colluder is the owner as often as Crowds predicts. Colluders see 1/p times as many
 /// paths as in the paper's mechanism.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn without_a_relay_count_colluders_guess_the_owner_as_crowds_predicts() {
     let setting = Setting::hardened(N).with_uncounted(N);
     for found in first_predecessor(2, setting, &COLLUDERS, (120, 40), false) {
@@ -63,6 +64,7 @@ fn without_a_relay_count_colluders_guess_the_owner_as_crowds_predicts() {
 
 /// The same with whole nodes, which join, change leaders and lose connections.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn complete_nodes_reveal_as_much_as_their_paths_alone() {
     let (mut seen, mut right, mut members) = (0, 0, 0);
     for seed in 30..54 {
@@ -121,6 +123,7 @@ fn colluders_that_can_be_dialled_are_on_no_more_paths() {
 // ---- again and again -------------------------------------------------------------------------------------------------
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn the_predecessor_attack_takes_as_many_rounds_as_published() {
     for (attack, wanted) in
         [(Attack::PaperSeesTtl(10), [20.0, 11.0, 5.0]), (Attack::PaperHidden(10), [72.0, 33.0, 13.0])]
@@ -135,6 +138,7 @@ fn the_predecessor_attack_takes_as_many_rounds_as_published() {
 
 /// Owners with a colluding first relay, c / (n - 1) of all, are found in the first round. Later rounds find nobody else.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn behind_a_pinned_first_relay_new_paths_reveal_no_owner() {
     for c in [10, 20] {
         let unpinned = predecessor_attack(6, N, c, Attack::Unpinned, (60, 4));
@@ -153,6 +157,7 @@ fn behind_a_pinned_first_relay_new_paths_reveal_no_owner() {
 /// Relays here live for an hour and never return. A pinned first relay protects only as long as it lives. Colluders stay online. In the
 /// end an owner therefore pins a colluder.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn under_churn_a_colluder_is_first_relay_after_some_lifetimes() {
     check_exposure(7..8);
 }
@@ -245,6 +250,7 @@ fn the_last_relay_is_never_the_first() {
 ///
 /// A member that searches while it joins reveals itself.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn moments_link_publishing_and_searching_only_for_hasty_newcomers() {
     for linked in linking(12, 30, Duration::from_secs(5), 4) {
         println!("{linked:?}");

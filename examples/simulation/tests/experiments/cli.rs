@@ -46,6 +46,7 @@ fn an_invalid_scenario_is_explained() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn anonymity_tables_show_a_formula_beside_each_value() {
     let dir = tempfile::tempdir().unwrap();
     let done = simulation(&["anonymity", "--quick", "--jobs", "2", "--out", dir.path().to_str().unwrap()]);

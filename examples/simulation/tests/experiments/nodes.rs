@@ -28,6 +28,7 @@ fn sum(run: &Nodes, what: impl Fn(&Hour) -> u64) -> u64 {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn without_churn_no_request_fails_under_either_policy() {
     for (policy, hops) in [(PathPolicy::hardened(), 7.0), (PathPolicy::paper(), 2.0 * 2.24 + 1.0)] {
         let (mut all_hops, mut delivered) = (0, 0);

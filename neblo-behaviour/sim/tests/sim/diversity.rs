@@ -30,6 +30,7 @@ fn subgroups(sim: &Simulation) -> Vec<Vec<u32>> {
 /// Subgroups of 24 accept three of the 16, except young ones where these hosts are already the majority. The refused hosts gather there.
 /// Without known addresses, every subgroup has more of them.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn one_network_has_few_members_in_every_subgroup_but_its_own() {
     let mut found = [(0, 0, 0); 2];
     for (found, told) in found.iter_mut().zip([true, false]) {

@@ -181,6 +181,9 @@ fn describe(name: &str, times: &mut [Duration]) -> [Duration; 2] {
     times.sort();
     let [median, most_within, longest] = [times.len() / 2, times.len() * 95 / 100, times.len() - 1].map(|at| times[at]);
     println!("{} {name}: median {median:.2?}, 95 of 100 within {most_within:.2?}, longest {longest:.2?}", times.len());
+    let slow = times.iter().filter(|time| time.as_secs() >= 1).count() as f64 / times.len() as f64;
+    let mean = times.iter().sum::<Duration>() / times.len() as u32;
+    println!("  mean {mean:.2?}, and {slow:.3} of them take over a second");
     [most_within, longest]
 }
 

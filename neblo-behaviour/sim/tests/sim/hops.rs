@@ -22,6 +22,7 @@ fn mean_hops_of_small_networks_are_as_expected() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn mean_hops_of_large_networks_are_as_expected() {
     measure(512, 0.5, 4.68, 4);
     for (delta, expected) in [(0.25, 6.39), (0.5, 6.99), (1.0, 8.00)] {

@@ -181,6 +181,7 @@ fn measure_colluding_leaders(public: u32) -> f64 {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn colluders_that_stay_lead_most_of_the_time() {
     let [third, everybody] = [8, 24].map(measure_colluding_leaders);
     println!("a colluder leads {third:.2} of the time with 8 public nodes, {everybody:.2} with 24");

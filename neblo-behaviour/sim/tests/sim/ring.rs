@@ -189,6 +189,7 @@ fn few_messages_loop_after_many_joins() {
 /// A finger is short if the peer that answered had no fingers itself. Young members replace one finger each half minute, until routes
 /// are as long as over an ideal ring (design D6, `tests/sim/hops.rs`).
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn minutes_after_many_joins_routes_have_their_expected_length() {
     for (n, expected) in [(64, 2.62), (256, 3.99)] {
         let (mut hops, mut ways) = (0, 0);

@@ -321,6 +321,7 @@ fn remove_checksum(token: &WithdrawalToken) -> WithdrawalToken {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn no_mistyped_token_succeeds_and_leaves_its_post() {
     run_seeds(0..3, async |net| {
         let is_old = net.seed() < 2;
@@ -371,6 +372,7 @@ fn a_token_works_only_in_its_circle_and_shows_another_nothing() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_recalled_post_stays_away_after_its_author_or_holder_restores_a_backup() {
     run_seeds(0..2, async |net| {
         let is_holder = net.seed() == 0;

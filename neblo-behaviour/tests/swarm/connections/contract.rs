@@ -174,6 +174,7 @@ fn seeds_in_real_time_keep_the_contract() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_seed_repeats_its_history() {
     let [first, second] = [(); 2].map(|()| run(async |net| record_history(&net).await));
     assert!(first == second);

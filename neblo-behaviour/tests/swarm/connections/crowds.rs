@@ -44,6 +44,7 @@ fn a_listener_holds_200_connections_through_a_dead_relay_and_refuses_the_next_at
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn four_members_hold_200_connections_also_after_a_relay_restarts() {
     // With this seed, the paths cross one link three or four times.
     neblo_testing::run_seeds([6100], async |net| {

@@ -45,6 +45,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: if std::env::var_os("NEBLO_ALL_SEEDS").is_some() { 100 } else { 8 }, max_shrink_iters: 0, failure_persistence: None, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "runs in .ci/long-tests"]
     fn no_byte_is_lost_or_doubled_wherever_paths_are_cut(
         seed: u64,
         accidents in prop::collection::vec((0..LEN, draw_accident(), 0..6usize), 1..=4),

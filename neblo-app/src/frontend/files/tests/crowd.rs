@@ -142,6 +142,7 @@ fn the_last_photo_does_not_wait_and_a_withdrawal_ends_a_growing_copy() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn nobody_waits_for_a_keeper_that_is_full_or_slow() {
     // The slow keeper would need ten crossings. Its own download takes one, because so slow a publisher gives nobody precedence.
     for (limits, size, most) in [("", 1_000_000, 1.3), ("upload_rate = \"10 kB/s\"", 100_000_000, 2.2)] {
@@ -157,6 +158,7 @@ fn nobody_waits_for_a_keeper_that_is_full_or_slow() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn nobody_waits_for_a_keeper_that_is_busy_with_other_albums() {
     const SLOW_PUBLISHER: usize = 5;
     neblo_testing::run(async |net| {
@@ -179,6 +181,7 @@ fn nobody_waits_for_a_keeper_that_is_busy_with_other_albums() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_download_leaves_a_keeper_that_lies() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net, &[]).await;
@@ -200,6 +203,7 @@ fn a_download_leaves_a_keeper_that_lies() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_download_keeps_its_bytes_when_a_growing_copy_falls_silent() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net, &[]).await;

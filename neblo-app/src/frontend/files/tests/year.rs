@@ -38,8 +38,9 @@ fn check_seeds(seeds: Range<u64>, days: u64) {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_season_of_publishers_and_keepers() {
-    check_seeds(1..2, 30);
+    check_seeds(1..2, 60);
 }
 
 #[test]

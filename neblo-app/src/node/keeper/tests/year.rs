@@ -337,6 +337,7 @@ fn run_year(seed: u64) -> BTreeMap<&'static str, usize> {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_year_loses_nothing_that_was_kept_and_serves_nothing_that_is_withdrawn() {
     let read = |name, usual| std::env::var(name).map_or(usual, |text| text.parse().unwrap());
     let (first, mut counts) = (read("NEBLO_FIRST_SEED", 0), BTreeMap::<_, usize>::new());

@@ -270,6 +270,7 @@ fn run_all(usual: u64) {
 
 /// `.ci/run` runs 300 more.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn the_ring_holds_by_a_hundred_seeds() {
     run_all(crate::count_tries(100));
 }

@@ -119,11 +119,13 @@ fn an_attacker_with_12_nodes_counts_as_one() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn an_attacker_with_50_nodes_counts_as_one() {
     measure(50, all_seeds(4_210..4_218));
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn an_attacker_with_500_nodes_counts_as_one() {
     measure(500, seeds(4_220..4_223));
 }

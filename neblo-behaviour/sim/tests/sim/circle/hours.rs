@@ -88,6 +88,7 @@ fn count_suspects(seed: u64, days: usize, is_circle: bool) -> usize {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_month_of_searches_clears_nobody_in_a_circle() {
     let (in_circle, in_open) = (count_suspects(4_500, 30, true), count_suspects(4_500, 4, false));
     println!("suspects of 11: {in_circle} after a month in a circle, {in_open} after four days in an open network");

@@ -287,6 +287,7 @@ fn run_month(seed: u64, has_keeper: bool) -> Month {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn with_a_keeper_downloads_start_at_once_for_a_month() {
     let (with, without) = (run_month(5_820, true), run_month(5_820, false));
     println!("with a keeper: {with:.2?}\nwithout: {without:.2?}");

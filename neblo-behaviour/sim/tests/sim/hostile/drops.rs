@@ -28,6 +28,7 @@ fn find(sim: &mut Simulation, peer: u32) -> Option<Hit> {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn downloads_begin_although_a_fifth_of_the_members_drop_everything() {
     let (mut begun, mut wanted, mut worst) = (0, 0, Duration::ZERO);
     for seed in all_seeds(750..1_038) {

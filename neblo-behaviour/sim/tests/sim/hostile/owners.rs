@@ -167,6 +167,7 @@ fn a_peer_that_chooses_its_address_can_name_a_false_leader() {
 
 /// A peer that keeps drawing random addresses needs about as many joins as there are members. If it could choose, one would be enough.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn owning_a_chosen_address_takes_about_as_many_joins_as_members() {
     let n = 24;
     let mut all = Vec::new();

@@ -150,6 +150,7 @@ fn a_death_at_any_moment_of_stabilising_keeps_the_invariants() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_join_and_two_deaths_keep_the_invariants() {
     holds("join and two deaths", ring(4, 1, 0, 2, 0));
 }
@@ -161,6 +162,7 @@ fn two_joins_keep_the_invariants() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_leave_and_a_join_keep_the_invariants() {
     holds("leave and join", ring(4, 1, 1, 0, 0));
 }
@@ -199,6 +201,7 @@ fn while_asking(busy: bool) -> Exploration {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn with_rule_6_the_invariants_hold() {
     holds("rule 6", while_asking(true));
 }

@@ -1,6 +1,6 @@
 //! Measures how well each role can guess the owner of a path, with 4 to 13 people online (design D10).
 //!
-//! `cargo test -p neblo-sim --test sim circle::roles -- --nocapture` prints the table of the threat model, and the figures below it.
+//! `cargo test -p neblo-sim --test sim circle::roles -- --include-ignored --nocapture` prints the table of the threat model, and the figures below it.
 
 mod guess;
 
@@ -212,11 +212,13 @@ fn four_online_match_the_threat_model() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn five_to_thirteen_online_match_the_threat_model() {
     (5..=13).for_each(check_row);
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn slow_lines_and_routers_tell_the_leader_nothing() {
     for people in [4, 5, 6, 9] {
         let paths = collect_paths(people, Evening::Homes);
@@ -240,6 +242,7 @@ fn slow_lines_and_routers_tell_the_leader_nothing() {
 
 /// Relays repair the paths through a member that dies. If four are left, owners also replace the paths with a middle relay.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn paths_hide_their_owners_after_a_member_has_died() {
     for people in [4, 5, 8] {
         let mut paths = Vec::new();
