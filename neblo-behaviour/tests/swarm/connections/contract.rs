@@ -14,7 +14,7 @@ use neblo_fuzz::Tally;
 use neblo_testing::{Machine, Member, run_in_real_time, run_seeds};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
-use self::common::accidents::Victim;
+use self::common::accidents::{Deaths, Victim};
 use self::common::checker::{self, Rule, Rule::*};
 use self::common::history::{Action, Action::*, History, Recorder, Setting, Side};
 use self::common::program::Program;
@@ -118,7 +118,8 @@ async fn record_history(net: &Testnet) -> History {
         }
     }
     let mortal = if are_ends_mortal { 0..ENDS } else { ENDS..members.len() };
-    run_programs(net, programs, &mut members, mortal, &recorder, rng).await;
+    let deaths = Deaths { mortal, begin_with_crash: net.seed().is_multiple_of(12) };
+    run_programs(net, programs, &mut members, deaths, &recorder, rng).await;
     let count_places = |listener: &mut Listener| {
         while let Some(Ok(_unused)) = listener.accept().now_or_never() {}
         listener.count_connections()

@@ -13,7 +13,7 @@ use neblo_fuzz::Tally;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 
-use self::common::accidents::Victim;
+use self::common::accidents::{Deaths, Victim};
 use self::common::checker::{self, Rule, Rule::*};
 use self::common::history::{Action, History, Recorder, Setting, Side};
 use self::common::program::{Endpoint, Program};
@@ -155,7 +155,8 @@ async fn record_history(net: &Testnet) -> History {
             );
         }
     }
-    run_programs(net, programs, &mut members, ENDS..MEMBERS, &recorder, rng).await;
+    let deaths = Deaths { mortal: ENDS..MEMBERS, begin_with_crash: false };
+    run_programs(net, programs, &mut members, deaths, &recorder, rng).await;
     recorder.finish()
 }
 

@@ -16,14 +16,29 @@ pub(crate) trait Victim {
     async fn restart(&mut self);
 }
 
-/// Causes up to three accidents. Only the `mortal` members die. All that it takes away return.
+/// Says who may die.
+pub(crate) struct Deaths {
+    pub(crate) mortal: Range<usize>,
+    /// Whether the first of them crashes as soon as the programs run. By chance, a crash too seldom meets a call that waits.
+    pub(crate) begin_with_crash: bool,
+}
+
+/// Causes up to three accidents, after a crash that is certain. All that it takes away return.
 pub(super) async fn cause(
     net: &Testnet,
     members: &mut [impl Victim],
-    mortal: Range<usize>,
+    Deaths { mortal, begin_with_crash }: Deaths,
     recorder: &Recorder,
     rng: &mut StdRng,
 ) {
+    if begin_with_crash {
+        net.advance(draw_time(rng, &[200])).await;
+        let began = recorder.read_clock();
+        members[mortal.start].kill();
+        net.advance(draw_time(rng, &[3_000, 40_000])).await;
+        members[mortal.start].restart().await;
+        recorder.record_accident(mortal.start, true, began);
+    }
     for _ in 0..choose(rng, &[0, 1, 1, 2, 3]) {
         net.advance(draw_time(rng, &[500, 5_000, 20_000])).await;
         let is_fatal = rng.random();

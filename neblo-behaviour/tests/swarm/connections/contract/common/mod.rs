@@ -9,14 +9,13 @@ pub(super) mod checker;
 pub(super) mod history;
 pub(super) mod program;
 
-use std::ops::Range;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
 use neblo_testing::Testnet;
 use rand::{RngExt, rngs::StdRng};
 
-use self::accidents::Victim;
+use self::accidents::{Deaths, Victim};
 use self::history::Recorder;
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
@@ -35,17 +34,17 @@ pub(super) fn draw_time(rng: &mut StdRng, longest: &[u64]) -> Duration {
     Duration::from_millis(rng.random_range(0..=longest))
 }
 
-/// Runs programs to their end, while accidents happen to the members. Only the `mortal` ones die.
+/// Runs programs to their end, while accidents happen to the members.
 pub(super) async fn run_programs(
     net: &Testnet,
     programs: Vec<impl Future<Output = ()> + Send + 'static>,
     members: &mut [impl Victim],
-    mortal: Range<usize>,
+    deaths: Deaths,
     recorder: &Recorder,
     rng: &mut StdRng,
 ) {
     let running = net.clock().timeout(RESUME_TIMEOUT + HANG_TIMEOUT, join_all(programs.into_iter().map(tokio::spawn)));
-    let (ended, ()) = join(running, accidents::cause(net, members, mortal, recorder, rng)).await;
+    let (ended, ()) = join(running, accidents::cause(net, members, deaths, recorder, rng)).await;
     // The checker names the calls that hang.
     ended.into_iter().flatten().for_each(Result::unwrap);
 }
