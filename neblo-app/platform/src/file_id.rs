@@ -42,7 +42,11 @@ pub fn leads_to(path: &Path, file: &File) -> bool {
 
 /// A time that no copy of the file has, in seconds and nanoseconds: the last change of its inode, or on Windows its creation.
 pub fn read_own_time(path: &Path) -> io::Result<(i64, i64)> {
-    let found = std::fs::metadata(path)?;
+    find_own_time(&std::fs::metadata(path)?)
+}
+
+/// The same, from metadata that the caller has read already.
+pub fn find_own_time(found: &std::fs::Metadata) -> io::Result<(i64, i64)> {
     #[cfg(unix)]
     {
         use std::os::unix::fs::MetadataExt;

@@ -102,6 +102,8 @@ fn read_network(bound_interface: Option<String>) -> Network {
     network.bound_interface = bound_interface;
     network.sources = read_sources();
     network.interfaces = netdev::get_interfaces().into_iter().map(convert_interface).collect();
+    // Their order is random, and another order would count as a change of the network.
+    network.interfaces.sort_by_key(|interface| interface.index);
     network.routes = read_routes();
     network
 }

@@ -24,7 +24,7 @@ const ECHOED_WITHIN: Duration = Duration::from_secs(3);
 const CONFIRM_WITHIN: usize = 1_000;
 /// Pauses before the measurements that check the first stated speed. Computer and line are often busy while a node starts, and a speed
 /// that is too low slows every stream that the node relays.
-const RECHECK_DELAYS: &[Duration] = &[Duration::from_secs(15), Duration::from_secs(45), Duration::from_secs(600)];
+const RECHECK_DELAYS: &[Duration] = &[Duration::from_secs(15), Duration::from_secs(45), Duration::from_secs(480)];
 /// Interval of all later measurements.
 const MEASURE_EVERY: Duration = Duration::from_secs(3 * 86_400);
 /// Pause after a peer has sent no echo.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use neblo_platform::file_id::read_own_time;
+use neblo_platform::file_id::find_own_time;
 use serde::{Deserialize, Serialize};
 
 use super::Fingerprint;
@@ -28,7 +28,8 @@ impl Stamp {
         if !found.is_file() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
-        let (Fingerprint { len, mtime_ns }, (seconds, nanoseconds)) = (Fingerprint::of(&found), read_own_time(path)?);
+        let Fingerprint { len, mtime_ns } = Fingerprint::of(&found);
+        let (seconds, nanoseconds) = find_own_time(&found)?;
         Ok(Self { len, mtime_ns, ctime_ns: seconds.saturating_mul(1_000_000_000).saturating_add(nanoseconds) })
     }
 
