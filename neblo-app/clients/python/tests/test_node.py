@@ -218,7 +218,7 @@ async def test_a_closed_listener_leaves_its_connections(service: tuple[neblo.Lis
     assert near.is_closed() and far.is_closed()
 
 
-async def test_a_connection_tells_its_bytes_and_its_round_trip(service: tuple[neblo.Listener, neblo.Connection]) -> None:
+async def test_a_connection_tells_its_bytes_and_round_trip(service: tuple[neblo.Listener, neblo.Connection]) -> None:
     listener, near = service
     async with near:
         _reader, writer = await near.open_stream()

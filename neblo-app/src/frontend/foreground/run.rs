@@ -62,6 +62,11 @@ pub(crate) async fn run_with_metrics(
         ));
     }
     let socket = api::bind(data_dir)?;
+    // Scripts take the first line of output as a sign that socket and page listen.
+    let router = api::build_router(node.service().clone());
+    let page = Page::new(router.clone().merge(page_calls)).with_media(api::build_media_router(node.service().clone()));
+    let page = Arc::new(page.with_memory(data_dir.join(PAGE_FILE)));
+    page.resume().await;
     let listening = Listening {
         peer_id: node.net().peer_id().to_string(),
         network,
@@ -77,10 +82,6 @@ pub(crate) async fn run_with_metrics(
         out.say("others can join with a code from `neblo invite`, or through:");
         out.data(&listening, |listening| listening.bootstrap.join("\n"));
     }
-    let router = api::build_router(node.service().clone());
-    let page = Page::new(router.clone().merge(page_calls)).with_media(api::build_media_router(node.service().clone()));
-    let page = Arc::new(page.with_memory(data_dir.join(PAGE_FILE)));
-    page.resume().await;
     tell_page(&page, out).await;
 
     // A service manager may wait for this before it starts other programs.
