@@ -70,6 +70,8 @@ pub(super) enum Fact {
     KeepersChanged,
     /// All keepers drop their copies, and stay. The publication has no row at that time.
     KeeperRefused,
+    /// The lease that a keeper has got last ends, while the node is online.
+    LeaseEnded,
     BatchDeclined,
     Shown(News),
     AnnouncementFailed {
@@ -150,7 +152,7 @@ fn find_permission(history: &History, session: &[(u64, Fact)], (time, fact): (u6
         Fact::NewcomerJoined { .. } => Some(time + 3 * MINUTE),
         Fact::Published => Some(time),
         Fact::SourceChanged if matches!(news, News::Row | News::Edit) => Some(time),
-        Fact::KeepersChanged | Fact::Repaired if news == News::Row => Some(time),
+        Fact::KeepersChanged | Fact::LeaseEnded | Fact::Repaired if news == News::Row => Some(time),
         _ => None,
     }
 }
@@ -171,7 +173,12 @@ fn check_refusals(session: &[(u64, Fact)], tally: &mut Tally<Rule>) {
         let first = after.find(|(_, fact)| {
             matches!(
                 fact,
-                Fact::Shown(News::Row) | Fact::KeepersChanged | Fact::SourceChanged | Fact::Published | Fact::Removed
+                Fact::Shown(News::Row)
+                    | Fact::KeepersChanged
+                    | Fact::LeaseEnded
+                    | Fact::SourceChanged
+                    | Fact::Published
+                    | Fact::Removed
             )
         });
         let is_shown = first.is_some_and(|(_, fact)| *fact == Fact::Shown(News::Row));

@@ -98,6 +98,8 @@ pub(super) struct Publisher {
     pub(super) keepers: Keepers,
     pub(super) refusing: BTreeSet<PeerId>,
     pub(super) copies: BTreeMap<(PeerId, LeaseId), KeptCopy>,
+    /// The last day of each keeper's latest lease, also if it has dropped the copy.
+    lease_ends: BTreeMap<PeerId, u32>,
     leases: Leases,
 }
 
@@ -121,6 +123,7 @@ impl Publisher {
             keepers: Keepers::default(),
             refusing: BTreeSet::new(),
             copies: BTreeMap::new(),
+            lease_ends: BTreeMap::new(),
             leases: Leases::default(),
         }
     }
@@ -276,6 +279,11 @@ impl Publisher {
     /// Lets keepers fetch what is on offer, and drop what has expired.
     fn update_copies(&mut self) {
         let today = self.today();
+        self.lease_ends.extend(self.copies.iter().map(|((keeper, _), copy)| (*keeper, copy.lease.last_day)));
+        if self.loaded_at.is_some() && self.lease_ends.values().any(|last_day| *last_day < today) {
+            self.note(Fact::LeaseEnded);
+        }
+        self.lease_ends.retain(|_, last_day| *last_day >= today);
         self.copies.retain(|_, copy| copy.lease.last_day >= today);
         let is_on_offer = self.source == Source::Whole && self.offers.values().any(|is_notice| !is_notice);
         for keeper in Vec::from_iter(self.keepers.present.difference(&self.refusing).copied()) {
