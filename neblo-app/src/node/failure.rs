@@ -44,9 +44,7 @@ pub(super) fn describe(failure: &Failure) -> String {
         Failure::TooWeak { members } => {
             format!("only {members} of you are here; with fewer than 4, the others can tell what you do")
         }
-        Failure::ServerIsFirstRelay => {
-            "its keeper is also your first relay, and would learn that you fetch it".to_owned()
-        }
+        Failure::ServerIsFirstRelay => "its keeper is also your first relay, and would learn who you are".to_owned(),
         Failure::CircleFull => "the circle is full: as many computers are online as it has room for".to_owned(),
         Failure::CodeRefused => "your code was closed or taken back before you came".to_owned(),
         Failure::Removed => "your invitation has been taken back, or that of the friend who invited you".to_owned(),

@@ -39,8 +39,12 @@ impl Publications {
         !self.executor.select(|slot| slot.record.version.lessor.as_ref().filter(|it| !it.is_revoked)?.later).is_empty()
     }
 
-    /// Finds a keeper that holds for batches. One that has got this publication before comes first.
-    pub(super) async fn find_holding_keeper(&self, lessor: Option<&Lessor>) -> Result<PeerId, NodeProblem> {
+    /// Finds a keeper that holds for batches. One that has got this publication before comes first, and this node's first relay last.
+    pub(super) async fn find_holding_keeper(
+        &self,
+        lessor: Option<&Lessor>,
+        first_relay: Option<PeerId>,
+    ) -> Result<PeerId, NodeProblem> {
         if !self.node.is_in_circle() {
             return Err(
                 NodeProblem::usage("cannot publish it later: only a circle has batches").next(NextStep::PublishNow)
@@ -51,7 +55,8 @@ impl Publications {
             keepers.shuffle(&mut rand::rng());
             let is_new =
                 |keeper: &PeerId| lessor.is_none_or(|lessor| !lessor.deposited_at.contains(&keeper.to_base58()));
-            if let Some(found) = keepers.into_iter().min_by_key(is_new) {
+            let rank = |keeper: &PeerId| (Some(*keeper) == first_relay, is_new(keeper));
+            if let Some(found) = keepers.into_iter().min_by_key(rank) {
                 return Ok(found);
             }
             self.node.clock().sleep(STREAM_PAUSE).await;
@@ -63,9 +68,10 @@ impl Publications {
     pub(super) async fn deposit(&self, row: PublicationRow) -> Result<(), NodeProblem> {
         let _one_at_a_time = self.sources.paths.lock(format!("\0{row}").as_ref()).await;
         let (clock, mut short_streams) = (self.node.clock(), 0u32);
+        let mut first_relay = None;
         let result = loop {
             let began = clock.now();
-            let tried = self.try_deposit(row).await;
+            let tried = self.try_deposit(row, &mut first_relay).await;
             short_streams = if clock.elapsed(began) < LONG_STREAM { short_streams.saturating_add(1) } else { 0 };
             match tried {
                 Ok(Err(_)) if short_streams < MAX_SHORT_STREAMS => clock.sleep(STREAM_PAUSE).await,
@@ -76,13 +82,17 @@ impl Publications {
         result.map(drop)
     }
 
-    /// Uses one stream. The inner error says that another may help.
-    async fn try_deposit(&self, row: PublicationRow) -> Result<Result<Deposited, NodeProblem>, NodeProblem> {
+    /// Uses one stream. The inner error says that another may help. `first_relay` records a keeper that would learn who deposits.
+    async fn try_deposit(
+        &self,
+        row: PublicationRow,
+        first_relay: &mut Option<PeerId>,
+    ) -> Result<Result<Deposited, NodeProblem>, NodeProblem> {
         let stopped =
             || NodeProblem::new(Code::NotFound, "it was unpublished meanwhile, or the node has lost its circle");
         let is_wanted = |record: &Record| record.may_show_news() && record.version.choices.is_later;
         let read = || self.executor.inspect(row, |slot| slot.record.clone()).filter(is_wanted).ok_or_else(stopped);
-        let keeper = self.find_holding_keeper(read()?.version.lessor.as_ref()).await?;
+        let keeper = self.find_holding_keeper(read()?.version.lessor.as_ref(), *first_relay).await?;
         self.executor.run(move |turn| turn.apply(row, Event::DepositBegan(keeper))).await?;
         let Version { publication, lessor, .. } = read()?.version;
         let lease = lessor.and_then(|lessor| lessor.sign(&publication.metadata)).ok_or_else(stopped)?;
@@ -92,7 +102,12 @@ impl Publications {
         let broken = |failure: &Failure| failure::explain("hand it to the keeper", failure);
         let mut stream = match self.node.open_deposit(keeper, publication.allow_weak).await {
             Ok(stream) => stream,
-            Err(failure) => return Ok(Err(broken(&failure))),
+            Err(failure) => {
+                if failure == Failure::ServerIsFirstRelay {
+                    *first_relay = Some(keeper);
+                }
+                return Ok(Err(broken(&failure)));
+            }
         };
         let refusal =
             |why| Err(NodeProblem::failed(format!("cannot publish it later: {why}")).next(NextStep::PublishNow));

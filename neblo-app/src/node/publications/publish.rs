@@ -181,7 +181,7 @@ impl Publications {
         check_unlisted(&self.node, options).await?;
         // A version that the node finds by itself waits for a keeper.
         if options.is_later() && !options.is_automatic {
-            self.find_holding_keeper(None).await?;
+            self.find_holding_keeper(None, None).await?;
         }
         warn(events, self.node.check_anonymity().await?).await;
         Ok(())
