@@ -182,7 +182,8 @@ async def test_the_examples_call_each_other(circle: list[Member]) -> None:
 
 
 def test_the_readme_shows_the_service() -> None:
-    readme, service = (path.read_text().split() for path in (EXAMPLES / "../README.md", EXAMPLES / "python/service.py"))
+    readme = (EXAMPLES / "../neblo-app/clients/python/README.md").read_text().split()
+    service = (EXAMPLES / "python/service.py").read_text().split()
     assert " ".join(service) in " ".join(readme)
 
 
