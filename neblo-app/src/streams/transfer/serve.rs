@@ -31,9 +31,6 @@ const SLOW: u64 = 512 * 1024;
 /// Requests that wait for their answers. Our requesters send fewer. Further ones stay in the stream.
 const MAX_READ_AHEAD: usize = 1_100;
 
-/// Time to tell a requester that the publication has ended. A slow path still holds earlier data.
-const GOODBYE: Duration = Duration::from_secs(5);
-
 /// The content of one publication, which one stream may request.
 pub trait Catalogue: Send + Sync + 'static {
     /// Opens the content of `root`; `None` if it is not part of the publication. May block on the disk.
@@ -338,8 +335,8 @@ pub(super) async fn end_with_refusal<W: AsyncWrite + Unpin>(
         wire::write(writer, &Response::Refused(status)).await?;
         writer.close().await.map_err(WireError::from)
     };
-    // A requester that does not read learns only that the stream broke.
-    let _told = options.upload.clock().timeout(GOODBYE, goodbye).await;
+    // A slow path still holds earlier data. A requester that does not read learns only that the stream broke.
+    let _told = options.within(goodbye).await;
     ServeError::Stopped
 }
 

@@ -11,6 +11,7 @@ use super::*;
 use crate::storage::content::{
     MemoryContent, MemoryTarget, OrderedTarget, Outboards, PartError, SourceFile, hash_file,
 };
+use crate::streams::transfer::wire::{self, Response};
 use crate::tasks;
 
 /// A publisher that flips a bit in every slice.
@@ -230,6 +231,21 @@ fn nothing_more_goes_out_once_a_publication_has_ended() {
             assert!(present < 10_000_000, "{rate:?}, {stop_at}: {present}");
             assert!(matches!(serving.await.unwrap(), Err(ServeError::Stopped)));
         }
+    });
+}
+
+#[test]
+fn a_requester_on_a_full_path_still_learns_that_the_publication_has_ended() {
+    neblo_testing::run(async |net| {
+        let is_over = CancellationToken::new();
+        is_over.cancel();
+        let (here, there) = tokio::io::duplex(1);
+        let catalogue = Arc::new(TakenBack { content: Arc::new(MemoryContent::new(data(1))), is_over });
+        let options = ServeOptions { upload: limit(&net, None), ..ServeOptions::default() };
+        let _serving = tasks::spawn(serve(there.compat(), catalogue, options));
+        net.advance(Duration::from_secs(60)).await;
+        let response = wire::read(&mut here.compat()).await.unwrap();
+        assert!(matches!(response, Some(Response::Refused(Status::NotOffered))));
     });
 }
 
