@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use libp2p::identity::Keypair;
 use neblo_behaviour::{Clock, swarm::QuicWindows};
+use noq::congestion::CubicConfig;
 use noq::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use noq::rustls::client::Resumption;
 use noq::{ClientConfig, Endpoint, EndpointConfig, MtuDiscoveryConfig, NoneTokenStore, ServerConfig, TransportConfig};
@@ -53,6 +54,8 @@ impl QuicConfig {
         let mut discovery = MtuDiscoveryConfig::default();
         discovery.upper_bound(LOOPBACK_PACKET);
         loopback.mtu_discovery_config(Some(discovery));
+        // Within one machine, a delay means a busy processor. BBR would take it for a queue, and send only a few packets in each round trip.
+        loopback.congestion_controller_factory(Arc::new(CubicConfig::default()));
         let (transport, loopback) = (Arc::new(transport), Arc::new(loopback));
 
         let mut tls = libp2p_tls::make_client_config(identity, None).map_err(io::Error::other)?;
