@@ -4,6 +4,7 @@
 //! it states a rounded speed in the member list. Paths can then avoid slow relays.
 //!
 //! While it relays, it times echoes of its neighbours on the streams. If all of them come late, its own line is busy, and it relays less.
+//! A busy processor delays echoes too. The node sees that from its own late timers, and allows for it.
 
 use std::time::Duration;
 
@@ -43,6 +44,10 @@ const SHARE_GROWS_BY: u64 = 5;
 const WATCH_EVERY: Duration = Duration::from_millis(500);
 /// An echo counts as late if it takes this much longer than the fastest one. LEDBAT (RFC 6817) allows the same delay.
 const BUSY_DELAY: Duration = Duration::from_millis(100);
+/// The longest delay of its own timers that a node allows for. A longer one is a stall, and says nothing about the next echo.
+const MAX_OWN_DELAY: Duration = Duration::from_millis(500);
+/// The own delay loses one of so many parts with each request for echoes. Load comes in bursts, so one punctual timer does not show its end.
+const OWN_DELAY_FADING: u32 = 8;
 /// Most neighbours whose echoes count.
 const MAX_WATCHED: usize = 4;
 /// Echoes for one peer.
@@ -106,6 +111,8 @@ pub struct Line<P> {
     watched: Vec<Watched<P>>,
     /// Id and time of the last request for echoes, while this node relays.
     watch: Option<(u64, Time)>,
+    /// How late the timers for those requests have come lately.
+    own_delay: Duration,
     echoes: Rates<P>,
 }
 
@@ -130,6 +137,7 @@ impl<P: Peer> Line<P> {
             share: RELAY_SHARE,
             watched: Vec::new(),
             watch: None,
+            own_delay: Duration::ZERO,
             echoes: Rates::new(ECHOES_PER_PEER),
         }
     }
@@ -243,6 +251,9 @@ impl<P: Peer> Line<P> {
 
     /// Adjusts the share by the last echoes, and asks for new ones. `neighbours` are those on the streams that this node relays.
     pub fn watch(&mut self, ctx: &mut LineCtx<'_, P>, mut neighbours: Vec<P>) {
+        let lateness = self.watch.map(|(_, sent)| ctx.now.since(sent + WATCH_EVERY)).unwrap_or_default();
+        let faded = self.own_delay - self.own_delay / OWN_DELAY_FADING;
+        self.own_delay = lateness.min(MAX_OWN_DELAY).max(faded);
         // One late echo may be the fault of that neighbour's line.
         let answering = || self.watched.iter().filter(|watched| watched.fastest.is_some());
         let is_busy = answering().count() > 1 && answering().all(|watched| !watched.is_timely);
@@ -271,7 +282,8 @@ impl<P: Peer> Line<P> {
         let Some(watched) = self.watched.iter_mut().find(|watched| watched.peer == from) else { return };
         let took = now.since(sent);
         let fastest = *watched.fastest.insert(watched.fastest.map_or(took, |fastest| fastest.min(took)));
-        watched.is_timely = took < fastest + BUSY_DELAY;
+        // The request waits for the processor, and so does its echo.
+        watched.is_timely = took < fastest + BUSY_DELAY + 2 * self.own_delay;
     }
 }
 
@@ -359,25 +371,38 @@ mod tests {
         assert_eq!(measure(1_000, Duration::ZERO).0, [LineEvent::Speed(6_836), LineEvent::RelayRate(None)]);
     }
 
+    /// Relays between two neighbours whose echoes take these milliseconds. Each timer comes `late`. Returns the share of the line at the end.
+    fn relay(line: &mut Line<u32>, delays: [u64; 2], late: Duration, rounds: usize) -> u64 {
+        let mut percent = 0;
+        for _ in 0..rounds {
+            let now = line.watch.map_or(Time(1), |(_, sent)| sent + WATCH_EVERY + late);
+            let out = run(line, now, |line, ctx| line.watch(ctx, vec![1, 2]));
+            let [LineEvent::RelayRate(Some(rate))] = out.events[..] else { panic!("{:?}", out.events) };
+            let echo = LineMessage::Echo(Echo { id: find_id(&out.sent).unwrap() });
+            for (peer, delay) in (1..).zip(delays) {
+                run(line, now + Duration::from_millis(delay), |line, ctx| line.on_message(ctx, peer, &echo));
+            }
+            percent = rate / 10_240;
+        }
+        percent
+    }
+
     #[test]
     fn a_relay_yields_while_all_its_echoes_are_late() {
-        let (mut line, mut now) = (Line::new(Some(1_000)), Time(1));
-        let mut relay = |delays: [u64; 2], rounds: usize| {
-            let mut percent = 0;
-            for _ in 0..rounds {
-                let out = run(&mut line, now, |line, ctx| line.watch(ctx, vec![1, 2]));
-                let [LineEvent::RelayRate(Some(rate))] = out.events[..] else { panic!("{:?}", out.events) };
-                let echo = LineMessage::Echo(Echo { id: find_id(&out.sent).unwrap() });
-                for (peer, delay) in (1..).zip(delays) {
-                    run(&mut line, now + Duration::from_millis(delay), |line, ctx| line.on_message(ctx, peer, &echo));
-                }
-                (now, percent) = (now + WATCH_EVERY, rate / 10_240);
-            }
-            percent
-        };
-        assert_eq!(relay([30, 50], 4), RELAY_SHARE);
-        assert_eq!(relay([400, 60], 4), RELAY_SHARE, "one slow neighbour is not this line's fault");
-        assert_eq!(relay([230, 250], 5), LEAST_SHARE);
-        assert_eq!(relay([30, 50], 15), RELAY_SHARE);
+        let (line, punctual) = (&mut Line::new(Some(1_000)), Duration::ZERO);
+        assert_eq!(relay(line, [30, 50], punctual, 4), RELAY_SHARE);
+        assert_eq!(relay(line, [400, 60], punctual, 4), RELAY_SHARE, "one slow neighbour is not this line's fault");
+        assert_eq!(relay(line, [230, 250], punctual, 5), LEAST_SHARE);
+        assert_eq!(relay(line, [30, 50], punctual, 15), RELAY_SHARE);
+    }
+
+    #[test]
+    fn a_busy_processor_is_no_busy_line() {
+        let (line, punctual, late) = (&mut Line::new(Some(1_000)), Duration::ZERO, Duration::from_millis(80));
+        relay(line, [30, 50], punctual, 4);
+        assert_eq!(relay(line, [230, 250], late, 20), RELAY_SHARE);
+        assert_eq!(relay(line, [430, 450], late, 5), LEAST_SHARE, "the processor explains only a part of that");
+        assert_eq!(relay(line, [30, 50], late, 15), RELAY_SHARE);
+        assert_eq!(relay(line, [230, 250], punctual, 10), LEAST_SHARE, "the allowance ends with the load");
     }
 }
