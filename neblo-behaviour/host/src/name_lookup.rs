@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::address::find_dialable_peer;
+use crate::network_monitor::is_silenced_now;
 
 /// Time limit of a lookup.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,8 +55,10 @@ impl ResolvedNames {
 }
 
 /// Looks up the names in `addresses`, and returns the addresses that they stand for. A node that must be silent finds none.
+///
+/// Queries are not tied to the node's interface. When that goes, its connections end and are dialled again, before the snapshot changes.
 pub(crate) async fn look_up_names(clock: &Clock, network: &Network, addresses: &[Multiaddr]) -> Vec<Multiaddr> {
-    if network.is_silenced() {
+    if is_silenced_now(network).await {
         return Vec::new();
     }
     // Only `/dnsaddr` needs the resolver. Host names work without it.
@@ -125,7 +128,10 @@ async fn look_up_host(clock: &Clock, address: &Multiaddr) -> Vec<Multiaddr> {
 }
 
 /// Returns the IPv6 address that leads to an IPv4 host, if this network has NAT64.
-pub(crate) async fn look_up_nat64(clock: &Clock, host: Ipv4Addr) -> Option<IpAddr> {
+pub(crate) async fn look_up_nat64(clock: &Clock, network: &Network, host: Ipv4Addr) -> Option<IpAddr> {
+    if is_silenced_now(network).await {
+        return None;
+    }
     ask_system(clock, NAT64_PROBE.to_owned()).await.into_iter().find_map(|discovered| match discovered {
         IpAddr::V6(discovered) => translate_for_nat64(host, discovered).map(IpAddr::from),
         IpAddr::V4(_) => None,
@@ -161,6 +167,7 @@ mod tests {
         },
     };
     use libp2p::PeerId;
+    use neblo_behaviour::swarm::address_policy::{Interface, InterfaceAddress};
     use tokio::net::UdpSocket;
 
     use super::*;
@@ -200,6 +207,19 @@ mod tests {
         // Some machines have no IPv6 address for it.
         let found = look_up_names(&Clock::system(), &Network::default(), &[parse("/dns6/localhost/tcp/3")]).await;
         assert!(found.is_empty() || found == [parse("/ip6/::1/tcp/3")], "{found:?}");
+    }
+
+    #[tokio::test]
+    async fn no_name_is_looked_up_once_the_bound_interface_is_gone() {
+        let mut interface = Interface::default();
+        (interface.name, interface.is_up) = ("neblo-gone".to_owned(), true);
+        interface.addresses.push(InterfaceAddress::new([10, 8, 0, 2].into(), 24));
+        let mut snapshot = Network::default();
+        snapshot.bound_interface = Some(interface.name.clone());
+        snapshot.interfaces.push(interface);
+        assert!(!snapshot.is_silenced());
+        let named = "/dns4/localhost/tcp/1".parse().unwrap();
+        assert_eq!(look_up_names(&Clock::system(), &snapshot, &[named]).await, []);
     }
 
     #[tokio::test]

@@ -97,6 +97,13 @@ async fn watch_network(
     }
 }
 
+/// Returns whether the node must send nothing at this moment. A snapshot can be a second old, and its interface gone since.
+pub(crate) async fn is_silenced_now(snapshot: &Network) -> bool {
+    let Some(interface) = snapshot.bound_interface.clone() else { return false };
+    let read = move || read_network(Some(interface)).is_silenced();
+    snapshot.is_silenced() || tokio::task::spawn_blocking(read).await.unwrap_or(true)
+}
+
 fn read_network(bound_interface: Option<String>) -> Network {
     let mut network = Network::default();
     network.bound_interface = bound_interface;

@@ -107,9 +107,10 @@ impl GuardedTransport {
     /// Returns the host of an address, or its translation on a network with NAT64.
     async fn choose_host(&self, address: &Multiaddr) -> Result<IpAddr, Veto> {
         let host = ip(address).filter(|host| !host.is_unspecified()).ok_or(Veto::Undialable)?;
+        let network = self.monitor.snapshot();
         match (host, self.judge_route(host)) {
-            (IpAddr::V4(host), Err(Veto::NoIpv4)) if self.monitor.snapshot().choose_source(true).is_some() => {
-                let translated = look_up_nat64(&self.clock, host).await.ok_or(Veto::NoIpv4)?;
+            (IpAddr::V4(host), Err(Veto::NoIpv4)) if network.choose_source(true).is_some() => {
+                let translated = look_up_nat64(&self.clock, &network, host).await.ok_or(Veto::NoIpv4)?;
                 self.judge_route(translated).map(|()| translated)
             }
             (_, verdict) => verdict.map(|()| host),
