@@ -265,7 +265,7 @@ impl<P: Peer> Node<P> {
     /// Checks soon whether the others still count this peer as a neighbour and member. They may have declared it dead while a connection
     /// was broken, as when a laptop moves.
     pub(super) fn on_reconnected(&mut self, step: &mut Step<'_, P>, peer: P) {
-        part!(self, step, |ctx| self.paths.report_orphaned(ctx, peer));
+        part!(self, step, |ctx| self.paths.repeat_breaks(ctx, peer));
         let is_alone = self.ring.is_alone();
         if is_alone {
             self.upkeep.search_soon();

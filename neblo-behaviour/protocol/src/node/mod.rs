@@ -398,6 +398,7 @@ impl<P: Peer> Node<P> {
             Input::ConnectionLost(peer) => {
                 part!(self, step, keyless | ctx | self.links.suspect(ctx, peer));
                 self.resend_requests(step, peer);
+                part!(self, step, |ctx| self.paths.repeat_breaks(ctx, peer));
                 self.resume_catalogue(step, peer);
                 self.resume_topics(step, peer);
             }

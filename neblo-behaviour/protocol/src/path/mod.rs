@@ -15,7 +15,7 @@
 //! |---|---|
 //! | sets up its own paths | `own_paths`, `first_relays`, `backed_off`, `breaks` |
 //! | starts and replaces them at random times | `renewal` |
-//! | relays the paths of others | `relay`, `relay_table`, `repair`, `delayed_breaks` |
+//! | relays the paths of others | `relay`, `relay_table`, `repair`, `delayed_breaks`, `repeated_breaks` |
 //! | draws the next hop of a path | `next_hop` |
 //! | serves and fetches without hiding | `open` |
 //! | sends one request that nobody can link to another | `one_shot` |
@@ -44,6 +44,7 @@ mod relay;
 mod relay_table;
 mod renewal;
 mod repair;
+mod repeated_breaks;
 mod speeds;
 mod streams;
 #[cfg(test)]
@@ -51,7 +52,7 @@ mod tests;
 mod tickets;
 mod user;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,7 +71,8 @@ pub(crate) use open::OpenPathEvent;
 use own_paths::{BrokenBy, OwnPaths, Role};
 pub(crate) use pool::Routes;
 use reach::Reach;
-use relay_table::{PathKey, RelayTable};
+use relay_table::RelayTable;
+use repeated_breaks::RepeatedBreaks;
 use speeds::Speeds;
 use streams::Streams;
 pub use user::{PathUserCtx, PathUserSink};
@@ -250,8 +252,7 @@ pub struct Paths<P> {
     /// Relays to avoid for a while.
     backed_off: BackedOff<P>,
     delayed_breaks: DelayedBreaks<P>,
-    /// Paths closed because their previous hop seemed dead, the latest last.
-    orphaned: VecDeque<PathKey<P>>,
+    repeated_breaks: RepeatedBreaks<P>,
     streams: Streams<P>,
     /// Limits path setups from each neighbour.
     open_rates: Rates<Party<P>>,
@@ -308,7 +309,7 @@ impl<P: Peer> Paths<P> {
             backed_off: BackedOff::default(),
             streams: Streams::default(),
             delayed_breaks: DelayedBreaks::default(),
-            orphaned: VecDeque::new(),
+            repeated_breaks: RepeatedBreaks::default(),
             last_number: 0,
         }
     }

@@ -17,9 +17,6 @@ use super::{
 };
 use crate::context::{Contact, Peer, random_bytes};
 
-/// Most paths to remember after their previous hop seemed dead. The oldest goes first, because such a peer returns within seconds.
-const MAX_ORPHANED: usize = 256;
-
 /// Next hops that a relay tries before path setup fails.
 const MAX_REDIRECTS: u8 = 3;
 
@@ -108,7 +105,7 @@ impl<P: Peer> Paths<P> {
             old_ids.push(entry.next_id);
             let Some(view) = self.view(entry.subgroup).filter(|_| entry.redirects < MAX_REDIRECTS) else {
                 self.streams.forget_path(key);
-                send_broken_to_owner(ctx, key.previous, key.id);
+                self.report_break(ctx, key);
                 continue;
             };
             let others: Vec<_> = view.relays.iter().filter(|relay| relay.peer != peer).cloned().collect();
@@ -144,30 +141,12 @@ impl<P: Peer> Paths<P> {
                 continue;
             }
             self.streams.forget_path(entry.key());
-            self.remember_orphaned(entry.key());
+            // It may only hang. If it then sees a new connection before the old one's end, it notices nothing by itself.
+            self.repeated_breaks.remember(entry.key());
             if entry.next.peer != dead {
                 self.report_later(ctx, &entry.next, entry.next_id);
             }
         }
-    }
-
-    pub(super) fn remember_orphaned(&mut self, key: PathKey<P>) {
-        if self.orphaned.len() == MAX_ORPHANED {
-            self.orphaned.pop_front();
-        }
-        self.orphaned.push_back(key);
-    }
-
-    /// Tells a peer that seemed dead which of its paths have ended here.
-    ///
-    /// It may only have hung. If it gets a new connection before it sees the old ones close, it notices nothing by itself.
-    pub(crate) fn report_orphaned(&mut self, ctx: &mut PathCtx<'_, P>, peer: P) {
-        self.orphaned.retain(|key| {
-            if key.previous == peer {
-                send_broken_to_owner(ctx, peer, key.id);
-            }
-            key.previous != peer
-        });
     }
 
     /// Breaks paths whose leader has changed.
@@ -192,7 +171,7 @@ impl<P: Peer> Paths<P> {
     fn close_relayed(&mut self, ctx: &mut PathCtx<'_, P>, key: PathKey<P>) {
         let Some(entry) = self.relay_table.take(key) else { return };
         self.streams.forget_path(key);
-        send_broken_to_owner(ctx, key.previous, key.id);
+        self.report_break(ctx, key);
         send_broken_to_leader(ctx, &entry.next, entry.next_id);
     }
 }

@@ -360,18 +360,26 @@ fn a_leader_cannot_find_out_early_who_has_left() {
 }
 
 #[test]
-fn an_owner_that_only_hung_hears_once_that_its_path_has_ended() {
-    let (owner, other, mut relay) = (3, 4, paths(5));
-    at(&mut relay, 1, |relay, ctx| {
-        relay.set_views(ctx, vec![view(1, 0, &[6, 7])], None, None);
-        let open = Open { id: 9, subgroup: OverlayAddr(1), resume: [0; 16], left: Some(1) };
-        relay.on_message(ctx, &[0; 32], owner, PathMessage::Open(open));
-    });
-    at(&mut relay, 2, |relay, ctx| relay.on_peer_dead(ctx, owner));
-    let mut connect = |peer| at(&mut relay, 3, |relay, ctx| relay.report_orphaned(ctx, peer)).sent;
-    assert!(connect(other).is_empty());
-    assert!(matches!(&connect(owner)[..], [(3, PathMessage::Broken(broken))] if !broken.up && broken.id == 9));
-    assert!(connect(owner).is_empty());
+fn an_owner_that_only_hung_hears_over_its_next_connections_that_its_path_has_ended() {
+    let (owner, other, leader) = (3, 4, 0);
+    let is_report = |sent: &[(u32, PathMessage<u32>)]| matches!(sent, [(3, PathMessage::Broken(broken))] if !broken.up && broken.id == 9);
+    for breaks_meanwhile in [false, true] {
+        let mut relay = paths(5);
+        at(&mut relay, 1, |relay, ctx| {
+            relay.set_views(ctx, vec![view(1, leader, &[6, 7])], None, None);
+            let open = Open { id: 9, subgroup: OverlayAddr(1), resume: [0; 16], left: Some(1) };
+            relay.on_message(ctx, &[0; 32], owner, PathMessage::Open(open));
+        });
+        if breaks_meanwhile {
+            // The owner never reads this report.
+            assert!(is_report(&at(&mut relay, 2, |relay, ctx| relay.on_peer_dead(ctx, leader)).sent));
+        }
+        at(&mut relay, 2, |relay, ctx| relay.on_peer_dead(ctx, owner));
+        let mut connect = |peer| at(&mut relay, 3, |relay, ctx| relay.repeat_breaks(ctx, peer)).sent;
+        assert!(connect(other).is_empty());
+        let reports = [(); 6].map(|()| is_report(&connect(owner)));
+        assert_eq!(reports, [true, true, true, true, false, false]);
+    }
 }
 
 /// Slow lines state their speeds last, one after another, and the owner hears of each before some relays do.
