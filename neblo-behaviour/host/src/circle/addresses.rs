@@ -10,7 +10,7 @@ use super::Membership;
 use super::peers::choose_invited_peers;
 use crate::address::{Reach, find_peer};
 use crate::code::AddressMessage;
-use crate::membership::own_addresses::{Company, OwnAddresses, find_reach};
+use crate::membership::own_addresses::{Company, Friends, OwnAddresses, find_reach};
 use crate::{code::JoinCode, error::Error, host::Host, saved_state::SavedState};
 
 impl Membership {
@@ -141,17 +141,17 @@ impl Host {
 
     async fn find_company(&self, known: &[Multiaddr], now: &[Multiaddr], is_fresh: bool) -> Result<Company, Error> {
         let nodes = self.read_circle().await?.1.nodes;
-        let here = nodes.iter().filter(|node| node.is_here).count();
+        if self.meets() || nodes.is_empty() && self.copy_saved().known.is_empty() {
+            return Ok(Company::Enough);
+        }
+        let peers = self.peers();
         let own = [known, now].concat();
         let has_other_way_in = match find_reach(now) {
             Some(Reach::Internet) => self.relays().iter().any(|relay| is_other_way_in(relay, &own)),
-            _ => self.peers().iter().any(|peer| peer.is_outbound && !peer.is_relayed),
+            _ => peers.iter().any(|peer| peer.is_outbound && !peer.is_relayed),
         };
-        Ok(match here {
-            _ if self.meets() || nodes.is_empty() && self.copy_saved().known.is_empty() => Company::Enough,
-            1.. if has_other_way_in || is_fresh && here == nodes.len() => Company::Enough,
-            1.. if is_fresh => Company::Some,
-            _ => Company::Nobody,
-        })
+        let listed = nodes.iter().filter(|node| node.is_here).count();
+        let friends = Friends { known: nodes.len(), listed, connected: peers.len() };
+        Ok(Company::find(friends, has_other_way_in, is_fresh))
     }
 }

@@ -27,6 +27,28 @@ pub(crate) enum Company {
     Enough,
 }
 
+/// Numbers of other nodes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Friends {
+    /// All that have been in the circle.
+    pub(crate) known: usize,
+    /// Those in the member list. It keeps them for some seconds after their connections have ended.
+    pub(crate) listed: usize,
+    pub(crate) connected: usize,
+}
+
+impl Company {
+    /// `is_fresh` says that all connections are younger than the present addresses.
+    pub(crate) fn find(friends: Friends, has_other_way_in: bool, is_fresh: bool) -> Self {
+        let here = friends.listed.min(friends.connected);
+        match here {
+            1.. if has_other_way_in || is_fresh && here == friends.known => Self::Enough,
+            1.. if is_fresh => Self::Some,
+            _ => Self::Nobody,
+        }
+    }
+}
+
 impl OwnAddresses {
     /// Records the addresses in a new code. Its friend may come and go before the next review.
     pub(crate) fn record_told(&mut self, now: Vec<Multiaddr>) {
@@ -78,6 +100,12 @@ mod tests {
         ] {
             assert_eq!(address_policy::has_moved(&parse(before), &parse(now)), has_moved, "{before:?} to {now:?}");
         }
+    }
+
+    #[test]
+    fn friends_who_are_only_still_listed_have_not_found_the_new_address() {
+        let find = |connected| Company::find(Friends { known: 2, listed: 2, connected }, false, true);
+        assert_eq!([0, 1, 2].map(find), [Company::Nobody, Company::Some, Company::Enough]);
     }
 
     #[test]
