@@ -13,8 +13,8 @@ use crate::context::Peer;
 
 /// Most breaks to remember. The oldest goes first, because a peer that has hung returns within seconds.
 const MAX_REPEATED: usize = 256;
-/// How often a report is repeated. Two connections in a row may close, and each counts twice: when it closes, and when it is replaced.
-const REPETITIONS: u8 = 4;
+/// How often a report is repeated. The first repetition may be lost too, or leave before there is a new connection.
+const REPETITIONS: u8 = 2;
 
 /// The paths that have ended here, the latest last. Each has the number of reports still to send.
 #[derive_where(Default)]

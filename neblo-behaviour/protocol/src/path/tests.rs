@@ -377,8 +377,8 @@ fn an_owner_that_only_hung_hears_over_its_next_connections_that_its_path_has_end
         at(&mut relay, 2, |relay, ctx| relay.on_peer_dead(ctx, owner));
         let mut connect = |peer| at(&mut relay, 3, |relay, ctx| relay.repeat_breaks(ctx, peer)).sent;
         assert!(connect(other).is_empty());
-        let reports = [(); 6].map(|()| is_report(&connect(owner)));
-        assert_eq!(reports, [true, true, true, true, false, false]);
+        let reports = [(); 3].map(|()| is_report(&connect(owner)));
+        assert_eq!(reports, [true, true, false]);
     }
 }
 
