@@ -260,8 +260,9 @@ fn a_founder_recovers_from_paper_and_closes_a_code_that_was_used_twice() {
     let _first_run = Node::start_command(joining, &late.0, |mut command| command.spawn());
     late.run(&["join", &message]).expect(0);
     late.wait_for("it is refused", |status| status["circle"]["is_latecomer"] == true);
-    second.run(&[&["up", "--background"][..], &LISTEN].concat()).expect(0);
     late.run(&[&["join", &founder.invite(&[]), "--background"][..], &LISTEN].concat()).expect(0);
+    // Two clocks cannot date the closing. So this one would vouch for the old code of the latecomer, if it met that one first.
+    second.run(&[&["up", "--background"][..], &LISTEN].concat()).expect(0);
     founder.wait_for_members(4, 3);
 }
 
