@@ -96,17 +96,19 @@ impl Vpn {
         let device = self.device;
         let gateway = self.provider.gateway;
         let (_, address) = self.provider.plug_in(&host.space, device).expect("a tunnel");
-        host.set_links(&[format!("link set {device} mtu 1420"), format!("addr add {address}/24 dev {device}")]);
         let narrow = format!("route add {address} dev lan mtu 1420");
         self.provider.router.set_links(&[narrow]).expect("both ends have the same MTU");
+        // Address and routes come in one call. In between, the system would ask its name server beside the VPN.
+        let mut commands = vec![format!("link set {device} mtu 1420"), format!("addr add {address}/24 dev {device}")];
         match self.routes {
             Routes::Rules | Routes::Ipv6LeftOpen => {
-                host.set_links(&[format!("route add default dev {device} table 51820")]);
+                commands.push(format!("route add default dev {device} table 51820"))
             }
             Routes::Halves | Routes::MulticastAtHome => {
-                host.set_links(&["0.0.0.0/1", "128.0.0.0/1"].map(|half| format!("route add {half} via {gateway}")));
+                commands.extend(["0.0.0.0/1", "128.0.0.0/1"].map(|half| format!("route add {half} via {gateway}")));
             }
         }
+        host.set_links(&commands);
         host.wait_online();
     }
 }
