@@ -1,7 +1,7 @@
 //! Repeats the report of a break after a connection has closed, because the report may have been lost with it.
 //!
-//! A publishing path is silent for minutes. An owner that misses the report stays unreachable for that long. That happens to a node that
-//! hangs: its neighbours close their connections, and what it has not read yet is gone.
+//! When a node hangs, its neighbours close their connections, and it loses the messages that it has not read yet. If one of them reported
+//! a broken publishing path, nobody can reach its publications until it next renews them.
 
 use std::collections::VecDeque;
 
