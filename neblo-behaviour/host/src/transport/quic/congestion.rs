@@ -5,6 +5,7 @@
 //!
 //! It also leaves out BBR's pacing rate, so the library spreads the window over a round trip. With that rate, each late timer costs
 //! packets. BBR takes the loss of speed for the line's, and a busy machine sinks to a tenth. The `ceiling` keeps the queue short instead.
+//! While round trips show that a machine stalls, the wrapper allows longer bursts too.
 
 mod ceiling;
 
@@ -23,6 +24,8 @@ const INITIAL_WINDOW: u64 = 24_000;
 const SMALL_WINDOW: u64 = 4 * INITIAL_WINDOW;
 /// A connection pauses if it has not used all its speed for this time. It is the shortest time-out after which TCP starts again.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The library's pacer saves up at most this much sending time. A sender that wakes later loses the rest.
+const LONGEST_BURST: Duration = Duration::from_millis(10);
 
 pub(super) struct BbrFactory;
 
@@ -115,7 +118,10 @@ impl Controller for Bbr {
 
     fn metrics(&self) -> ControllerMetrics {
         let mut metrics = self.inner.metrics();
-        (metrics.congestion_window, metrics.pacing_rate) = (self.window(), None);
+        // Only the pacer reads this window. The real one still limits the bytes in flight.
+        let pacing_gain = 1.0 + self.ceiling.estimate_stall().div_duration_f64(LONGEST_BURST);
+        metrics.congestion_window = (self.window() as f64 * pacing_gain) as u64;
+        metrics.pacing_rate = None;
         metrics
     }
 

@@ -17,6 +17,10 @@ const LEAST_QUEUE: Duration = Duration::from_millis(2);
 const SURE_QUEUE: Duration = Duration::from_millis(15);
 /// The jitter is a mean over about so many packets.
 const JITTER_PACKETS: u32 = 64;
+/// Delayed acknowledgements and the pacer's bursts cause up to this jitter. More of it shows that a machine stalls.
+const USUAL_JITTER: Duration = Duration::from_millis(10);
+/// A stall lasts up to so many times that further jitter. TCP allows the same multiple in its time-out (RFC 6298).
+const STALL_PER_JITTER: u32 = 4;
 /// A longer queue lowers the ceiling without a loss. With the probes of BBR on top, a ping gains less than 100 ms.
 const LONG_QUEUE: Duration = Duration::from_millis(60);
 /// The least part of the window that one cut leaves, and the bytes that a round trip adds. They are Cubic's (RFC 9438, 4.3).
@@ -92,6 +96,11 @@ impl Ceiling {
         self.recent.get().saturating_sub(self.base.get()) > SURE_QUEUE.min(LEAST_QUEUE + self.jitter)
     }
 
+    /// Returns how long a busy machine at either end may hold packets back. A queue delays all packets alike, and a stall does not.
+    pub(super) fn estimate_stall(&self) -> Duration {
+        self.jitter.saturating_sub(USUAL_JITTER) * STALL_PER_JITTER
+    }
+
     /// Records the round trip of a packet. `window` is the controller's own, here and below.
     pub(super) fn record_round_trip(&mut self, now: Instant, sent: Instant, window: u64) {
         let (round_trip, begins_round) = (now.saturating_duration_since(sent), sent > self.recent.began);
@@ -100,7 +109,8 @@ impl Ceiling {
         self.jitter = (self.jitter * (JITTER_PACKETS - 1) + (round_trip - self.recent.get())) / JITTER_PACKETS;
         if self.has_queue() {
             self.calm_rounds = 0;
-            self.cut(now, sent, window, self.find_part(LONG_QUEUE), LEAST_AFTER_DELAY);
+            let part = self.find_part(LONG_QUEUE + self.estimate_stall());
+            self.cut(now, sent, window, part, LEAST_AFTER_DELAY);
         } else if self.limit(window) == window {
             self.lift();
         } else if begins_round {
@@ -182,6 +192,29 @@ mod tests {
             ceiling.has_queue()
         };
         assert_eq!([8, 16].map(is_seen), [false, true]);
+    }
+
+    #[test]
+    fn a_busy_machine_is_no_long_queue() {
+        // Each burst has 16 packets. They all wait 100 ms, and each one waits `spread` longer than the one before.
+        let send_bursts = |spread: Duration| {
+            let mut now = Clock::system().now();
+            let mut ceiling = Ceiling::new(now);
+            ceiling.record_round_trip(now, now, WINDOW);
+            for _ in 0..40 {
+                let sent = now + Duration::from_micros(1);
+                for packet in 0..16 {
+                    now = sent + Duration::from_millis(100) + spread * packet;
+                    ceiling.record_round_trip(now, sent, WINDOW);
+                }
+                ceiling.rise(ceiling.limit(WINDOW), WINDOW);
+            }
+            ceiling
+        };
+        let queued = send_bursts(Duration::from_millis(1));
+        assert_eq!((queued.limit(WINDOW) / 1000, queued.estimate_stall()), (12, Duration::ZERO));
+        let stalled = send_bursts(Duration::from_millis(6));
+        assert!(stalled.limit(WINDOW) > WINDOW / 2, "{stalled:?}");
     }
 
     #[test]
