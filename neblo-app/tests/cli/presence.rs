@@ -1,7 +1,7 @@
 //! Tests nodes whose terminal closes or whose machine sleeps, and users who wait for a node.
 
 use std::fs;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
@@ -85,7 +85,7 @@ fn a_node_whose_output_stands_still_works_and_ends() {
     let dir = tempdir().unwrap();
     let data_dir = dir.path().to_str().unwrap();
     // Like a terminal after Ctrl-S.
-    let (output, mut reader) = UnixStream::pair().unwrap();
+    let (output, reader) = UnixStream::pair().unwrap();
     fill(&output);
     let mut command = neblo();
     command.args(["up", "--data-dir", data_dir]).args(LISTEN);
@@ -94,13 +94,9 @@ fn a_node_whose_output_stands_still_works_and_ends() {
     drop(command);
     let answers = || run(&["status", "--json", "--data-dir", data_dir]).code == Some(0);
     wait_until(Duration::from_secs(20), "it answers", || answers().then_some(()));
-    let mut said = String::new();
-    let (mut buffer, wanted) = ([0; 4096], "/ip4/127.0.0.1/tcp/");
     reader.set_read_timeout(Some(choose_timeout(Duration::from_secs(20)))).unwrap();
-    while !said.contains(wanted) {
-        let read = reader.read(&mut buffer).expect("it says what it could not say before");
-        said.push_str(&String::from_utf8_lossy(&buffer[..read]));
-    }
+    let mut said = BufReader::new(&reader).lines().map_while(Result::ok);
+    assert!(said.any(|line| line.contains("/ip4/127.0.0.1/tcp/")), "it says what it could not say before");
     fill(&output);
     Signal::Terminate.send_to(node.0.id());
     let ended = wait_until(Duration::from_secs(10), "it ends", || node.0.try_wait().unwrap());

@@ -80,7 +80,7 @@ fn a_session_survives_relays_that_leave_and_die_and_a_node_that_sleeps() {
 
     net.nodes[server].run(&["unpublish", &link]).expect(0);
     session.set_read_timeout(Some(choose_timeout(Duration::from_secs(10)))).unwrap();
-    let ended = (&session).read(&mut [0]);
+    let ended = (&session).read_exact(&mut [0]);
     assert!(!matches!(&ended, Err(error) if error.kind() == std::io::ErrorKind::WouldBlock), "it ends at once");
 }
 
@@ -99,6 +99,6 @@ fn a_killed_node_resets_its_local_connections() {
     for (node, mut local) in [(2, program), (1, service)] {
         local.set_read_timeout(Some(choose_timeout(WITHIN))).unwrap();
         net.nodes[node].signal(Signal::Kill);
-        assert_eq!(local.read(&mut [0]).unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
+        assert_eq!(local.read_exact(&mut [0]).unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
     }
 }

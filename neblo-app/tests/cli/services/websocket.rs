@@ -59,5 +59,5 @@ fn a_websocket_works_through_an_exposed_port() {
     socket.close(frame.clone()).unwrap();
     assert_eq!(socket.read().unwrap(), Message::Close(frame.clone()));
     assert_eq!(serving.join().unwrap(), frame);
-    assert_eq!(socket.into_inner().read(&mut [0]).unwrap(), 0, "the connection ends, and does not break");
+    assert_eq!(socket.into_inner().read_to_end(&mut Vec::new()).unwrap(), 0, "the connection ends, and does not break");
 }

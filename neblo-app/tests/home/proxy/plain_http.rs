@@ -72,5 +72,6 @@ pub(super) fn check_requests(proxy: &str, host: &str, server: &TcpListener) {
     let mut far = accept();
     read_head(&far);
     drop(near);
-    assert!(matches!(far.read(&mut [0]).map_err(|error| error.kind()), Ok(0) | Err(ErrorKind::ConnectionReset)));
+    let end = far.read_exact(&mut [0]).unwrap_err();
+    assert!(matches!(end.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset), "{end}");
 }
