@@ -91,6 +91,12 @@ fn found_circle(world: &World) {
             founder.wait_for_words("--announce", NOTICED_WITHIN);
             format!("--announce /ip4/{}/tcp/{}", founder.host.public, founder.read_port_to_forward())
         }
+        Home::Opens(_) => {
+            // On a busy machine, `neblo new` may end before the router answers. A code would then work only at home.
+            let has_answered = || (!founder.read_status().contains("has not answered yet")).then_some(());
+            Countdown::start(Duration::ZERO).poll(has_answered);
+            return;
+        }
         _ => return,
     };
     founder.run("neblo stop");
