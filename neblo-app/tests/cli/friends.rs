@@ -87,10 +87,7 @@ fn an_old_link_leads_to_the_new_version(net: &Net, founder: &Node, guest: &Node)
     write(&letter, "dear all");
     let old = founder.publish(&letter, &["--tag", "year=2026"]);
     write(&letter, "dear all, bring cake");
-    // The first request shows the change to the publisher. Its notice may arrive after that download has ended.
-    wait_until(SOON, "the old link tells of the change", || {
-        get(guest, &old, &to).expect(4).stderr.contains("it has changed").then_some(())
-    });
+    assert!(get(guest, &old, &to).expect(4).stderr.contains("it has changed"));
     assert!(founder.run(&["list"]).expect(0).stderr.contains("neblo publish --changed"));
     // The new version keeps its tags.
     let new = founder.run(&["publish", "--changed", "--allow-weak"]).expect(0).stdout;

@@ -12,8 +12,8 @@ use anyhow::{Result, bail, ensure};
 use futures::future::{LocalBoxFuture, join_all};
 use futures::{FutureExt, StreamExt};
 use neblo_behaviour::net::{self, ListenOptions, Pause};
-use neblo_behaviour::swarm::{Announcement, Hit, LookupEvent};
-use neblo_behaviour::{Failure, Handle, State};
+use neblo_behaviour::swarm::{Announcement, LookupEvent};
+use neblo_behaviour::{Handle, State};
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
@@ -99,16 +99,6 @@ async fn serve_echo(handle: &Handle, name: &str, options: ListenOptions) -> Resu
         }
     });
     Ok(address)
-}
-
-/// Repeats `Handle::connect` after its time limit, which a busy machine can exceed while all probes run.
-async fn connect(handle: &Handle, hit: &Hit) -> Result<(), Failure> {
-    loop {
-        match handle.connect(hit, false).await {
-            Err(Failure::TimedOut) => {}
-            connected => return connected.map(drop),
-        }
-    }
 }
 
 fn create_announcement(number: usize) -> Announcement {
@@ -237,7 +227,7 @@ fn each_call_and_command_does_what_the_table_says() {
             "a topic's `withdraw`, `withdraw_later`" => board.withdraw_later(receipts[2 + round].token()).await?,
             "`offer`" => handle.offer(create_announcement(round)).wait_until_held(HANG_LIMIT).await?,
             "`announce`, `lookup`, `connect`" => handle.announce(create_announcement(2 + round), false).await?,
-            "`announce`, `lookup`, `connect`" => connect(handle, hit).await?,
+            "`announce`, `lookup`, `connect`" => handle.connect(hit, false).await?,
             "`announce`, `lookup`, `connect`" => {
                 if let Some(LookupEvent::Failed(failure)) = handle.lookup(b"named".to_vec(), 1, WATCHED_FOR, false).next().await { bail!(failure); }
             },
@@ -245,9 +235,11 @@ fn each_call_and_command_does_what_the_table_says() {
             "calls `without_anonymity`" => handle.clone().without_anonymity().listen(&format!("open{round}")).await?,
         };
         assert!(table.keys().all(|row| probes.iter().any(|(probed, _)| probed == row)), "a row has no probe");
-        join_all(probes.iter().enumerate().map(async |(number, (row, probe))| {
-            probe(0).await.unwrap_or_else(|error| panic!("probe {number}, {row}, with consent: {error}"))
-        }))
+        join_all(
+            probes.iter().map(async |(row, probe)| {
+                probe(0).await.unwrap_or_else(|error| panic!("{row}, with consent: {error}"))
+            }),
+        )
         .await;
 
         set_consent(user, false).await?;
