@@ -87,6 +87,8 @@ pub struct Client<P> {
     visibility: Visibility,
     /// The leader of the subgroup in which this peer has its paths.
     leader: Option<P>,
+    /// When an unanswered request last counted against each path.
+    last_misses: BTreeMap<Purpose, Time>,
 
     /// Each leader in the catalogue, and its key for sealed requests.
     sealing: BTreeMap<OverlayAddr, (P, [u8; 32])>,
@@ -145,6 +147,7 @@ impl<P: Peer> Client<P> {
             next_check: None,
             last_day: 0,
             leader: None,
+            last_misses: BTreeMap::new(),
             sealing: BTreeMap::new(),
         }
     }
@@ -175,6 +178,18 @@ impl<P: Peer> Client<P> {
             ClientTimer::Resend(request) => self.resend(ctx, request),
             ClientTimer::RetryStream(request) => self.retry_stream(ctx, request),
         }
+    }
+
+    /// Counts a request against its path, after it has `waited` in vain.
+    ///
+    /// Requests that wait at the same time count once. One delay holds up all of them, and a new path would cut the open streams.
+    fn count_miss(&mut self, ctx: &mut ClientCtx<'_, P>, purpose: Purpose, waited: Duration) {
+        let last_miss = self.last_misses.get(&purpose);
+        if last_miss.is_some_and(|last_miss| ctx.now.since(*last_miss) < waited) {
+            return;
+        }
+        self.last_misses.insert(purpose, ctx.now);
+        self.visibility.report_unanswered(ctx, purpose);
     }
 
     /// Sends the requests that waited for this path. `old_path_works` tells whether the replaced path still carries messages.

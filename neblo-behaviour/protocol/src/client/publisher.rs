@@ -220,7 +220,7 @@ impl<P: Peer> Client<P> {
             let was_renewal_unanswered = self.renew_due(ctx, *purpose);
             let was_announcement_unanswered = self.announce_new(ctx, *purpose);
             if was_renewal_unanswered || was_announcement_unanswered {
-                self.visibility.report_unanswered(ctx, *purpose);
+                self.count_miss(ctx, *purpose, REPEAT_AFTER);
             }
         }
         self.schedule_check(ctx);

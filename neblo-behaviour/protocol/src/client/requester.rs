@@ -231,12 +231,12 @@ impl<P: Peer> Client<P> {
             lookup.sent_at = None;
             if std::mem::replace(&mut lookup.is_resent, true) {
                 // The first time, a new leader may still wait for the key of its table.
-                self.visibility.report_unanswered(ctx, Purpose::Searching);
+                self.count_miss(ctx, Purpose::Searching, RESEND_LOOKUP_AFTER);
             }
             self.send_lookups(ctx);
         } else if let Some(stream) = self.streams.get_mut(&request).filter(is_unprepared) {
             stream.stage = Stage::Waiting;
-            self.visibility.report_unanswered(ctx, Purpose::Downloading);
+            self.count_miss(ctx, Purpose::Downloading, RESEND_AFTER);
             self.send_stream_requests(ctx);
         }
     }

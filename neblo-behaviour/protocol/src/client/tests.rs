@@ -341,16 +341,20 @@ fn twenty_thousand_publications_are_announced_and_renewed() {
     assert_eq!(client.publications(), all);
 }
 
-/// Returns a client that has opened an early stream for command 1, and its request to the leader.
-fn request_stream() -> (Owner, Resolve) {
-    let hit = Hit {
+fn create_hit() -> Hit {
+    Hit {
         key: [7; 32],
         expiry_day: 1,
         payload: Blob::default(),
         subgroup: OverlayAddr(1),
         registration: 5,
         reference: None,
-    };
+    }
+}
+
+/// Returns a client that has opened an early stream for command 1, and its request to the leader.
+fn request_stream() -> (Owner, Resolve) {
+    let hit = create_hit();
     let mut client = Owner::new(Duration::from_secs(60), false);
     let asked = at(&mut client, 0, |client, ctx| client.connect(ctx, LARGE_SET, 1, false, &hit).unwrap());
     assert_eq!(asked.streams, [true]);
@@ -395,6 +399,24 @@ fn a_requester_retries_without_an_early_stream_if_the_leader_named_another_ticke
 }
 
 /// Returns the lookup in the request to the leader.
+/// A busy leader answers all requests late. A new path would only add to its work.
+#[test]
+fn requests_for_streams_that_wait_together_count_once_against_their_path() {
+    let mut client = Owner::new(Duration::from_secs(60), false);
+    let asked = at(&mut client, 0, |client, ctx| {
+        for token in 1..=5 {
+            client.connect(ctx, LARGE_SET, token, false, &create_hit()).unwrap();
+        }
+    });
+    let timers = asked.timers.iter().map(|(_, timer)| *timer);
+    let resends: Vec<_> = timers.filter(|timer| matches!(timer, ClientTimer::Resend(_))).collect();
+    assert_eq!(resends.len(), 5);
+    for (second, replaced) in [(3, vec![]), (6, vec![Purpose::Downloading])] {
+        let done = at(&mut client, second, |client, ctx| resends.iter().for_each(|timer| client.on_timer(ctx, *timer)));
+        assert_eq!(done.lost, replaced, "second {second}");
+    }
+}
+
 fn find_lookup(done: &Done) -> Lookup {
     let lookup = done.requests.iter().find_map(|(_, request)| match request {
         LeaderRequest::Lookup(lookup) => Some(lookup.clone()),
