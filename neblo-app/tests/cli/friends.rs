@@ -87,7 +87,8 @@ fn an_old_link_leads_to_the_new_version(net: &Net, founder: &Node, guest: &Node)
     write(&letter, "dear all");
     let old = founder.publish(&letter, &["--tag", "year=2026"]);
     write(&letter, "dear all, bring cake");
-    assert!(get(guest, &old, &to).expect(4).stderr.contains("it has changed"));
+    let said = get(guest, &old, &to).expect(4).stderr;
+    assert!(said.contains("it has changed"), "{said}");
     assert!(founder.run(&["list"]).expect(0).stderr.contains("neblo publish --changed"));
     // The new version keeps its tags.
     let new = founder.run(&["publish", "--changed", "--allow-weak"]).expect(0).stdout;

@@ -23,8 +23,8 @@ use crate::{
 
 /// Time to wait for leaders once a publisher was found. Lookups then repeat, and a dead leader must not delay each of them.
 pub(super) const WINDOW_AGAIN: Duration = Duration::from_secs(2);
-/// Time for a publisher to announce the version that follows a change, and the interval of looking for it.
-const NEW_VERSION_WAIT: Duration = Duration::from_secs(5);
+/// Time for a publisher to announce a change or the version that follows it, and the interval of looking for that.
+pub(super) const NEW_VERSION_WAIT: Duration = Duration::from_secs(5);
 const NEW_VERSION_POLL: Duration = Duration::from_secs(1);
 /// Hits that each leader sends.
 const LIMIT: u16 = 20;

@@ -11,7 +11,7 @@ use neblo_behaviour::{
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::{
-    lookups::{Found, WINDOW_AGAIN},
+    lookups::{Found, NEW_VERSION_WAIT, WINDOW_AGAIN},
     progress::DownloadProgress,
     request::DownloadRequest,
 };
@@ -88,6 +88,8 @@ pub(super) struct Publishers {
     was_found: bool,
     /// Lookups without a publisher since the last one with any.
     absent: u32,
+    /// When a publisher has last refused, because its file has changed or is gone.
+    source_lost_at: Option<Instant>,
     /// Whether the last stream led to a keeper.
     is_from_keeper: bool,
     /// When a keeper has refused, or has sent wrong data.
@@ -127,6 +129,7 @@ impl Publishers {
             // Known content is looked up until a publisher returns.
             was_found: download.after_restart || !download.known_hits.is_empty(),
             absent: 0,
+            source_lost_at: None,
             is_from_keeper: false,
             keeper_failed_at: None,
             keeper_failures: 0,
@@ -189,7 +192,7 @@ impl Publishers {
                     .advise("check the link; its publisher may come back: try again later"))
             }
             // A publisher that refuses a changed file may share the new version a moment later.
-            Ok(()) if self.absent < MISSES_FOR_NEWER => Ok(()),
+            Ok(()) if self.absent < MISSES_FOR_NEWER || self.awaits_change_notice() => Ok(()),
             Ok(()) => self.fault.clone().map_or(Ok(()), Err),
             Err(problem) if problem.code == Code::NotRunning => Err(problem),
             Err(problem) => {
@@ -197,6 +200,12 @@ impl Publishers {
                 if self.ends_if_weak() && self.downloads.node.is_weak().await { Err(problem) } else { Ok(()) }
             }
         }
+    }
+
+    /// Returns whether a publisher may still announce why it has refused. A busy one needs longer for that than a few lookups take.
+    fn awaits_change_notice(&self) -> bool {
+        let clock = self.downloads.node.clock();
+        self.source_lost_at.is_some_and(|lost_at| clock.elapsed(lost_at) < NEW_VERSION_WAIT)
     }
 
     fn allows_weak(&self) -> bool {
@@ -269,6 +278,9 @@ impl Sources for Publishers {
         }
         self.steering.record_end(end);
         self.has_failed = true;
+        if matches!(end, StreamEnd::Refused(Status::SourceLost)) {
+            self.source_lost_at = Some(self.downloads.node.clock().now());
+        }
         let at_fault = end.is_publishers_fault();
         if at_fault && self.is_from_keeper {
             (self.keeper_failed_at, self.keeper_failures) =
@@ -437,6 +449,26 @@ mod tests {
             publishers.check_lookup(too_few()).await.unwrap_err();
             allow_weak.send_replace(true);
             publishers.check_lookup(too_few()).await.unwrap();
+        });
+    }
+
+    #[test]
+    fn a_download_waits_for_the_notice_of_a_change() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let link =
+                Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
+            let download = DownloadRequest::new(link, dir.path().join("a"));
+            let (progress, _) = watch::channel(progress_at(0, None));
+            let (downloads, turns) = (node.service.downloads.clone(), Arc::new(Semaphore::new(1)));
+            let mut publishers = Publishers::new(downloads, &download, watch::channel(true).1, progress, turns);
+            publishers.report_end(&StreamEnd::Refused(Status::SourceLost));
+            (publishers.was_found, publishers.absent) = (true, MISSES_FOR_NEWER);
+            publishers.check_lookup(Ok(())).await.unwrap();
+            net.clock().sleep(NEW_VERSION_WAIT).await;
+            let problem = publishers.check_lookup(Ok(())).await.unwrap_err();
+            assert!(problem.message.contains("has changed or is gone"), "{problem}");
         });
     }
 
