@@ -8,11 +8,12 @@
 //! | knows what has arrived, and how much may be under way | `delivery`, `window` |
 //! | speaks with the other driver, between Yamux's frames | `signal`, `socket` |
 //! | collects small frames | `cork` |
-//! | ends the connection | `closing`, `timers` |
+//! | ends the connection | `closing`, `timers`, `farewell` |
 
 mod closing;
 mod cork;
 mod delivery;
+mod farewell;
 mod scheduler;
 mod signal;
 mod socket;
@@ -23,13 +24,13 @@ mod window;
 use std::collections::VecDeque;
 use std::fmt;
 use std::future::{pending, poll_fn};
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use futures::future::select;
-use futures::{AsyncRead, AsyncWrite, AsyncWriteExt, FutureExt};
+use futures::{AsyncRead, AsyncWrite, FutureExt};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 use yamux::{ConnectionError, Mode};
@@ -37,6 +38,7 @@ use yamux::{ConnectionError, Mode};
 use self::closing::{CLOSE_TIMEOUT, Closing};
 use self::cork::Cork;
 use self::delivery::{Delivery, is_lazy};
+use self::farewell::Farewell;
 use self::signal::{Notice, Signal};
 use self::socket::{SharedSocket, Socket};
 use self::stream_table::StreamTable;
@@ -44,6 +46,7 @@ use self::timers::{Deadline, IdleTimer, Stopwatch};
 use super::connection::{Connection, End, Loss, Outcome};
 use super::control::{Control, MAX_INBOUND, MAX_STREAMS, Orders};
 use super::resumable::{RESUME_TIMEOUT, ResumableStream, Status, StreamState};
+use super::start::Supplier;
 use super::stats::ConnectionStats;
 use super::stream::{MAX_CHUNK, OpenRequest, SharedStream, StreamGuard};
 use crate::budget::{Account, MultiplexedStream, Multiplexer};
@@ -152,23 +155,32 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
     /// Runs the connection until it ends.
     pub async fn run(self) {
-        self.run_beside(pending()).await;
+        self.run_beside(pending().boxed()).await.linger().await;
     }
 
     /// Does the same, and polls `supplier` meanwhile. That brings new streams, and may give up.
-    pub(super) async fn run_beside(mut self, supplier: impl Future<Output = ()>) {
-        let mut supplier = pin!(supplier.then(|()| pending::<()>()));
+    ///
+    /// Returns the farewell, because it may need longer than a program should wait.
+    pub(super) async fn run_beside(mut self, supplier: Supplier) -> Farewell<S> {
+        let mut supplier = supplier.then(|()| pending()).boxed();
         select(poll_fn(|cx| self.poll_turn(cx)), &mut supplier).await;
-        let (mut socket, clock) = (SharedSocket(self.socket.clone()), self.clock.clone());
-        let can_say_farewell = !self.control.account.is_cut_off() && self.status.borrow().state != StreamState::Cut;
+        let is_cut_off = self.control.account.is_cut_off();
+        let can_say_farewell = !is_cut_off && self.status.borrow().state != StreamState::Cut;
+        let mut farewell = Farewell {
+            socket: SharedSocket(self.socket.clone()),
+            supplier,
+            may_owe_pong: !is_cut_off && self.closing.may_owe_pong(),
+            clock: self.clock.clone(),
+        };
         // `Connection::close` waits for this sender, because its program may end right afterwards.
         let _outcome = self.outcome.clone();
         // Yamux is dropped and not closed, so that the bytes that have arrived stay readable.
         drop(self);
         if can_say_farewell {
             // Without this, the other end would take the end for a cut.
-            let _gone = clock.timeout(FAREWELL_TIMEOUT, socket.close()).await;
+            farewell.say(FAREWELL_TIMEOUT).await;
         }
+        farewell
     }
 
     fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {

@@ -59,6 +59,10 @@ where
     let (registration, mut charge) = (node.add(control.clone()), account.open_charge());
     charge.set(STREAM_MEMORY);
     // A dropped task drops the driver first. So the node knows of a loss before its list is empty.
-    handle.shared.spawn(driver.run_beside(supplier).map(move |()| drop((registration, charge))).boxed());
+    let running = driver.run_beside(supplier).then(move |farewell| {
+        drop(registration);
+        farewell.linger()
+    });
+    handle.shared.spawn(running.map(move |()| drop(charge)).boxed());
     connection
 }

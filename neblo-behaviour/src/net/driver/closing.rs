@@ -63,6 +63,11 @@ impl Closing {
         self.barrier.is_some_and(|barrier| delivery.is_confirmed(barrier))
     }
 
+    /// Returns whether the other end may still wait for the pong to its last ping, also on another path.
+    pub(super) fn may_owe_pong(&self) -> bool {
+        self.has_peer_finished && !self.is_peer_leaving && matches!(self.order, None | Some(CloseOrder::Close))
+    }
+
     /// Returns when it gives up. If no call waits, the last bytes of both ends have `patience`.
     pub(super) fn find_deadline(&self, has_unconfirmed: bool, patience: Duration) -> Option<Instant> {
         self.since?.checked_add(match self.order {

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::task::Waker;
 
-use futures::AsyncReadExt;
+use futures::{AsyncReadExt, AsyncWriteExt};
 use neblo_fuzz::{Run, fuzz_tests};
 use tokio::io::{DuplexStream, duplex};
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
