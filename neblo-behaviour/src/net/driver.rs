@@ -24,7 +24,7 @@ mod window;
 use std::collections::VecDeque;
 use std::fmt;
 use std::future::{pending, poll_fn};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
@@ -38,7 +38,7 @@ use yamux::{ConnectionError, Mode};
 use self::closing::{CLOSE_TIMEOUT, Closing};
 use self::cork::Cork;
 use self::delivery::{Delivery, is_lazy};
-use self::farewell::Farewell;
+use self::farewell::{Farewell, run_supplier};
 use self::signal::{Notice, Signal};
 use self::socket::{SharedSocket, Socket};
 use self::stream_table::StreamTable;
@@ -46,7 +46,6 @@ use self::timers::{Deadline, IdleTimer, Stopwatch};
 use super::connection::{Connection, End, Loss, Outcome};
 use super::control::{Control, MAX_INBOUND, MAX_STREAMS, Orders};
 use super::resumable::{RESUME_TIMEOUT, ResumableStream, Status, StreamState};
-use super::start::Supplier;
 use super::stats::ConnectionStats;
 use super::stream::{MAX_CHUNK, OpenRequest, SharedStream, StreamGuard};
 use crate::budget::{Account, MultiplexedStream, Multiplexer};
@@ -155,15 +154,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
     /// Runs the connection until it ends.
     pub async fn run(self) {
-        self.run_beside(pending().boxed()).await.linger().await;
+        self.run_beside(pending()).await.linger().await;
     }
 
     /// Does the same, and polls `supplier` meanwhile. That brings new streams, and may give up.
     ///
     /// Returns the farewell, because it may need longer than a program should wait.
-    pub(super) async fn run_beside(mut self, supplier: Supplier) -> Farewell<S> {
-        let mut supplier = supplier.then(|()| pending()).boxed();
-        select(poll_fn(|cx| self.poll_turn(cx)), &mut supplier).await;
+    pub(super) async fn run_beside<F: Future<Output = ()> + Unpin>(mut self, supplier: F) -> Farewell<S, F> {
+        let mut supplier = supplier.fuse();
+        select(poll_fn(|cx| self.poll_turn(cx)), pin!(run_supplier(&mut supplier))).await;
         let is_cut_off = self.control.account.is_cut_off();
         let can_say_farewell = !is_cut_off && self.status.borrow().state != StreamState::Cut;
         let mut farewell = Farewell {

@@ -1,5 +1,3 @@
-use std::pin::pin;
-
 use tokio::io::{DuplexStream, Join, copy, duplex, join};
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 use yamux::Mode;
