@@ -107,12 +107,6 @@ impl Case<'_> {
             && 2 * situation.other_holders > first_relays
     }
 
-    /// Returns whether another member has recalled the post before this call. Its author's node then forgets it.
-    fn was_recalled_by_another(&self, call: &Call) -> bool {
-        let mut earlier = self.note.withdrawals.iter().filter(|other| other.ended < call.began);
-        self.find_appearance().is_none() && earlier.any(|other| other.member != call.member && other.result.is_ok())
-    }
-
     fn check_calls(&self, tally: &mut Tally<Rule>) {
         for call in &self.note.calls {
             tally.check_unless(!self.is_calm(call), Rule::PostingSucceedsInCalmTimes, call.result.is_ok(), call);
@@ -123,9 +117,7 @@ impl Case<'_> {
             // Only the author's node knows where an overdue post is.
             let is_author = self.note.calls.first().is_some_and(|first| first.member == call.member);
             let is_overdue = self.find_promise(&self.note.calls).is_none_or(|(_, due)| due <= call.ended);
-            let is_forgotten = call.result == Err(Failure::Unconfirmed) && self.was_recalled_by_another(call);
-            let knows_holders = is_author && !is_forgotten || !is_overdue;
-            let reaches_post = knows_post || call.situation.has_all_holders && knows_holders;
+            let reaches_post = knows_post || call.situation.has_all_holders && (is_author || !is_overdue);
             let is_excused = !self.is_calm(call) || !reaches_post || Self::is_refused_rightly(call);
             tally.check_unless(is_excused, Rule::WithdrawingSucceedsInCalmTimes, call.result.is_ok(), (call, self));
         }

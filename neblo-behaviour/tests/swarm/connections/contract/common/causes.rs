@@ -20,8 +20,6 @@ pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 const RECOVERY: Duration = Duration::from_secs(40);
 /// Time in which accepted bytes arrive if nothing happens. The slowest relays need it for the bytes on their way.
 pub(super) const DELIVERY: Duration = Duration::from_secs(20);
-/// Time in which the other end confirms bytes, even behind a queue. An outage also takes the confirmations that are under way.
-const ROUND_TRIP: Duration = Duration::from_secs(2);
 /// A path needs so many members.
 const ENOUGH_MEMBERS: usize = 4;
 
@@ -106,10 +104,8 @@ impl<'a> Causes<'a> {
                 Outcome::Cancelled => self.find_calm_end(side, call.time.start, DELIVERY),
                 _ => call.time.end,
             };
-            let is_long = |outage: &&Range<Duration>| {
-                let last_progress = outage.start.saturating_sub(ROUND_TRIP).max(call.time.start.min(outage.start));
-                outage.end > call.time.start && last_progress + CLOSE_TIMEOUT <= end
-            };
+            let is_long =
+                |outage: &&Range<Duration>| outage.end > call.time.start && outage.start + CLOSE_TIMEOUT <= end;
             Some(outages.iter().find(is_long)?.start)
         };
         self.list_endings(side, &[CloseConnection, Shutdown]).filter_map(find_in).min()
