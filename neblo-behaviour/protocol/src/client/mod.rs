@@ -180,7 +180,7 @@ impl<P: Peer> Client<P> {
         }
     }
 
-    /// Counts a request against its path, after it has `waited` in vain.
+    /// Counts a timed-out request against its path. `waited` is its timeout.
     ///
     /// Requests that wait at the same time count once. One delay holds up all of them, and a new path would cut the open streams.
     fn count_miss(&mut self, ctx: &mut ClientCtx<'_, P>, purpose: Purpose, waited: Duration) {

@@ -14,7 +14,7 @@ use super::closing::CLOSE_TIMEOUT;
 use super::socket::SharedSocket;
 use crate::swarm::clock::Clock;
 
-/// Lets a supplier bring new streams. It never ends, because a connection outlasts a supplier that has given up.
+/// Polls the supplier of new streams. This never returns, because the connection keeps running after the supplier stops.
 pub(super) async fn run_supplier<F: Future<Output = ()> + Unpin>(supplier: &mut Fuse<F>) {
     supplier.await;
     pending::<()>().await;
