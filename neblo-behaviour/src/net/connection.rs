@@ -184,7 +184,8 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// - [`ConnectionAborted`](ErrorKind::ConnectionAborted): the connection broke, or nothing was confirmed for 30 s.
+    /// - [`ConnectionAborted`](ErrorKind::ConnectionAborted): the connection broke, or nothing was confirmed for 30 s. A cut
+    ///   restarts that time once.
     /// - [`ConnectionRefused`](ErrorKind::ConnectionRefused): the other end has refused a stream that you wrote to.
     pub async fn close(&self) -> io::Result<()> {
         self.control.close(CloseOrder::Close);

@@ -82,6 +82,8 @@ pub struct Driver<S> {
     status: watch::Receiver<Status>,
     /// The number of paths so far.
     paths: u64,
+    /// The number of cuts so far.
+    cuts: u64,
     outcome: watch::Sender<Option<Outcome>>,
     idle: IdleTimer,
     cut: Stopwatch,
@@ -142,6 +144,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             closing: Closing::default(),
             status,
             paths: 0,
+            cuts: 0,
             outcome,
             idle: IdleTimer::default(),
             cut: Stopwatch::default(),
@@ -231,7 +234,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         }
         let result = self.run_yamux(cx);
         self.socket.lock().stop_reading();
-        let paths = self.status.borrow_and_update().paths;
+        let Status { paths, cuts, .. } = *self.status.borrow_and_update();
+        if std::mem::replace(&mut self.cuts, cuts) != cuts {
+            self.closing.record_cut(now);
+        }
         if std::mem::replace(&mut self.paths, paths) != paths {
             self.delivery.begin_path();
         }

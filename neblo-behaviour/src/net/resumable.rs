@@ -38,7 +38,7 @@ pub enum StreamState {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Status {
     pub(super) state: StreamState,
-    cuts: u64,
+    pub(super) cuts: u64,
     /// The streams on which the other side has reported so far.
     pub(super) paths: u64,
 }

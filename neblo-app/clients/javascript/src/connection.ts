@@ -84,7 +84,7 @@ export class Connection {
   /**
    * Closes the connection, and waits until the other end has all bytes that you wrote.
    *
-   * It waits while bytes move, and 30 s more. It throws if any may be lost. Aborted, it still closes.
+   * It waits while bytes move, and up to 60 s more. It throws if any may be lost. Aborted, it still closes.
    * End your streams first. The reader of an unfinished one gets an error, and your process a warning.
    */
   close({ signal }: Abortable = {}): Promise<void> {

@@ -95,7 +95,7 @@ impl Connection {
 
     /// Closes the connection, and waits until the other end has all bytes that you wrote. Unfinished streams break.
     ///
-    /// It waits while bytes move, and 30 s more. It fails if any may be lost. If you drop the future, the connection still closes.
+    /// It waits while bytes move, and up to 60 s more. It fails if any may be lost. If you drop the future, the connection still closes.
     pub async fn close(&self) -> Result<(), Error> {
         self.closing.cancel();
         let connection = self.clone();

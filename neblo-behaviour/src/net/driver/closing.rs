@@ -9,7 +9,7 @@ use super::delivery::Delivery;
 use super::signal::Notice;
 use crate::swarm::open_connections::CloseOrder;
 
-/// Time without progress after which closing fails. It allows for one new path.
+/// Time without progress after which closing fails. It allows for one new path, so it starts again at the first cut.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time for closing when the node leaves. That waits for 2 s, and the end of the anonymous stream must leave before.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -19,6 +19,8 @@ pub(super) struct Closing {
     order: Option<CloseOrder>,
     /// When closing began, got another order, or last made progress. `None` while the connection is open.
     since: Option<Instant>,
+    /// Whether a cut has restarted the time since then.
+    has_seen_cut: bool,
     /// The position whose pong confirms everything.
     barrier: Option<u64>,
     pub(super) is_peer_closing: bool,
@@ -40,13 +42,21 @@ impl Closing {
         if self.has_begun() && order == self.order {
             return None;
         }
-        (self.order, self.since) = (order, Some(now));
+        (self.order, self.since, self.has_seen_cut) = (order, Some(now), false);
         Some(if self.is_leaving() { Notice::Leaving } else { Notice::Closing })
     }
 
     pub(super) fn record_progress(&mut self, now: Instant) {
         if self.has_begun() && !self.is_leaving() {
-            self.since = Some(now);
+            (self.since, self.has_seen_cut) = (Some(now), false);
+        }
+    }
+
+    /// Restarts the time once, because noticing a cut can take most of it. Further cuts must not put off the end for ever.
+    pub(super) fn record_cut(&mut self, now: Instant) {
+        if !self.has_seen_cut {
+            self.record_progress(now);
+            self.has_seen_cut = true;
         }
     }
 
@@ -76,5 +86,36 @@ impl Closing {
             Some(CloseOrder::Leave) => LEAVE_TIMEOUT,
             Some(CloseOrder::Abort) => Duration::ZERO,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn only_the_first_cut_after_progress_restarts_the_time() {
+        let start = Instant::now();
+        let mut closing = Closing::default();
+        closing.record_cut(start);
+        closing.begin(Some(CloseOrder::Close), start);
+        closing.record_cut(start + 20 * SECOND);
+        closing.record_cut(start + 40 * SECOND);
+        assert_eq!(closing.find_deadline(true, Duration::MAX), Some(start + 50 * SECOND));
+
+        closing.record_progress(start + 45 * SECOND);
+        closing.record_cut(start + 60 * SECOND);
+        assert_eq!(closing.find_deadline(true, Duration::MAX), Some(start + 90 * SECOND));
+    }
+
+    #[test]
+    fn a_cut_does_not_delay_a_node_that_leaves() {
+        let start = Instant::now();
+        let mut closing = Closing::default();
+        closing.begin(Some(CloseOrder::Leave), start);
+        closing.record_cut(start + SECOND);
+        assert_eq!(closing.find_deadline(true, Duration::MAX), Some(start + LEAVE_TIMEOUT));
     }
 }

@@ -67,7 +67,7 @@ class Connection:
     async def close(self) -> None:
         """Closes the connection, and waits until the other end has all bytes that you wrote.
 
-        The node waits while bytes move, and 30 s more. An `Error` says that some may be lost.
+        The node waits while bytes move, and up to 60 s more. An `Error` says that some may be lost.
         Cancelled, the call still closes.
         End your writers first. The reader of an unfinished one gets an error, and the logger `neblo` warns you.
         """
