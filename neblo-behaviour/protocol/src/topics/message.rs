@@ -209,6 +209,8 @@ record! {
         6 => was_held: bool,
         7 => has_appeared: bool,
         8 => has_old_holder: bool,
+        /// Another member has recalled the post. The record only names its holders, in case the author withdraws it too.
+        9 => is_dormant: bool,
     }
 }
 

@@ -299,6 +299,22 @@ fn a_later_post_outlives_its_holder_and_a_withdrawal_says_if_it_has_not_reached_
 }
 
 #[test]
+fn an_author_withdraws_an_overdue_post_that_another_member_has_recalled() {
+    run(async |net| {
+        let mut members = start_with_holder(&net).await;
+        let receipt = open_board(&members[1]).post_later("regretted").await.unwrap();
+        open_board(&members[2]).withdraw(receipt.token()).await.unwrap();
+        advance_to(&net, receipt.appears_at() + PERIOD).await;
+        members[1].stop().await;
+        members[1].restart().await;
+        assert_eq!(open_board(&members[3]).withdraw(receipt.token()).await, Err(Failure::Unconfirmed));
+        open_board(&members[1]).withdraw(receipt.token()).await.unwrap();
+        net.advance(PERIOD).await;
+        assert_eq!(list_notes(&members[3]), [""; 0], "no reader learns of the post");
+    });
+}
+
+#[test]
 fn tokens_of_release_0_2_3_withdraw_shown_and_held_posts() {
     run(async |net| {
         let members = start_with_holder(&net).await;

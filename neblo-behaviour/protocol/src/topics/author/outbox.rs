@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::Author;
+use crate::codec::List;
 use crate::context::Peer;
-use crate::interface::{Entry, HolderTag, POST_LIFETIME_DAYS, PostRecord, day_at};
+use crate::interface::{Entry, HolderTag, MAX_HOLDERS, POST_LIFETIME_DAYS, PostRecord, day_at};
 use crate::topics::markers::MAX_DELAY_DAYS;
 use crate::topics::message::{Id, Outgoing, Recall, Saved};
 use crate::topics::room::measure;
@@ -46,7 +47,7 @@ impl Record {
             Self::Outgoing(outgoing) if outgoing.taken_by.is_none() || outgoing.entry.is_withdrawal() => {
                 day_at(outgoing.batch)
             }
-            Self::Recall(recall) if recall.untold.is_empty() => recall.day,
+            Self::Recall(recall) if recall.untold.is_empty() || recall.is_dormant => recall.day,
             _ => self.entry().day().saturating_add(MAX_DELAY_DAYS - POST_LIFETIME_DAYS),
         }
     }
@@ -86,6 +87,14 @@ impl Outbox {
 
     pub(super) fn find_outgoing(&self, id: &Id) -> Option<&Outgoing> {
         if let Record::Outgoing(outgoing) = self.get(id)? { Some(outgoing) } else { None }
+    }
+
+    /// Returns all holders that may have a post of this node, unless it has begun to recall it.
+    pub(super) fn find_holders(&self, id: &Id) -> Option<&List<HolderTag, MAX_HOLDERS>> {
+        match self.get(id)? {
+            Record::Outgoing(outgoing) => Some(&outgoing.holders),
+            Record::Recall(recall) => recall.is_dormant.then_some(&recall.untold),
+        }
     }
 
     /// Returns `None` for a record that is saved.
@@ -170,6 +179,7 @@ impl<P: Peer> Topics<P> {
     }
 
     pub(in crate::topics) fn expire_outbox(&mut self, ctx: &mut TopicCtx<'_, P>, oldest_day: u32) {
+        self.apply_foreign_recalls(ctx);
         let has_ended = |(id, record): &(&Id, &Record)| match record {
             _ if record.find_last_day() < oldest_day => true,
             Record::Outgoing(outgoing) => self.log.is_settled(id, &outgoing.entry, oldest_day),

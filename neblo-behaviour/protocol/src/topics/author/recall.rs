@@ -15,7 +15,7 @@ use crate::context::Peer;
 use crate::interface::{Failure, HolderTag, day_at};
 use crate::topics::log::find_oldest_day;
 use crate::topics::markers::{MAX_DELAY_DAYS, create_tombstone, is_marker};
-use crate::topics::message::{PostState, Recall};
+use crate::topics::message::{Id, PostState, Recall};
 use crate::topics::{TopicCtx, Topics};
 
 impl Recall {
@@ -46,7 +46,13 @@ impl<P: Peer> Topics<P> {
         secret: [u8; 32],
     ) -> Result<Step<P>, Failure> {
         let recall = match self.author.outbox.get(&call.id) {
-            Some(Record::Recall(recall)) if !self.is_recall_too_late(&call.id, recall) => recall.clone(),
+            Some(Record::Recall(recall)) if !self.is_recall_too_late(&call.id, recall) => {
+                if recall.is_dormant {
+                    self.start_recall(ctx, call)
+                } else {
+                    recall.clone()
+                }
+            }
             None if !self.log.covers(&call.id, false) && self.is_gone(call, find_oldest_day(ctx.unix)) => {
                 return self.confirm_expiry(ctx, call);
             }
@@ -105,7 +111,7 @@ impl<P: Peer> Topics<P> {
         }
     }
 
-    pub(super) fn is_recall_too_late(&self, id: &[u8; 16], recall: &Recall) -> bool {
+    pub(super) fn is_recall_too_late(&self, id: &Id, recall: &Recall) -> bool {
         recall.has_appeared || self.log.get(id).is_some_and(|stamped| !stamped.entry.is_withdrawal())
     }
 
@@ -137,7 +143,7 @@ impl<P: Peer> Topics<P> {
 
     /// Puts a recall into the outbox. It takes the place of the post, which the node then repeats no more.
     fn start_recall(&mut self, ctx: &mut TopicCtx<'_, P>, call: &Call<P>) -> Recall {
-        let own = self.author.outbox.find_outgoing(&call.id).map(|post| &post.holders);
+        let own = self.author.outbox.find_holders(&call.id);
         let named = own.or(call.custody.as_ref().map(|custody| &custody.holders)).cloned();
         let recall = Recall {
             withdrawal: call.entry.clone(),
@@ -148,9 +154,36 @@ impl<P: Peer> Topics<P> {
             was_held: false,
             has_appeared: false,
             has_old_holder: false,
+            is_dormant: false,
         };
         self.change_outbox(ctx, call.id, |record| *record = Some(recall.clone().into()));
         recall
+    }
+
+    /// Replaces each post that another member has recalled with a dormant recall, which has no payload.
+    ///
+    /// The node sends nothing for it, because a holder could compare who is online.
+    pub(super) fn apply_foreign_recalls(&mut self, ctx: &mut TopicCtx<'_, P>) {
+        let day = day_at(self.schedule.find_last(ctx.unix));
+        let create_recall = |(id, record): (&Id, &Record)| {
+            let Record::Outgoing(outgoing) = record else { return None };
+            let secret = self.log.markers.find_secret(&outgoing.entry)?;
+            let recall = Recall {
+                withdrawal: outgoing.entry.create_withdrawal(secret),
+                day,
+                untold: outgoing.holders.clone(),
+                is_complete: true,
+                allow_weak: outgoing.allow_weak,
+                was_held: false,
+                has_appeared: false,
+                has_old_holder: false,
+                is_dormant: true,
+            };
+            (!self.log.covers(id, false)).then_some((*id, recall))
+        };
+        for (id, recall) in self.author.outbox.iter().filter_map(create_recall).collect::<Vec<_>>() {
+            self.change_outbox(ctx, id, |record| *record = Some(recall.into()));
+        }
     }
 
     /// Lists the members that are here, and have yet to confirm a recall.

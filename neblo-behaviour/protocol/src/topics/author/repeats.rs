@@ -32,6 +32,7 @@ impl<P: Peer> Topics<P> {
         }
         let is_needed = |(id, record): &(&Id, &Record)| match record {
             Record::Outgoing(outgoing) => self.needs_repeat(outgoing, ctx.unix),
+            Record::Recall(recall) if recall.is_dormant => false,
             Record::Recall(recall) => self.is_recall_too_late(id, recall) || !self.list_untold(recall).is_empty(),
         };
         let needed: Vec<_> = self.author.outbox.iter().filter(is_needed).map(|(id, _)| *id).collect();
