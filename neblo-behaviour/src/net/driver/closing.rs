@@ -92,12 +92,13 @@ impl Closing {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::swarm::clock::Clock;
 
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
     fn only_the_first_cut_after_progress_restarts_the_time() {
-        let start = Instant::now();
+        let start = Clock::system().now();
         let mut closing = Closing::default();
         closing.record_cut(start);
         closing.begin(Some(CloseOrder::Close), start);
@@ -112,7 +113,7 @@ mod tests {
 
     #[test]
     fn a_cut_does_not_delay_a_node_that_leaves() {
-        let start = Instant::now();
+        let start = Clock::system().now();
         let mut closing = Closing::default();
         closing.begin(Some(CloseOrder::Leave), start);
         closing.record_cut(start + SECOND);
