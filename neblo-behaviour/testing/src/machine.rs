@@ -18,7 +18,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 
 use crate::storage::MemoryStorage;
-use crate::wire::{Endpoint, VirtualTransport, to_address};
+use crate::wire::{Endpoint, VirtualTransport};
 
 /// Replaces the swarm's idle timeout, which counts real time. No test runs that long.
 const OUT_OF_REACH: Duration = Duration::from_secs(24 * 3600);
@@ -33,24 +33,34 @@ pub struct Machine {
     identity: Keypair,
     clock: Clock,
     config: Config,
+    binding: SwarmConfig,
     storage: MemoryStorage,
     /// Gives each start a seed of its own.
     rng: RefCell<StdRng>,
 }
 
 impl Machine {
-    pub(crate) fn new(endpoint: Endpoint, config: Config, mut rng: StdRng) -> Self {
+    pub(crate) fn new(endpoint: Endpoint, config: Config, binding: SwarmConfig, mut rng: StdRng) -> Self {
         let identity = Keypair::ed25519_from_bytes(rng.random::<[u8; 32]>()).expect("any 32 bytes are a key");
         let (clock, storage) = (Clock::new(endpoint.clock.clone()), MemoryStorage::new(identity.clone()));
-        Self { endpoint, identity, clock, config, storage, rng: rng.into() }
+        Self { endpoint, identity, clock, config, binding, storage, rng: rng.into() }
     }
 
     pub(crate) fn number(&self) -> u16 {
         self.endpoint.machine
     }
 
+    pub(crate) fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
     pub(crate) fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// Changes the protocol's options for its later starts. A member of a circle needs its own, because they depend on its key.
+    pub fn configure(&mut self, change: impl FnOnce(Config) -> Config) {
+        self.config = change(self.config.clone());
     }
 
     /// Returns its key. The seed decides it.
@@ -65,7 +75,7 @@ impl Machine {
 
     /// Returns the address at which others dial it, with `/p2p/<peer id>`. It looks like one on loopback, but no socket is behind it.
     pub fn address(&self) -> Multiaddr {
-        to_address(self.number()).with(Protocol::P2p(self.peer_id()))
+        self.endpoint.address().with(Protocol::P2p(self.peer_id()))
     }
 
     /// Returns its virtual clock.
@@ -87,7 +97,7 @@ impl Machine {
 
     /// Creates NEBLO's behaviour for one start, with this machine's key, clock and seed.
     pub fn create_behaviour(&self) -> Behaviour {
-        let binding = SwarmConfig::default().with_clock(self.clock.clone()).with_insecure_seed(self.next_seed());
+        let binding = self.binding.clone().with_clock(self.clock.clone()).with_insecure_seed(self.next_seed());
         Behaviour::with_swarm_config(&self.identity, self.config.clone(), binding)
     }
 
@@ -95,7 +105,7 @@ impl Machine {
     pub fn create_swarm<B: NetworkBehaviour>(&self, behaviour: B) -> Swarm<B> {
         let mut swarm =
             Swarm::new(self.create_transport(self.peer_id()), behaviour, self.peer_id(), self.swarm_config());
-        swarm.listen_on(to_address(self.number())).expect("a new transport takes its machine's address");
+        swarm.listen_on(self.endpoint.address()).expect("a new transport takes its machine's address");
         swarm
     }
 
@@ -111,7 +121,7 @@ impl Machine {
         let transport = self.create_transport(builder.identity().public().to_peer_id());
         builder
             .with_transport(transport, self.swarm_config())
-            .with_listen([to_address(self.number())])
+            .with_listen([self.endpoint.address()])
             .with_clock(self.clock.clone())
             .with_insecure_seed(self.next_seed())
     }

@@ -7,12 +7,15 @@ use std::future::poll_fn;
 use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
 
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use libp2p::identity::Keypair;
+use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, Swarm};
+use neblo_behaviour::swarm::clock::Sleep;
 use neblo_behaviour::{Behaviour, Handle};
 use parking_lot::Mutex;
 
@@ -52,6 +55,8 @@ struct Process<B: NetworkBehaviour> {
     /// `None` once it is killed.
     swarm: Option<Swarm<B>>,
     events: VecDeque<SwarmEvent<B::ToSwarm>>,
+    /// Runs while the swarm is not polled.
+    stall: Option<Sleep>,
     task: Waker,
     reader: Waker,
 }
@@ -61,6 +66,10 @@ impl<B: NetworkBehaviour> Process<B> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Some(swarm) = &mut self.swarm else { return Poll::Ready(()) };
         self.task.clone_from(cx.waker());
+        if let Some(stall) = &mut self.stall {
+            ready!(stall.poll_unpin(cx));
+            self.stall = None;
+        }
         while let Poll::Ready(Some(event)) = swarm.poll_next_unpin(cx) {
             if self.events.len() == MAX_EVENTS {
                 self.events.pop_front();
@@ -110,7 +119,12 @@ impl Testnet {
 
     /// Starts a node that has not joined any network. Set its handlers first, or test the joining itself.
     pub async fn start_unjoined_node(&self) -> Node {
-        Node::start(self.add_machine(), Network::new(|_, neblo| neblo)).await
+        self.start_node_on(self.add_machine()).await
+    }
+
+    /// Starts such a node on a machine that you have [configured](Machine::configure).
+    pub async fn start_node_on(&self, machine: Machine) -> Node {
+        Node::start(machine, Network::new(|_, neblo| neblo)).await
     }
 }
 
@@ -133,7 +147,7 @@ impl<B: NetworkBehaviour + Send> Node<B> {
         self.kill();
         (self.handle, self.process) = spawn_process(&self.machine, &self.network).await;
         let mut known = self.network.addresses.borrow().clone();
-        known.retain(|address| *address != self.address());
+        known.retain(|address| address.iter().last() != Some(Protocol::P2p(self.peer_id())));
         self.handle.rejoin(known).await.unwrap_or_else(|failure| panic!("a restarted node cannot join: {failure}"));
     }
 }
@@ -146,7 +160,7 @@ where
     let handle = neblo.handle();
     let swarm = Some(machine.create_swarm((network.compose)(machine.identity(), neblo)));
     let (task, reader) = (Waker::noop().clone(), Waker::noop().clone());
-    let process = Arc::new(Mutex::new(Process { swarm, events: VecDeque::new(), task, reader }));
+    let process = Arc::new(Mutex::new(Process { swarm, events: VecDeque::new(), stall: None, task, reader }));
     let polled = process.clone();
     tokio::spawn(poll_fn(move |cx| polled.lock().poll(cx)));
     // The node learns its address before the first call.
@@ -185,6 +199,15 @@ impl<B: NetworkBehaviour> Node<B> {
             }
         })
         .await
+    }
+
+    /// Stops polling the swarm for this time, like a program that awaits something else in its event loop.
+    ///
+    /// The tasks of its connections go on, which they do not in a [`stall`](Machine::stall). Calls of its handle wait.
+    pub fn stall_event_loop(&self, time: Duration) {
+        let mut process = self.process.lock();
+        process.stall = Some(self.clock().sleep(time));
+        process.task.wake_by_ref();
     }
 
     /// Leaves the network in order, and ends the node.

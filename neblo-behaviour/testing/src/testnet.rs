@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_behaviour::swarm::SwarmConfig;
 use neblo_behaviour::{Clock, Config, Handle};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -20,7 +21,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(3600);
 /// Virtual time in which a condition must come true, and the interval at which it is checked.
 const CONDITION_TIMEOUT: Duration = Duration::from_secs(600);
 const CONDITION_INTERVAL: Duration = Duration::from_millis(100);
-/// The number of the first machine. It is also the port in its address.
+/// The number of the first machine. It is also the port in its first address.
 const FIRST_MACHINE: u16 = 4001;
 /// Successors that a member of a large ring knows.
 const SUCCESSORS: usize = 8;
@@ -38,8 +39,10 @@ struct Inner {
     seed: u64,
     rng: RefCell<StdRng>,
     config: RefCell<Config>,
+    binding: RefCell<SwarmConfig>,
     wire: Arc<Wire>,
-    next_machine: Cell<u16>,
+    /// The next number of a machine, or of a port.
+    next_number: Cell<u16>,
     clock: Clock,
     time: Time,
     start: Instant,
@@ -51,13 +54,15 @@ impl Testnet {
     pub(crate) fn new(seed: u64, time: Time) -> Self {
         let (start, mut config) = (Instant::now(), Config::default().with_join_cost(0));
         config.max_streams_per_neighbour = MAX_STREAMS_PER_NEIGHBOUR;
+        let clock = MachineClock::new(tokio::runtime::Handle::current(), time, start);
         Self(Rc::new(Inner {
             seed,
             rng: StdRng::seed_from_u64(seed).into(),
             config: config.into(),
-            wire: Arc::new(Wire::new()),
-            next_machine: FIRST_MACHINE.into(),
-            clock: Clock::new(MachineClock::new(tokio::runtime::Handle::current(), time, start)),
+            binding: RefCell::default(),
+            wire: Arc::new(Wire::new(clock.clone())),
+            next_number: FIRST_MACHINE.into(),
+            clock: Clock::new(clock),
             time,
             start,
             time_limit: (start + TIME_LIMIT).into(),
@@ -77,13 +82,27 @@ impl Testnet {
         self.0.config.replace(changed);
     }
 
+    /// Changes the binding's options for the nodes that are added from now on. Each keeps its machine's clock and seed.
+    ///
+    /// Members take theirs from the builder of their host.
+    pub fn configure_binding(&self, change: impl FnOnce(SwarmConfig) -> SwarmConfig) {
+        let changed = change(self.0.binding.borrow().clone());
+        self.0.binding.replace(changed);
+    }
+
     /// Adds a machine on which nothing runs yet.
     pub fn add_machine(&self) -> Machine {
-        let Inner { rng, config, wire, next_machine, time, start, .. } = &*self.0;
-        let machine = next_machine.replace(next_machine.get().checked_add(1).expect("a test has fewer machines"));
+        let Inner { rng, config, binding, wire, time, start, .. } = &*self.0;
         let clock = MachineClock::new(tokio::runtime::Handle::current(), *time, *start);
         let rng = StdRng::from_rng(&mut *rng.borrow_mut());
-        Machine::new(Endpoint { wire: wire.clone(), machine, clock }, config.borrow().clone(), rng)
+        let endpoint = Endpoint::new(wire.clone(), self.take_number(), clock);
+        Machine::new(endpoint, config.borrow().clone(), binding.borrow().clone(), rng)
+    }
+
+    fn take_number(&self) -> u16 {
+        let number = self.0.next_number.get();
+        self.0.next_number.set(number.checked_add(1).expect("a test has fewer machines and addresses"));
+        number
     }
 }
 
@@ -93,12 +112,21 @@ impl Testnet {
 impl Testnet {
     /// Cuts the link between two machines, in both directions. Neither is told: bytes wait, and dials time out.
     pub fn cut(&self, one: &Machine, other: &Machine) {
-        self.0.wire.change(|links| _ = links.cut.insert(to_link(one.number(), other.number())));
+        self.cut_one_way(one, other);
+        self.cut_one_way(other, one);
     }
 
-    /// Undoes [`cut`](Self::cut). The bytes that have waited arrive.
+    /// Cuts only the direction from one machine to another. Its bytes wait, and those of the other direction arrive.
+    ///
+    /// A dial needs both directions, so the dials of both machines time out.
+    pub fn cut_one_way(&self, from: &Machine, to: &Machine) {
+        self.0.wire.change(|links| _ = links.cut.insert([from.number(), to.number()]));
+    }
+
+    /// Undoes [`cut`](Self::cut) and [`cut_one_way`](Self::cut_one_way), in both directions. The bytes that have waited arrive.
     pub fn heal(&self, one: &Machine, other: &Machine) {
-        self.0.wire.change(|links| _ = links.cut.remove(&to_link(one.number(), other.number())));
+        let link = to_link(one.number(), other.number());
+        self.0.wire.change(|links| links.cut.retain(|[from, to]| to_link(*from, *to) != link));
     }
 
     /// Cuts all links of a machine, also those to later ones. To the others, it has died without a word.
@@ -119,6 +147,41 @@ impl Testnet {
     /// Sets the one-way delay between two machines.
     pub fn set_link_delay(&self, one: &Machine, other: &Machine, delay: Duration) {
         self.0.wire.change(|links| _ = links.delays.insert(to_link(one.number(), other.number()), delay));
+    }
+}
+
+/// # Connections
+///
+/// These faults leave one end, or both, with a connection over which nothing will arrive again. It ends there after the
+/// [silence timeout](Self::set_silence_timeout), unless the swarm closes it sooner.
+impl Testnet {
+    /// Ends all connections between two machines, but only at `here`. The other machine is not told, and still holds them.
+    ///
+    /// The bytes on their way are lost. Both machines can dial a new connection at once.
+    pub fn reset_connections(&self, here: &Machine, other: &Machine) {
+        here.endpoint().reset_connections(other.number());
+    }
+
+    /// Gives a machine a new [address](Machine::address). Its swarm hears that the old one has expired, and listens on the new one.
+    ///
+    /// All its connections fall silent, and neither end is told. Dials to the old address time out.
+    pub fn change_address(&self, machine: &Machine) {
+        machine.endpoint().move_to(self.take_number());
+    }
+
+    /// Sets whether closing a connection loses the bytes that the other end has not read, as over QUIC. Default: they arrive, as over TCP.
+    ///
+    /// Over a cut link, such a close is lost too. The other end then never hears of it.
+    pub fn set_lossy_closes(&self, is_on: bool) {
+        self.0.wire.change(|links| links.has_lossy_closes = is_on);
+    }
+
+    /// Sets the time after which an end gives up a connection over which nothing can arrive. Call it before the fault.
+    ///
+    /// `neblo-host` gives QUIC 40 s, and TCP on Linux takes about 15 minutes. By default, a connection outlasts any cut, and ends 40 s
+    /// after one of the other faults.
+    pub fn set_silence_timeout(&self, timeout: Duration) {
+        self.0.wire.change(|links| links.silence_timeout = Some(timeout));
     }
 }
 

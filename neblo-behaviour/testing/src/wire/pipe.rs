@@ -1,39 +1,22 @@
-//! A connection between two machines. Like TCP, it loses no byte and keeps their order: over a cut link, they wait.
+//! A connection between two machines. Like TCP, it loses no byte while it lasts, and keeps their order: over a cut link, they wait.
 
-use std::collections::VecDeque;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncWrite};
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep};
 
+use super::direction::{Direction, wake};
 use super::{Endpoint, to_link};
 
 /// Bytes on their way in one direction. Past this, the writer waits.
 const WINDOW: usize = 1 << 20;
 /// After a stall, a machine reads this much later than its timers expire. That is the worst order for a real one.
 const READ_LAG: Duration = Duration::from_millis(1);
-
-/// The bytes on their way in one direction.
-#[derive(Debug, Default)]
-struct Direction {
-    bytes: VecDeque<u8>,
-    /// When they arrive, and how many each time.
-    arrivals: VecDeque<(Instant, usize)>,
-    /// When the end of the connection arrives.
-    end: Option<Instant>,
-    has_lost_reader: bool,
-    reader: Option<Waker>,
-    writer: Option<Waker>,
-}
-
-fn wake(waker: &mut Option<Waker>) {
-    waker.take().into_iter().for_each(Waker::wake);
-}
 
 /// One end of a connection.
 #[derive(Debug)]
@@ -42,13 +25,15 @@ pub(super) struct Pipe {
     link: [u16; 2],
     inbound: Arc<Mutex<Direction>>,
     outbound: Arc<Mutex<Direction>>,
-    /// Runs until the next bytes arrive.
+    /// Runs until the next bytes arrive, or until a silence has lasted too long.
     timer: Pin<Box<Sleep>>,
 }
 
 /// Connects two machines.
 pub(super) fn connect(one: &Endpoint, other: &Endpoint) -> (Pipe, Pipe) {
-    let (link, forth, back) = (to_link(one.machine, other.machine), Arc::default(), Arc::default());
+    let link = to_link(one.machine, other.machine);
+    let forth = one.wire.add_direction([one.machine, other.machine], one.clock.read());
+    let back = one.wire.add_direction([other.machine, one.machine], one.clock.read());
     let create = |here: &Endpoint, inbound, outbound| {
         let timer = Box::pin(sleep(Duration::ZERO));
         Pipe { here: here.clone(), link, inbound, outbound, timer }
@@ -63,28 +48,55 @@ impl Pipe {
     }
 
     fn send_end(&self) {
+        let is_lossy = self.here.wire.links.lock().has_lossy_closes;
+        let has_failed = self.inbound.lock().failure.is_some();
         let mut outbound = self.outbound.lock();
-        outbound.end.get_or_insert_with(|| self.find_arrival());
+        if outbound.end.is_some() {
+            return;
+        }
+        outbound.end = Some(self.find_arrival());
+        if is_lossy || has_failed {
+            outbound.lose_bytes();
+        }
+        if is_lossy && outbound.silent_since.is_some() {
+            outbound.sever(self.here.clock.read());
+        }
         wake(&mut outbound.reader);
     }
 }
 
+/// Ready from the time `due` on.
+fn poll_until(timer: &mut Pin<Box<Sleep>>, cx: &mut Context<'_>, now: Instant, due: Instant) -> Poll<()> {
+    if due <= now {
+        return Poll::Ready(());
+    }
+    if timer.deadline() != due {
+        timer.as_mut().reset(due);
+    }
+    timer.as_mut().poll(cx)
+}
+
 impl AsyncRead for Pipe {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        let Self { here, link, inbound, timer, .. } = self.get_mut();
+        let Self { here, inbound, timer, .. } = self.get_mut();
         let inbound = &mut *inbound.lock();
+        if let Some(failure) = inbound.failure {
+            return Poll::Ready(Err(failure.into()));
+        }
+        if inbound.silent_since.is_some() {
+            inbound.reader = Some(cx.waker().clone());
+            let silence_timeout = here.wire.links.lock().silence_timeout;
+            let Some(deadline) = inbound.find_deadline(silence_timeout) else { return Poll::Pending };
+            ready!(poll_until(timer, cx, here.clock.read(), deadline.max(here.clock.stalled_until())));
+            inbound.fail(ErrorKind::TimedOut);
+            return Poll::Ready(Err(ErrorKind::TimedOut.into()));
+        }
         let Some(arrival) = inbound.arrivals.front().map(|(at, _)| *at).or(inbound.end) else {
             inbound.reader = Some(cx.waker().clone());
             return Poll::Pending;
         };
         let due = arrival.max(here.clock.stalled_until() + READ_LAG);
-        if due > here.clock.read() {
-            if timer.deadline() != due {
-                timer.as_mut().reset(due);
-            }
-            ready!(timer.as_mut().poll(cx));
-        }
-        ready!(here.wire.poll_up(cx, *link));
+        ready!(poll_until(timer, cx, here.clock.read(), due));
         let Some((_, left)) = inbound.arrivals.front_mut() else { return Poll::Ready(Ok(0)) };
         let wanted = buffer.len().min(*left);
         let read = io::Read::read(&mut inbound.bytes, &mut buffer[..wanted])?;
@@ -101,10 +113,10 @@ impl AsyncWrite for Pipe {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let outbound = &mut *self.outbound.lock();
         if outbound.end.is_some() {
-            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
+            return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
         // This side learns that the other has gone only when the end arrives.
-        if outbound.has_lost_reader || bytes.is_empty() {
+        if outbound.has_lost_reader || outbound.is_severed || bytes.is_empty() {
             return Poll::Ready(Ok(bytes.len()));
         }
         let len = bytes.len().min(WINDOW - outbound.bytes.len());

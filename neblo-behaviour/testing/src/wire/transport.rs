@@ -1,14 +1,16 @@
 //! The libp2p transport of a machine. It trusts the peer ids that machines state, and encrypts nothing.
 
-use std::future::{Ready, poll_fn, ready};
+use std::future::{Ready, pending, poll_fn, ready};
 use std::io::{self, ErrorKind};
 use std::net::Ipv4Addr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::task::AtomicWaker;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::{DialOpts, ListenerId, TransportError, TransportEvent};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade};
@@ -30,15 +32,15 @@ const YAMUX: &str = "/yamux/1.0.0";
 
 type Connection = (PeerId, StreamMuxerBox);
 
-/// Returns the address of a machine. It has the form of a real one, because codes and hosts accept no other.
-pub(crate) fn to_address(machine: u16) -> Multiaddr {
-    Multiaddr::from(Ipv4Addr::LOCALHOST).with(Protocol::Tcp(machine))
+/// Returns the address with this port. It has the form of a real one, because codes and hosts accept no other.
+pub(super) fn to_address(port: u16) -> Multiaddr {
+    Multiaddr::from(Ipv4Addr::LOCALHOST).with(Protocol::Tcp(port))
 }
 
-fn to_machine(address: &Multiaddr) -> Option<u16> {
+fn to_port(address: &Multiaddr) -> Option<u16> {
     match address.iter().collect::<Vec<_>>()[..] {
-        [Protocol::Ip4(Ipv4Addr::LOCALHOST), Protocol::Tcp(machine), ref rest @ ..] => {
-            matches!(rest, [] | [Protocol::P2p(_)]).then_some(machine)
+        [Protocol::Ip4(Ipv4Addr::LOCALHOST), Protocol::Tcp(port), ref rest @ ..] => {
+            matches!(rest, [] | [Protocol::P2p(_)]).then_some(port)
         }
         _ => None,
     }
@@ -50,27 +52,37 @@ pub(super) struct Listener {
     endpoint: Endpoint,
     peer: PeerId,
     backlog: mpsc::Sender<(u16, Connection)>,
+    waker: Arc<AtomicWaker>,
+}
+
+impl Listener {
+    /// Lets the swarm look at its machine's address.
+    pub(super) fn wake(&self) {
+        self.waker.wake();
+    }
 }
 
 #[derive(Debug)]
 pub(crate) struct VirtualTransport {
     here: Endpoint,
     peer: PeerId,
-    /// The listener, and new connections with the machine that has dialled.
+    /// The listener, and new connections with the port of the machine that has dialled.
     listening: Option<(ListenerId, mpsc::Receiver<(u16, Connection)>)>,
     /// The swarm does not know yet that this listener has opened or closed.
     news: Option<TransportEvent<Ready<io::Result<Connection>>, io::Error>>,
-    waker: Option<std::task::Waker>,
+    /// The port that the swarm has heard of last.
+    port: u16,
+    waker: Arc<AtomicWaker>,
 }
 
 impl VirtualTransport {
     pub(crate) fn new(here: Endpoint, peer: PeerId) -> Self {
-        Self { here, peer, listening: None, news: None, waker: None }
+        Self { port: here.port(), here, peer, listening: None, news: None, waker: Arc::default() }
     }
 
     fn report(&mut self, news: TransportEvent<Ready<io::Result<Connection>>, io::Error>) {
         self.news = Some(news);
-        self.waker.take().into_iter().for_each(std::task::Waker::wake);
+        self.waker.wake();
     }
 }
 
@@ -80,8 +92,9 @@ fn configure_yamux() -> yamux::Config {
     config
 }
 
-/// Connects to a machine, in one round trip.
-async fn dial(here: Endpoint, peer: PeerId, machine: u16) -> io::Result<Connection> {
+/// Connects to the machine that has a port, in one round trip.
+async fn dial(here: Endpoint, peer: PeerId, port: u16) -> io::Result<Connection> {
+    let machine = here.wire.ports.lock().get(&port).copied().unwrap_or(port);
     let (wire, link) = (&here.wire, to_link(here.machine, machine));
     let travel = async || {
         sleep(wire.delay(link)).await;
@@ -90,11 +103,16 @@ async fn dial(here: Endpoint, peer: PeerId, machine: u16) -> io::Result<Connecti
     travel().await;
     let listener = wire.listeners.lock().get(&machine).cloned();
     let accepting = async {
+        if let Some(listener) = &listener {
+            sleep_until(listener.endpoint.clock.stalled_until()).await;
+        }
+        if wire.former_ports.lock().contains(&port) {
+            pending::<()>().await;
+        }
         let listener = listener.ok_or(ErrorKind::ConnectionRefused)?;
-        sleep_until(listener.endpoint.clock.stalled_until()).await;
         let (near, far) = connect(&here, &listener.endpoint);
         let far = StreamMuxerBox::new(configure_yamux().upgrade_inbound(far, YAMUX).await?);
-        listener.backlog.try_send((here.machine, (peer, far))).map_err(|_| ErrorKind::ConnectionRefused)?;
+        listener.backlog.try_send((here.port(), (peer, far))).map_err(|_| ErrorKind::ConnectionRefused)?;
         Ok((listener.peer, StreamMuxerBox::new(configure_yamux().upgrade_outbound(near, YAMUX).await?)))
     };
     let accepted = accepting.await;
@@ -111,17 +129,18 @@ impl Transport for VirtualTransport {
 
     /// Takes the machine's address, also from an earlier swarm that still has it.
     fn listen_on(&mut self, listener_id: ListenerId, address: Multiaddr) -> Result<(), TransportError<io::Error>> {
-        if to_machine(&address) != Some(self.here.machine) {
+        if to_port(&address) != Some(self.here.port()) {
             return Err(TransportError::MultiaddrNotSupported(address));
         }
         if self.listening.is_some() {
             return Err(TransportError::Other(ErrorKind::AddrInUse.into()));
         }
         let (backlog, connections) = mpsc::channel(BACKLOG);
-        let listener = Listener { endpoint: self.here.clone(), peer: self.peer, backlog };
+        let listener = Listener { endpoint: self.here.clone(), peer: self.peer, backlog, waker: self.waker.clone() };
         self.here.wire.listeners.lock().insert(self.here.machine, listener);
         self.listening = Some((listener_id, connections));
-        self.report(TransportEvent::NewAddress { listener_id, listen_addr: to_address(self.here.machine) });
+        self.port = self.here.port();
+        self.report(TransportEvent::NewAddress { listener_id, listen_addr: to_address(self.port) });
         Ok(())
     }
 
@@ -134,8 +153,8 @@ impl Transport for VirtualTransport {
     }
 
     fn dial(&mut self, address: Multiaddr, _: DialOpts) -> Result<Self::Dial, TransportError<io::Error>> {
-        let machine = to_machine(&address).ok_or(TransportError::MultiaddrNotSupported(address))?;
-        let dialling = dial(self.here.clone(), self.peer, machine);
+        let port = to_port(&address).ok_or(TransportError::MultiaddrNotSupported(address))?;
+        let dialling = dial(self.here.clone(), self.peer, port);
         Ok(async { timeout(DIAL_TIMEOUT, dialling).await? }.boxed())
     }
 
@@ -143,13 +162,20 @@ impl Transport for VirtualTransport {
         if let Some(news) = self.news.take() {
             return Poll::Ready(news);
         }
-        self.waker = Some(cx.waker().clone());
-        let Self { here, listening: Some((listener_id, connections)), .. } = &mut *self else { return Poll::Pending };
+        self.waker.register(cx.waker());
+        let Self { here, listening: Some((listener_id, connections)), news, port, .. } = &mut *self else {
+            return Poll::Pending;
+        };
+        if *port != here.port() {
+            let former = to_address(std::mem::replace(port, here.port()));
+            *news = Some(TransportEvent::NewAddress { listener_id: *listener_id, listen_addr: to_address(*port) });
+            return Poll::Ready(TransportEvent::AddressExpired { listener_id: *listener_id, listen_addr: former });
+        }
         let Poll::Ready(Some((from, connection))) = connections.poll_recv(cx) else { return Poll::Pending };
         Poll::Ready(TransportEvent::Incoming {
             listener_id: *listener_id,
             upgrade: ready(Ok(connection)),
-            local_addr: to_address(here.machine),
+            local_addr: to_address(*port),
             send_back_addr: to_address(from),
         })
     }

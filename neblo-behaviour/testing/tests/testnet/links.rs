@@ -14,7 +14,7 @@ pub(super) async fn start_pair(net: &Testnet) -> Vec<Node> {
 }
 
 /// Returns the virtual time that a request of the first node to the second takes.
-async fn measure_round_trip(net: &Testnet, nodes: &[Node]) -> Duration {
+pub(super) async fn measure_round_trip(net: &Testnet, nodes: &[Node]) -> Duration {
     let to = nodes[1].handle().address().await.unwrap().unwrap();
     let began = net.elapsed();
     let request = nodes[0].handle().request(1, PORT, to, b"?".to_vec(), 10 * SECOND).await.unwrap();

@@ -5,6 +5,7 @@ mod hosts;
 mod links;
 mod listeners;
 mod nodes;
+mod partial_faults;
 mod readme;
 mod seeds;
 mod slow_nodes;
