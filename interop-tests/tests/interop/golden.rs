@@ -11,8 +11,8 @@ use neblo_behaviour::protocol::cost::JoinCost;
 use neblo_behaviour::protocol::directory::LeaderLookup;
 use neblo_behaviour::protocol::interface::{Hit, StreamHeader};
 use neblo_behaviour::protocol::leader_rpc::{Envelope, LeaderReply, Resolved, SEALED_SIZES};
-use neblo_behaviour::protocol::node::Frame;
 use neblo_behaviour::protocol::node::RingRequest;
+use neblo_behaviour::protocol::node::{Frame, LinkHello};
 use neblo_behaviour::protocol::paper::{Download, PaperCast, Reference};
 use neblo_behaviour::protocol::seal::{Keys, SEAL_OVERHEAD};
 use neblo_behaviour::protocol::subgroup::{RegistryRequest, Rows};
@@ -110,9 +110,17 @@ fn walk(bytes: &[u8], at: usize, maps: &mut Vec<(usize, usize)>) -> usize {
     next
 }
 
+/// Decodes a frame that `Frame` cannot hold, and encodes it again.
+fn read_private(bytes: &[u8]) -> Result<Vec<u8>, WireError> {
+    match LinkHello::from_frame(bytes) {
+        Err(WireError::UnknownKind) => Frame::<PeerId>::read_private(bytes),
+        hello => hello.map(|hello| hello.to_frame()),
+    }
+}
+
 /// Decodes a frame as a node does, private or released, and encodes it again.
 pub(crate) fn read_frame(bytes: &[u8]) -> Result<Vec<u8>, WireError> {
-    match Frame::<PeerId>::read_private(bytes) {
+    match read_private(bytes) {
         Err(WireError::UnknownKind) => Frame::<PeerId>::from_bytes(bytes).map(|frame| frame.to_bytes()),
         read => read,
     }
@@ -130,7 +138,7 @@ fn every_frame_has_its_golden_bytes() {
     }
     let private = samples::private();
     for (name, bytes) in &private {
-        check(name, bytes, Vec::clone, Frame::<PeerId>::read_private);
+        check(name, bytes, Vec::clone, read_private);
     }
     let headers = [
         ("stream-header", samples::stream_header()),

@@ -222,6 +222,7 @@ pub(crate) fn with_more() -> Vec<(&'static str, Frame<PeerId>)> {
 /// Private frames. No public type holds them, so they are written as CBOR.
 pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
     let bytes = |byte, len| Value::Bytes(vec![byte; len]);
+    let next = Value::Bytes(peer(2).to_bytes());
     let (founder, code, member, signature) = (bytes(1, 36), bytes(2, 36), bytes(3, 36), bytes(4, 64));
     let closing = cbor!({ 1 => { 1 => founder }, 2 => founder, 3 => code, 4 => NOW, 5 => [member], 6 => signature });
     let (closing, digest) = (closing.unwrap(), bytes(5, 8));
@@ -245,6 +246,11 @@ pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
         ("closing-closings", cbor!([9, [1, { 1 => [closing] }]])),
         ("size-limit", cbor!([11, { 1 => { 1 => founder }, 2 => 150, 3 => signature }])),
         ("open-server", cbor!([12, {}])),
+        ("detour-open", cbor!([13, [0, { 1 => 9, 2 => { 1 => next } }]])),
+        ("detour-opened", cbor!([13, [1, { 1 => 9 }]])),
+        ("detour-closed", cbor!([13, [2, { 1 => 9 }]])),
+        ("compare-heads", cbor!([14, { 1 => id }])),
+        ("hello-with-link", cbor!([0, { 1 => 2, 2 => 0, 3 => 7, 4 => 163_840, 7 => 11, 8 => 12, 9 => 3 }])),
     ];
     frames.into_iter().map(|(name, value)| (name, encode(&value.unwrap()))).collect()
 }

@@ -90,6 +90,8 @@ struct Member<P> {
     is_limited: bool,
     /// This node's last report to it.
     has_heard_limited: bool,
+    /// Whether any report to it has said that this node is limited.
+    was_told_limited: bool,
 }
 
 impl<P: Peer> Member<P> {
@@ -103,6 +105,7 @@ impl<P: Peer> Member<P> {
 
     fn report(&mut self, ctx: &mut ConnectivityCtx<'_, P>, is_limited: bool) {
         self.has_heard_limited = is_limited;
+        self.was_told_limited |= is_limited;
         ctx.out.send(&self.contact, ConnectivityReport { is_limited });
     }
 
@@ -145,7 +148,15 @@ impl<P: Peer> Connectivity<P> {
             let member = self.members.entry(contact.peer).or_insert_with(|| {
                 is_new = true;
                 let (contact, route, check) = (contact.clone(), Route::Unknown, Check::Idle);
-                Member { contact, is_dialable, route, check, is_limited: false, has_heard_limited: false }
+                Member {
+                    contact,
+                    is_dialable,
+                    route,
+                    check,
+                    is_limited: false,
+                    has_heard_limited: false,
+                    was_told_limited: false,
+                }
             });
             // With other addresses, it may be behind another router.
             let has_moved = member.route == Route::Relayed && !member.contact.is_same(contact);
@@ -186,9 +197,9 @@ impl<P: Peer> Connectivity<P> {
             self.direct.insert(peer);
         }
         let Some(member) = self.members.get_mut(&peer) else { return };
-        if self.is_limited {
-            // It may have restarted since the last report.
-            member.report(ctx, true);
+        if self.is_limited || member.was_told_limited {
+            // It may have restarted since the last report, or an earlier link may have lost that.
+            member.report(ctx, self.is_limited);
         }
         if is_direct {
             self.end_check(ctx, peer, Route::Direct);

@@ -11,6 +11,8 @@ pub(super) struct Connections {
     bits: Vec<u64>,
     /// Pairs of hosts whose routers let no hole through, the lower host first.
     pub(super) blocked: BTreeSet<(u32, u32)>,
+    /// Hosts, each with a peer whose link has ended without the host having heard of it yet.
+    pub(super) unreported_ends: BTreeSet<(u32, u32)>,
 }
 
 /// Returns the index of a pair of hosts. Pairs of earlier hosts come first, so adding a host moves none.

@@ -10,10 +10,12 @@ impl Simulation {
         self.trace.add(self.now.0);
         match due {
             Due::Input(peer, input) => {
-                let host = &self.hosts[peer as usize];
-                // The peers may have reconnected before this host hears that the last connection closed.
-                let is_outdated = matches!(*input, Input::Disconnected(other) if self.connections.has(peer, other));
-                if !is_outdated || host.frozen {
+                // The peers may have reconnected before this host hears that the last connection closed. It then knows already.
+                let is_known = match *input {
+                    Input::Disconnected(other) => !self.connections.unreported_ends.remove(&(peer, other)),
+                    _ => false,
+                };
+                if !is_known {
                     self.input(peer, *input);
                 }
             }

@@ -200,17 +200,40 @@ impl Simulation {
             return self.input(from, Input::Unreachable(to));
         }
         if self.connections.insert(from, to) {
-            self.connections.insert(to, from);
+            if !self.connections.insert(to, from) {
+                self.connections.unreported_ends.insert((to, from));
+            }
+            let has_restarted = self.hosts[to as usize].stale.remove(&from);
+            self.begin_link(from, to, false);
+            self.begin_link(to, from, has_restarted);
             self.report_origins(from, to);
             self.punch_hole(from, to);
-            self.input(from, Input::Connected(to));
-            if self.hosts[to as usize].stale.remove(&from) {
-                self.input(to, Input::Restarted(from));
-            }
-            self.input(to, Input::Connected(from));
         }
         if let Some(frame) = frame {
             self.transmit(from, to, frame);
+        }
+    }
+
+    /// Tells a host of its new link. It first hears that the last one has ended, if it has not noticed that.
+    fn begin_link(&mut self, host: u32, peer: u32, has_peer_restarted: bool) {
+        let has_missed_end = self.connections.unreported_ends.remove(&(host, peer));
+        if has_peer_restarted {
+            self.input(host, Input::Restarted(peer));
+        } else if has_missed_end {
+            self.input(host, Input::Command(Command::EndLink { peer }));
+        }
+        self.input(host, Input::Command(Command::BeginLink { peer }));
+    }
+
+    /// Ends the link between two hosts and begins the next, as the binding does when a connection has lost a frame.
+    pub fn reset_link(&mut self, one: u32, other: u32) {
+        if !self.connections.has(one, other) || !self.connections.has(other, one) {
+            return;
+        }
+        self.break_streams(|stream| stream.has_link(one, other));
+        for (host, peer) in [(one, other), (other, one)] {
+            self.connections.unreported_ends.insert((host, peer));
+            self.begin_link(host, peer, false);
         }
     }
 
@@ -238,6 +261,7 @@ impl Simulation {
             return;
         }
         if self.connections.remove(other, closer) {
+            self.connections.unreported_ends.insert((other, closer));
             self.unlink_multicast(other, closer);
             let after = self.latency(closer, other);
             let at = self.now + after;
@@ -248,6 +272,7 @@ impl Simulation {
     /// Marks the old connections of a restarted host as dead at their other ends.
     pub(super) fn mark_connections_stale(&mut self, peer: u32) {
         self.hosts[peer as usize].stale.clear();
+        self.connections.unreported_ends.retain(|(host, _)| *host != peer);
         for other in self.connections.take(peer) {
             if self.connections.has(other, peer) {
                 self.hosts[other as usize].stale.insert(peer);

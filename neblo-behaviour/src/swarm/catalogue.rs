@@ -42,6 +42,8 @@ struct Listener {
 pub(crate) struct CatalogueCopy {
     pub(crate) is_followed: bool,
     pub(crate) state: CatalogueState,
+    /// Whether the leader has named these rows over the present link. Otherwise, later ones may be missing.
+    pub(crate) is_caught_up: bool,
     pub(crate) rows: BTreeMap<RowId, ShelfRow>,
     /// Counts changes of the rows.
     pub(crate) version: u64,
@@ -66,6 +68,15 @@ impl CatalogueCopy {
             }
         }
         self.wake();
+    }
+
+    /// Returns the state for a search. A whole catalogue that has not caught up cannot say that a row does not exist.
+    pub(crate) fn find_search_state(&self) -> CatalogueState {
+        match self.state {
+            _ if !self.is_followed => CatalogueState::Partial,
+            CatalogueState::Whole if !self.is_caught_up => CatalogueState::Loading,
+            state => state,
+        }
     }
 
     pub(crate) fn set_state(&mut self, state: CatalogueState) {

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use super::{Catalogue, CatalogueCtx, CatalogueTimer, Home};
+use super::{Catalogue, CatalogueCtx, CatalogueEvent, CatalogueTimer, Home};
 use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
 use crate::catalogue_rpc::{CatalogueMessage, Digest, Follow, Overview, ShelfHead};
 use crate::context::{Contact, Peer, Time};
 use crate::hashing::{finish, hasher};
-use crate::interface::CatalogueState;
+use crate::interface::{CatalogueState, Event};
 
 /// Pauses between requests that the leader does not answer. The longest one is also the interval at which a member compares its heads.
 const ASK_AGAIN: Backoff = Backoff { first: Duration::from_millis(400), longest: Duration::from_secs(900) };
@@ -70,11 +70,36 @@ impl<P: Peer> Catalogue<P> {
         self.ask_for_heads(ctx);
     }
 
-    /// Asks the leader for its heads at once, if it is this peer. News may have been lost with a connection to it.
+    /// Ends what lasts as long as the link to a peer: its wish for the heads, or the trust in those that it has sent as the leader.
+    pub(crate) fn on_link_ended(&mut self, ctx: &mut CatalogueCtx<'_, P>, peer: P) {
+        self.followers.remove(&peer);
+        if let Some(following) = self.following.as_mut().filter(|following| following.leader.peer == peer) {
+            following.freshness = Freshness::AwaitsHeads;
+            self.report_caught_up(ctx);
+        }
+    }
+
+    /// Asks the leader for its heads at once, if it is this peer. News may have been lost with an earlier link to it.
     pub fn on_reconnected(&mut self, ctx: &mut CatalogueCtx<'_, P>, peer: P) {
         if let Some(following) = self.following.as_mut().filter(|following| following.leader.peer == peer) {
             (following.unanswered, following.freshness) = (0, Freshness::AwaitsHeads);
             self.ask_for_heads(ctx);
+            self.report_caught_up(ctx);
+        }
+    }
+
+    /// Returns whether this member has had no heads over its present link to the leader. A leader without a catalogue sends none.
+    pub(crate) fn awaits_leader(&self) -> bool {
+        let awaits_heads = |following: &Following<P>| following.freshness == Freshness::AwaitsHeads;
+        self.state != CatalogueState::Partial && self.following.as_ref().is_some_and(awaits_heads)
+    }
+
+    /// Tells the application whether a row that the catalogue lacks is missing at the leader too.
+    pub(super) fn report_caught_up(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
+        let is_current = |following: &Following<P>| following.freshness == Freshness::Current;
+        let is_caught_up = self.leading.is_some() || self.following.as_ref().is_some_and(is_current);
+        if self.is_followed && std::mem::replace(&mut self.is_caught_up, is_caught_up) != is_caught_up {
+            ctx.out.emit(CatalogueEvent::Application(Event::CatalogueCaughtUp(is_caught_up)));
         }
     }
 

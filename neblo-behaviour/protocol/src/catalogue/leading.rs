@@ -1,14 +1,13 @@
-//! A leader signs its own shard, collects those of the other leaders, and passes all of them to its members.
+//! A leader signs its own shard, and collects those of the other leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::following::hash_heads;
 use super::rows::hash_pages;
 use super::shards::Shard;
 use super::{Catalogue, CatalogueCtx, CatalogueEvent, CatalogueTimer, Home};
 use crate::address::OverlayAddr;
-use crate::catalogue_rpc::{AskPages, CatalogueMessage, Difference, Follow, Overview, ShelfHead, ShelfNews};
+use crate::catalogue_rpc::{AskPages, CatalogueMessage, Difference, ShelfHead, ShelfNews};
 use crate::codec::{Blob, List};
 use crate::context::{Contact, Peer, Time};
 use crate::interface::{ShelfRow, Verdict};
@@ -61,44 +60,39 @@ pub(super) struct Leading<P> {
     subgroup: OverlayAddr,
     since: Time,
     /// All members, in order.
-    members: Vec<P>,
-    /// Members that want the heads. A former member stays for a while, because it may not notice its absence from the list.
-    followers: BTreeSet<P>,
+    pub(super) members: Vec<P>,
     /// `None` until the first review.
     others: Option<BTreeMap<OverlayAddr, OtherLeader<P>>>,
     /// The predecessor's rows that the directory has not confirmed.
     inherited: BTreeSet<u64>,
     signing: Bucket,
     news: Rates<Option<P>>,
-    follows: Rates<P>,
+    pub(super) follows: Rates<P>,
 }
 
 impl<P: Peer> Leading<P> {
-    pub(super) fn has_followers(&self) -> bool {
-        !self.followers.is_empty()
-    }
-
     pub(super) fn find_leader(&self, subgroup: OverlayAddr) -> Option<&Contact<P>> {
         self.others.as_ref()?.get(&subgroup).map(|other| &other.contact)
+    }
+
+    /// Lists the other leaders' subgroups, each with whether its leader still has time to hand over its shard.
+    ///
+    /// Returns `None` until the first review.
+    pub(super) fn list_others(&self, now: Time) -> Option<Vec<(OverlayAddr, bool)>> {
+        Some(self.others.as_ref()?.iter().map(|(subgroup, other)| (*subgroup, other.is_due(now))).collect())
     }
 
     fn is_known(&self, head: &ShelfHead<P>) -> bool {
         self.find_leader(head.subgroup) == Some(&head.leader)
     }
 
-    /// Counts news that their leader has sent itself. Returns whether to accept them.
-    pub(super) fn admit_news(&mut self, now: Time, head: &ShelfHead<P>) -> bool {
-        self.is_known(head) && self.news.take(now, Some(head.leader.peer), 1)
-    }
-
-    fn send_to_followers(&self, ctx: &mut CatalogueCtx<'_, P>, message: &CatalogueMessage<P>) {
-        for follower in self.followers.iter().filter(|peer| self.members.binary_search(peer).is_ok()) {
-            ctx.out.send(&Contact::bare(*follower), message.clone());
-        }
+    /// Counts news that another leader has sent in a frame. Returns whether to accept them.
+    pub(super) fn admit_news(&mut self, now: Time, from: P, head: &ShelfHead<P>) -> bool {
+        self.is_known(head) && self.news.take(now, Some(from), 1)
     }
 }
 
-fn create_news<P>(head: ShelfHead<P>, difference: Option<Difference>) -> CatalogueMessage<P> {
+pub(super) fn create_news<P>(head: ShelfHead<P>, difference: Option<Difference>) -> CatalogueMessage<P> {
     CatalogueMessage::News(Box::new(ShelfNews { head, difference, pages: List::default() }))
 }
 
@@ -126,7 +120,6 @@ impl<P: Peer> Catalogue<P> {
             subgroup,
             since: ctx.now,
             members: members.to_vec(),
-            followers: BTreeSet::new(),
             others: None,
             inherited,
             signing: Bucket::new(SIGNING, ctx.now),
@@ -232,8 +225,7 @@ impl<P: Peer> Catalogue<P> {
     pub fn on_multicast(&mut self, ctx: &mut CatalogueCtx<'_, P>, bytes: &[u8]) -> Verdict {
         let Ok(CatalogueMessage::News(news)) = CatalogueMessage::<P>::from_bytes(bytes) else { return Verdict::Reject };
         let head = &news.head;
-        let latest = self.shards.get(&head.subgroup).and_then(|shard| shard.head.as_ref());
-        let is_outdated = latest.is_some_and(|latest| latest.leader == head.leader && latest.version >= head.version);
+        let is_outdated = self.is_outdated(head);
         let Some(leading) = self.leading.as_mut().filter(|_| !is_outdated) else { return Verdict::Ignore };
         if !head.is_valid(ctx.keys) {
             return Verdict::Reject;
@@ -247,6 +239,12 @@ impl<P: Peer> Catalogue<P> {
             self.settle(ctx);
         }
         Verdict::Accept
+    }
+
+    /// Returns whether this node has the same head of that leader, or a later one.
+    pub(super) fn is_outdated(&self, head: &ShelfHead<P>) -> bool {
+        let latest = self.shards.get(&head.subgroup).and_then(|shard| shard.head.as_ref());
+        latest.is_some_and(|latest| latest.leader == head.leader && latest.version >= head.version)
     }
 
     /// Compares the shards with the known leaders soon, because one of them has come, gone or changed.
@@ -288,8 +286,9 @@ impl<P: Peer> Catalogue<P> {
             None => subgroup == own || is_new && shard.leader().is_some(),
         });
         let is_due = is_new || others.values().any(|other| other.is_due(now));
-        if !others.is_empty() || self.shards.len() > 1 {
-            let after = if is_due && is_wanted { REVIEW_WHILE_DUE } else { REVIEW_EVERY };
+        let is_comparing = self.comparisons.has_pending();
+        if !others.is_empty() || self.shards.len() > 1 || is_comparing {
+            let after = if is_due && is_wanted || is_comparing { REVIEW_WHILE_DUE } else { REVIEW_EVERY };
             self.timers.set(ctx, after, CatalogueTimer::Review);
         }
         leading.others = Some(others);
@@ -302,80 +301,6 @@ impl<P: Peer> Catalogue<P> {
         let other = self.leading.as_mut().and_then(|leading| leading.others.as_mut()?.get_mut(&subgroup));
         if let Some(other) = other.filter(|other| other.is_due(now)) {
             other.since = now;
-        }
-    }
-}
-
-/// The members.
-impl<P: Peer> Catalogue<P> {
-    fn set_members(&mut self, ctx: &mut CatalogueCtx<'_, P>, members: &[P]) {
-        let Some(leading) = self.leading.as_mut().filter(|leading| leading.members != members) else { return };
-        let before = std::mem::replace(&mut leading.members, members.to_vec());
-        let is_back = |peer: &&P| members.binary_search(peer).is_ok() && before.binary_search(peer).is_err();
-        let back: Vec<P> = leading.followers.iter().filter(is_back).copied().collect();
-        if leading.followers.len() > 2 * members.len() {
-            leading.followers.retain(|peer| members.binary_search(peer).is_ok());
-        }
-        back.into_iter().for_each(|peer| self.send_heads(ctx, peer, true));
-    }
-
-    pub(super) fn on_follow(&mut self, ctx: &mut CatalogueCtx<'_, P>, from: P, follow: &Follow) {
-        let Some(leading) = &mut self.leading else { return };
-        if leading.members.binary_search(&from).is_err() || !leading.follows.take(ctx.now, from, 1) {
-            return;
-        }
-        self.prepare_to_load(ctx);
-        self.update_overview(ctx);
-        self.leading.iter_mut().for_each(|leading| _ = leading.followers.insert(from));
-        let told = hash_heads(self.shards.values().filter_map(|shard| shard.told.as_ref()));
-        self.send_heads(ctx, from, told != follow.heads);
-    }
-
-    /// Sends the overview to a member. With `differs`, all heads come first.
-    fn send_heads(&self, ctx: &mut CatalogueCtx<'_, P>, to: P, differs: bool) {
-        let heads = self.shards.values().filter(|_| differs).filter_map(|shard| shard.told.clone());
-        let overview = self.overview.clone().map(CatalogueMessage::Overview);
-        for message in heads.map(|head| create_news(head, None)).chain(overview) {
-            ctx.out.send(&Contact::bare(to), message);
-        }
-    }
-
-    /// Passes on the head of a shard that this leader has loaded, unless only its version is new.
-    pub(super) fn tell_members(
-        &mut self,
-        ctx: &mut CatalogueCtx<'_, P>,
-        subgroup: OverlayAddr,
-        difference: Option<Difference>,
-    ) {
-        let Some((leading, shard)) = self.leading.as_ref().zip(self.shards.get_mut(&subgroup)) else { return };
-        let Some(head) = &shard.head else { return };
-        // Members need not hear how a shard changes for which they have no room.
-        let is_same = |told: &ShelfHead<P>| {
-            told.sealing == head.sealing && (told.root == head.root || !shard.fits && !shard.told_fits)
-        };
-        if !shard.told.as_ref().is_some_and(is_same) {
-            leading.send_to_followers(ctx, &create_news(head.clone(), difference));
-            (shard.told, shard.told_fits) = (Some(head.clone()), shard.fits);
-        }
-    }
-
-    /// Tells the members when shards come, go or stay away.
-    pub(super) fn update_overview(&mut self, ctx: &mut CatalogueCtx<'_, P>) {
-        let Some(leading) = &self.leading else { return };
-        // A new leader has its shards from its time as a member.
-        for shard in self.shards.values_mut().filter(|shard| shard.told.is_none() && shard.is_settled()) {
-            (shard.told, shard.told_fits) = (shard.head.clone(), shard.fits);
-        }
-        let is_told = |subgroup: &OverlayAddr| self.shards.get(subgroup).is_some_and(|shard| shard.told.is_some());
-        let absent = || leading.others.iter().flatten().filter(|(subgroup, _)| !is_told(subgroup));
-        let overview = Overview {
-            subgroups: List::chop(self.shards.keys().copied().filter(is_told).collect()),
-            is_loading: absent().any(|(_, other)| other.is_due(ctx.now)),
-            is_partial: absent().any(|(_, other)| !other.is_due(ctx.now)),
-        };
-        if self.overview.as_ref() != Some(&overview) {
-            leading.send_to_followers(ctx, &CatalogueMessage::Overview(overview.clone()));
-            self.overview = Some(overview);
         }
     }
 }

@@ -14,8 +14,12 @@
 //! | accepts heads, and shares its room among the shards | `shards` |
 //! | asks for pages, and answers such requests | `loading` |
 //! | follows its leader | `following` |
-//! | as a leader: signs its own shard, and passes all shards to its members | `leading` |
+//! | as a leader: signs its own shard, and collects those of the others | `leading` |
+//! | as a leader: passes all shards to its members | `followers` |
+//! | as a leader: compares its heads with those of its neighbours | `comparing` |
 
+mod comparing;
+mod followers;
 mod following;
 mod leading;
 mod loading;
@@ -24,8 +28,10 @@ mod shards;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+pub(crate) use comparing::CompareHeads;
+use comparing::Comparisons;
 use following::Following;
 use leading::Leading;
 use loading::Requests;
@@ -94,11 +100,16 @@ pub struct Catalogue<P> {
     is_followed: bool,
     /// The state that the application has heard last.
     state: CatalogueState,
+    /// Whether the application has heard last that the catalogue has caught up.
+    is_caught_up: bool,
+    /// Peers that have asked for the heads over their present link. They get them while they are members of this leader.
+    followers: BTreeSet<P>,
     shards: BTreeMap<OverlayAddr, Shard<P>>,
     /// The last overview: from the leader, or this leader's own.
     overview: Option<Overview>,
     following: Option<Following<P>>,
     leading: Option<Leading<P>>,
+    comparisons: Comparisons<P>,
     requests: Requests<P>,
     timers: TimerTable<CatalogueTimer>,
 }
@@ -119,10 +130,13 @@ impl<P: Peer> Catalogue<P> {
             sealing,
             is_followed: false,
             state: CatalogueState::Loading,
+            is_caught_up: false,
+            followers: BTreeSet::new(),
             shards: BTreeMap::new(),
             overview: None,
             following: None,
             leading: None,
+            comparisons: Comparisons::default(),
             requests: Requests::default(),
             timers: TimerTable::default(),
         }
@@ -193,7 +207,7 @@ impl<P: Peer> Catalogue<P> {
     pub fn on_message(&mut self, ctx: &mut CatalogueCtx<'_, P>, from: P, message: CatalogueMessage<P>) {
         match message {
             CatalogueMessage::News(news) => self.on_news(ctx, from, *news),
-            CatalogueMessage::Follow(follow) => self.on_follow(ctx, from, &follow),
+            CatalogueMessage::Follow(follow) => self.add_follower(ctx, from, Some(follow.heads)),
             CatalogueMessage::Overview(overview) => self.on_overview(ctx, from, overview),
             CatalogueMessage::AskPages(ask) => return self.on_ask_pages(ctx, from, ask.subgroup),
             CatalogueMessage::AskPage(ask) => return self.on_ask_page(ctx, from, ask),
@@ -220,7 +234,7 @@ impl<P: Peer> Catalogue<P> {
 
     /// Returns whether this node loads the shards of other leaders: for its application, or for its members.
     fn is_wanted(&self) -> bool {
-        self.is_followed || self.leading.as_ref().is_some_and(Leading::has_followers)
+        self.is_followed || self.list_followers().next().is_some()
     }
 
     /// Does all that follows from a change: asks for missing pages, and tells members and application.
@@ -231,6 +245,7 @@ impl<P: Peer> Catalogue<P> {
         self.ask_for_missing(ctx);
         self.update_overview(ctx);
         self.update_freshness();
+        self.report_caught_up(ctx);
         let state = self.find_state(ctx.now);
         if self.is_followed && std::mem::replace(&mut self.state, state) != state {
             ctx.out.emit(CatalogueEvent::Application(Event::CatalogueState(state)));

@@ -1,5 +1,6 @@
 //! Accepts the heads of shards, and shares the catalogue's room among them.
 
+use super::comparing::pass_on_head;
 use super::rows::{CATALOGUE_ROOM, Rows, hash_pages, measure};
 use super::{Catalogue, CatalogueCtx, CatalogueEvent};
 use crate::address::OverlayAddr;
@@ -100,10 +101,14 @@ impl<P: Peer> Catalogue<P> {
     /// Handles news in a frame. A member trusts its leader to name the other leaders. A leader knows them itself.
     pub(super) fn on_news(&mut self, ctx: &mut CatalogueCtx<'_, P>, from: P, news: ShelfNews<P>) {
         let is_trusted = match &mut self.leading {
-            Some(leading) => from == news.head.leader.peer && leading.admit_news(ctx.now, &news.head),
+            Some(_) if from != news.head.leader.peer => return self.on_compared_head(ctx, from, news.head),
+            Some(leading) => leading.admit_news(ctx.now, from, &news.head),
             None => self.following.as_ref().is_some_and(|following| following.leader.peer == from),
         };
         if is_trusted && news.head.is_valid(ctx.keys) {
+            if self.comparisons.awaits(ctx.now, from) && !self.is_outdated(&news.head) {
+                pass_on_head(ctx, news.head.clone());
+            }
             self.accept_news(ctx, news);
         }
     }

@@ -7,8 +7,9 @@ mod requester;
 #[cfg(test)]
 mod tests;
 mod visibility;
+mod withdrawals;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use incoming_streams::IncomingStreams;
@@ -16,6 +17,7 @@ use publications::Publications;
 use publisher::PublishRequest;
 use requester::{OpenLookup, PendingStream};
 use visibility::Visibility;
+use withdrawals::Withdrawals;
 
 use super::context::{Part, Peer, Time};
 use super::interface::{Answer, Failure, PublicationId, Purpose, Token};
@@ -97,8 +99,7 @@ pub struct Client<P> {
     publications: Publications,
     /// Unanswered announcements and renewals by request number.
     unanswered: BTreeMap<u64, PublishRequest>,
-    /// Withdrawn registrations, each with the number of repetitions so far.
-    withdrawn: VecDeque<([u8; 16], u8)>,
+    withdrawals: Withdrawals<P>,
     /// Interval of renewals: two thirds of the time for which a leader keeps a publication.
     renew_every: Duration,
     /// Whether to announce everything over a second path too.
@@ -138,7 +139,7 @@ impl<P: Peer> Client<P> {
             second_path,
             publications: Publications::default(),
             unanswered: BTreeMap::new(),
-            withdrawn: VecDeque::new(),
+            withdrawals: Withdrawals::default(),
             new_until: BTreeMap::new(),
             lookups: BTreeMap::new(),
             streams: BTreeMap::new(),
@@ -161,7 +162,10 @@ impl<P: Peer> Client<P> {
     pub fn on_leader_reply(&mut self, ctx: &mut ClientCtx<'_, P>, message: LeaderReply) {
         match message {
             LeaderReply::Announced(announced) => self.on_publish_request_answered(ctx, announced.request, &[]),
-            LeaderReply::Renewed(renewed) => self.on_publish_request_answered(ctx, renewed.request, &renewed.unknown),
+            LeaderReply::Renewed(renewed) => {
+                self.on_withdrawals_answered(ctx, renewed.request, &renewed.unknown);
+                self.on_publish_request_answered(ctx, renewed.request, &renewed.unknown);
+            }
             LeaderReply::Declined(declined) => self.on_declined(ctx, declined.request),
             LeaderReply::Hits(hits) => self.on_hits(ctx, hits),
             LeaderReply::Resolved(resolved) => self.on_resolved(ctx, &resolved),
@@ -209,6 +213,7 @@ impl<P: Peer> Client<P> {
         match purpose {
             Purpose::Publishing | Purpose::PublishingAgain => {
                 self.unanswered.retain(|_, sent| sent.purpose != purpose);
+                self.withdrawals.forget_path(purpose);
                 self.publications.change_all(|publication| publication.forget_leader(purpose));
             }
             Purpose::Searching => self.lookups.values_mut().for_each(OpenLookup::forget_path),
@@ -217,10 +222,14 @@ impl<P: Peer> Client<P> {
     }
 
     /// Resends unanswered requests after a relay has repaired the path.
+    ///
+    /// The relay's proof to the leader has no answer. So the publisher soon renews everything, which binds the rows to the path.
     pub fn on_path_mended(&mut self, ctx: &mut ClientCtx<'_, P>, purpose: Purpose) {
         match purpose {
             Purpose::Publishing | Purpose::PublishingAgain => {
-                self.publications.change_all(|publication| publication.hurry(purpose));
+                let renewal = ctx.now + publisher::draw_renewal_after_repair(ctx.rng);
+                self.publications.change_all(|publication| publication.hurry(purpose, renewal));
+                self.withdrawals.forget_path(purpose);
                 self.announce_due(ctx);
             }
             Purpose::Searching | Purpose::Downloading => {
@@ -277,7 +286,8 @@ impl<P: Peer> Client<P> {
 
     /// Returns whether this peer publishes, searches or downloads anything.
     pub fn is_active(&self) -> bool {
-        !self.publications.is_empty() || self.waits_for(Purpose::Searching) || self.waits_for(Purpose::Downloading)
+        let publishes = !self.publications.is_empty() || self.withdrawals.has_unconfirmed();
+        publishes || self.waits_for(Purpose::Searching) || self.waits_for(Purpose::Downloading)
     }
 
     /// Returns whether a lookup or a requested stream needs the path for this purpose.

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{ClientCtx, ClientEvent, Visibility};
+use super::{ClientCtx, ClientEvent, Withdrawals};
 use crate::context::{Peer, Time, random_bytes};
 use crate::interface::{Announcement, Answer, PublicationId, Purpose, Token};
 
@@ -75,7 +75,7 @@ impl Publication {
     }
 
     /// Returns the registrations by which a leader may know it.
-    fn registrations(&self) -> impl Iterator<Item = [u8; 16]> {
+    pub(super) fn registrations(&self) -> impl Iterator<Item = [u8; 16]> {
         let former = match self.stage {
             Stage::Replacing { former } => Some(former),
             Stage::Announcing | Stage::Renewing => None,
@@ -95,19 +95,16 @@ impl Publication {
         self.paths.iter().any(|path| path.stored)
     }
 
-    /// Returns the first path over which a leader has stored it. The other one may be broken.
-    pub(super) fn working_path(&self) -> Purpose {
-        let stored = PATHS.into_iter().zip(&self.paths).find(|(_, path)| path.stored);
-        stored.map_or(Purpose::Publishing, |(purpose, _)| purpose)
-    }
-
     pub(super) fn path_mut(&mut self, purpose: Purpose) -> Option<&mut PathState> {
         PATHS.iter().zip(&mut self.paths).find(|(path, _)| **path == purpose).map(|(_, path)| path)
     }
 
-    /// Makes it due now, unless the leader holds it, because the path has been repaired.
-    pub(super) fn hurry(&mut self, purpose: Purpose) {
-        if let Some(path) = self.path_mut(purpose).filter(|path| !path.stored) {
+    /// Makes it due now, because the path has been repaired. If the leader holds it, it is due by the time `renewal`.
+    pub(super) fn hurry(&mut self, purpose: Purpose, renewal: Time) {
+        let Some(path) = self.path_mut(purpose) else { return };
+        if path.stored {
+            path.due = path.due.min(renewal);
+        } else {
             (path.unanswered, path.due) = (false, Time(0));
         }
     }
@@ -123,13 +120,13 @@ impl Publication {
     pub(super) fn record_stored<P: Peer>(
         &mut self,
         ctx: &mut ClientCtx<'_, P>,
-        visibility: Visibility,
+        withdrawals: &mut Withdrawals<P>,
         id: PublicationId,
         purpose: Purpose,
         due: Time,
     ) {
         if let Stage::Replacing { former } = std::mem::replace(&mut self.stage, Stage::Renewing) {
-            visibility.withdraw(ctx, purpose, former);
+            withdrawals.add(former);
         }
         // The next renewal draws another registration, which a former leader does not know.
         let exposed_since = self.exposed_since.filter(|_| purpose == Purpose::Publishing);

@@ -10,12 +10,15 @@
 //! Announcements and renewals are *publish requests*. One request renews many publications. After a change of path or leader, the
 //! publisher renews all of them. It announces the missing ones again (paths paper §3.1: "re-publishes all its contents").
 
+use std::ops::Range;
 use std::time::Duration;
+
+use rand::Rng;
 
 use super::publications::{PATHS, PathState, Publication, REPEAT_AFTER, Stage};
 use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer};
 use crate::codec::{Blob, List};
-use crate::context::{Peer, Time, random_bytes};
+use crate::context::{Peer, Time, below, random_bytes};
 use crate::hashing::{finish, hasher};
 use crate::interface::{Announcement, Answer, Failure, PublicationId, Purpose, Token, day_at, publication_id};
 use crate::leader_rpc::{Announce, LeaderRequest, MAX_RENEWED, Renew, prove_ownership};
@@ -26,10 +29,8 @@ former_names!(publisher);
 const MAX_OWN_PUBLICATIONS: usize = 100_000;
 /// Most commands that wait for one publication.
 const MAX_WAITING_COMMANDS: usize = 16;
-/// Number of new paths over which a publisher in a circle repeats a withdrawal. Nobody confirms one, and a row would stay for days.
-const WITHDRAWN_AGAIN: u8 = 2;
-/// Most withdrawals to repeat. The oldest goes first. More would crowd out the announcements.
-const MAX_WITHDRAWN: usize = MAX_UNANSWERED;
+/// Least and most milliseconds from a repair to the next renewal. The time is random, so it does not show the owner's distance.
+const RENEWED_AFTER_REPAIR: Range<usize> = 5_000..20_000;
 /// Announcements sent at once. The rest follow at the next check.
 const ANNOUNCEMENTS_AT_ONCE: usize = 64;
 /// Most unanswered publish requests on a path. The rest follow as the leader answers.
@@ -57,6 +58,11 @@ pub(super) struct PublishRequest {
     pub(super) purpose: Purpose,
     registrations: Vec<[u8; 16]>,
     at: Time,
+}
+
+pub(super) fn draw_renewal_after_repair(rng: &mut dyn Rng) -> Duration {
+    let milliseconds = RENEWED_AFTER_REPAIR.start + below(rng, RENEWED_AFTER_REPAIR.len());
+    Duration::from_millis(milliseconds as u64)
 }
 
 impl<P: Peer> Client<P> {
@@ -114,7 +120,7 @@ impl<P: Peer> Client<P> {
             ),
             false => random_bytes(ctx.rng),
         };
-        self.withdrawn.retain(|(withdrawn, _)| *withdrawn != registration);
+        self.withdrawals.cancel(registration);
         let publication = Publication {
             announcement,
             key,
@@ -131,23 +137,17 @@ impl<P: Peer> Client<P> {
         Ok(())
     }
 
-    /// Withdraws a publication.
+    /// Withdraws a publication. The client repeats that until a leader confirms it.
     pub fn withdraw(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId) {
-        if let Some(publication) = self.publications.remove(id) {
-            let purpose = publication.working_path();
-            if let Stage::Replacing { former } = publication.stage {
-                self.visibility.withdraw(ctx, purpose, former);
-            }
-            self.visibility.withdraw(ctx, purpose, publication.registration);
-            if ctx.paths.people().is_circle() {
-                if self.withdrawn.len() >= MAX_WITHDRAWN {
-                    self.withdrawn.pop_front();
-                }
-                self.withdrawn.push_back((publication.registration, 0));
-            }
-            for token in publication.tokens {
-                ctx.emit(ClientEvent::Answer(token, Answer::Failed(Failure::Gone)));
-            }
+        let Some(publication) = self.publications.remove(id) else { return };
+        // In a circle, a row of an earlier run may wait under the same registration.
+        if publication.may_send || ctx.paths.people().is_circle() {
+            publication.registrations().for_each(|registration| self.withdrawals.add(registration));
+            self.send_withdrawals(ctx);
+            self.schedule_check(ctx);
+        }
+        for token in publication.tokens {
+            ctx.emit(ClientEvent::Answer(token, Answer::Failed(Failure::Gone)));
         }
     }
 
@@ -181,13 +181,7 @@ impl<P: Peer> Client<P> {
 
     /// Announces everything over a path that has become ready.
     pub(super) fn announce_all(&mut self, ctx: &mut ClientCtx<'_, P>, purpose: Purpose) {
-        if purpose == Purpose::Publishing {
-            self.withdrawn.retain_mut(|(registration, repeated)| {
-                self.visibility.withdraw(ctx, purpose, *registration);
-                *repeated += 1;
-                *repeated < WITHDRAWN_AGAIN
-            });
-        }
+        self.resume_withdrawals(ctx, purpose);
         if purpose == Purpose::Publishing && !self.publications.is_empty() {
             // The path from joining carries no publication. This opens another one.
             self.visibility.open_path(ctx, purpose);
@@ -216,6 +210,7 @@ impl<P: Peer> Client<P> {
         while self.unanswered.first_key_value().is_some_and(|(_, sent)| sent.at + ANSWERED_WITHIN <= ctx.now) {
             self.unanswered.pop_first();
         }
+        self.send_withdrawals(ctx);
         for purpose in self.paths() {
             let was_renewal_unanswered = self.renew_due(ctx, *purpose);
             let was_announcement_unanswered = self.announce_new(ctx, *purpose);
@@ -272,9 +267,9 @@ impl<P: Peer> Client<P> {
     }
 
     /// Schedules the next check for due announcements.
-    fn schedule_check(&mut self, ctx: &mut ClientCtx<'_, P>) {
+    pub(super) fn schedule_check(&mut self, ctx: &mut ClientCtx<'_, P>) {
         let due = self.paths().iter().filter_map(|purpose| self.publications.next_due(*purpose));
-        let Some(next) = due.min() else { return };
+        let Some(next) = due.chain(self.withdrawals.next_attempt()).min() else { return };
         let next = next.max(ctx.now + SHORTEST_CHECK_INTERVAL).min(ctx.now + LONGEST_CHECK_INTERVAL);
         if self.next_check.is_none_or(|at| next < at) {
             self.next_check = Some(next);
@@ -347,7 +342,7 @@ impl<P: Peer> Client<P> {
             let Some(id) = self.publications.find(&registration) else {
                 if !is_unknown {
                     // The withdrawal went over the other path, and arrived first.
-                    self.visibility.withdraw(ctx, sent.purpose, registration);
+                    self.withdrawals.add(registration);
                 }
                 continue;
             };
@@ -358,12 +353,15 @@ impl<P: Peer> Client<P> {
                     publication.stage = Stage::Announcing;
                     publication.forget_leader(sent.purpose);
                 } else {
-                    publication.record_stored(ctx, self.visibility, id, sent.purpose, due);
+                    publication.record_stored(ctx, &mut self.withdrawals, id, sent.purpose, due);
                 }
             });
         }
         if !unknown.is_empty() {
             self.announce_due(ctx);
+        } else if self.withdrawals.has_unconfirmed() {
+            self.send_withdrawals(ctx);
+            self.schedule_check(ctx);
         }
     }
 

@@ -10,7 +10,7 @@ use crate::codec::{Blob, List};
 use crate::context::{Contact, Sink};
 use crate::interface::{Announcement, Hit, Refusal, Search};
 use crate::leader_rpc::{Announced, Declined, Hits, LeaderRequest, Lookup, Renewed, Resolve, Resolved};
-use crate::path::{Open, Opened, PathConfig, PathEvent, PathMessage, PathTimer, Paths, Up, View};
+use crate::path::{Broken, Open, Opened, PathConfig, PathEvent, PathMessage, PathTimer, Paths, Up, View};
 use crate::stand_in::StandInKeys;
 
 const LARGE_SET: AnonymitySet = AnonymitySet { known: true, members: 9 };
@@ -226,13 +226,82 @@ fn a_publication_gets_another_registration_although_its_first_leader_never_answe
 #[test]
 fn a_publisher_withdraws_over_the_path_that_works() {
     let (mut client, first) = create_publisher();
-    client.on_path_lost(Purpose::Publishing);
+    let (relay, id) = client.paths.first_link(Purpose::Publishing).unwrap();
+    at(&mut client, 11, |client, ctx| {
+        let broken = PathMessage::Broken(Broken { id, up: false });
+        ctx.on_paths(|paths, ctx| paths.on_message(ctx, &[0; 32], relay, broken));
+        client.on_path_lost(Purpose::Publishing);
+    });
     let id = client.publications.iter().next().unwrap().0;
     let events = at(&mut client, 11, |client, ctx| client.withdraw(ctx, id));
-    let [(Purpose::PublishingAgain, LeaderRequest::Withdraw(withdraw))] = &events.requests[..] else {
-        panic!("{events:?}")
-    };
-    assert_eq!(withdraw.registration, first);
+    assert_eq!(list_withdrawn(&events), [(Purpose::PublishingAgain, first)]);
+}
+
+fn list_withdrawn(done: &Done) -> Vec<(Purpose, [u8; 16])> {
+    let withdrawn = done.requests.iter().filter_map(|(purpose, request)| match request {
+        LeaderRequest::Withdraw(withdraw) => Some((*purpose, withdraw.registration)),
+        _ => None,
+    });
+    withdrawn.collect()
+}
+
+/// Answers the renewal that has followed some withdrawals.
+fn confirm_withdrawals(client: &mut Owner, second: u64, done: Done, unknown: Vec<[u8; 16]>) -> Done {
+    let [request] = numbers(done)[..] else { panic!("not one renewal") };
+    let reply = LeaderReply::Renewed(Renewed { request, unknown: List::chop(unknown) });
+    at(client, second, |client, ctx| client.on_leader_reply(ctx, reply))
+}
+
+#[test]
+fn a_withdrawal_is_repeated_until_the_leader_knows_no_row() {
+    let (mut client, first) = create_publisher();
+    let id = client.publications.iter().next().unwrap().0;
+    let withdrawn = [(Purpose::Publishing, first)];
+    let lost = at(&mut client, 11, |client, ctx| client.withdraw(ctx, id));
+    assert_eq!(list_withdrawn(&lost), withdrawn);
+
+    let half_lost = at(&mut client, 15, |client, ctx| client.on_timer(ctx, ClientTimer::AnnounceDue));
+    assert_eq!(list_withdrawn(&half_lost), withdrawn);
+    let answered = confirm_withdrawals(&mut client, 15, half_lost, Vec::new());
+    assert!(answered.requests.is_empty(), "a leader that keeps the row gets no flood");
+
+    let delivered = at(&mut client, 19, |client, ctx| client.on_timer(ctx, ClientTimer::AnnounceDue));
+    assert_eq!(list_withdrawn(&delivered), withdrawn);
+    confirm_withdrawals(&mut client, 19, delivered, vec![first]);
+    let later = at(&mut client, 30, |client, ctx| client.on_timer(ctx, ClientTimer::AnnounceDue));
+    assert!(later.requests.is_empty(), "{later:?}");
+}
+
+#[test]
+fn a_withdrawal_follows_over_the_next_path() {
+    let (mut client, first) = create_publisher();
+    let id = client.publications.iter().next().unwrap().0;
+    at(&mut client, 11, |client, ctx| client.withdraw(ctx, id));
+    let events = replace_paths(&mut client, 12);
+    assert_eq!(list_withdrawn(&events), [(Purpose::Publishing, first)]);
+}
+
+#[test]
+fn a_publisher_of_many_files_waits_for_confirmations_before_it_withdraws_more() {
+    let mut client = Owner::new(Duration::from_secs(1_800), false);
+    for number in 0..1_000 {
+        let events = announce(&mut client, number);
+        answer(&mut client, 0, events);
+    }
+    let ids: Vec<_> = client.publications.iter().map(|(id, _)| id).collect();
+    let mut requests = VecDeque::new();
+    for id in ids {
+        requests.extend(at(&mut client, 1, |client, ctx| client.withdraw(ctx, id)).requests);
+    }
+    let mut confirmed = 0;
+    while let Some((_, request)) = requests.pop_front() {
+        assert!(requests.len() < 256, "more would fill a lane");
+        let LeaderRequest::Renew(renew) = request else { continue };
+        confirmed += renew.registrations.len();
+        let reply = LeaderReply::Renewed(Renewed { request: renew.request, unknown: renew.registrations });
+        requests.extend(at(&mut client, 1, |client, ctx| client.on_leader_reply(ctx, reply)).requests);
+    }
+    assert_eq!(confirmed, 1_000);
 }
 
 /// A leader without room for both registrations may have room later.
@@ -316,10 +385,12 @@ fn a_publication_that_is_stored_after_its_withdrawal_is_withdrawn_again() {
     let events = announce(&mut client, 1);
     let [_, second] = numbers(events)[..] else { panic!("not two announcements") };
     let id = client.publications.iter().next().unwrap().0;
-    at(&mut client, 1, |client, ctx| client.withdraw(ctx, id));
+    let events = at(&mut client, 1, |client, ctx| client.withdraw(ctx, id));
+    let [(_, registration)] = list_withdrawn(&events)[..] else { panic!("not one withdrawal") };
+    confirm_withdrawals(&mut client, 1, events, vec![registration]);
     let reply = LeaderReply::Announced(Announced { request: second, row: 0 });
     let events = at(&mut client, 1, |client, ctx| client.on_leader_reply(ctx, reply));
-    assert!(matches!(events.requests[..], [(Purpose::PublishingAgain, LeaderRequest::Withdraw(_))]), "{events:?}");
+    assert_eq!(list_withdrawn(&events), [(Purpose::Publishing, registration)]);
 }
 
 /// This takes minutes if the client looks at all publications for each answer.

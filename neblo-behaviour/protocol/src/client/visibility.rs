@@ -4,7 +4,7 @@ use super::ClientCtx;
 use crate::address::OverlayAddr;
 use crate::context::Peer;
 use crate::interface::{Purpose, Token};
-use crate::leader_rpc::{LeaderRequest, Withdraw};
+use crate::leader_rpc::LeaderRequest;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Visibility {
@@ -26,10 +26,6 @@ impl Visibility {
             Self::Hidden => paths.send_up(ctx, purpose, request),
             Self::Open => paths.send_openly(ctx, request),
         })
-    }
-
-    pub(super) fn withdraw<P: Peer>(self, ctx: &mut ClientCtx<'_, P>, purpose: Purpose, registration: [u8; 16]) {
-        self.send_request(ctx, purpose, LeaderRequest::Withdraw(Withdraw { registration }));
     }
 
     /// Opens a path for this purpose, unless there is one.

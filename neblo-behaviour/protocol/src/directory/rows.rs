@@ -1,5 +1,7 @@
 //! The rows of a leader: its members' publications.
 
+mod inspection;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -376,6 +378,8 @@ impl<P: Peer> Directory<P> {
         let mut unknown = Vec::new();
         for registration in renew.registrations.iter().copied() {
             let Some(moved) = self.rows.renew(ctx, &registration, self.row_lifetime, from, renew) else {
+                // A publisher that has withdrawn it takes this answer for a confirmation. Any other announces it again.
+                self.sealed.remove(&row_number(&registration));
                 unknown.push(registration);
                 continue;
             };

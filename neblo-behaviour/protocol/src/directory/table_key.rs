@@ -85,6 +85,13 @@ impl<P: Peer> Directory<P> {
         }
     }
 
+    /// Sends the key again if this peer keeps it. An earlier link may have lost it.
+    pub(crate) fn repeat_table_key(&self, ctx: &mut DirectoryCtx<'_, P>, peer: P) {
+        if let Some(Leadership { subgroup, .. }) = self.leads.filter(|_| self.table_key.keepers.contains(&peer)) {
+            ctx.send(&Contact::bare(peer), DirectoryMessage::TableKey(TableKey { subgroup, key: self.table_key.key }));
+        }
+    }
+
     /// Returns the members that may keep the key, the best ones first.
     ///
     /// A member further down becomes a candidate later. Guests never do, but they may leave soon.

@@ -256,4 +256,11 @@ pub enum Command<P> {
     },
     /// Stop serving a publication as if this node had gone. In a circle, its row stays for days (design D31). No answer follows.
     Abandon { publication: PublicationId },
+    /// A link has begun with a peer that numbers its links (design D46). This replaces `Input::Connected`. No answer follows.
+    BeginLink { peer: P },
+    /// A link has ended, but the peer may be alive. It has given this node up, or a frame was lost. No answer follows.
+    EndLink { peer: P },
+    /// Record whether the transport of a link notices a dead connection by itself, as QUIC does. The node assumes that until it hears
+    /// otherwise. No answer follows.
+    RecordKeepAlive { peer: P, has_keep_alive: bool },
 }

@@ -25,6 +25,11 @@ pub struct Details {
     pub missed_batches: u64,
     /// Members at which its subgroup is full, if this node leads it.
     pub member_limit: usize,
+    /// How long a path still waits because it has broken too often. The wait keeps a relay from forcing many new paths.
+    pub path_wait: Option<std::time::Duration>,
+    /// How long the leader of a former subgroup may still list what this node has withdrawn. The path there ends only at a full minute,
+    /// which hides whose it was.
+    pub withdrawal_wait: Option<std::time::Duration>,
     /// People in its subgroup, if the network is a circle.
     #[doc(hidden)]
     pub people: Option<usize>,

@@ -183,6 +183,8 @@ pub enum Event<P> {
     PostsCaughtUp(bool),
     /// This holder was off at so many batches in a row.
     BatchesMissed(u64),
+    /// Whether the catalogue has all that the leader has named over the present link. It is false at first.
+    CatalogueCaughtUp(bool),
 }
 
 /// A snapshot of a node for people and monitoring.

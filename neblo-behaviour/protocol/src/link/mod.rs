@@ -14,7 +14,7 @@
 
 mod rtt;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rtt::{LONGEST_BUSY_TIME_OUT, LONGEST_TIME_OUT, RttEstimator};
@@ -87,8 +87,8 @@ pub enum DialFailure {
 const SELDOM_FACTOR: u32 = 5;
 /// The same for a fellow member that has been alive for long.
 ///
-/// Tuned by hand: 3 minutes by default. A few home routers forget an idle TCP connection after 4. Peers that are not patient close it after
-/// 45 s.
+/// Tuned by hand: 3 minutes by default. It needs a transport that notices a dead connection by itself. Otherwise, a peer that has given
+/// this node up would go unnoticed for that long. Peers that are not patient close an idle connection after 45 s.
 const REPORTED_FACTOR: u32 = 30;
 /// Share of the idle time before a member probes the leader that it watches, in percent. Tuned by hand: a search waits some seconds for all
 /// leaders, and a successor needs three of them.
@@ -130,6 +130,8 @@ struct Link<P> {
     steady_since: Time,
     /// Whether the peer keeps unused connections for minutes.
     is_patient: bool,
+    /// Whether the transport notices a dead connection by itself.
+    has_keep_alive: bool,
     /// Identifies the link's latest timer.
     generation: u64,
 }
@@ -165,7 +167,7 @@ impl<P> Link<P> {
     /// Returns how long the link may be idle before the node probes it.
     fn idle_limit(&self, probe_after: Duration) -> Duration {
         match self.used_for {
-            LinkUse::Reported if self.is_patient => {
+            LinkUse::Reported if self.is_patient && self.has_keep_alive => {
                 let [shortest, longest] =
                     [SELDOM_FACTOR, REPORTED_FACTOR].map(|factor| probe_after.saturating_mul(factor));
                 // A peer that has been alive for long will probably stay for long.
@@ -194,6 +196,8 @@ impl<P> Link<P> {
 #[derive(Clone, Debug)]
 pub struct Links<P> {
     links: BTreeMap<P, Link<P>>,
+    /// Peers whose transport does not notice a dead connection. They need not be watched yet.
+    without_keep_alive: BTreeSet<P>,
     /// Number of the last timer.
     last_timer: u64,
     /// Idle time before probing the link to a neighbour.
@@ -211,7 +215,7 @@ type LinkCtx<'a, P> = Ctx<'a, P, Links<P>>;
 impl<P: Peer> Links<P> {
     /// Creates an empty set. The node probes a neighbour after the idle time `probe_after`.
     pub fn new(probe_after: Duration) -> Self {
-        Self { links: BTreeMap::new(), last_timer: 0, probe_after }
+        Self { links: BTreeMap::new(), without_keep_alive: BTreeSet::new(), last_timer: 0, probe_after }
     }
 
     /// Handles a probe or an answer.
@@ -289,6 +293,35 @@ impl<P: Peer> Links<P> {
         false
     }
 
+    /// Probes a watched peer whose link was reset. That begins the next link, and the pending probe was lost with the last.
+    pub(crate) fn on_reset(&mut self, ctx: &mut LinkCtx<'_, P>, peer: P) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        link.probe = None;
+        link.strikes = link.strikes.max(1);
+        self.set_timer(ctx, peer, Duration::ZERO);
+    }
+
+    /// Records whether the transport to a peer notices a dead connection by itself.
+    pub(crate) fn record_keep_alive(&mut self, ctx: &mut LinkCtx<'_, P>, peer: P, has_keep_alive: bool) {
+        if has_keep_alive {
+            self.without_keep_alive.remove(&peer);
+        } else {
+            self.without_keep_alive.insert(peer);
+        }
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        let former_limit = link.idle_limit(self.probe_after);
+        link.has_keep_alive = has_keep_alive;
+        let is_idle = link.probe.is_none() && link.suspected.is_none();
+        if is_idle && link.idle_limit(self.probe_after) < former_limit {
+            self.set_timer(ctx, peer, Duration::ZERO);
+        }
+    }
+
+    /// Forgets the transport to a peer, because its link has ended.
+    pub(crate) fn forget_transport(&mut self, peer: P) {
+        self.without_keep_alive.remove(&peer);
+    }
+
     /// Handles a failed dial. After three in a row the peer is dead.
     ///
     /// Without room for another connection, the node waits longer before it dials again.
@@ -330,6 +363,7 @@ impl<P: Peer> Links<P> {
             rtt: RttEstimator::default(),
             steady_since: ctx.now,
             is_patient: false,
+            has_keep_alive: !self.without_keep_alive.contains(&contact.peer),
             generation: 0,
         });
         if contact.has_addresses() {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use derive_where::derive_where;
 
+use super::link_lifetime::LinkEnd;
 use super::{AnyFrame, Frame, Node, Output, PrivateFrame, Step, part};
 use crate::codec::to_bytes;
 use crate::context::{Contact, Peer};
@@ -33,7 +34,7 @@ impl<P: Peer> HeldFrames<P> {
         }
     }
 
-    fn take(&mut self, from: P) -> Vec<AnyFrame<P>> {
+    pub(super) fn take(&mut self, from: P) -> Vec<AnyFrame<P>> {
         let (taken, others): (VecDeque<_>, _) = self.0.drain(..).partition(|(peer, ..)| *peer == from);
         self.0 = others;
         taken.into_iter().map(|(.., frame)| frame).collect()
@@ -92,7 +93,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    pub(super) fn send_private(step: &mut Step<'_, P>, to: Contact<P>, frame: &PrivateFrame) {
+    pub(super) fn send_private(step: &mut Step<'_, P>, to: Contact<P>, frame: &PrivateFrame<P>) {
         Self::emit(step, Event::SendFrame { to, lane: frame.lane(), frame: to_bytes(frame) });
     }
 
@@ -105,13 +106,14 @@ impl<P: Peer> Node<P> {
 
     /// Ends everything with a peer that has no pass, or has been removed.
     pub(super) fn expel(&mut self, step: &mut Step<'_, P>, peer: P) {
-        self.held_frames.take(peer);
         self.known_peers.remove(peer);
         self.count("peers without a pass");
         step.out.push(Output::Disconnect(peer));
         // A stranger must not cause the work that follows a death.
         if self.find_connection(peer).is_ok() || self.fellow_members.binary_search(&peer).is_ok() {
-            self.on_peer_gone(step, peer);
+            self.end_link(step, peer, LinkEnd::Dead);
+        } else {
+            self.forget_stranger(peer);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Hides this peer's user. The rest of the node never asks how.
 
 use super::{Frame, Node, Step, members::is_leader_of, part};
+use crate::catalogue_rpc::CatalogueMessage;
 use crate::catalogue_rpc::is_catalogue_news;
 use crate::client::AnonymitySet;
 use crate::context::Peer;
@@ -30,6 +31,9 @@ pub(super) trait Anonymity<P: Peer>: Sync {
                 DirectoryMessage::Lookup(_) | DirectoryMessage::ResolveAsk(_) | DirectoryMessage::SealedAsk(_),
             ) if node.config.circle.is_some() => {}
             Frame::Directory(DirectoryMessage::Catalogue(message)) => {
+                if matches!(message, CatalogueMessage::AskPages(_)) && node.config.circle.is_none() {
+                    part!(node, step, |ctx| node.subgroups.refuse_to_lead(ctx, from));
+                }
                 part!(node, step, |ctx| node.catalogue.on_message(ctx, from, message));
             }
             Frame::Directory(DirectoryMessage::ResolveAsk(ask)) => {
@@ -192,14 +196,5 @@ impl<P: Peer> Node<P> {
         let has_subgroup = self.subgroups.home().is_some() && self.paths.has_view();
         let least = if self.allows_weak { AnonymitySet::LEAST } else { 0 };
         AnonymitySet { known: has_subgroup, members: self.paths.anonymity_set().max(least) }
-    }
-
-    /// Resends requests after a connection to their first relay has ended. They may have been lost with it.
-    pub(super) fn resend_requests(&mut self, step: &mut Step<'_, P>, first: P) {
-        for purpose in [Purpose::Searching, Purpose::Downloading] {
-            if self.paths.leads_over(purpose, first) {
-                part!(self, step, over_paths | ctx | self.client.on_path_mended(ctx, purpose));
-            }
-        }
     }
 }

@@ -1,8 +1,8 @@
 //! Connects the catalogue to the subgroup, the directory and the client.
 
-use super::{Node, Output, Step, other_leaders, part};
+use super::{Node, Output, PrivateFrame, Step, other_leaders, part};
 use crate::catalogue::{Catalogue, CatalogueEvent, Home};
-use crate::context::Peer;
+use crate::context::{Contact, Peer};
 
 impl<P: Peer> Node<P> {
     /// Returns the catalogue.
@@ -34,7 +34,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Lets the catalogue make up for news that a broken connection to this peer has lost.
+    /// Lets the catalogue make up for news that an earlier link to this peer has lost.
     pub(super) fn resume_catalogue(&mut self, step: &mut Step<'_, P>, peer: P) {
         if self.catalogue.is_led_by(peer) {
             part!(self, step, |ctx| self.catalogue.on_reconnected(ctx, peer));
@@ -53,6 +53,9 @@ impl<P: Peer> Node<P> {
                 let others = other_leaders(&self.subgroups, step.now).leaders.into_iter();
                 let others = others.filter(|_| self.config.circle.is_none());
                 let others = others.map(|other| (other.subgroup, other.contact)).collect();
+                for (peer, compare) in self.catalogue.take_due_comparisons(step.now) {
+                    Self::send_private(step, Contact::bare(peer), &PrivateFrame::CompareHeads(compare));
+                }
                 part!(self, step, |ctx| self.catalogue.review(ctx, others));
             }
             CatalogueEvent::Sealing { subgroup, leader } => self.client.set_sealing(subgroup, leader),

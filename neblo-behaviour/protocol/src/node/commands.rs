@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::link_lifetime::LinkEnd;
 use super::log::log_answer;
 use super::{Node, Output, ReplyTo, Step, check_port, part};
 use crate::context::Peer;
@@ -107,6 +108,14 @@ impl<P: Peer> Node<P> {
             Command::RecordStreamLoad { peer, load } => self.record_stream_load(step, peer, load),
             Command::RecordConnection { peer, is_direct } => {
                 part!(self, step, keyless | ctx | self.connectivity.on_connection(ctx, peer, is_direct));
+            }
+            Command::BeginLink { peer } => {
+                self.unnumbered_links.set_numbered(peer, true);
+                self.begin_link(step, peer);
+            }
+            Command::EndLink { peer } => self.end_link(step, peer, LinkEnd::Reset),
+            Command::RecordKeepAlive { peer, has_keep_alive } => {
+                part!(self, step, keyless | ctx | self.links.record_keep_alive(ctx, peer, has_keep_alive));
             }
             Command::StartTopics => _ = self.start_topics(step),
             Command::RestorePosts { saved } => {

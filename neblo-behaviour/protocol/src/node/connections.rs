@@ -1,15 +1,14 @@
-//! Holds the connections that ring, subgroups and paths need, and tells the parts when one is lost.
+//! Holds the connections that ring, subgroups and paths need, and checks that their peers are alive.
 
 use std::time::Duration;
 
 use derive_where::derive_where;
 
-use super::log::log_death;
 use super::{Node, Output, Step, Timer, arm, part};
 use crate::address::OverlayAddr;
 use crate::context::{Contact, Peer, Time};
 use crate::interface::StreamLoad;
-use crate::link::{DialFailure, LinkMessage, LinkTimer, LinkUse};
+use crate::link::{LinkMessage, LinkTimer, LinkUse};
 
 /// Delay before checking connections, so that many changes need one check.
 const REFRESH_AFTER: Duration = Duration::from_millis(50);
@@ -126,7 +125,9 @@ impl<P: Peer> Node<P> {
             return;
         }
         if !self.is_ring_unchanged() {
-            self.connections.ring_neighbours = self.ring.neighbours().cloned().collect();
+            let neighbours = self.ring.neighbours().cloned().collect();
+            let former_neighbours = std::mem::replace(&mut self.connections.ring_neighbours, neighbours);
+            self.remember_departed(step.now, former_neighbours);
             self.update_known_addresses(step);
         }
         if let Some(changes) = self.compare_connections() {
@@ -243,37 +244,20 @@ impl<P: Peer> Node<P> {
         self.refresh_soon(step);
     }
 
-    /// Handles a closed connection.
-    ///
-    /// Everything over it has ended. If this node held the connection and used it lately, the peer counts as dead. Other connections
-    /// may close when they are idle.
-    pub(super) fn on_disconnected(&mut self, step: &mut Step<'_, P>, peer: P) {
-        let is_held = self.find_connection(peer).is_ok();
-        if is_held && part!(self, step, keyless | ctx | self.links.on_disconnected(ctx, peer)) {
-            return self.on_peer_gone(step, peer);
-        }
-        self.on_link_gone(step, peer);
-        if is_held {
-            self.hurry_upkeep(step);
-            self.refresh_soon(step);
-        } else if self.connectivity.is_checked(peer) {
-            // The connections of checks close when idle. If paths then avoided all homes, they would prefer public nodes again.
-            self.paths.end_back_off(peer);
-        }
+    /// Returns what this node holds the connection to a peer for, if it does.
+    pub(super) fn find_use(&self, peer: P) -> Option<LinkUse> {
+        let at = self.find_connection(peer).ok()?;
+        self.connections.held.get(at).map(|held| held.used_for)
     }
 
-    /// Checks soon whether the others still count this peer as a neighbour and member. They may have declared it dead while a connection
-    /// was broken, as when a laptop moves.
-    pub(super) fn on_reconnected(&mut self, step: &mut Step<'_, P>, peer: P) {
-        part!(self, step, |ctx| self.paths.repeat_breaks(ctx, peer));
-        let is_alone = self.ring.is_alone();
-        if is_alone {
-            self.upkeep.search_soon();
+    /// Stops holding the connection to a dead peer.
+    pub(super) fn release_dead(&mut self, step: &mut Step<'_, P>, peer: P) {
+        if let Ok(at) = self.find_connection(peer) {
+            self.connections.held.remove(at);
+            step.out.push(Output::Release(peer));
         }
-        if is_alone || self.find_connection(peer).is_ok() {
-            self.hurry_upkeep(step);
-            part!(self, step, |ctx| self.subgroups.restart_fast_rounds(ctx));
-        }
+        self.connections.circuit_relays.retain(|relay| *relay != peer);
+        self.links.forget(peer);
     }
 
     /// Handles a probe or its answer. It may show that the peer watches others.
@@ -292,80 +276,5 @@ impl<P: Peer> Node<P> {
         if !was_missing && self.links.is_missing(timer.peer()) {
             part!(self, step, |ctx| self.subgroups.report_silent(ctx, timer.peer()));
         }
-    }
-
-    /// Handles the death of a peer that has not answered.
-    ///
-    /// Others may have died at the same moment, or this machine is offline. So those who watch the peer check all their links.
-    pub(super) fn on_silent_death(&mut self, step: &mut Step<'_, P>, peer: P) {
-        let held = self.find_connection(peer).ok().and_then(|at| self.connections.held.get(at));
-        let is_watched = self.subgroups.leads() || held.is_some_and(|held| held.used_for > LinkUse::Seldom);
-        self.on_peer_gone(step, peer);
-        if is_watched {
-            part!(self, step, keyless | ctx | self.links.suspect_silent(ctx));
-        }
-    }
-
-    /// Tells all parts that a peer is gone.
-    pub(super) fn on_peer_gone(&mut self, step: &mut Step<'_, P>, peer: P) {
-        log_death();
-        if let Ok(at) = self.find_connection(peer) {
-            self.connections.held.remove(at);
-            step.out.push(Output::Release(peer));
-        }
-        self.connections.circuit_relays.retain(|relay| *relay != peer);
-        self.links.forget(peer);
-        self.remember_lost(step.now, peer);
-        self.hurry_upkeep(step);
-        part!(self, step, keyless | ctx | self.ring.on_peer_dead(ctx, peer));
-        self.on_link_gone(step, peer);
-        self.refresh_soon(step);
-    }
-
-    /// Tells the parts that used a connection that it is gone.
-    fn on_link_gone(&mut self, step: &mut Step<'_, P>, peer: P) {
-        self.connectivity.on_disconnected(peer);
-        self.fingers.remove(peer);
-        self.fingers.back_off(peer, step.now);
-        self.probe_relays_of(step, peer);
-        part!(self, step, keyless | ctx | self.messaging.on_peer_dead(ctx, peer));
-        part!(self, step, |ctx| self.subgroups.on_peer_dead(ctx, peer));
-        part!(self, step, |ctx| self.paths.on_peer_dead(ctx, peer));
-        if self.subgroups.leads() {
-            part!(self, step, over_paths | ctx | self.directory.on_peer_dead(ctx, peer));
-        }
-    }
-
-    /// Probes the neighbours on all paths if the dead peer led this peer's subgroup.
-    ///
-    /// Relays may have died with it, and now no leader reports them.
-    fn probe_relays_of(&mut self, step: &mut Step<'_, P>, dead: P) {
-        if !self.subgroups.memberships().any(|membership| membership.is_led_by(dead)) {
-            return;
-        }
-        let relays: Vec<P> = self.paths.neighbours().map(|(peer, ..)| peer).filter(|peer| *peer != dead).collect();
-        for relay in relays {
-            part!(self, step, keyless | ctx | self.links.suspect(ctx, relay));
-        }
-    }
-
-    /// Handles a failed dial. Messages to the peer are lost, but it does not count as dead.
-    pub(super) fn on_unreachable(&mut self, step: &mut Step<'_, P>, peer: P, failure: DialFailure) {
-        let no_room = failure == DialFailure::NoRoom;
-        self.fingers.back_off(peer, step.now);
-        part!(self, step, keyless | ctx | self.links.on_peer_unreachable(ctx, peer, failure));
-        part!(self, step, keyless | ctx | self.messaging.on_peer_dead(ctx, peer));
-        part!(self, step, |ctx| self.paths.on_peer_dead(ctx, peer));
-        if !no_room {
-            part!(self, step, |ctx| self.subgroups.on_peer_unreachable(ctx, peer));
-        }
-        if self.subgroups.leads() {
-            part!(self, step, over_paths | ctx | self.directory.on_peer_dead(ctx, peer));
-        }
-        if !no_room && self.ring.is_asked_to_let_in(peer) {
-            // This node cannot dial the owner of its new address. Try another address.
-            self.enter_ring(step);
-        }
-        self.refresh_soon(step);
     }
 }

@@ -102,6 +102,9 @@ impl<P: Peer> Node<P> {
             SubgroupEvent::LeaderLink { peer, on } => {
                 self.refresh_soon(step);
                 step.out.push(Output::MulticastLink { peer, on });
+                if !self.config.path_policy.is_paper() {
+                    part!(self, step, |ctx| self.catalogue.set_neighbour(ctx, peer, on));
+                }
             }
             SubgroupEvent::CopyTable(peer) => {
                 self.update_followers(step);
@@ -208,11 +211,7 @@ impl<P: Peer> Node<P> {
                 part!(self, step, |ctx| self.paths.on_peer_silent(ctx, peer));
                 self.refresh_soon(step);
             }
-            LinkEvent::Dead(peer) => {
-                // Everything over a connection to the dead peer ends now, including streams.
-                step.out.push(Output::Disconnect(peer));
-                self.on_silent_death(step, peer);
-            }
+            LinkEvent::Dead(peer) => self.on_silent_death(step, peer),
         }
     }
 }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::catalogue::CompareHeads;
+use crate::catalogue_rpc::CatalogueMessage;
 use crate::circle::{ClosingMessage, SizeLimit};
 use crate::codec::{Pieces, WireError, choice, encoded_len, from_bytes, from_shared, record, to_bytes, to_pieces};
 use crate::connectivity::ConnectivityReport;
@@ -16,7 +18,7 @@ use crate::interface::Lane;
 use crate::link::LinkMessage;
 use crate::messaging::MessagingMessage;
 use crate::paper::PaperMessage;
-use crate::path::PathMessage;
+use crate::path::{DetourMessage, PathMessage};
 use crate::ring::RingMessage;
 use crate::subgroup::SubgroupMessage;
 use crate::topics::TopicMessage;
@@ -76,7 +78,7 @@ record! {
 
 choice! {
     /// A message that [`Frame`] cannot hold. Receivers try this type first, so it may take over a released kind.
-    pub(crate) enum PrivateFrame {
+    pub(crate) enum PrivateFrame<P> {
         /// Checks of direct connections.
         8 => Connectivity(ConnectivityReport),
         /// Closed codes of a circle.
@@ -87,14 +89,20 @@ choice! {
         11 => SizeLimit(SizeLimit),
         /// The sender serves without hiding.
         12 => OpenServer(OpenServer),
+        /// Ways between last relays that cannot reach each other.
+        13 => Detour(DetourMessage<P>),
+        /// A leader compares its catalogue with a new neighbour.
+        14 => CompareHeads(CompareHeads),
     }
 }
 
-impl PrivateFrame {
+impl<P> PrivateFrame<P> {
     pub(super) fn lane(&self) -> Lane {
         match self {
-            Self::Connectivity(_) | Self::Closing(_) | Self::SizeLimit(_) | Self::OpenServer(_) => Lane::Urgent,
-            Self::Topics(_) => Lane::App,
+            Self::Connectivity(_) | Self::Closing(_) | Self::SizeLimit(_) | Self::OpenServer(_) | Self::Detour(_) => {
+                Lane::Urgent
+            }
+            Self::Topics(_) | Self::CompareHeads(_) => Lane::App,
         }
     }
 }
@@ -103,7 +111,7 @@ impl PrivateFrame {
 #[derive(Debug)]
 pub(super) enum AnyFrame<P> {
     Released(Box<Frame<P>>),
-    Private(PrivateFrame),
+    Private(PrivateFrame<P>),
 }
 
 impl<P: Peer> AnyFrame<P> {
@@ -121,7 +129,7 @@ impl<P: Peer> Frame<P> {
     ///
     /// Call this first for each frame. After [`WireError::UnknownKind`], try [`from_bytes`](Self::from_bytes).
     pub fn read_private(bytes: &[u8]) -> Result<Vec<u8>, WireError> {
-        from_bytes::<PrivateFrame>(bytes).map(|frame| to_bytes(&frame))
+        from_bytes::<PrivateFrame<P>>(bytes).map(|frame| to_bytes(&frame))
     }
 
     /// Encodes the frame.
@@ -158,6 +166,24 @@ impl<P: Peer> Frame<P> {
             | Self::Directory(DirectoryMessage::Catalogue(_))
             | Self::Subgroup(SubgroupMessage::Line(_)) => Lane::App,
             _ => Lane::Urgent,
+        }
+    }
+
+    /// Returns whether a full lane may drop the frame, for the libp2p binding.
+    ///
+    /// Strangers can cause any number of these frames, and whoever waits for one asks again. The loss of any other frame ends its link.
+    #[doc(hidden)]
+    pub fn is_best_effort(&self) -> bool {
+        match self {
+            Self::Link(_) | Self::Messaging(_) | Self::Paper(_) => true,
+            Self::Subgroup(message) => matches!(message, SubgroupMessage::Line(_)),
+            Self::Path(message) => !matches!(
+                message,
+                PathMessage::Open(_) | PathMessage::Opened(_) | PathMessage::Broken(_) | PathMessage::Mended(_)
+            ),
+            Self::Directory(DirectoryMessage::Catalogue(message)) => matches!(message, CatalogueMessage::Page(_)),
+            Self::Directory(message) => !matches!(message, DirectoryMessage::TableKey(_)),
+            Self::Hello(_) | Self::Ring(_) => false,
         }
     }
 

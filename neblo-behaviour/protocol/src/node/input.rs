@@ -27,13 +27,13 @@ pub enum Input<P> {
         /// When the last bytes arrived, never later than this input.
         at: Time,
     },
-    /// The first connection to a peer with our protocol opened.
+    /// A connection opened to a peer that does not number its links. For all others, send [`Command::BeginLink`].
     Connected(P),
     /// A connection to or from a peer uses this public transport address, a binary multiaddr.
     Remote { peer: P, address: Vec<u8> },
     /// The last connection to a peer closed. If this node held it and heard from the peer lately, the peer is dead.
     Disconnected(P),
-    /// One of several connections to a peer closed. The others may not notice a death for long, and over QUIC never do.
+    /// A connection to a peer closed, and its link goes on. Other connections may not notice a death for long.
     ConnectionLost(P),
     /// A peer has restarted and lost its state.
     Restarted(P),

@@ -33,7 +33,8 @@
 //! | rotates its key for sealed messages | `sealing_keys` |
 //! | measures its line | `line` |
 //! | learns which members it reaches directly | `connectivity` |
-//! | holds connections, and handles lost ones | `connections` |
+//! | holds the connections that it needs | `connections` |
+//! | begins and ends all state for a peer | `link_lifetime`; for peers of earlier releases, `unnumbered_links` |
 //! | shows its state | `status`, `log` |
 
 mod admission;
@@ -45,8 +46,11 @@ mod connectivity;
 mod events;
 mod frame;
 mod input;
+mod inspection;
 mod known_peers;
 mod line;
+mod link_hello;
+mod link_lifetime;
 mod log;
 mod members;
 mod numbered_timers;
@@ -62,6 +66,7 @@ mod sink;
 mod status;
 mod subscription;
 mod topics;
+mod unnumbered_links;
 mod upkeep;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -96,6 +101,9 @@ use frame::{AnyFrame, PrivateFrame};
 pub use frame::{Frame, Hello};
 pub use input::Input;
 use known_peers::KnownPeers;
+#[doc(hidden)]
+pub use link_hello::LinkHello;
+use link_lifetime::LinkEnd;
 use members::{other_leaders, subgroup_config};
 use numbered_timers::NumberedTimers;
 use other_rings::OtherRings;
@@ -110,6 +118,7 @@ pub use ring_port::{FingerAsk, Locate, RegenerateAsk, RingRequest};
 pub use sink::Timer;
 use sink::{PartEvent, PrivateTimer};
 use subscription::Subscription;
+use unnumbered_links::UnnumberedLinks;
 use upkeep::Upkeep;
 
 /// The port for locating owners and fingers.
@@ -270,10 +279,13 @@ pub struct Node<P: Peer> {
 
     /// The connections that the parts need.
     connections: Connections<P>,
+    unnumbered_links: UnnumberedLinks<P>,
     /// The handlers that the application has set.
     handlers: Handlers,
     /// Requests without a response so far.
     open_requests: BTreeMap<u64, ReplyTo<P>>,
+    /// The time of the last input.
+    now: Time,
     /// The last number of a request or timer.
     last_number: u64,
     /// The home subgroup that the log last showed.
@@ -345,8 +357,10 @@ impl<P: Peer> Node<P> {
             distant_peers: BTreeSet::new(),
 
             connections: Connections::default(),
+            unnumbered_links: UnnumberedLinks::default(),
             handlers: Handlers::default(),
             open_requests: BTreeMap::new(),
+            now: Time(0),
             last_number: 0,
             logged_subgroup: None,
             counters: BTreeMap::new(),
@@ -361,6 +375,8 @@ impl<P: Peer> Node<P> {
     /// `now` must never go back. `unix` is the time in seconds since 1970. The caller also carries [private frames](Frame::read_private):
     /// it sends those of [`Event::SendFrame`].
     pub fn process(&mut self, now: Time, unix: u64, rng: &mut dyn Rng, input: Input<P>, out: &mut Vec<Output<P>>) {
+        self.now = now;
+        let earlier_outputs = out.len();
         let mut step = Step { now, unix, rng, out };
         let step = &mut step;
         match input {
@@ -371,39 +387,21 @@ impl<P: Peer> Node<P> {
             },
             Input::Late(late) => self.on_late(step, late),
             Input::Heard { from, at } => self.links.record_traffic(at, from),
-            Input::Connected(peer) => {
-                self.fingers.end_back_offs(step.now, Some(peer));
-                self.links.on_connected(step.now, peer);
-                self.on_reconnected(step, peer);
-                self.resume_catalogue(step, peer);
-                self.resume_topics(step, peer);
-                self.tell_of_open_service(step, |member| member == peer);
-            }
+            Input::Connected(peer) => self.on_unnumbered_connection(step, peer),
             Input::Remote { peer, address } => {
                 self.paths.record_connection(&address);
                 self.subgroups.record_origin(peer, &address);
                 self.distant_peers.insert(peer);
                 self.measure_line(step);
             }
-            Input::Disconnected(peer) => {
-                self.subgroups.forget_origin(peer);
-                self.distant_peers.remove(&peer);
-                self.on_disconnected(step, peer);
-            }
-            Input::Restarted(peer) => {
-                self.on_peer_gone(step, peer);
-                self.resume_catalogue(step, peer);
-                self.resume_topics(step, peer);
-            }
+            Input::Disconnected(peer) => self.on_disconnected(step, peer),
+            Input::Restarted(peer) => self.end_link(step, peer, LinkEnd::Dead),
             Input::ConnectionLost(peer) => {
                 part!(self, step, keyless | ctx | self.links.suspect(ctx, peer));
-                self.resend_requests(step, peer);
-                part!(self, step, |ctx| self.paths.repeat_breaks(ctx, peer));
-                self.resume_catalogue(step, peer);
-                self.resume_topics(step, peer);
+                self.repeat_for_unnumbered(step, peer);
             }
-            Input::Unreachable(peer) => self.on_unreachable(step, peer, DialFailure::Unreachable),
-            Input::NoRoom(peer) => self.on_unreachable(step, peer, DialFailure::NoRoom),
+            Input::Unreachable(peer) => self.end_link(step, peer, LinkEnd::DialFailed(DialFailure::Unreachable)),
+            Input::NoRoom(peer) => self.end_link(step, peer, LinkEnd::DialFailed(DialFailure::NoRoom)),
             Input::Addresses(addresses) => self.on_addresses(step, addresses),
             Input::CircuitRelays(relays) => self.set_circuit_relays(step, relays),
             Input::Multicast { message, from, bytes } => {
@@ -431,6 +429,10 @@ impl<P: Peer> Node<P> {
         self.pass_events(step);
         self.watch_leaders(step);
         self.send_circle_messages(step);
+        for (to, message) in self.paths.take_detour_messages() {
+            Self::send_private(step, to, &PrivateFrame::Detour(message));
+        }
+        self.unnumbered_links.remember_reported_breaks(step.out.get(earlier_outputs..).unwrap_or_default());
     }
 
     /// Handles the bytes of a private frame.
@@ -463,6 +465,13 @@ impl<P: Peer> Node<P> {
                 part!(self, step, |ctx| self.subgroups.on_size_limit(ctx, from, limit));
             }
             AnyFrame::Private(PrivateFrame::OpenServer(_)) => self.record_open_server(step, from),
+            AnyFrame::Private(PrivateFrame::CompareHeads(compare)) => {
+                part!(self, step, |ctx| self.catalogue.on_compare_heads(ctx, from, &compare));
+            }
+            AnyFrame::Private(PrivateFrame::Detour(message)) => {
+                part!(self, step, |ctx| self.paths.on_detour_message(ctx, from, message));
+                self.refresh_soon(step);
+            }
         }
     }
 

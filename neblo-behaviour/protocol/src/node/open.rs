@@ -61,13 +61,23 @@ impl<P: Peer> Node<P> {
     }
 
     /// Tells new members of this node's open service, and forgets the servers that have left. `before` are the former members, in order.
+    ///
+    /// A server whose link lasts stays known. This node may be the one that was off the list, and the server would not tell it again.
     pub(super) fn update_open_servers(&mut self, step: &mut Step<'_, P>, before: &[P]) {
         self.tell_of_open_service(step, |member| before.binary_search(&member).is_err());
-        let [was_member, is_member] =
-            [before, &self.fellow_members].map(|all| move |it: &P| all.binary_search(it).is_ok());
+        let was_member = |peer: &P| before.binary_search(peer).is_ok();
+        let is_member = |peer: &P| self.fellow_members.binary_search(peer).is_ok();
         if self.open_servers.iter().any(|server| was_member(server) != is_member(server)) {
-            self.open_servers.retain(|server| is_member(server) || !was_member(server));
+            let has_link = |peer: &P| self.unnumbered_links.is_numbered(*peer);
+            self.open_servers.retain(|server| is_member(server) || !was_member(server) || has_link(server));
             self.avoid_first_relays(step);
+        }
+    }
+
+    /// Forgets an open server whose link has ended, unless it is a fellow member. It says on its next link whether it still serves.
+    pub(super) fn forget_open_server(&mut self, peer: P) {
+        if self.fellow_members.binary_search(&peer).is_err() {
+            self.open_servers.remove(&peer);
         }
     }
 

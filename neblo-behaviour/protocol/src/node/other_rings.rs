@@ -21,6 +21,12 @@ const MAX_SEARCH_ROUNDS: u64 = 2_048;
 const FIRST_SMALL_RING_ROUNDS: u64 = 2;
 /// The longest interval in a small ring.
 const MAX_SMALL_RING_ROUNDS: u64 = 64;
+/// The longest interval while lost peers may soon return. With its random extra, it leaves half a minute for the merger.
+const MAX_AWAITING_ROUNDS: u64 = 12;
+/// How long the node awaits them so often. Most lost peers are asleep, so it does not go on for ever.
+const AWAITED_FOR: Duration = Duration::from_secs(3_600);
+/// Awaited peers that each search asks, in turn.
+const ASKED_AWAITED: usize = 4;
 /// Known peers that a member of a small ring asks in each search.
 const ASKED_BY_SMALL_RING: usize = 4;
 /// Known peers that an isolated node asks in each search.
@@ -40,6 +46,10 @@ struct LostPeer<P> {
     /// Number of searches that have asked it since.
     searches: u32,
     lost_at: Time,
+    /// Whether a link to it has begun since.
+    has_returned: bool,
+    /// Whether it may be behind a partition: it was one of many losses, or a member of a small ring.
+    may_be_cut_off: bool,
 }
 
 /// When to search for another ring, in maintenance rounds.
@@ -60,6 +70,12 @@ impl SearchPlan {
     fn count_rounds(&mut self, rounds: u32) -> bool {
         self.rounds_left = self.rounds_left.saturating_sub(u64::from(rounds));
         self.rounds_left == 0
+    }
+
+    /// Lets the next searches come after at most so many rounds.
+    fn limit_to(&mut self, rounds: u64) {
+        self.rounds_left = self.rounds_left.min(rounds);
+        self.every = self.every.min(rounds);
     }
 
     /// Plans the next search, after a longer interval than before.
@@ -109,6 +125,12 @@ impl<P> OtherRings<P> {
 }
 
 impl<P: Peer> OtherRings<P> {
+    /// Records that a link to a peer has begun. Returns whether that peer was lost until now, so that a partition may have healed.
+    pub(super) fn record_return(&mut self, peer: P) -> bool {
+        let Some(lost) = self.lost.iter_mut().find(|lost| lost.contact.peer == peer) else { return false };
+        !std::mem::replace(&mut lost.has_returned, true)
+    }
+
     /// Returns the lost peer to ask next: the one asked least often, and the latest lost among those.
     ///
     /// They take turns, because few of them may be alive behind a partition.
@@ -116,6 +138,21 @@ impl<P: Peer> OtherRings<P> {
         let next = self.lost.iter_mut().rev().min_by_key(|lost| lost.searches)?;
         next.searches += 1;
         Some(next.contact.clone())
+    }
+
+    /// Returns the lost peers that one search asks: some that are awaited, or else the next one.
+    fn choose_lost(&mut self, now: Time, is_back: impl Fn(&LostPeer<P>) -> bool) -> Vec<Contact<P>> {
+        let is_awaited =
+            |lost: &LostPeer<P>| lost.may_be_cut_off && now.since(lost.lost_at) < AWAITED_FOR && !is_back(lost);
+        let mut awaited: Vec<_> = self.lost.iter_mut().rev().filter(|lost| is_awaited(lost)).collect();
+        if awaited.is_empty() {
+            return Vec::from_iter(self.next_lost());
+        }
+        self.plan.limit_to(MAX_AWAITING_ROUNDS);
+        awaited.sort_by_key(|lost| lost.searches);
+        awaited.truncate(ASKED_AWAITED);
+        awaited.iter_mut().for_each(|lost| lost.searches += 1);
+        awaited.iter().map(|lost| lost.contact.clone()).collect()
     }
 }
 
@@ -125,22 +162,41 @@ impl<P: Peer> Node<P> {
         let ring = self.ring.successors().iter().chain(self.ring.predecessor()).map(|member| &member.contact);
         let fingers = self.fingers.iter().map(|finger| &finger.contact);
         let contact = ring.chain(fingers).chain(self.known_peers.iter()).find(|contact| contact.peer == peer).cloned();
-        let Some(contact) = contact.filter(Contact::has_addresses) else { return };
-        let OtherRings { lost, plan, .. } = &mut self.other_rings;
-        lost.retain(|other| other.contact.peer != peer);
-        if lost.len() >= MAX_KNOWN {
-            lost.remove(0);
-        }
-        lost.push(LostPeer { contact, searches: 0, lost_at: now });
-        let recent_losses = lost.iter().filter(|lost| now.since(lost.lost_at) < LOST_TOGETHER_WITHIN).count();
-        let neighbours = self.ring.successors().len() + self.fingers.iter().count();
-        if recent_losses * SPLIT_IF_ONE_IN >= neighbours {
-            plan.rounds_left = plan.rounds_left.min(FIRST_SEARCH_ROUNDS);
-            plan.every = plan.every.min(FIRST_SEARCH_ROUNDS);
+        if let Some(contact) = contact {
+            self.add_lost(now, contact);
         }
     }
 
-    /// Asks a lost and a known peer for the owner of this peer's address. A different owner means that there are two rings.
+    /// Remembers the former neighbours that a small ring lists no more. They may have gone to another ring that they have found first.
+    pub(super) fn remember_departed(&mut self, now: Time, former_neighbours: Vec<Contact<P>>) {
+        for former in former_neighbours {
+            let is_listed = self.ring.neighbours().any(|neighbour| neighbour.peer == former.peer);
+            if self.ring.is_small() && !is_listed {
+                self.add_lost(now, former);
+            }
+        }
+    }
+
+    fn add_lost(&mut self, now: Time, contact: Contact<P>) {
+        if !contact.has_addresses() {
+            return;
+        }
+        let OtherRings { lost, plan, .. } = &mut self.other_rings;
+        lost.retain(|other| other.contact.peer != contact.peer);
+        if lost.len() >= MAX_KNOWN {
+            lost.remove(0);
+        }
+        lost.push(LostPeer { contact, searches: 0, lost_at: now, has_returned: false, may_be_cut_off: false });
+        let is_recent = |lost: &LostPeer<P>| now.since(lost.lost_at) < LOST_TOGETHER_WITHIN;
+        let recent_losses = lost.iter().filter(|lost| is_recent(lost)).count();
+        let neighbours = self.ring.successors().len() + self.fingers.iter().count();
+        if self.ring.is_small() || recent_losses * SPLIT_IF_ONE_IN >= neighbours {
+            plan.limit_to(FIRST_SEARCH_ROUNDS);
+            lost.iter_mut().filter(|lost| is_recent(lost)).for_each(|lost| lost.may_be_cut_off = true);
+        }
+    }
+
+    /// Asks lost and known peers for the owner of this peer's address. A different owner means that there are two rings.
     ///
     /// Each round calls this, with the number of rounds since the last call. Searches become rarer while nothing is lost.
     pub(super) fn find_other_rings(&mut self, step: &mut Step<'_, P>, rounds: u32) {
@@ -150,9 +206,10 @@ impl<P: Peer> Node<P> {
         }
         let is_small = self.ring.is_small();
         self.other_rings.plan.slow_down(is_small);
-        let lost = self.other_rings.next_lost();
         // Neighbours would only name this ring.
         let is_neighbour = |peer: P| self.ring.successors().iter().any(|it| it.contact.peer == peer);
+        let is_back = |lost: &LostPeer<P>| if is_small { is_neighbour(lost.contact.peer) } else { lost.has_returned };
+        let lost = self.other_rings.choose_lost(step.now, is_back);
         let others: Vec<_> = self.known_peers.iter().filter(|known| !is_neighbour(known.peer)).collect();
         let most = if is_small { ASKED_BY_SMALL_RING.min(others.len()) } else { 1 };
         let first = below(step.rng, others.len());

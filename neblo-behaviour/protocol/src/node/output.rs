@@ -41,7 +41,7 @@ pub enum Output<P> {
     Hold(Contact<P>),
     /// Allow the connection to this peer to close when idle.
     Release(P),
-    /// Close all connections to this peer, because it is dead or broke the protocol.
+    /// End the link to this peer and all streams over it, because the peer is dead or broke the protocol.
     Disconnect(P),
     /// Join or leave the leaders' multicast.
     MulticastMember(bool),

@@ -106,7 +106,7 @@ impl<P: Peer> NodeSink<'_, P> {
         self.out.push(Output::Arm { after, timer });
     }
 
-    fn send_private(&mut self, to: &Contact<P>, frame: PrivateFrame) {
+    fn send_private(&mut self, to: &Contact<P>, frame: PrivateFrame<P>) {
         self.out.push(Output::Event(Event::SendFrame { to: to.clone(), lane: frame.lane(), frame: to_bytes(&frame) }));
     }
 
@@ -156,7 +156,7 @@ sinks! {
 
 // New parts go here.
 sinks! {
-    send_private(PrivateFrame), arm_private(PrivateTimer);
+    send_private(PrivateFrame<P>), arm_private(PrivateTimer);
     Connectivity: Connectivity, PrivateFrame::Connectivity, JITTER_STEPS;
     Topics: Topics, PrivateFrame::Topics, NO_JITTER;
 }

@@ -91,6 +91,8 @@ impl<P: Peer> Node<P> {
             && self.subgroups.largest_other() == 0
             && self.subgroups.people().count(members) >= if self.allows_weak { 1 } else { AnonymitySet::LEAST }
             && home.is_some_and(|home| home.list.members.len() >= 2);
+        let can_hide = is_hidden || leads_all || future_set.is_some_and(|members| members >= AnonymitySet::LEAST);
+        let has_leader = self.subgroups.has_leader() && !self.catalogue.awaits_leader();
         let status = Status {
             address: self.address(),
             range: self.ring.range().map(|(range, _)| range),
@@ -104,7 +106,7 @@ impl<P: Peer> Node<P> {
             candidate: self.subgroups.candidate_rank(),
             anonymity_set: self.paths.anonymity_set(),
             carriers,
-            ready: is_hidden || leads_all || future_set.is_some_and(|members| members >= AnonymitySet::LEAST),
+            ready: has_leader && can_hide,
             leaders: self.subgroups.leaders().count() + usize::from(self.subgroups.leads()),
             paths_ready,
             // Without a subgroup, the paths are wanted but not under way.
@@ -135,6 +137,8 @@ impl<P: Peer> Node<P> {
             holders: encode(&self.topics.list_holders()),
             missed_batches: self.topics.count_missed_batches(),
             member_limit: self.subgroups.member_limit(),
+            path_wait: self.paths.find_end_of_break_wait().map(|end| end.since(self.now)),
+            withdrawal_wait: self.client.find_withdrawal_wait(self.now),
             people: self.config.circle.as_ref().map(|_| self.subgroups.people().count(self.fellow_members.clone())),
             allows_weak: self.allows_weak,
             exclusion: self.find_exclusion(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::forwarding::seal;
 use super::one_shot::OneShotEvent;
-use super::relay_table::{MAX_PER_PREVIOUS_HOP, PathKey};
+use super::relay_table::MAX_PER_PREVIOUS_HOP;
 use super::{Down, Opened, PathCtx, PathEvent, PathMessage, Paths, Up, send_broken_to_owner};
 use crate::codec::from_bytes;
 use crate::context::{Contact, Peer, Time};
@@ -176,7 +176,6 @@ impl<P: Peer> Paths<P> {
     pub(super) fn forget_ends_from(&mut self, ctx: &mut PathCtx<'_, P>, last_relay: P) {
         let lost: Vec<_> = self.ends.iter().filter(|end| end.last_relay == last_relay).copied().collect();
         for end in lost {
-            self.repeated_breaks.remember(PathKey { previous: last_relay, id: end.id });
             self.forget_end(ctx, end);
         }
     }
@@ -184,7 +183,7 @@ impl<P: Peer> Paths<P> {
     /// Closes a path that ends at this leader.
     pub fn close_end(&mut self, ctx: &mut PathCtx<'_, P>, end: PathEnd<P>) {
         if self.ends.contains(&end) {
-            self.report_break(ctx, PathKey { previous: end.last_relay, id: end.id });
+            send_broken_to_owner(ctx, end.last_relay, end.id);
             self.forget_end(ctx, end);
         }
     }

@@ -103,7 +103,7 @@ impl<P: Peer> Paths<P> {
             return self.repair_or_break(ctx, entry);
         }
         self.streams.forget_path(entry.key());
-        self.report_break(ctx, entry.key());
+        send_broken_to_owner(ctx, entry.previous, entry.previous_id);
     }
 
     /// Returns the key that seals requests over this path, if it is ready.

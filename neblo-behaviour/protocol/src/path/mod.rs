@@ -15,13 +15,14 @@
 //! |---|---|
 //! | sets up its own paths | `own_paths`, `first_relays`, `backed_off`, `breaks` |
 //! | starts and replaces them at random times | `renewal` |
-//! | relays the paths of others | `relay`, `relay_table`, `repair`, `delayed_breaks`, `repeated_breaks` |
+//! | relays the paths of others | `relay`, `relay_table`, `repair`, `delayed_breaks` |
 //! | draws the next hop of a path | `next_hop` |
 //! | serves and fetches without hiding | `open` |
 //! | sends one request that nobody can link to another | `one_shot` |
 //! | receives requests as the leader | `ends` |
 //! | sends and forwards messages over paths | `forwarding` |
 //! | finds the next hop of a stream | `streams`, `tickets` |
+//! | passes streams through a third member | `detours` |
 //! | picks relays that it reaches directly | `reach`, `pool` |
 //! | avoids slow relays | `speeds` |
 //! | lets client and directory use its paths | `user` |
@@ -29,9 +30,11 @@
 mod backed_off;
 mod breaks;
 mod delayed_breaks;
+mod detours;
 mod ends;
 mod first_relays;
 mod forwarding;
+mod held_links;
 mod inspection;
 mod message;
 mod next_hop;
@@ -44,7 +47,6 @@ mod relay;
 mod relay_table;
 mod renewal;
 mod repair;
-mod repeated_breaks;
 mod speeds;
 mod streams;
 #[cfg(test)]
@@ -59,6 +61,8 @@ use std::time::Duration;
 use backed_off::BackedOff;
 use breaks::Breaks;
 use delayed_breaks::DelayedBreaks;
+pub(crate) use detours::DetourMessage;
+use detours::Detours;
 use ends::Ends;
 pub(crate) use first_relays::Draw;
 pub use first_relays::FirstRelays;
@@ -72,7 +76,6 @@ use own_paths::{BrokenBy, OwnPaths, Role};
 pub(crate) use pool::Routes;
 use reach::Reach;
 use relay_table::RelayTable;
-use repeated_breaks::RepeatedBreaks;
 use speeds::Speeds;
 use streams::Streams;
 pub use user::{PathUserCtx, PathUserSink};
@@ -115,7 +118,7 @@ pub enum PathTimer {
     ReplacePath(Purpose),
     /// Close replaced paths.
     CloseReplaced,
-    /// Remove expired tickets.
+    /// Remove expired tickets and detours.
     ExpireTickets,
     /// Refuse early streams that have waited too long.
     RefuseEarly,
@@ -252,7 +255,7 @@ pub struct Paths<P> {
     /// Relays to avoid for a while.
     backed_off: BackedOff<P>,
     delayed_breaks: DelayedBreaks<P>,
-    repeated_breaks: RepeatedBreaks<P>,
+    detours: Detours<P>,
     streams: Streams<P>,
     /// Limits path setups from each neighbour.
     open_rates: Rates<Party<P>>,
@@ -309,7 +312,7 @@ impl<P: Peer> Paths<P> {
             backed_off: BackedOff::default(),
             streams: Streams::default(),
             delayed_breaks: DelayedBreaks::default(),
-            repeated_breaks: RepeatedBreaks::default(),
+            detours: Detours::default(),
             last_number: 0,
         }
     }
@@ -359,18 +362,29 @@ impl<P: Peer> Paths<P> {
     /// Breaks all paths over the link with a dead peer (design D14).
     pub fn on_peer_dead(&mut self, ctx: &mut PathCtx<'_, P>, peer: P) {
         self.backed_off.add_dead(ctx.now, peer);
+        self.first_relays.mark_dead(ctx.now, peer);
+        self.break_paths_over(ctx, peer, BrokenBy::DeadFirstRelay);
+        self.seek_detour_to(ctx, peer);
+    }
+
+    /// Does the same for a peer that may be alive. It stays a relay, so that no further member learns who owns this peer's paths.
+    pub(crate) fn on_link_reset(&mut self, ctx: &mut PathCtx<'_, P>, peer: P) {
+        self.break_paths_over(ctx, peer, BrokenBy::ResetLink);
+    }
+
+    fn break_paths_over(&mut self, ctx: &mut PathCtx<'_, P>, peer: P, by: BrokenBy) {
         self.redirect_setups(ctx, peer);
         self.repair_relayed_paths(ctx, peer);
         self.delayed_breaks.remove_peer(peer);
         self.forget_ends_from(ctx, peer);
         self.open.on_peer_dead(peer);
         self.one_shots.on_peer_dead(peer);
-        self.first_relays.mark_dead(ctx.now, peer);
         self.own.take(|path| path.role != Role::InUse && path.goes_through(peer));
         self.streams.remove_peer(peer);
+        self.end_detours_over(ctx, peer);
         let lost: Vec<_> = self.own.iter().filter(|path| path.goes_through(peer)).map(|path| path.purpose).collect();
         for purpose in lost {
-            self.rebuild(ctx, purpose, BrokenBy::DeadFirstRelay);
+            self.rebuild(ctx, purpose, by);
         }
     }
 
@@ -478,7 +492,8 @@ impl<P: Peer> Paths<P> {
         });
         let last_relays = self.ends.iter().map(|end| (end.last_relay, None, false));
         let streams = self.streams.neighbours().map(|peer| (peer, None, !self.streams.is_quiet(peer)));
-        contacts.chain(relayed).chain(last_relays).chain(streams)
+        let detours = self.detours.neighbours().map(|peer| (peer, None, false));
+        contacts.chain(relayed).chain(last_relays).chain(streams).chain(detours)
     }
 
     fn view(&self, subgroup: OverlayAddr) -> Option<Arc<View<P>>> {

@@ -7,6 +7,8 @@
 //! This peer is its own last relay, so leaders of all releases accept the path. The leader knows whose it is. Therefore it shares no
 //! event, timer or count with the anonymous paths.
 
+mod inspection;
+
 use std::collections::VecDeque;
 use std::time::Duration;
 

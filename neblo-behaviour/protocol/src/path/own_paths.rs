@@ -46,6 +46,8 @@ enum State<P> {
         /// Number of failed setups in a row.
         failures: u32,
     },
+    /// The path has broken too often, and waits so that nobody can force many new ones.
+    Delayed,
     /// The owner has sent `Open` to the first relay, and waits for `Opened`.
     Building { first: LinkEnd<P>, failures: u32 },
     /// The path carries messages.
@@ -78,6 +80,8 @@ pub(super) enum Role {
 pub(super) enum BrokenBy {
     /// The first relay has died.
     DeadFirstRelay,
+    /// The link to the first relay was reset. That relay can do so at will, so this counts like any other break.
+    ResetLink,
     /// Any relay on the path, perhaps on purpose. Each such break makes the owner wait longer.
     AnyRelay,
 }
@@ -113,7 +117,7 @@ impl<P: Peer> OwnPath<P> {
     /// Returns the link to the first relay, once path setup has begun.
     fn link(&self) -> Option<&LinkEnd<P>> {
         match &self.state {
-            State::Waiting { .. } => None,
+            State::Waiting { .. } | State::Delayed => None,
             State::Building { first, .. } | State::Ready { first, .. } => Some(first),
         }
     }
@@ -257,9 +261,7 @@ impl<P: Peer> Paths<P> {
         self.timers = TimerTable::default();
         self.abandon_replacements(ctx, None);
         for path in self.own.take(|path| path.role == Role::InUse) {
-            if let Some(first) = path.ready_link() {
-                self.report_later(ctx, &first.contact, first.id);
-            }
+            self.close_with_report(ctx, &path);
         }
     }
 
@@ -372,7 +374,7 @@ impl<P: Peer> Paths<P> {
     /// Rebuilds a broken path behind the same first relay, unless that relay died.
     pub(super) fn rebuild(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, by: BrokenBy) {
         let first = match self.own.get(purpose).map(|path| &path.state) {
-            None | Some(State::Waiting { .. }) => return,
+            None | Some(State::Waiting { .. } | State::Delayed) => return,
             Some(State::Building { first, failures }) => {
                 let (first, failures) = (first.contact.peer, *failures);
                 return self.on_setup_refused(ctx, purpose, first, failures);
@@ -382,17 +384,20 @@ impl<P: Peer> Paths<P> {
         ctx.out.emit(PathEvent::Lost(purpose));
         match by {
             // All paths broke together with their first relay. Starting them together again would link them.
-            BrokenBy::DeadFirstRelay if self.starts_at_random(purpose) => self.postpone(ctx, purpose),
+            BrokenBy::DeadFirstRelay | BrokenBy::ResetLink if self.starts_at_random(purpose) => {
+                self.postpone(ctx, purpose)
+            }
             BrokenBy::DeadFirstRelay => self.build(ctx, purpose, 0),
-            BrokenBy::AnyRelay => {
+            BrokenBy::AnyRelay | BrokenBy::ResetLink => {
                 let reaction = self.breaks.entry(purpose).or_default().count_break(ctx.now);
                 if reaction.doubt {
                     self.replace_first_relay(ctx, first);
                 }
                 if reaction.wait.is_zero() {
                     self.build(ctx, purpose, 0);
-                } else {
-                    self.retry_after(ctx, purpose, 0, reaction.wait);
+                } else if let Some(path) = self.own.get_mut(purpose) {
+                    path.state = State::Delayed;
+                    self.timers.set(ctx, reaction.wait, PathTimer::RetryPath(purpose));
                 }
             }
         }
@@ -420,6 +425,13 @@ impl<P: Peer> Paths<P> {
             path.state = State::Waiting { failures };
             self.timers.set(ctx, wait, PathTimer::RetryPath(purpose));
         }
+    }
+
+    /// Returns when the last path starts again that waits because it has broken too often.
+    pub(crate) fn find_end_of_break_wait(&self) -> Option<Time> {
+        let is_delayed = |path: &&OwnPath<P>| matches!(path.state, State::Delayed);
+        let delayed = self.own.in_use().filter(is_delayed);
+        delayed.filter_map(|path| self.timers.get(PathTimer::RetryPath(path.purpose))).max()
     }
 
     /// Records that the leader did not answer a request in time.
@@ -450,6 +462,7 @@ impl<P: Peer> Paths<P> {
         match path.state {
             State::Ready { .. } => {}
             State::Waiting { failures } => self.build(ctx, purpose, failures),
+            State::Delayed => self.build(ctx, purpose, 0),
             State::Building { ref first, failures } => {
                 // Close the partial path. A first relay that never answers is a bad one.
                 send_broken_to_leader(ctx, &first.contact, first.id);

@@ -105,7 +105,7 @@ impl<P: Peer> Paths<P> {
             old_ids.push(entry.next_id);
             let Some(view) = self.view(entry.subgroup).filter(|_| entry.redirects < MAX_REDIRECTS) else {
                 self.streams.forget_path(key);
-                self.report_break(ctx, key);
+                send_broken_to_owner(ctx, key.previous, key.id);
                 continue;
             };
             let others: Vec<_> = view.relays.iter().filter(|relay| relay.peer != peer).cloned().collect();
@@ -141,8 +141,6 @@ impl<P: Peer> Paths<P> {
                 continue;
             }
             self.streams.forget_path(entry.key());
-            // It may only hang. If it then sees a new connection before the old one's end, it notices nothing by itself.
-            self.repeated_breaks.remember(entry.key());
             if entry.next.peer != dead {
                 self.report_later(ctx, &entry.next, entry.next_id);
             }
@@ -171,7 +169,7 @@ impl<P: Peer> Paths<P> {
     fn close_relayed(&mut self, ctx: &mut PathCtx<'_, P>, key: PathKey<P>) {
         let Some(entry) = self.relay_table.take(key) else { return };
         self.streams.forget_path(key);
-        self.report_break(ctx, key);
+        send_broken_to_owner(ctx, key.previous, key.id);
         send_broken_to_leader(ctx, &entry.next, entry.next_id);
     }
 }

@@ -228,11 +228,11 @@ impl<P: Peer> Paths<P> {
     /// In a former subgroup, it stays open until the next report of breaks. Streams still use it, and its leader cannot tell whose path it
     /// was.
     pub(super) fn close_outdated(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose) -> bool {
-        let Some(mut path) = self.own.take_used(purpose).filter(OwnPath::is_ready) else { return false };
-        if self.own_view.as_ref().is_some_and(|view| view.subgroup == path.subgroup) {
-            // All members close their paths now, because the leader has changed.
+        let Some(mut path) = self.own.take_used(purpose) else { return false };
+        // If the leader has changed, all members close their paths now.
+        if !path.is_ready() || self.own_view.as_ref().is_some_and(|view| view.subgroup == path.subgroup) {
             path.close(ctx);
-            return true;
+            return path.is_ready();
         }
         self.arm_report_timer(ctx);
         path.role = Role::Former;
@@ -267,7 +267,7 @@ impl<P: Peer> Paths<P> {
     }
 
     /// Closes a path with the next report of breaks, so that the time does not reveal its owner.
-    fn close_with_report(&mut self, ctx: &mut PathCtx<'_, P>, path: &OwnPath<P>) {
+    pub(super) fn close_with_report(&mut self, ctx: &mut PathCtx<'_, P>, path: &OwnPath<P>) {
         match path.ready_link() {
             Some(first) => self.report_later(ctx, &first.contact, first.id),
             // The leader does not know this path yet.

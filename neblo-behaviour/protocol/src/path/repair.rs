@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use super::forwarding::seal;
 use super::relay_table::{PathKey, RelayState, RelayedPath, Repair};
-use super::{Mended, PathCtx, PathEvent, PathMessage, PathTimer, Paths, Up, send_broken_to_leader};
+use super::{
+    Mended, PathCtx, PathEvent, PathMessage, PathTimer, Paths, Up, send_broken_to_leader, send_broken_to_owner,
+};
 use crate::codec::List;
 use crate::context::{Contact, Peer, shuffle};
 use crate::hashing::{finish, hasher};
@@ -102,7 +104,7 @@ impl<P: Peer> Paths<P> {
     pub(super) fn repair_or_break(&mut self, ctx: &mut PathCtx<'_, P>, entry: RelayedPath<P>) {
         self.streams.forget_path(entry.key());
         if let Err(entry) = self.repair(ctx, entry) {
-            self.report_break(ctx, entry.key());
+            send_broken_to_owner(ctx, entry.previous, entry.previous_id);
         }
     }
 }

@@ -172,7 +172,11 @@ impl<P: Peer> Paths<P> {
             oldest.and_then(|name| tickets.remove(&name));
         }
         tickets.insert(name, KeptTicket { ticket, until: ctx.now + TICKET_LASTS });
-        // One timer serves all tickets, however often a leader repeats its message.
+        self.schedule_expiry(ctx);
+    }
+
+    /// Starts the timer for tickets and detours. One serves them all, however often a peer repeats its message.
+    pub(super) fn schedule_expiry(&mut self, ctx: &mut PathCtx<'_, P>) {
         if !std::mem::replace(&mut self.streams.has_timer, true) {
             ctx.out.arm(TICKET_LASTS, PathTimer::ExpireTickets);
         }
@@ -183,12 +187,12 @@ impl<P: Peer> Paths<P> {
         self.keep_ticket(ctx, ticket, Ticket::Renamed(original));
     }
 
-    /// Removes expired tickets and sets the next timer.
+    /// Removes expired tickets and detours, and sets the next timer.
     pub(super) fn expire_tickets(&mut self, ctx: &mut PathCtx<'_, P>) {
-        let next = self.streams.expire(ctx.now);
+        let next = [self.streams.expire(ctx.now), self.detours.expire(ctx.now)].into_iter().flatten().min();
         self.streams.has_timer = next.is_some();
         if let Some(next) = next {
-            ctx.out.arm(next.since(ctx.now), PathTimer::ExpireTickets);
+            ctx.out.arm(next.since(ctx.now).min(TICKET_LASTS), PathTimer::ExpireTickets);
         }
     }
 
@@ -278,7 +282,11 @@ impl<P: Peer> Paths<P> {
         if self.awaits_leader(from, header) {
             return self.hold_early(ctx, stream, from, header.clone());
         }
-        let route = if header.version == 1 { self.find_route(from, header) } else { Err(Refusal::Protocol) };
+        let route = match self.detours.find_next(from, header) {
+            _ if header.version != 1 => Err(Refusal::Protocol),
+            Some(next) => Ok(StreamRoute::next(next.clone(), None, header.ticket, false)),
+            None => self.find_route(from, header).map(|route| self.route_around_cut(ctx.now, route)),
+        };
         match route {
             Err(reason) => {
                 if reason == Refusal::Unknown
@@ -306,6 +314,12 @@ impl<P: Peer> Paths<P> {
                 ctx.out.emit(PathEvent::ForwardStream { stream, next, header });
             }
         }
+    }
+
+    fn route_around_cut(&mut self, now: Time, route: StreamRoute<P>) -> StreamRoute<P> {
+        let StreamRoute::Next { next, header } = route else { return route };
+        let (next, header) = self.apply_detour(now, next, header);
+        StreamRoute::Next { next, header }
     }
 
     /// Returns whether this peer may relay another stream between these neighbours.
@@ -435,6 +449,7 @@ impl<P: Peer> Paths<P> {
     }
 
     fn start_own_stream(&mut self, ctx: &mut PathCtx<'_, P>, token: Token, next: Contact<P>, header: StreamHeader) {
+        let (next, header) = self.apply_detour(ctx.now, next, header);
         let stream = OWN_STREAMS | self.next_number();
         self.streams.open.insert(stream, [None, Some(next.peer)]);
         ctx.out.emit(PathEvent::OpenStream { token, stream, next, header });

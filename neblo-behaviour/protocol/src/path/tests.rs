@@ -1,10 +1,11 @@
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use super::detours::{DetourClosed, DetourOpened, OpenDetour};
 use super::next_hop::NextHop;
 use super::*;
 use crate::context::{Outputs, Time};
-use crate::interface::Status;
+use crate::interface::{Status, StreamHeader};
 use crate::leader_rpc::{LeaderRequest, SEALED_SIZES, Withdraw};
 use crate::seal::Keys;
 use crate::stand_in::StandInKeys;
@@ -359,29 +360,6 @@ fn a_leader_cannot_find_out_early_who_has_left() {
     assert!(matches!(&out.sent[..], [(0, PathMessage::Broken(broken))] if broken.up && broken.id == id));
 }
 
-#[test]
-fn an_owner_that_only_hung_hears_over_its_next_connections_that_its_path_has_ended() {
-    let (owner, other, leader) = (3, 4, 0);
-    let is_report = |sent: &[(u32, PathMessage<u32>)]| matches!(sent, [(3, PathMessage::Broken(broken))] if !broken.up && broken.id == 9);
-    for breaks_meanwhile in [false, true] {
-        let mut relay = paths(5);
-        at(&mut relay, 1, |relay, ctx| {
-            relay.set_views(ctx, vec![view(1, leader, &[6, 7])], None, None);
-            let open = Open { id: 9, subgroup: OverlayAddr(1), resume: [0; 16], left: Some(1) };
-            relay.on_message(ctx, &[0; 32], owner, PathMessage::Open(open));
-        });
-        if breaks_meanwhile {
-            // The owner never reads this report.
-            assert!(is_report(&at(&mut relay, 2, |relay, ctx| relay.on_peer_dead(ctx, leader)).sent));
-        }
-        at(&mut relay, 2, |relay, ctx| relay.on_peer_dead(ctx, owner));
-        let mut connect = |peer| at(&mut relay, 3, |relay, ctx| relay.repeat_breaks(ctx, peer)).sent;
-        assert!(connect(other).is_empty());
-        let reports = [(); 3].map(|()| is_report(&connect(owner)));
-        assert_eq!(reports, [true, true, false]);
-    }
-}
-
 /// Slow lines state their speeds last, one after another, and the owner hears of each before some relays do.
 #[test]
 fn paths_are_replaced_once_all_members_know_the_slow_ones() {
@@ -419,4 +397,73 @@ fn paths_are_replaced_once_all_members_know_the_slow_ones() {
     let has_slow_first = owner.own.iter().any(|path| path.first().is_some_and(|first| first.peer > 10));
     state_up_to(&mut owner, 5, 13);
     assert_eq!(owner.timers.get(PathTimer::ReplaceSlowed).is_some(), has_slow_first);
+}
+
+/// Creates a member of a subgroup that peer 0 leads, and in which the peers 1 to 4 relay.
+fn create_member(me: u32) -> Paths<u32> {
+    let mut member = paths(me);
+    let relays: Vec<_> = (1..=4).filter(|relay| *relay != me).collect();
+    at(&mut member, 0, |member, ctx| member.set_views(ctx, vec![view(1, 0, &relays)], Some(OverlayAddr(1)), None));
+    member
+}
+
+/// Returns the peer to which a last relay sends a stream for the last relay 2, and the id in its header.
+fn cross(last_relay: &mut Paths<u32>, second: u64) -> (u32, Option<u64>) {
+    let header = StreamHeader { link: None, ticket: [7; 16], version: 1, download: None, early: false };
+    let (next, header) = last_relay.apply_detour(Time(second * 1_000_000), Contact::bare(2), header);
+    (next.peer, header.link)
+}
+
+fn take_detour_request(last_relay: &mut Paths<u32>) -> (u32, u64) {
+    let messages = last_relay.take_detour_messages();
+    let [(via, DetourMessage::Open(open))] = &messages[..] else { panic!("{messages:?}") };
+    (via.peer, open.id)
+}
+
+#[test]
+fn streams_take_a_detour_only_while_the_other_last_relay_is_out_of_reach() {
+    let mut last_relay = create_member(1);
+    assert_eq!(cross(&mut last_relay, 1), (2, None));
+    at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_peer_dead(ctx, 2));
+    let (via, id) = take_detour_request(&mut last_relay);
+    let opened = DetourMessage::Opened(DetourOpened { id });
+    at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_detour_message(ctx, 0, opened.clone()));
+    assert_eq!(cross(&mut last_relay, 2), (2, None), "only the member that was asked can answer");
+    at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_detour_message(ctx, via, opened));
+    assert_eq!(cross(&mut last_relay, 3), (via, Some(id)));
+    last_relay.end_detour_to(2);
+    assert_eq!(cross(&mut last_relay, 4), (2, None));
+}
+
+#[test]
+fn a_last_relay_asks_each_member_once_for_a_detour_and_the_leader_last() {
+    let mut last_relay = create_member(1);
+    cross(&mut last_relay, 1);
+    at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_peer_dead(ctx, 2));
+    let asked = [(); 3].map(|()| {
+        let (via, id) = take_detour_request(&mut last_relay);
+        let closed = DetourMessage::Closed(DetourClosed { id });
+        at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_detour_message(ctx, via, closed));
+        via
+    });
+    assert!(matches!(asked, [3, 4, 0] | [4, 3, 0]), "{asked:?}");
+    assert!(last_relay.take_detour_messages().is_empty());
+}
+
+#[test]
+fn a_member_carries_few_detours_and_none_for_strangers() {
+    let mut member = create_member(3);
+    let mut count_accepted = |from: u32, next: u32| {
+        for id in 0..100 {
+            let open = DetourMessage::Open(OpenDetour { id, next: Contact::bare(next) });
+            at(&mut member, 1, |member, ctx| member.on_detour_message(ctx, from, open));
+        }
+        let answers = member.take_detour_messages();
+        assert_eq!(answers.len(), 100);
+        answers.iter().filter(|(_, answer)| matches!(answer, DetourMessage::Opened(_))).count()
+    };
+    assert_eq!(count_accepted(77, 2), 0);
+    assert_eq!(count_accepted(1, 1), 0);
+    assert_eq!(count_accepted(1, 2), 16);
+    assert_eq!(count_accepted(4, 2), 16);
 }

@@ -49,6 +49,8 @@ pub(super) enum Departure {
 pub(super) struct SmallRing<P> {
     /// The founder that the first successor follows, if this member follows another one.
     followed_founder: Option<OverlayAddr>,
+    /// Whether this member has declared its founder dead, and has had no roster since. It may be the only one that has lost it.
+    awaits_founder: bool,
     /// Rounds in which the first successor followed another founder and did not list this member.
     rounds_apart: u8,
     /// The newest member's request to join. This founder waits until another member lets it in.
@@ -227,6 +229,15 @@ impl<P: Peer> Ring<P> {
         }
     }
 
+    /// Makes the founder repeat its roster, if this member has declared a peer dead that is back. The founder may never have lost it.
+    pub(crate) fn ask_for_roster(&self, ctx: &mut RingCtx<'_, P>, returned: P) {
+        let Some(roster) = self.roster.as_ref().filter(|_| self.is_member() && !self.is_founder()) else { return };
+        let is_listed = roster.members.iter().any(|member| member.contact.peer == returned);
+        if let Some(founder) = roster.members.first().filter(|_| !is_listed) {
+            ctx.out.send(&founder.contact, RingMessage::Nudge(Nudge { leaving: false }));
+        }
+    }
+
     pub(super) fn on_roster(&mut self, ctx: &mut RingCtx<'_, P>, from: P, roster: Roster<P>) {
         if roster.members.first().is_none_or(|founder| founder.contact.peer != from) {
             return;
@@ -234,7 +245,7 @@ impl<P: Peer> Ring<P> {
         if self.is_joining() {
             return self.on_admitted(ctx, roster);
         }
-        if self.is_listed_elsewhere(from, &roster) {
+        if self.is_listed_elsewhere(from, &roster) || self.is_listed_by_rival(from, &roster) {
             // This peer still answers probes, so that founder would list it for ever.
             return ctx.out.send(&Contact::bare(from), RingMessage::Nudge(Nudge { leaving: true }));
         }
@@ -258,6 +269,17 @@ impl<P: Peer> Ring<P> {
         let is_earlier = |member: &Principal<P>| member.contact.peer == me.contact.peer && !member.is(me);
         let is_in_my_ring = self.successors.iter().any(|member| member.contact.peer == founder);
         !is_in_my_ring && roster.members.iter().any(is_earlier)
+    }
+
+    /// Returns whether a founder lists this member, although this member follows another one that does not list that founder.
+    fn is_listed_by_rival(&self, founder: P, roster: &Roster<P>) -> bool {
+        let (Some(me), Some(mine)) = (self.me.as_ref().filter(|_| self.is_member()), &self.roster) else {
+            return false;
+        };
+        let is_followed = roster.members.first().map(|first| first.address) == self.small_ring.followed_founder;
+        let may_follow = is_followed || self.small_ring.awaits_founder;
+        let is_in_my_ring = mine.members.iter().any(|member| member.contact.peer == founder);
+        !may_follow && !is_in_my_ring && roster.members.iter().any(|member| member.is(me))
     }
 
     /// Compares this member's founder with the first successor's.
@@ -322,6 +344,7 @@ impl<P: Peer> Ring<P> {
             return ctx.out.emit(if leaves { RingEvent::Left } else { RingEvent::Isolated });
         }
         self.roster = Some(roster.clone());
+        self.small_ring.awaits_founder = false;
         let joins = roster.members.last().filter(|_| roster.owner.is_some());
         let mut others: Vec<_> = roster.members.iter().filter(|member| !member.is(&me)).cloned().collect();
         others.sort_by_key(|other| me.address.distance_to(other.address));
@@ -379,6 +402,7 @@ impl<P: Peer> Ring<P> {
         } else if mine != 0 {
             // The founder will send a new roster. If it is dead too, the next member on the list will.
             self.roster = Some(roster);
+            self.small_ring.awaits_founder |= place == 0;
             return self.end_handovers_with(ctx, peer);
         }
         self.end_handovers_with(ctx, peer);

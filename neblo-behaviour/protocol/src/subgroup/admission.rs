@@ -43,7 +43,7 @@ struct Asked {
 pub(super) struct Admission<P> {
     pub(super) roster: Roster<P>,
     pub(super) polls: Polls<P>,
-    /// Members that have sent something over their present connection.
+    /// Members that have sent something over their present link.
     pub(super) heard: BTreeSet<P>,
     asked: BTreeMap<P, Asked>,
     asks_for_friends: u8,
@@ -116,7 +116,7 @@ impl<P: Peer> Subgroups<P> {
         self.home().iter().flat_map(|home| home.list.members.iter()).map(|member| member.contact.peer).collect()
     }
 
-    /// Notes a frame from a member. At the first one of a connection, both compare their removals and closings.
+    /// Notes a frame from a member. At the first one of a link, both compare their removals and closings.
     pub fn on_member_heard(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P) {
         let Some(circle) = &mut self.circle else { return };
         if circle.heard.insert(from) {

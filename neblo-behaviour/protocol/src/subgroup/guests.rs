@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::membership::{MembershipState, Stage};
 use super::merging::LEAST_MEMBERS;
+use super::message::{JoinSubgroup, SubgroupMessage};
 use super::{Place, SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
 use crate::context::{Peer, chance};
 
@@ -70,6 +71,15 @@ impl<P: Peer> Subgroups<P> {
             self.guest.leaderless_since = Some(ctx.now);
             self.timers.stop(SubgroupTimer::ContinueJoining(Place::Guest));
             self.timers.set(ctx, LED_AGAIN_WITHIN, SubgroupTimer::LeaveLeaderless);
+        }
+    }
+
+    /// Asks a lost leader for the guest place again. It may be alive, and have removed this guest when their link ended.
+    pub(super) fn ask_lost_guest_leader(&mut self, ctx: &mut SubgroupCtx<'_, P>, peer: P) {
+        let Some(guest) = self.guest().filter(|guest| guest.is_led_by(peer)) else { return };
+        let statement = self.statement(ctx, guest.subgroup(), Place::Guest);
+        if let Some((leader, statement)) = guest.leader().zip(statement) {
+            ctx.out.send(&leader.contact, SubgroupMessage::Join(JoinSubgroup { statement }));
         }
     }
 

@@ -112,6 +112,17 @@ impl<P: Peer> Subgroups<P> {
         claim.is_some_and(|claim| self.accept_claim(ctx, place, claim))
     }
 
+    /// Drops the lists with which a peer claims to lead, because its link has ended. It may have removed this peer since.
+    ///
+    /// If the claim holds, this peer asks for its place again.
+    pub(super) fn forget_claimed_lists(&mut self, claimant: P) {
+        for place in Place::BOTH {
+            if let Some(claim) = self.state_mut(place).claim.as_mut().filter(|claim| claim.claimant.peer == claimant) {
+                claim.list = None;
+            }
+        }
+    }
+
     /// Follows the new leader. Returns false if the present one has sent a newer list meanwhile, or this peer follows another.
     fn accept_claim(&mut self, ctx: &mut SubgroupCtx<'_, P>, place: Place, claim: Claim<P>) -> bool {
         let Some(membership) = &self.state(place).membership else { return false };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use derive_where::derive_where;
 
 use super::membership::Membership;
-use super::message::{LeaderHello, LeaderRow, SubgroupMessage};
+use super::message::{LeaderHello, LeaderRow, SteppedDown, SubgroupMessage};
 use super::{SubgroupCtx, SubgroupEvent, Subgroups};
 use crate::address::OverlayAddr;
 use crate::context::{Contact, Peer, Time, shuffle};
@@ -18,6 +18,17 @@ const WANTED_LINKS: usize = 8;
 ///
 /// Tuned by hand: two checks, one a minute, with an eighth more because timers vary, and a little extra.
 const LINK_LASTS: Duration = Duration::from_secs(140);
+
+/// How long a leader greets a lost neighbour that has no successor. Later, it finds that one only in the registry.
+const LOST_GREETED_FOR: Duration = Duration::from_secs(3_600);
+
+/// A neighbour whose link has ended, or has never begun. It may still lead.
+#[derive(Clone, Debug)]
+struct LostNeighbour<P> {
+    contact: Contact<P>,
+    subgroup: OverlayAddr,
+    lost_at: Time,
+}
 
 #[derive(Clone, Debug)]
 struct Link<P> {
@@ -32,6 +43,8 @@ pub(super) struct LeaderLinks<P> {
     links: Vec<Link<P>>,
     /// Leaders that have not answered this one's greeting.
     open_greetings: Vec<P>,
+    /// At most [`WANTED_LINKS`]. The oldest goes first.
+    lost: Vec<LostNeighbour<P>>,
 }
 
 impl<P: Peer> LeaderLinks<P> {
@@ -53,9 +66,15 @@ impl<P: Peer> LeaderLinks<P> {
         self.open_greetings.retain(|leader| *leader != peer);
     }
 
+    /// Stops greeting a lost neighbour, because it has closed its subgroup.
+    pub(super) fn forget_lost(&mut self, peer: P, subgroup: OverlayAddr) {
+        self.lost.retain(|lost| lost.contact.peer != peer || lost.subgroup != subgroup);
+    }
+
     /// Records a leader's greeting. Returns whether it is a new neighbour, or `None` if there are too many.
     fn add(&mut self, now: Time, leader: &Contact<P>) -> Option<bool> {
         self.forget_greeting(leader.peer);
+        self.lost.retain(|lost| lost.contact.peer != leader.peer);
         if let Some(link) = self.links.iter_mut().find(|link| link.contact == *leader) {
             link.heard = now;
             return Some(false);
@@ -86,11 +105,54 @@ impl<P: Peer> Subgroups<P> {
         let Some(leading) = &mut self.leading else { return };
         // A greeting may be lost, so free its place.
         leading.links.open_greetings.clear();
+        leading.links.lost.retain(|lost| {
+            let has_successor =
+                self.leaders.get(lost.subgroup).is_some_and(|row| row.statement.contact != lost.contact);
+            !has_successor && ctx.now.since(lost.lost_at) < LOST_GREETED_FOR
+        });
+        let lost: Vec<_> = leading.links.lost.iter().map(|lost| lost.contact.clone()).collect();
         for silent in leading.links.silent(ctx.now) {
+            // Gossipsub subscribes only once, so both ends must begin anew.
+            ctx.out.send(&Contact::bare(silent), SubgroupMessage::SteppedDown(SteppedDown {}));
             self.unlink(ctx, silent);
+        }
+        for lost in lost {
+            self.greet_leader(ctx, &lost);
         }
         if ask {
             self.greet_linked_leaders(ctx);
+        }
+    }
+
+    /// Greets a neighbour whose link has just ended. It may only have been reset.
+    pub(super) fn greet_lost_neighbour(&mut self, ctx: &mut SubgroupCtx<'_, P>, peer: P) {
+        if let Some(contact) = self.record_lost_neighbour(ctx.now, peer) {
+            self.greet_leader(ctx, &contact);
+        }
+    }
+
+    /// Lets each round greet a lost neighbour, or a leader that a greeting has not reached. Returns its contact.
+    pub(super) fn record_lost_neighbour(&mut self, now: Time, peer: P) -> Option<Contact<P>> {
+        let links = &mut self.leading.as_mut()?.links;
+        if !links.contains(peer) && !links.open_greetings.contains(&peer) {
+            return None;
+        }
+        let statement = &self.leaders.rows().find(|row| row.statement.contact.peer == peer)?.statement;
+        links.lost.retain(|lost| lost.contact.peer != peer);
+        if links.lost.len() >= WANTED_LINKS {
+            links.lost.remove(0);
+        }
+        links.lost.push(LostNeighbour {
+            contact: statement.contact.clone(),
+            subgroup: statement.subgroup,
+            lost_at: now,
+        });
+        Some(statement.contact.clone())
+    }
+
+    fn greet_leader(&self, ctx: &mut SubgroupCtx<'_, P>, leader: &Contact<P>) {
+        if let Some(row) = self.own_row(ctx) {
+            ctx.out.send(leader, SubgroupMessage::LeaderHello(LeaderHello { row, answer: false }));
         }
     }
 
@@ -140,7 +202,7 @@ impl<P: Peer> Subgroups<P> {
             self.tell_leaders(ctx, from, &hello.row);
         }
         self.report_found_leaders(ctx);
-        let Some(row) = self.own_row(ctx) else { return };
+        let Some(row) = self.own_row(ctx) else { return self.refuse_to_lead(ctx, from) };
         if row.statement.subgroup == statement.subgroup {
             return self.on_rival(ctx, statement.subgroup, statement.contact.clone(), hello.row.term);
         }

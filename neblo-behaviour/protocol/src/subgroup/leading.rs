@@ -195,7 +195,6 @@ impl<P: Peer> Subgroups<P> {
 
     /// Removes a lost member from the list, and stops a handover to it.
     pub(super) fn on_member_lost(&mut self, ctx: &mut SubgroupCtx<'_, P>, peer: P) {
-        self.unlink(ctx, peer);
         let failed_handover = self.handover.take_if(|handover| handover.to.peer == peer);
         if failed_handover.is_some_and(|handover| handover.leaving) {
             match self.candidates().into_iter().find(|candidate| candidate.peer != peer) {
@@ -266,6 +265,14 @@ impl<P: Peer> Subgroups<P> {
         }
         self.set_membership(ctx, Place::Home, list.into());
         self.schedule_make_way(ctx);
+    }
+
+    /// Lets this leader register and look for others as often as a new one does. It may have been cut off, and replaced meanwhile.
+    pub(crate) fn hurry_leader_rounds(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
+        let Some(leading) = self.leading.as_mut().filter(|_| self.circle.is_none()) else { return };
+        if std::mem::take(&mut leading.rounds) > YOUNG_ROUNDS {
+            self.timers.set(ctx, YOUNG_ROUND_LASTS, SubgroupTimer::RunLeaderRound);
+        }
     }
 
     /// Renews this leader's registration, looks for other leaders, and maintains its own subgroup.

@@ -319,7 +319,7 @@ impl<P: Peer> Subgroups<P> {
         }
     }
 
-    /// Handles the death of a peer.
+    /// Handles the end of the link to a peer, which may be dead.
     pub fn on_peer_dead(&mut self, ctx: &mut SubgroupCtx<'_, P>, peer: P) {
         if let Some(circle) = &mut self.circle {
             circle.heard.remove(&peer);
@@ -327,14 +327,22 @@ impl<P: Peer> Subgroups<P> {
                 self.set_turned_away(ctx, None);
             }
         }
+        self.forget_claimed_lists(peer);
+        self.greet_lost_neighbour(ctx, peer);
+        self.unlink(ctx, peer);
         self.leaders.lose(ctx.now, peer);
         self.on_asked_leader_lost(ctx, peer);
         if self.leading.is_some() {
+            if self.candidates().first().is_some_and(|first| first.peer == peer) {
+                // It may have lost this leader too, and taken over.
+                self.hurry_leader_rounds(ctx);
+            }
             self.on_member_lost(ctx, peer);
         } else if self.home().is_some_and(|home| home.is_led_by(peer)) {
             self.on_leader_lost(ctx);
         }
         self.on_guest_leader_lost(ctx, peer);
+        self.ask_lost_guest_leader(ctx, peer);
     }
 
     /// Answers a request to the registry at the address `at`. Returns `None` to refuse it.
@@ -349,6 +357,9 @@ impl<P: Peer> Subgroups<P> {
 
     /// Handles a peer that leaves a subgroup. For this subgroup, it counts as dead.
     fn on_leave(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, subgroup: OverlayAddr) {
+        if let Some(leading) = &mut self.leading {
+            leading.links.forget_lost(from, subgroup);
+        }
         if self.leader_of(subgroup).is_some_and(|leader| leader.peer == from) {
             // The leader has closed its subgroup.
             self.leaders.close(ctx.now, subgroup);
@@ -399,6 +410,11 @@ impl<P: Peer> Subgroups<P> {
     /// Returns whether this peer leads its home subgroup.
     pub fn leads(&self) -> bool {
         self.leading.is_some()
+    }
+
+    /// Returns whether this peer leads, or has its list from a leader that it has not lost since.
+    pub(crate) fn has_leader(&self) -> bool {
+        self.leads() || self.home.has_place()
     }
 
     /// Returns recently known leaders, without this peer.

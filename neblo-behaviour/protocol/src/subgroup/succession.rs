@@ -121,6 +121,7 @@ impl<P: Peer> Subgroups<P> {
 
     /// Handles an unreachable peer: tries the first candidate if it was the leader, or drops it as a multicast neighbour.
     pub fn on_peer_unreachable(&mut self, ctx: &mut SubgroupCtx<'_, P>, peer: P) {
+        self.record_lost_neighbour(ctx.now, peer);
         if let Some(leading) = &mut self.leading {
             leading.links.forget_greeting(peer);
             self.mark_unreachable(peer);

@@ -173,10 +173,18 @@ impl<P: Peer> Topics<P> {
         members: Vec<Member<P>>,
         people: People<P>,
     ) {
-        self.members = members.into_iter().map(|member| (member.contact.peer, member)).collect();
+        let members = members.into_iter().map(|member| (member.contact.peer, member)).collect();
+        let former_members = std::mem::replace(&mut self.members, members);
         self.people = people;
         let has_new_leader = std::mem::replace(&mut self.leader, leader) != leader;
         self.update_partners(ctx, has_new_leader);
+        if self.leads() && !has_new_leader {
+            let newcomers = self.members.keys().filter(|peer| !former_members.contains_key(peer));
+            for newcomer in newcomers.copied().collect::<Vec<_>>() {
+                // It may not have noticed that it was off the list, and would greet again only in minutes.
+                self.send_summary(ctx, newcomer, true);
+            }
+        }
     }
 
     pub(crate) fn on_message(&mut self, ctx: &mut TopicCtx<'_, P>, from: P, message: TopicMessage) {

@@ -235,7 +235,7 @@ impl<P: Peer> Topics<P> {
         }
     }
 
-    fn send_summary(&mut self, ctx: &mut TopicCtx<'_, P>, to: P, asks: bool) {
+    pub(super) fn send_summary(&mut self, ctx: &mut TopicCtx<'_, P>, to: P, asks: bool) {
         self.replication.partners.entry(to).and_modify(|partner| partner.is_notified = true);
         let (run, holders) = (self.replication.run, List::chop(self.list_named_holders()));
         let (last, is_behind) = (self.log.last(), self.leads() && self.replication.caught_up_since.is_none());

@@ -454,7 +454,7 @@ fn two_leaders_after_a_partition_become_one_and_nothing_is_lost() {
             led.len() == leaders.len() && all_in_subgroups(sim)
         };
         let healed = |sim: &Simulation| one_each(sim) && is_ideal(sim);
-        let done = sim.run_until(Duration::from_secs(150), healed);
+        let done = sim.run_until(Duration::from_secs(60), healed);
         let led: Vec<_> = leaders(&sim).into_iter().map(|leader| (leader, home(&sim, leader))).collect();
         assert!(done, "seed {seed}: {led:?}, ideal: {}, in subgroups: {}", is_ideal(&sim), all_in_subgroups(&sim));
         let took = sim.now().since(began);

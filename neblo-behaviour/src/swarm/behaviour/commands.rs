@@ -51,6 +51,7 @@ fn may_change_state(event: &NodeEvent<PeerId>) -> bool {
             | NodeEvent::PathLost(_)
             | NodeEvent::CircleMemory(_)
             | NodeEvent::CatalogueState(_)
+            | NodeEvent::CatalogueCaughtUp(_)
             | NodeEvent::PostsCaughtUp(_)
     )
 }
@@ -198,6 +199,10 @@ impl Behaviour {
                 return self.shared.catalogue.lock().change(subgroup, added, removed);
             }
             NodeEvent::CatalogueState(state) => return self.shared.catalogue.lock().set_state(state),
+            NodeEvent::CatalogueCaughtUp(is_caught_up) => {
+                self.shared.catalogue.lock().is_caught_up = is_caught_up;
+                return;
+            }
             NodeEvent::PostAdded { entry, order } => return self.shared.posts.lock().add(entry, order),
             NodeEvent::PostPosition(position) => return self.shared.posts.lock().next_position = position,
             NodeEvent::PostRuns { runs, is_restored } => return self.shared.posts.lock().set_runs(runs, is_restored),

@@ -14,6 +14,7 @@ pub struct SwarmConfig {
     pub relay_rate: Option<u64>,
     pub(crate) clock: Clock,
     pub(crate) budget: Option<MemoryBudget>,
+    pub(crate) closes_connections: bool,
     seed: Option<u64>,
 }
 
@@ -33,6 +34,15 @@ impl SwarmConfig {
     /// Returns settings in which the buffers of [anonymous connections](crate::net) count in this budget. Default: 512 MiB of their own.
     pub fn with_memory_budget(mut self, budget: MemoryBudget) -> Self {
         self.budget = Some(budget);
+        self
+    }
+
+    /// Returns settings in which NEBLO closes the connections to a peer that it gives up, or that breaks the protocol. Default: no.
+    ///
+    /// Set it only if the swarm's other behaviours do not mind. Dead connections then free their places at once, and a node of a release
+    /// before 0.2.6 learns that it was given up.
+    pub fn with_closing_connections(mut self, closes: bool) -> Self {
+        self.closes_connections = closes;
         self
     }
 

@@ -1,285 +1,141 @@
-//! Manages the connections to peers: checks that they speak NEBLO, and picks one for frames and one for streams.
+//! Manages the connections to peers: picks one for a link's frames, and stops using those that may be dead.
+//!
+//! The connections belong to the swarm. NEBLO closes one only if [`SwarmConfig`](super::SwarmConfig) allows that.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use libp2p_identity::PeerId;
-use libp2p_swarm::ConnectionId;
+use libp2p_swarm::{CloseConnection, ConnectionId, ToSwarm};
 use rand::Rng;
 
 use super::Behaviour;
-use super::peer::{Link, PeerKind, PeerState, Probe};
-use crate::protocol::codec::Pieces;
-use crate::protocol::context::{Contact, Time};
-use crate::protocol::interface::{Command, Lane, MAX_FRAME, Refusal};
+use super::link_lifetime::LinkEnd;
+use super::peer::{Connection, PeerKind, PeerState, Probe, Standing};
+use crate::protocol::context::Contact;
+use crate::protocol::interface::{Command, Lane};
 use crate::protocol::link::LinkMessage;
-use crate::protocol::node::{Frame, Hello, Input};
-use crate::swarm::connection::lane_queues::{APP, DIALLING, LaneQueues, URGENT};
-use crate::swarm::connection::{AnyFrame, Job, Mailbox};
-use crate::swarm::counters::count;
-use crate::swarm::stream::StreamRequest;
-use crate::swarm::stream::header::ANSWER_TIMEOUT;
+use crate::protocol::node::{Frame, Hello, Input, LinkHello};
+use crate::swarm::connection::lane_queues::{LaneQueues, QueuedFrame, URGENT};
+use crate::swarm::connection::{Job, Mailbox};
 
-/// How often the behaviour checks the deadlines of dials and waiting streams.
-pub(super) const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// Time limit of a dial. Transports usually time out sooner.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Streams that may wait for a connection to one peer.
-const MAX_WAITING: usize = 32;
 /// Time for a direct connection to a peer that is reached through a relay. Streams wait for it meanwhile.
 ///
 /// It covers a few round trips, so that the peer can dial back or both sides can punch a hole.
 const DIRECT_WITHIN: Duration = Duration::from_secs(3);
 /// Peers without a direct connection to remember after they have disconnected. Tuned by hand: a node has fewer neighbours.
 const MAX_INDIRECT: usize = 1024;
-/// Frames move from a relayed connection to a direct one after this time without a frame, so that none overtakes another.
-const MOVE_AFTER_PAUSE: Duration = Duration::from_millis(300);
-/// They move after this time in any case.
-const MOVE_WITHIN: Duration = Duration::from_secs(5);
-/// Time for an answer to the probe on a connection that the peer has left. Tuned by hand: nothing waits for it, and a slow connection
-/// needs up to 3 s.
-pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Connections come and go.
 impl Behaviour {
-    /// Sends a frame and dials the peer first if necessary.
-    pub(super) fn send(&mut self, to: &Contact<PeerId>, lane: Lane, kind: &str, bytes: Pieces) {
-        if bytes.len() > MAX_FRAME {
-            count(&self.shared.counters.frames_dropped);
-            tracing::error!(bytes = bytes.len(), "a frame of ours is too long");
-            return;
-        }
-        if !self.ensure_connected(to) {
-            return;
-        }
-        self.shared.counters.count_sent(kind, bytes.len());
-        let now = self.timers.now();
-        let Some(state) = self.peers.get_mut(&to.peer) else { return };
-        state.sent = now;
-        let cap = match lane {
-            _ if !state.is_connected() => DIALLING,
-            Lane::Urgent => URGENT,
-            Lane::App => APP,
-        };
-        if !state.lanes.push(lane, bytes, cap) {
-            count(&self.shared.counters.frames_dropped);
-        }
-        state.pick_frame_connection();
+    /// Returns the state of a peer, and adds it if the peer is new.
+    pub(super) fn find_or_add_peer(&mut self, peer: PeerId) -> &mut PeerState {
+        let create = || PeerState::new(self.link_numbers.create_link(self.timers.now()), self.held.contains(&peer));
+        self.peers.entry(peer).or_insert_with(create)
     }
 
     /// Records a new connection. Its handler sends the mailbox later.
-    pub(super) fn on_connected(&mut self, peer: PeerId, connection: ConnectionId, relayed: bool) {
-        let held = self.held.contains(&peer);
-        let state = self.peers.entry(peer).or_insert_with(|| PeerState::new(held));
-        if state.connections.is_empty() && relayed && !self.indirect.contains(&peer) {
-            state.direct_by = self.timers.now() + DIRECT_WITHIN;
+    pub(super) fn on_connected(&mut self, peer: PeerId, id: ConnectionId, connection: Connection) {
+        self.inputs.extend(connection.public_address.clone().map(|address| Input::Remote { peer, address }));
+        let may_become_direct = connection.is_circuit && !self.indirect.contains(&peer);
+        let now = self.timers.now();
+        let state = self.find_or_add_peer(peer);
+        if may_become_direct && !state.is_connected() {
+            state.direct_by = now + DIRECT_WITHIN;
         }
-        state.connections.insert(connection, relayed);
+        state.connections.insert(id, connection);
         state.dial = None;
+        state.dial_at = None;
     }
 
     /// Starts to use a connection.
-    pub(super) fn on_handler_ready(&mut self, peer: PeerId, connection: ConnectionId, mailbox: Arc<Mailbox>) {
-        let Some(state) = self.peers.get_mut(&peer) else { return };
-        state.links.insert(connection, Link { mailbox, incarnation: None, probe: None });
-        state.pick_frame_connection();
-        state.update_keep_alive();
-        if !state.is_circuit(connection) {
+    pub(super) fn on_handler_ready(&mut self, peer: PeerId, id: ConnectionId, mailbox: Arc<Mailbox>) {
+        let Some(connection) = self.peers.get_mut(&peer).and_then(|state| state.connections.get_mut(&id)) else {
+            return;
+        };
+        connection.mailbox = Some(mailbox);
+        if !connection.is_circuit {
             self.indirect.remove(&peer);
         }
-        self.route_waiting(peer);
-        self.schedule_move(peer);
-        self.report_route(peer);
-    }
-
-    /// Tells the node whether it has a direct connection to another node, if that has changed.
-    fn report_route(&mut self, peer: PeerId) {
-        let Some(state) = self.peers.get_mut(&peer).filter(|state| state.kind == PeerKind::Neblo) else { return };
-        let is_direct = state.connections.values().any(|is_circuit| !is_circuit);
-        if state.was_direct.replace(is_direct) != Some(is_direct) {
-            self.inputs.push_back(Input::Command(Command::RecordConnection { peer, is_direct }));
-        }
-    }
-
-    /// Routes the streams that wait for a connection to a peer.
-    pub(super) fn route_waiting(&mut self, peer: PeerId) {
-        let waiting = self.peers.get_mut(&peer).map(|state| std::mem::take(&mut state.waiting));
-        for (_, request) in waiting.into_iter().flatten() {
-            self.route_stream_request(peer, request);
-        }
-    }
-
-    /// Schedules the move of frames from a relayed connection to a direct one, if there is one.
-    fn schedule_move(&mut self, peer: PeerId) {
-        let now = self.timers.now();
-        if let Some(state) = self.peers.get_mut(&peer).filter(|state| state.takes_detour()) {
-            state.detour.get_or_insert(now);
-            self.with_deadlines.insert(peer);
-        }
-    }
-
-    /// Reads the peer's clock from the first Hello on a connection. Later Hellos repeat the same bytes.
-    pub(super) fn record_clock(&mut self, peer: PeerId, connection: ConnectionId, hello: &Hello) {
-        let link = self.peers.get(&peer).and_then(|state| state.links.get(&connection));
-        if let Some(clock) = hello.clock
-            && link.is_none_or(|link| link.incarnation.is_none())
-        {
-            self.time.record_clock(peer, self.shared.clock.unix_seconds(), clock);
-        }
-    }
-
-    /// Handles a peer's Hello.
-    ///
-    /// If the peer's node has restarted, this closes the connections of its old process. QUIC does not report their end, and frames sent over
-    /// them would be lost.
-    pub(super) fn on_hello(&mut self, peer: PeerId, connection: ConnectionId, incarnation: u64) {
-        let last_incarnation = self.last_incarnations.remove(&peer);
-        let Some(state) = self.peers.get_mut(&peer) else { return };
-        let current = state.incarnation();
-        let other = current.is_some_and(|(_, current)| current != incarnation);
-        if other && current.is_some_and(|(newest, _)| newest > connection) {
-            // The old process sent this Hello before it ended.
-            return self.abandon_connections(peer, [connection]);
-        }
-        self.duplicate_ids.record(self.timers.now(), peer, incarnation);
-        self.unsteady.record_hello(self.timers.now(), peer, incarnation);
-        if let Some(link) = state.links.get_mut(&connection) {
-            link.incarnation = Some(incarnation);
-        }
-        if other {
-            let stale: Vec<_> = state.connections.range(..connection).map(|(stale, _)| *stale).collect();
-            self.abandon_connections(peer, stale);
-        }
-        let Some(state) = self.peers.get_mut(&peer) else { return };
-        let new = state.kind != PeerKind::Neblo;
-        state.kind = PeerKind::Neblo;
-        state.pick_frame_connection();
-        // The node forgets the connections of a peer that has restarted.
-        state.was_direct.take_if(|_| other);
-        let probe = Probe { nonce: self.rng.next_u64(), sent: self.timers.now() };
-        if state.follow(connection, probe) {
-            self.with_deadlines.insert(peer);
-        }
-        if other || last_incarnation.is_some_and(|last| last != incarnation) {
-            self.inputs.push_back(Input::Restarted(peer));
-        }
-        if new || other {
-            self.inputs.push_back(Input::Connected(peer));
-            if self.addresses.circuit_relays().contains(&peer) {
-                self.watch_circuit_relays();
-            }
-        }
-        self.schedule_move(peer);
-        self.report_route(peer);
-    }
-
-    /// Lets the node watch the relays through which others reach it. Relays that do not speak NEBLO cannot answer its probes.
-    pub(super) fn watch_circuit_relays(&mut self) {
-        let mut relays = self.addresses.circuit_relays();
-        relays.retain(|relay| self.peers.get(relay).is_some_and(|state| state.kind != PeerKind::Foreign));
-        self.inputs.push_back(Input::CircuitRelays(relays));
-    }
-
-    /// Trusts a connection again if the peer has answered the probe on it. The answer arrives over another connection.
-    pub(super) fn read_probe_answers(&mut self, peer: PeerId, frames: &[AnyFrame]) {
-        if !self.with_deadlines.contains(&peer) {
-            return;
-        }
-        let Some(state) = self.peers.get_mut(&peer) else { return };
-        for frame in frames {
-            if let AnyFrame::Released(frame) = frame
-                && let Frame::Link(LinkMessage { nonce, answer: true, .. }) = &**frame
-            {
-                for link in state.links.values_mut() {
-                    link.probe = link.probe.filter(|probe| probe.nonce != *nonce);
-                }
-            }
-        }
-        self.schedule_move(peer);
-    }
-
-    /// Closes some of a peer's connections and ignores them from now on.
-    fn abandon_connections(&mut self, peer: PeerId, stale: impl IntoIterator<Item = ConnectionId>) {
-        for connection in stale {
-            if let Some(state) = self.peers.get_mut(&peer) {
-                state.connections.remove(&connection);
-                state.links.remove(&connection);
-                state.spared.remove(&connection);
-                if state.frame_connection.take_if(|current| *current == connection).is_some() {
-                    // The old handler may still take the queued frames, so start with empty lanes.
-                    state.lanes = LaneQueues::new();
-                }
-            }
-            self.closing.insert(connection, peer);
-            self.close(peer, connection);
-        }
+        self.use_connections(peer);
     }
 
     /// Handles a peer that does not speak NEBLO on a connection.
-    pub(super) fn on_foreign(&mut self, peer: PeerId, connection: ConnectionId) {
+    pub(super) fn on_foreign(&mut self, peer: PeerId, id: ConnectionId) {
         let Some(state) = self.peers.get_mut(&peer) else { return };
-        if state.frame_connection == Some(connection) {
-            state.frame_connection = None;
-        }
         if state.kind == PeerKind::Neblo {
             // The peer speaks NEBLO on another connection.
-            return state.pick_frame_connection();
+            return self.retire_connection(peer, id);
         }
         state.kind = PeerKind::Foreign;
         state.held = false;
-        state.lanes.clear();
-        state.update_keep_alive();
-        let waiting = std::mem::take(&mut state.waiting);
-        if state.is_requested {
-            self.unreachable.insert(peer);
-        }
-        for (_, request) in waiting {
-            self.fail_request(request, Refusal::Unreachable);
-        }
+        self.end_link(peer, LinkEnd::Unreachable);
         if self.addresses.circuit_relays().contains(&peer) {
             self.watch_circuit_relays();
         }
     }
 
-    pub(super) fn on_disconnected(&mut self, peer: PeerId, connection: ConnectionId) {
-        if self.closing.remove(&connection).is_some() {
+    pub(super) fn on_disconnected(&mut self, peer: PeerId, id: ConnectionId) {
+        if self.closing.remove(&id).is_some() {
             return;
         }
         let Some(state) = self.peers.get_mut(&peer) else { return };
-        let current = state.incarnation();
-        let circuit = state.is_circuit(connection);
-        state.connections.remove(&connection);
-        state.links.remove(&connection);
-        state.spared.remove(&connection);
-        if state.frame_connection == Some(connection) {
-            state.frame_connection = None;
+        let incarnation = state.incarnation();
+        let Some(connection) = state.connections.remove(&id) else { return };
+        if let Some((_, incarnation)) = incarnation.filter(|_| state.held && state.incarnation().is_none()) {
+            self.last_incarnations.insert(peer, incarnation);
         }
+        let is_last = !state.is_connected() && state.list(Standing::Silent).next().is_none();
+        if connection.standing == Standing::Usable {
+            self.on_connection_lost(peer, id, connection.is_circuit);
+        } else if is_last && state.link.greeted_at.take().is_some() && state.dial.is_none() {
+            // No silent connection is left that could answer.
+            state.dial_at = None;
+            self.dial_or_report(peer);
+        }
+        self.remove_if_unused(peer);
+    }
+
+    /// Continues a link without one of its connections, or ends it with the last.
+    fn on_connection_lost(&mut self, peer: PeerId, id: ConnectionId, is_circuit: bool) {
+        let now = self.timers.now();
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        if state.frame_connection.take_if(|current| *current == id).is_some() {
+            state.link.leave_connection();
+        }
+        let is_established = state.link.is_established();
         if state.is_connected() {
-            state.pick_frame_connection();
-            state.update_keep_alive();
-            if state.kind == PeerKind::Neblo {
-                self.inputs.push_back(Input::ConnectionLost(peer));
-            }
-            return self.report_route(peer);
+            self.inputs.extend(Some(Input::ConnectionLost(peer)).filter(|_| is_established));
+            self.check_missing_frames(peer);
+            return self.use_connections(peer);
         }
-        let Some(state) = self.peers.remove(&peer) else { return };
-        if circuit && self.timers.now() >= state.direct_by && self.indirect.len() < MAX_INDIRECT {
+        if !is_circuit {
+            let end = self.explain_close(peer);
+            return self.end_link(peer, end);
+        }
+        if now >= state.direct_by && self.indirect.len() < MAX_INDIRECT {
             // A relay may end a connection after some bytes. The next one is relayed too.
             self.indirect.insert(peer);
         }
-        self.time.forget(&peer);
-        if let Some((_, incarnation)) = current.filter(|_| self.held.contains(&peer)) {
-            self.last_incarnations.insert(peer, incarnation);
+        // A circuit also ends with its relay or at the relay's limit, so the peer may be alive. The node's probe dials it again.
+        if is_established && state.held {
+            state.link.was_direct = None;
+            self.inputs.push_back(Input::ConnectionLost(peer));
+        } else {
+            self.end_link(peer, LinkEnd::Reset);
         }
-        if state.kind == PeerKind::Neblo {
-            // A relayed connection also ends with its relay or at the relay's limit, so the peer may be alive. So may one that has
-            // declared this node dead during its stall.
-            let may_be_alive = circuit || self.held.contains(&peer) && self.timers.has_stalled();
-            self.inputs.push_back(if may_be_alive { Input::ConnectionLost(peer) } else { Input::Disconnected(peer) });
-        } else if state.is_requested && state.kind == PeerKind::Unknown {
-            self.unreachable.insert(peer);
-        }
-        for (_, request) in state.waiting {
-            self.fail_request(request, Refusal::Unreachable);
+    }
+
+    /// Forgets a peer that has no connection, and no link that waits for one.
+    pub(super) fn remove_if_unused(&mut self, peer: PeerId) {
+        let is_unused = |state: &PeerState| {
+            let is_dialled = state.dial.is_some() || state.dial_at.is_some();
+            state.connections.is_empty() && !is_dialled && !state.link.is_established() && !state.is_requested
+        };
+        if self.peers.get(&peer).is_some_and(is_unused) {
+            self.peers.remove(&peer);
+            self.time.forget(&peer);
         }
     }
 
@@ -292,7 +148,6 @@ impl Behaviour {
             && let Some(state) = self.peers.get_mut(&contact.peer)
         {
             state.held = true;
-            state.pick_frame_connection();
             state.update_keep_alive();
         }
     }
@@ -301,133 +156,242 @@ impl Behaviour {
     pub(super) fn release(&mut self, peer: PeerId) {
         self.held.remove(&peer);
         self.last_incarnations.remove(&peer);
-        if let Some(state) = self.peers.get_mut(&peer) {
-            state.held = false;
-            state.update_keep_alive();
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        state.held = false;
+        state.update_keep_alive();
+        let is_dialled = state.dial.is_some() || state.dial_at.is_some() || state.link.greeted_at.is_some();
+        if state.link.is_established() && !state.is_connected() && !is_dialled {
+            // The link has waited for its next circuit.
+            self.end_link(peer, LinkEnd::Reset);
         }
     }
 
-    /// Closes all connections to a peer and ignores them from now on. Closing takes as long as the peer does not read.
-    ///
-    /// Connections to a peer that does not speak NEBLO belong to other behaviours and stay open.
-    pub(super) fn disconnect(&mut self, peer: PeerId) {
-        self.held.remove(&peer);
-        self.last_incarnations.remove(&peer);
-        let Some(state) = self.peers.get(&peer).filter(|state| state.kind != PeerKind::Foreign) else { return };
-        tracing::debug!(connections = state.connections.len(), "a peer is declared dead");
-        if let Some((_, incarnation)) = state.incarnation() {
-            self.unsteady.record_death(self.timers.now(), peer, incarnation);
-        }
-        self.abandon_connections(peer, state.connections.keys().copied().collect::<Vec<_>>());
-        self.forget_peer(peer, Refusal::Unreachable);
+    /// Lets the node watch the relays through which others reach it. Relays that do not speak NEBLO cannot answer its probes.
+    pub(super) fn watch_circuit_relays(&mut self) {
+        let mut relays = self.addresses.circuit_relays();
+        relays.retain(|relay| self.peers.get(relay).is_some_and(|state| state.kind != PeerKind::Foreign));
+        self.inputs.push_back(Input::CircuitRelays(relays));
     }
 
-    /// Closes all connections to other nodes, because the machine has slept. No request should wait for an answer over a dead one.
-    pub(super) fn on_woken(&mut self, slept: Duration) {
-        tracing::info!("the machine slept for {} s, or its clock was set forward: connecting again", slept.as_secs());
-        self.sleeps = self.sleeps.saturating_add(1);
-        self.shared.state_changes.send_replace(Some(self.shared.clock.now()));
-        let nodes = self.peers.iter().filter(|(_, state)| state.kind == PeerKind::Neblo);
-        let dead = nodes.flat_map(|(peer, state)| state.connections.keys().map(|connection| (*peer, *connection)));
-        for (peer, connection) in dead.collect::<Vec<_>>() {
-            self.close(peer, connection);
-        }
-    }
-
-    /// Opens a stream to a peer and dials it first if necessary.
-    pub(super) fn request_stream(&mut self, contact: &Contact<PeerId>, request: StreamRequest) {
-        self.expect_stream_traffic(contact.peer);
-        if self.ensure_connected(contact) {
-            self.route_stream_request(contact.peer, request);
-        } else {
-            self.fail_request(request, Refusal::Unreachable);
-        }
-    }
-
-    /// Passes the request to a connection, or lets it wait for a direct one.
-    fn route_stream_request(&mut self, peer: PeerId, request: StreamRequest) {
-        let now = self.timers.now();
-        let Some(state) = self.peers.get_mut(&peer) else { return self.fail_request(request, Refusal::Unreachable) };
-        let link = state.stream_connection();
-        let deadline = if link.is_some() { state.direct_by } else { now + ANSWER_TIMEOUT };
-        let takes_circuit = now >= state.direct_by;
-        if let Some((_, link)) = link.filter(|(connection, _)| takes_circuit || !state.is_circuit(*connection)) {
-            if let Err(unwanted) = link.mailbox.push(Job::Open(Box::new(request)))
-                && let (Job::Open(request), reason) = *unwanted
-            {
-                self.fail_request(*request, reason);
-            }
-        } else if state.waiting.len() < MAX_WAITING {
-            state.waiting.push((deadline, request));
-            self.with_deadlines.insert(peer);
-        } else {
-            self.fail_request(request, Refusal::Full);
+    /// Reads the peer's clock from the first Hello on a connection. That of a later lane may be old.
+    pub(super) fn record_clock(&mut self, peer: PeerId, id: ConnectionId, hello: &LinkHello) {
+        let connection = self.peers.get(&peer).and_then(|state| state.connections.get(&id));
+        if let Some(clock) = hello.clock
+            && connection.is_some_and(|connection| connection.incarnation.is_none())
+        {
+            self.time.record_clock(peer, self.shared.clock.unix_seconds(), clock);
         }
     }
 
     /// Returns the mailbox of a connection, if that is still open.
     pub(in crate::swarm) fn mailbox(&self, peer: PeerId, connection: ConnectionId) -> Option<&Arc<Mailbox>> {
-        Some(&self.peers.get(&peer)?.links.get(&connection)?.mailbox)
+        self.peers.get(&peer)?.mailbox(connection)
     }
 
-    /// Returns when a peer last showed on a stream that it is alive.
-    pub(super) fn last_stream_activity(&self, peer: PeerId) -> Option<Time> {
-        self.list_stream_activity(peer).filter_map(|activity| activity.last_heard()).max()
-    }
-
-    /// Returns any connection to a peer.
+    /// Returns any usable connection to a peer.
     pub(in crate::swarm) fn any_connection(&self, peer: PeerId) -> Option<ConnectionId> {
-        self.peers.get(&peer)?.links.keys().next().copied()
+        self.peers.get(&peer)?.list_ready().next().map(|(id, _)| id)
+    }
+}
+
+/// A link's frames take one connection.
+impl Behaviour {
+    /// Lets frames and waiting streams use a peer's connections, after those have changed.
+    pub(super) fn use_connections(&mut self, peer: PeerId) {
+        self.attach_lanes(peer);
+        self.route_waiting(peer);
+        self.schedule_move(peer);
+        self.report_route(peer);
+        if let Some(state) = self.peers.get(&peer) {
+            state.update_keep_alive();
+        }
     }
 
-    /// Times out dials and waiting streams.
-    pub(super) fn check_deadlines(&mut self) {
+    /// Gives a link's lanes to the best connection, if the link is wanted and has none.
+    pub(super) fn attach_lanes(&mut self, peer: PeerId) {
+        let Some(state) = self.peers.get(&peer).filter(|state| state.frame_connection.is_none()) else { return };
+        let is_wanted = state.kind != PeerKind::Foreign && (state.is_requested || state.link.is_established());
+        if let Some(id) = state.choose_frame_connection().filter(|_| is_wanted) {
+            self.attach_lanes_to(peer, id);
+        }
+    }
+
+    fn attach_lanes_to(&mut self, peer: PeerId, id: ConnectionId) {
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        state.frame_connection = Some(id);
+        state.update_keep_alive();
+        let (lanes, is_established) = (state.link.lanes.clone(), state.link.is_established());
+        self.open_lanes(peer, id, lanes, !is_established);
+    }
+
+    /// Lets a connection say Hello and carry these queues. With `awaits_hello`, the peer must answer in time.
+    fn open_lanes(&mut self, peer: PeerId, id: ConnectionId, lanes: Arc<LaneQueues>, awaits_hello: bool) {
         let now = self.timers.now();
-        let grace = self.timers.grace(now);
-        let mut lost = Vec::new();
-        let mut late = Vec::new();
-        let mut unanswered = Vec::new();
-        let peers = &mut self.peers;
-        self.with_deadlines.retain(|peer| peers.get(peer).is_some_and(|state| state.has_deadline()));
-        for peer in &self.with_deadlines {
-            let Some(state) = self.peers.get_mut(peer) else { continue };
-            if state.dial.as_ref().is_some_and(|dial| now.since(dial.since) > DIAL_TIMEOUT + grace) {
-                lost.push(*peer);
-            }
-            let (gone, waiting): (Vec<_>, _) =
-                std::mem::take(&mut state.waiting).into_iter().partition(|(deadline, _)| *deadline <= now);
-            state.waiting = waiting;
-            late.extend(gone.into_iter().map(|(_, request)| (*peer, request)));
-            let is_idle = state.lanes.are_empty() && now.since(state.sent) >= MOVE_AFTER_PAUSE;
-            if state.detour.is_some_and(|since| is_idle || now.since(since) >= MOVE_WITHIN) {
-                state.move_to_direct();
-            }
-            for (connection, link) in &mut state.links {
-                if let Some(probe) = link.probe.take_if(|probe| now.since(probe.sent) > self.probe_within + grace) {
-                    let is_used =
-                        link.mailbox.last_activity() >= Some(probe.sent) || state.frame_connection == Some(*connection);
-                    unanswered.push((*peer, *connection, is_used));
-                }
-            }
+        let Some(hello) = self.write_hello(peer, id) else { return };
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        if let Some(mailbox) = state.mailbox(id) {
+            mailbox.order(Job::Attach(lanes, hello));
         }
-        for (peer, connection, is_used) in unanswered {
-            if is_used {
-                self.schedule_move(peer);
-            } else {
-                tracing::debug!("closing a dead connection that a peer has left");
-                self.abandon_connections(peer, [connection]);
-            }
+        if awaits_hello {
+            state.link.greeted_at = Some(now);
+            self.with_deadlines.insert(peer);
         }
-        for peer in lost {
-            self.report_unreachable(peer);
+    }
+
+    /// Encodes the Hello for a connection. Over a relay, it also says where the peer may dial us directly.
+    fn write_hello(&self, peer: PeerId, id: ConnectionId) -> Option<Bytes> {
+        #[cfg(test)]
+        if self.first_frame.is_some() {
+            return self.first_frame.clone();
         }
-        for (peer, request) in late {
-            match self.peers.get(&peer).is_some_and(|state| state.stream_connection().is_some()) {
-                true => self.route_stream_request(peer, request),
-                false => self.fail_request(request, Refusal::Unreachable),
-            }
+        let state = self.peers.get(&peer)?;
+        let mut hello = self.greeting.clone();
+        state.link.fill_in(&mut hello);
+        hello.clock = Some(self.shared.clock.unix_seconds());
+        if state.is_circuit(id) {
+            hello.addresses = Contact::new(self.me, self.addresses.direct()).addresses;
         }
-        self.start_fallback_dials(now);
-        self.refuse_late_requests(now);
+        if self.duplicate_ids.has_twin(self.timers.now(), &peer) {
+            hello.features |= Hello::TWIN;
+        }
+        Some(hello.to_frame().into())
+    }
+
+    /// Tells the node how a link is connected, if that has changed.
+    fn report_route(&mut self, peer: PeerId) {
+        let Some(state) = self.peers.get_mut(&peer).filter(|state| state.link.is_established()) else { return };
+        let Some(current) = state.frame_connection.and_then(|id| state.connections.get(&id)) else { return };
+        let has_keep_alive = current.has_keep_alive;
+        let is_direct = state.list(Standing::Usable).any(|(_, connection)| !connection.is_circuit);
+        if state.link.was_direct.replace(is_direct) != Some(is_direct) {
+            self.inputs.push_back(Input::Command(Command::RecordConnection { peer, is_direct }));
+        }
+        if std::mem::replace(&mut state.link.had_keep_alive, has_keep_alive) != has_keep_alive {
+            self.inputs.push_back(Input::Command(Command::RecordKeepAlive { peer, has_keep_alive }));
+        }
+    }
+
+    /// Schedules the move of frames from a relayed connection to a direct one, if there is one.
+    pub(super) fn schedule_move(&mut self, peer: PeerId) {
+        let now = self.timers.now();
+        if let Some(state) = self.peers.get_mut(&peer).filter(|state| state.has_better_connection()) {
+            state.move_pending_since.get_or_insert(now);
+            self.with_deadlines.insert(peer);
+        }
+    }
+
+    /// Moves frames from a relayed connection to a direct one. The relayed one still delivers those that it has taken.
+    pub(super) fn move_to_direct(&mut self, peer: PeerId) {
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        state.move_pending_since = None;
+        if state.has_better_connection() {
+            state.frame_connection = None;
+            state.link.leave_connection();
+            self.use_connections(peer);
+        }
+    }
+
+    /// Moves frames to a newer connection, on which the peer has just said Hello.
+    ///
+    /// A peer sends its frames over one connection. It leaves that one when its address has changed. Nothing else reports that the old
+    /// connection is dead. After simultaneous dials the old one may still work, so it keeps the frames that it has taken, and gets a
+    /// probe. We never follow to an older connection, or both sides could switch forever.
+    pub(super) fn follow_peer(&mut self, peer: PeerId, id: ConnectionId) {
+        let Some(state) = self.peers.get_mut(&peer).filter(|state| !state.has_better_connection()) else { return };
+        let left = state.frame_connection.filter(|current| *current < id);
+        let Some(left) = left.and_then(|left| state.connections.get_mut(&left)) else { return };
+        let nonce = self.rng.next_u64();
+        left.probe = Some(Probe { nonce, sent: self.timers.now() });
+        let probe = Frame::<PeerId>::Link(LinkMessage { nonce, answer: false, patient: true });
+        let probe = QueuedFrame { bytes: probe.to_pieces(), is_counted: false };
+        state.link.leave_connection().push(Lane::Urgent, probe, URGENT);
+        self.with_deadlines.insert(peer);
+        self.attach_lanes_to(peer, id);
+    }
+
+    /// Trusts a connection again if this answer belongs to the probe on it. The answer arrives over another connection.
+    pub(super) fn on_probe_answered(&mut self, peer: PeerId, nonce: u64) {
+        let Some(state) = self.peers.get_mut(&peer).filter(|state| state.has_probes()) else { return };
+        for connection in state.connections.values_mut() {
+            connection.probe.take_if(|probe| probe.nonce == nonce);
+        }
+        self.schedule_move(peer);
+    }
+}
+
+/// A connection may be dead.
+impl Behaviour {
+    /// Stops using a connection. It is closed if the swarm's owner allows that. Otherwise it is silent until the peer says Hello on it.
+    pub(super) fn retire_connection(&mut self, peer: PeerId, id: ConnectionId) {
+        self.withdraw_from(peer, id, Standing::Silent);
+    }
+
+    pub(super) fn retire_connections(&mut self, peer: PeerId) {
+        let ids = self.peers.get(&peer).into_iter().flat_map(|state| state.connections.keys().copied());
+        for id in ids.collect::<Vec<_>>() {
+            self.retire_connection(peer, id);
+        }
+    }
+
+    /// Retires the connections that a peer has left for this newer one.
+    pub(super) fn retire_older_connections(&mut self, peer: PeerId, newer: ConnectionId) {
+        let older = self.peers.get(&peer).into_iter().flat_map(|state| state.connections.range(..newer));
+        for id in older.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.retire_connection(peer, id);
+        }
+    }
+
+    /// Stops using a connection for good, because the peer has broken the protocol on it.
+    pub(super) fn bar_connection(&mut self, peer: PeerId, id: ConnectionId) {
+        self.withdraw_from(peer, id, Standing::Barred);
+    }
+
+    fn withdraw_from(&mut self, peer: PeerId, id: ConnectionId, standing: Standing) {
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        let Some(connection) = state.connections.get_mut(&id) else { return };
+        let former_standing = connection.standing;
+        if former_standing != Standing::Barred {
+            connection.standing = standing;
+        }
+        connection.probe = None;
+        connection.end_link();
+        connection.order(Job::LetGo);
+        let is_circuit = connection.is_circuit;
+        if self.closes_connections {
+            state.connections.remove(&id);
+            self.closing.insert(id, peer);
+            self.events.push_back(ToSwarm::CloseConnection { peer_id: peer, connection: CloseConnection::One(id) });
+        }
+        if let Some(multicast) = &mut self.multicast {
+            multicast.set_silent(peer, id, true);
+        }
+        let has_link = state.link.is_established() || state.is_requested;
+        if former_standing == Standing::Usable && has_link {
+            self.on_connection_lost(peer, id, is_circuit);
+        }
+        self.remove_if_unused(peer);
+    }
+
+    /// Says Hello on a peer's silent connections. Returns false if it has none.
+    pub(super) fn greet_on_silent_connections(&mut self, peer: PeerId) -> bool {
+        let silent = self.peers.get(&peer).into_iter().flat_map(|state| state.list(Standing::Silent));
+        let silent: Vec<_> = silent.map(|(id, _)| id).collect();
+        for id in &silent {
+            self.open_lanes(peer, *id, LaneQueues::new(), true);
+        }
+        !silent.is_empty()
+    }
+
+    /// Uses a silent connection again, because the peer has said Hello on it.
+    pub(super) fn trust_connection(&mut self, peer: PeerId, id: ConnectionId) {
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        let silent = state.connections.get_mut(&id).filter(|connection| connection.standing == Standing::Silent);
+        let Some(connection) = silent else { return };
+        connection.standing = Standing::Usable;
+        state.dial = None;
+        state.dial_at = None;
+        if let Some(multicast) = &mut self.multicast {
+            multicast.set_silent(peer, id, false);
+        }
     }
 }

@@ -8,10 +8,10 @@ use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p_swarm::{ConnectionId, DialError, ToSwarm};
 
 use super::Behaviour;
-use super::peer::{Dial, Fallback, PeerKind, PeerState};
+use super::link_lifetime::LinkEnd;
+use super::peer::{Dial, Fallback, PeerKind, Standing};
 use crate::protocol::context::{Contact, Time};
-use crate::protocol::interface::Refusal;
-use crate::protocol::node::{Hello, Input};
+use crate::protocol::node::LinkHello;
 use crate::swarm::address::is_circuit;
 use crate::swarm::counters::count;
 
@@ -26,35 +26,45 @@ const RETRY_WITHIN: Duration = Duration::from_secs(5);
 ///
 /// A dial to a silent address fails only after 5 to 10 s, but the node declares a silent peer dead after 2 to 3 s.
 const DIRECT_HEAD_START: Duration = Duration::from_millis(500);
+/// Time for a silent connection to answer before its peer is dialled again. A peer that has only paused then gets no second connection.
+const SILENT_HEAD_START: Duration = Duration::from_millis(500);
 
 impl Behaviour {
-    /// Dials the peer unless it is connected or being dialled. False if it cannot be reached.
+    /// Begins a link to the peer unless there is one, and dials it if necessary. False if it cannot be reached.
     pub(super) fn ensure_connected(&mut self, to: &Contact<PeerId>) -> bool {
         if to.peer == self.me {
             return false;
         }
-        let state = self.find_or_add_peer(to);
-        state.is_requested = true;
-        let is_foreign = state.kind == PeerKind::Foreign;
-        let is_reachable = !is_foreign && (state.is_connected() || state.dial.is_some() || self.dial(to.peer, false));
-        if !is_reachable {
+        let state = self.find_or_add_peer(to.peer);
+        if state.kind == PeerKind::Foreign {
             self.unreachable.insert(to.peer);
-            if !is_foreign {
-                self.forget_peer(to.peer, Refusal::Unreachable);
-            }
+            return false;
         }
-        is_reachable
+        state.is_requested = true;
+        if state.is_connected() {
+            self.attach_lanes(to.peer);
+            return true;
+        }
+        // Only dialling needs addresses. They are dropped when the peer disconnects.
+        state.learn_addresses(to);
+        if state.dial.is_some() || state.link.greeted_at.is_some() {
+            return true;
+        }
+        if !self.greet_on_silent_connections(to.peer) {
+            return self.dial_or_report(to.peer);
+        }
+        let dial_at = self.timers.now() + SILENT_HEAD_START;
+        self.find_or_add_peer(to.peer).dial_at = Some(dial_at);
+        true
     }
 
-    /// Returns the state of a peer, and adds it if the peer is new.
-    fn find_or_add_peer(&mut self, contact: &Contact<PeerId>) -> &mut PeerState {
-        let held = self.held.contains(&contact.peer);
-        let state = self.peers.entry(contact.peer).or_insert_with(|| PeerState::new(held));
-        // Only dialling needs addresses. They are dropped when the peer disconnects.
-        if state.connections.is_empty() {
-            state.learn_addresses(contact);
+    /// Dials a peer. If too many dials are running, this reports it as unreachable and returns false.
+    pub(super) fn dial_or_report(&mut self, peer: PeerId) -> bool {
+        let is_dialled = self.dial(peer, false);
+        if !is_dialled {
+            self.end_link(peer, LinkEnd::Unreachable);
         }
-        state
+        is_dialled
     }
 
     /// Dials a peer. False if too many dials are running.
@@ -99,11 +109,12 @@ impl Behaviour {
 
     /// Asks the swarm to dial a peer.
     fn request_dial(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, from_new_port: bool) -> ConnectionId {
-        // Dial even while an old connection is closing. Closing takes forever if the peer does not read.
+        // Dial even while the swarm has a dead connection. It may never close, or take forever because the peer does not read.
         let is_closing = self.closing.values().any(|closing| *closing == peer);
+        let has_retired = is_closing || self.peers.get(&peer).is_some_and(|state| !state.connections.is_empty());
         let over_relays = addresses.iter().any(is_circuit);
         // A dial over relays does not wait for another dial. That may be a hole punch, which takes 10 s if the routers let none through.
-        let condition = match (is_closing, over_relays) {
+        let condition = match (has_retired, over_relays) {
             (false, false) => PeerCondition::DisconnectedAndNotDialing,
             (false, true) => PeerCondition::Disconnected,
             (true, false) => PeerCondition::NotDialing,
@@ -148,9 +159,7 @@ impl Behaviour {
             DialError::DialPeerConditionFalse(_) => dial.is_blocked = true,
             DialError::Denied { .. } => {
                 // Our own connection limit refused the dial. The peer may be fine.
-                count(&self.shared.counters.dials_failed);
-                self.forget_peer(peer, Refusal::Full);
-                self.inputs.push_back(Input::NoRoom(peer));
+                self.give_up_dial(peer, LinkEnd::NoRoom);
             }
             _ => {
                 let failed_soon = now.since(dial.since) <= RETRY_WITHIN;
@@ -164,23 +173,21 @@ impl Behaviour {
 
     /// Reports a peer as unreachable after its dial failed.
     pub(super) fn report_unreachable(&mut self, peer: PeerId) {
-        count(&self.shared.counters.dials_failed);
-        self.forget_peer(peer, Refusal::Unreachable);
-        self.unreachable.insert(peer);
+        self.give_up_dial(peer, LinkEnd::Unreachable);
     }
 
-    /// Forgets a disconnected peer and its queued frames. Its waiting streams fail with `reason`.
-    pub(super) fn forget_peer(&mut self, peer: PeerId, reason: Refusal) {
-        self.time.forget(&peer);
-        if let Some(state) = self.peers.remove(&peer) {
-            for (_, request) in state.waiting {
-                self.fail_request(request, reason);
-            }
+    /// Ends the link that has waited for a failed dial, unless a silent connection may still answer.
+    fn give_up_dial(&mut self, peer: PeerId, end: LinkEnd) {
+        count(&self.shared.counters.dials_failed);
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        state.dial = None;
+        if state.list(Standing::Silent).next().is_none() || state.link.greeted_at.is_none() {
+            self.end_link(peer, end);
         }
     }
 
     /// Dials a peer that reached us through a relay, at the addresses in its Hello. Streams then bypass the relay.
-    pub(super) fn dial_back(&mut self, peer: PeerId, connection: ConnectionId, hello: &Hello) {
+    pub(super) fn dial_back(&mut self, peer: PeerId, connection: ConnectionId, hello: &LinkHello) {
         if !self.peers.get(&peer).is_some_and(|state| state.is_circuit(connection)) {
             return;
         }
@@ -195,7 +202,7 @@ impl Behaviour {
         }
         let Some(state) = self.peers.get(&peer) else { return };
         addresses.retain(|address| self.addresses.is_within_reach(address));
-        if addresses.is_empty() || state.has_direct_link() {
+        if addresses.is_empty() || state.has_direct_connection() {
             return;
         }
         // Use a new port, because the peer may be dialling us at the same moment.
@@ -211,21 +218,24 @@ mod tests {
 
     use libp2p_identity::Keypair;
 
+    use super::super::peer::Connection;
     use super::*;
     use crate::protocol::Config;
+    use crate::protocol::interface::Lane;
+    use crate::swarm::connection::ReaderId;
 
     /// Its direct connection is dead, and it comes back through a relay.
     #[test]
     fn a_peer_that_has_moved_is_dialled_at_its_new_address() {
         let mut node = Behaviour::new(&Keypair::generate_ed25519(), Config::default());
         let (peer, address) = (PeerId::random(), "/ip4/5.6.7.8/tcp/1".parse::<Multiaddr>().unwrap());
-        let hello = Hello { addresses: Contact::new(peer, vec![address.to_vec()]).addresses, ..node.greeting.clone() };
-        for (connection, relayed) in [(1, false), (2, true)] {
+        let mut hello = node.greeting.clone();
+        hello.addresses = Contact::new(peer, vec![address.to_vec()]).addresses;
+        for (connection, is_circuit) in [(1, false), (2, true)] {
             let connection = ConnectionId::new_unchecked(connection);
-            node.on_connected(peer, connection, relayed);
+            node.on_connected(peer, connection, Connection { is_circuit, ..Connection::default() });
             node.on_handler_ready(peer, connection, Arc::default());
-            node.on_hello(peer, connection, hello.incarnation);
-            node.dial_back(peer, connection, &hello);
+            node.on_hello(peer, connection, ReaderId { lane: Lane::Urgent, number: 1 }, &hello);
         }
         assert_eq!(node.events.iter().filter(|event| matches!(event, ToSwarm::Dial { .. })).count(), 1);
     }

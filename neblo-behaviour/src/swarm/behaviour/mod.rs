@@ -5,7 +5,9 @@
 //! | receives events and frames from the swarm | `network_behaviour` |
 //! | receives commands from handles, and answers them | `commands` |
 //! | carries out the node's decisions | `outputs` |
+//! | begins and ends the link to a peer, and passes frames over it | `link_lifetime`, `link`, `frames` |
 //! | dials peers, and picks a connection for frames and one for streams | `dialling`, `connections`, `peer`, `addresses` |
+//! | gives up what takes too long | `deadlines` |
 //! | opens, accepts and refuses streams | `streams` |
 //! | waits for peers whose link has stalled before | `unsteady_links` |
 //! | finds nodes with the same identity | `duplicate_ids` |
@@ -18,8 +20,12 @@ mod addresses;
 mod commands;
 mod config;
 mod connections;
+mod deadlines;
 mod dialling;
 mod duplicate_ids;
+mod frames;
+mod link;
+mod link_lifetime;
 mod local_health;
 mod network_behaviour;
 mod network_time;
@@ -47,8 +53,9 @@ use rand::{Rng, SeedableRng};
 pub use self::config::SwarmConfig;
 
 use self::addresses::OwnAddresses;
-use self::connections::PROBE_TIMEOUT;
+use self::deadlines::PROBE_TIMEOUT;
 use self::duplicate_ids::DuplicateIds;
+use self::link::LinkNumbers;
 use self::network_time::NetworkTime;
 use self::peer::PeerState;
 use self::sleep_detector::SleepDetector;
@@ -67,7 +74,7 @@ use super::stream::header::ANSWER_TIMEOUT;
 use super::tasks::Tasks;
 use crate::protocol::cost::{JoinCost, week_at};
 use crate::protocol::interface::{Command, MAX_FRAME, StreamLoad, Token};
-use crate::protocol::node::{Hello, Input, Output};
+use crate::protocol::node::{Hello, Input, LinkHello, Output};
 use crate::protocol::seal::Keys;
 use crate::protocol::{Config, Node};
 
@@ -98,8 +105,9 @@ use crate::protocol::{Config, Node};
 /// at the handle.
 ///
 /// - **Other behaviours:** it works alone, beside others, or under a `Toggle`.
-/// - **Connections:** it dials the peers that it needs. It never closes a connection to a peer that does not speak NEBLO.
-/// - **Sleep:** it notices when the machine has slept, and replaces its connections.
+/// - **Connections:** it dials the peers that it needs. It closes none, unless [`SwarmConfig::with_closing_connections`] allows that. If it
+///   gives a peer up, it ends only its own substreams, and dials again when the old connection stays silent.
+/// - **Sleep:** it notices when the machine has slept, and checks each connection before it uses that again.
 /// - **Speed:** `Version::V1Lazy` saves a round trip for each substream. Set it with
 ///   `libp2p_swarm::Config::with_substream_upgrade_protocol_override`.
 pub struct Behaviour {
@@ -112,8 +120,11 @@ pub struct Behaviour {
     sleeps: u64,
     /// Protocol names for the substreams of this network.
     names: ProtocolNames,
-    /// Template for the first frame on each connection.
-    greeting: Hello,
+    /// Template for the first frame on each lane.
+    greeting: LinkHello,
+    link_numbers: LinkNumbers,
+    /// Whether the swarm's owner lets NEBLO close connections.
+    pub(super) closes_connections: bool,
     time: NetworkTime,
     /// How long an idle connection stays open after its last frame if the node does not hold it.
     pub(super) idle_timeouts: IdleTimeouts,
@@ -135,6 +146,8 @@ pub struct Behaviour {
     batches: Vec<BatchGuard>,
     /// Peers to report as unreachable, after all other inputs.
     unreachable: BTreeSet<PeerId>,
+    /// Peers whose link has ended, while the node has not heard that yet.
+    unreported_ends: BTreeSet<PeerId>,
 
     pub(super) peers: HashMap<PeerId, PeerState>,
     /// Connections that we are closing. Their events are ignored.
@@ -147,7 +160,7 @@ pub struct Behaviour {
     unsteady: UnsteadyLinks,
     /// Peers whose last connection was relayed, and that got no direct one in time.
     indirect: BTreeSet<PeerId>,
-    /// Peers with a dial, a waiting stream, a probe or a move of frames that has a deadline.
+    /// Peers for which something waits that has a deadline.
     with_deadlines: BTreeSet<PeerId>,
     streams: Streams,
     /// The loads that the node knows, except heavy ones.
@@ -188,9 +201,11 @@ impl Behaviour {
         shared.has_catalogue = !config.path_policy.is_paper();
         let shared = Arc::new(shared);
         let mut rng = StdRng::from_rng(&mut *shared.rng.lock());
-        let (incarnation, max_frame) = (rng.next_u64(), MAX_FRAME as u32);
-        let greeting =
-            Hello { versions: Hello::VERSION_1, features: 0, incarnation, max_frame, addresses: None, clock: None };
+        let mut greeting = LinkHello::default();
+        greeting.versions = Hello::VERSION_1;
+        greeting.incarnation = rng.next_u64();
+        greeting.max_frame = MAX_FRAME as u32;
+        let link_numbers = LinkNumbers::new(rng.next_u64());
         let directory = Arc::<DirectoryQueue>::default();
         let incoming = Arc::<IncomingQueues>::default();
         let (sender, commands) = mpsc::channel(MAX_COMMANDS);
@@ -222,6 +237,8 @@ impl Behaviour {
             sleeps: 0,
             names: ProtocolNames::new(&network),
             greeting,
+            link_numbers,
+            closes_connections: swarm.closes_connections,
             time: NetworkTime::default(),
             idle_timeouts,
             answer_within: ANSWER_TIMEOUT,
@@ -237,6 +254,7 @@ impl Behaviour {
             events: VecDeque::new(),
             batches: Vec::new(),
             unreachable: BTreeSet::new(),
+            unreported_ends: BTreeSet::new(),
             peers: HashMap::new(),
             closing: BTreeMap::new(),
             held: BTreeSet::new(),
@@ -287,8 +305,8 @@ impl Behaviour {
     /// Public relays end a connection after some kilobytes. This is enough for frames. Streams wait for another connection, and fail
     /// if none comes.
     pub fn spare_circuit(&mut self, peer: &PeerId, connection: ConnectionId) {
-        if let Some(state) = self.peers.get_mut(peer).filter(|state| state.is_circuit(connection)) {
-            state.spared.insert(connection);
+        if let Some(connection) = self.peers.get_mut(peer).and_then(|state| state.connections.get_mut(&connection)) {
+            connection.is_spared = connection.is_circuit;
         }
     }
 
@@ -305,7 +323,7 @@ impl Behaviour {
 
     /// Lists the peers for which frames wait, each with the bytes of those frames.
     pub fn list_queued(&self) -> impl Iterator<Item = (PeerId, usize)> {
-        self.peers.iter().map(|(peer, state)| (*peer, state.lanes.count_bytes())).filter(|(_, bytes)| *bytes > 0)
+        self.peers.iter().map(|(peer, state)| (*peer, state.link.lanes.count_bytes())).filter(|(_, bytes)| *bytes > 0)
     }
 
     /// Returns the protocol's state, for tests and measurements.

@@ -2,28 +2,26 @@
 
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
-use bytes::Bytes;
 use futures::StreamExt;
 use libp2p_core::{Endpoint, Multiaddr, transport::PortUse};
 use libp2p_identity::PeerId;
 use libp2p_swarm::behaviour::{ConnectionClosed, ConnectionEstablished, DialFailure};
 use libp2p_swarm::derive_prelude::Either;
 use libp2p_swarm::{
-    CloseConnection, ConnectionDenied, ConnectionHandler, ConnectionHandlerSelect, ConnectionId, FromSwarm,
-    NetworkBehaviour, NotifyHandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
+    ConnectionDenied, ConnectionHandler, ConnectionHandlerSelect, ConnectionId, FromSwarm, NetworkBehaviour,
+    NotifyHandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
 };
 
 use super::Behaviour;
-use super::connections::CHECK_EVERY;
+use super::deadlines::CHECK_EVERY;
+use super::peer::Connection;
 use super::sleep_detector::choose_check_interval;
 use crate::protocol::Timer;
-use crate::protocol::context::{Contact, Time};
-use crate::protocol::interface::Command;
-use crate::protocol::node::{Frame, Hello, Input};
-use crate::protocol::prefix::Prefix;
-use crate::swarm::address::is_circuit;
-use crate::swarm::connection::{AnyFrame, Handler, ToBehaviour};
+use crate::protocol::context::Time;
+use crate::protocol::node::Input;
+use crate::swarm::connection::{Handler, ToBehaviour};
 use crate::swarm::counters::count;
 use crate::swarm::event::Event;
 use crate::swarm::multicast::{Gate, GateIn, Multicast, MulticastRequest};
@@ -42,33 +40,29 @@ impl NetworkBehaviour for Behaviour {
     fn handle_established_inbound_connection(
         &mut self,
         _: ConnectionId,
-        peer: PeerId,
-        local: &Multiaddr,
+        _: PeerId,
+        _: &Multiaddr,
         _: &Multiaddr,
     ) -> Result<Self::ConnectionHandler, ConnectionDenied> {
-        Ok(self.create_handler(peer, is_circuit(local)))
+        Ok(self.create_handler())
     }
 
     fn handle_established_outbound_connection(
         &mut self,
         _: ConnectionId,
-        peer: PeerId,
-        address: &Multiaddr,
+        _: PeerId,
+        _: &Multiaddr,
         _: Endpoint,
         _: PortUse,
     ) -> Result<Self::ConnectionHandler, ConnectionDenied> {
-        Ok(self.create_handler(peer, is_circuit(address)))
+        Ok(self.create_handler())
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         match event {
             FromSwarm::ConnectionEstablished(ConnectionEstablished { peer_id, connection_id, endpoint, .. }) => {
-                self.on_connected(peer_id, connection_id, endpoint.is_relayed());
+                self.on_connected(peer_id, connection_id, Connection::new(endpoint));
                 self.addresses.record_peer(endpoint.get_remote_address());
-                let address = endpoint.get_remote_address().to_vec();
-                if Prefix::of(&address).is_some() {
-                    self.inputs.push_back(Input::Remote { peer: peer_id, address });
-                }
                 if let Some(multicast) = &mut self.multicast {
                     multicast.on_connected(peer_id, connection_id, endpoint);
                 }
@@ -167,6 +161,7 @@ impl Behaviour {
 
     /// Lets the node handle one input, and carries out its outputs.
     fn handle_input(&mut self, input: Input<PeerId>) {
+        self.record_report(&input);
         #[cfg(test)]
         if let Some(inputs) = &mut self.recorded_inputs {
             inputs.push(input);
@@ -229,17 +224,16 @@ impl Behaviour {
         }
     }
 
-    /// Creates the handler of a connection. Over a relay, its Hello also says where the peer may dial us directly.
-    fn create_handler(&self, peer: PeerId, relayed: bool) -> ConnectionHandlerSelect<Handler, Gate> {
-        let addresses = relayed.then(|| Contact::new(self.me, self.addresses.direct()).addresses).flatten();
-        let features = if self.duplicate_ids.has_twin(self.timers.now(), &peer) { Hello::TWIN } else { 0 };
-        let hello =
-            Hello { features, addresses, clock: Some(self.shared.clock.unix_seconds()), ..self.greeting.clone() };
-        let hello: Bytes = Frame::<PeerId>::Hello(hello).to_bytes().into();
-        #[cfg(test)]
-        let hello = self.first_frame.clone().unwrap_or(hello);
-        let handler = Handler::new(self.names.clone(), self.shared.clone(), hello, self.idle_timeouts);
+    fn create_handler(&self) -> ConnectionHandlerSelect<Handler, Gate> {
+        let handler = Handler::new(self.names.clone(), self.shared.clone(), self.idle_timeouts);
         handler.select(Gate::new(self.shared.clock.clone()))
+    }
+
+    fn on_woken(&mut self, slept: Duration) {
+        tracing::info!("the machine slept for {} s, or its clock was set forward: connecting again", slept.as_secs());
+        self.sleeps = self.sleeps.saturating_add(1);
+        self.shared.state_changes.send_replace(Some(self.shared.clock.now()));
+        self.end_links_after_sleep();
     }
 
     fn on_handler_event(&mut self, peer: PeerId, connection: ConnectionId, event: ToBehaviour) {
@@ -248,32 +242,16 @@ impl Behaviour {
         }
         match event {
             ToBehaviour::Ready(mailbox) => self.on_handler_ready(peer, connection, mailbox),
-            ToBehaviour::Hello(hello) => {
-                self.record_clock(peer, connection, &hello);
-                if hello.features & Hello::TWIN != 0 {
-                    self.on_duplicate_reported(peer);
-                }
-                self.on_hello(peer, connection, hello.incarnation);
-                self.dial_back(peer, connection, &hello);
-            }
             ToBehaviour::Foreign => self.on_foreign(peer, connection),
-            ToBehaviour::Broken => {
-                tracing::debug!("a substream for frames could not be kept open");
-                self.close(peer, connection);
-            }
+            ToBehaviour::LaneReset(lanes) => self.on_lane_reset(peer, connection, &lanes),
             ToBehaviour::Frames(frames, guard) => {
-                self.read_probe_answers(peer, &frames);
-                let received = |frame| match frame {
-                    AnyFrame::Released(frame) => Input::Received { from: peer, frame },
-                    AnyFrame::Private(frame) => Input::Command(Command::ReceiveFrame { from: peer, frame }),
-                };
-                self.inputs.extend(frames.into_iter().map(received));
+                self.on_frames(peer, connection, frames);
                 self.batches.push(guard);
             }
             ToBehaviour::Violation(violation) => {
                 count(&self.shared.counters.violations);
                 tracing::debug!(?violation, "a peer broke the protocol");
-                self.close(peer, connection);
+                self.bar_connection(peer, connection);
             }
             ToBehaviour::InboundStream(request) => {
                 let (header, stream) = *request;
@@ -283,16 +261,12 @@ impl Behaviour {
     }
 
     /// Handles a peer's report that another node runs with our identity.
-    fn on_duplicate_reported(&mut self, from: PeerId) {
+    pub(super) fn on_duplicate_reported(&mut self, from: PeerId) {
         let connected = self.peers.values().filter(|state| state.is_connected()).count();
         if self.duplicate_ids.record_report(self.timers.now(), from, connected) {
             tracing::debug!("another node runs with this identity");
             self.events.push_back(ToSwarm::GenerateEvent(Event::Twin));
         }
-    }
-
-    pub(super) fn close(&mut self, peer_id: PeerId, connection: ConnectionId) {
-        self.events.push_back(ToSwarm::CloseConnection { peer_id, connection: CloseConnection::One(connection) });
     }
 
     /// Reads the notes that handles and streams have left, then commands. True if there may be more.

@@ -1,19 +1,17 @@
 //! The state of a peer that is connected, being dialled, or held, and the role of each of its connections.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use libp2p_core::Multiaddr;
 use libp2p_core::multiaddr::Protocol;
+use libp2p_core::{ConnectedPoint, Multiaddr};
 use libp2p_identity::PeerId;
 use libp2p_swarm::ConnectionId;
 
+use super::link::Link;
 use crate::protocol::context::{Contact, Time};
-use crate::protocol::interface::Lane;
-use crate::protocol::link::LinkMessage;
-use crate::protocol::node::Frame;
-use crate::swarm::connection::lane_queues::{APP, LaneQueues, URGENT};
-use crate::swarm::connection::{Job, Mailbox};
+use crate::protocol::prefix::Prefix;
+use crate::swarm::connection::{Job, Mailbox, ReaderId};
 use crate::swarm::stream::StreamRequest;
 
 /// Whether a connected peer speaks NEBLO.
@@ -27,14 +25,67 @@ pub(super) enum PeerKind {
     Foreign,
 }
 
-/// A connection with a running handler.
-#[derive(Debug)]
-pub(super) struct Link {
-    pub(super) mailbox: Arc<Mailbox>,
+/// Whether links may use a connection. It belongs to the swarm, so it can stay open after NEBLO has given it up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Standing {
+    #[default]
+    Usable,
+    /// It may be dead. It carries nothing but a `Hello` until the peer sends one on it.
+    Silent,
+    /// The peer has broken the protocol on it.
+    Barred,
+}
+
+/// An open connection.
+#[derive(Debug, Default)]
+pub(super) struct Connection {
+    /// `None` until its handler runs.
+    pub(super) mailbox: Option<Arc<Mailbox>>,
+    pub(super) standing: Standing,
+    /// Whether it runs through a circuit relay of libp2p.
+    pub(super) is_circuit: bool,
+    /// Whether it is a circuit that carries frames, but no streams.
+    pub(super) is_spared: bool,
+    /// Whether its transport notices by itself when it is dead.
+    pub(super) has_keep_alive: bool,
+    /// The peer's end, if that is a public address.
+    pub(super) public_address: Option<Vec<u8>>,
     /// Identifies the peer's process. The peer names it in its Hello on this connection.
     pub(super) incarnation: Option<u64>,
+    /// The peer's lanes that belong to the present link, each with the number of frames that came before it.
+    pub(super) readers: Vec<(ReaderId, u64)>,
     /// The peer now sends its frames over another connection. This probe shows whether the old one is alive.
     pub(super) probe: Option<Probe>,
+}
+
+impl Connection {
+    pub(super) fn new(endpoint: &ConnectedPoint) -> Self {
+        let is_circuit = endpoint.is_relayed();
+        let address = endpoint.get_remote_address();
+        let is_quic = address.iter().any(|part| matches!(part, Protocol::QuicV1 | Protocol::Quic));
+        let public_address = Some(address.to_vec()).filter(|address| Prefix::of(address).is_some());
+        Self { is_circuit, has_keep_alive: is_quic && !is_circuit, public_address, ..Self::default() }
+    }
+
+    /// Gives its handler a job, if that runs.
+    pub(super) fn order(&self, job: Job) {
+        if let Some(mailbox) = &self.mailbox {
+            mailbox.order(job);
+        }
+    }
+
+    /// Closes all substreams of a link.
+    pub(super) fn end_link(&mut self) {
+        for (reader, _) in std::mem::take(&mut self.readers) {
+            self.order(Job::CloseReader(reader));
+        }
+        self.order(Job::EndLink);
+    }
+
+    /// Ranks it, the best first: direct, relayed, and relayed without streams.
+    fn rank_way(&self) -> (bool, bool) {
+        (self.is_circuit, self.is_spared)
+    }
 }
 
 /// A probe without an answer so far.
@@ -68,57 +119,66 @@ pub(super) enum Fallback {
 /// A peer that is connected, being dialled, or held.
 #[derive(Debug)]
 pub(in crate::swarm) struct PeerState {
-    /// Ordered by age.
-    pub(super) links: BTreeMap<ConnectionId, Link>,
-    /// All connections except those we are closing. True for relayed ones (libp2p circuits).
-    pub(super) connections: BTreeMap<ConnectionId, bool>,
-    /// Relayed connections that carry frames, but no streams.
-    pub(super) spared: BTreeSet<ConnectionId>,
+    pub(super) link: Link,
+    /// All connections except those we are closing, ordered by age.
+    pub(super) connections: BTreeMap<ConnectionId, Connection>,
     pub(super) kind: PeerKind,
-    pub(super) lanes: Arc<LaneQueues>,
-    /// The connection that carries frames.
+    /// How often the peer has closed our lane without ever saying Hello.
+    pub(super) unanswered_hellos: u8,
+    /// The connection that carries our frames.
     pub(super) frame_connection: Option<ConnectionId>,
     /// The node wants to keep the connection.
     pub(super) held: bool,
-    /// The node has asked for a connection to this peer, and must hear if there is none.
+    /// The node has asked for this link, and must hear if it does not begin.
     pub(super) is_requested: bool,
     pub(super) dial: Option<Dial>,
+    /// When to dial, unless a silent connection has answered by then.
+    pub(super) dial_at: Option<Time>,
     pub(super) addresses: Vec<Multiaddr>,
     /// Streams that wait for a connection, preferably a direct one.
     pub(super) waiting: Vec<(Time, StreamRequest)>,
     /// When we last sent a frame.
     pub(super) sent: Time,
     /// Since when a direct connection could replace the relayed one that carries frames.
-    pub(super) detour: Option<Time>,
+    pub(super) move_pending_since: Option<Time>,
     /// Until then, streams wait for a direct connection rather than take a relayed one.
     pub(super) direct_by: Time,
-    /// Whether a connection was direct when the node last heard of them.
-    pub(super) was_direct: Option<bool>,
 }
 
 impl PeerState {
-    pub(super) fn new(held: bool) -> Self {
+    pub(super) fn new(link: Link, held: bool) -> Self {
         Self {
-            links: BTreeMap::new(),
+            link,
             connections: BTreeMap::new(),
-            spared: BTreeSet::new(),
             kind: PeerKind::Unknown,
-            lanes: LaneQueues::new(),
+            unanswered_hellos: 0,
             frame_connection: None,
             held,
             is_requested: held,
             dial: None,
+            dial_at: None,
             addresses: Vec::new(),
             waiting: Vec::new(),
             sent: Time::default(),
-            detour: None,
+            move_pending_since: None,
             direct_by: Time::default(),
-            was_direct: None,
         }
     }
 
+    /// Lists the connections with this standing.
+    pub(super) fn list(&self, standing: Standing) -> impl Iterator<Item = (ConnectionId, &Connection)> {
+        let all = self.connections.iter().map(|(id, connection)| (*id, connection));
+        all.filter(move |(_, connection)| connection.standing == standing)
+    }
+
+    /// Lists the usable connections whose handler runs.
+    pub(super) fn list_ready(&self) -> impl Iterator<Item = (ConnectionId, &Connection)> {
+        self.list(Standing::Usable).filter(|(_, connection)| connection.mailbox.is_some())
+    }
+
+    /// Returns whether a connection is usable.
     pub(super) fn is_connected(&self) -> bool {
-        !self.connections.is_empty()
+        self.list(Standing::Usable).next().is_some()
     }
 
     /// The connection that carries frames, if it is direct.
@@ -130,125 +190,84 @@ impl PeerState {
     /// Any relayed connection.
     #[cfg(test)]
     pub(in crate::swarm) fn any_circuit(&self) -> Option<ConnectionId> {
-        self.connections.iter().find(|(_, relayed)| **relayed).map(|(connection, _)| *connection)
+        self.connections.keys().copied().find(|id| self.is_circuit(*id))
     }
 
     /// Marks a connection as relayed.
     #[cfg(test)]
     pub(in crate::swarm) fn relay(&mut self, connection: ConnectionId) {
-        self.connections.insert(connection, true);
+        self.connections.get_mut(&connection).unwrap().is_circuit = true;
     }
 
     /// Queues bytes as if they were a frame.
     #[cfg(test)]
     pub(in crate::swarm) fn push_raw(&self, bytes: Vec<u8>) {
-        assert!(self.lanes.push(Lane::Urgent, bytes.into(), URGENT));
+        use crate::swarm::connection::lane_queues::{QueuedFrame, URGENT};
+
+        let frame = QueuedFrame { bytes: bytes.into(), is_counted: true };
+        assert!(self.link.lanes.push(crate::protocol::interface::Lane::Urgent, frame, URGENT));
     }
 
-    /// Whether a dial, a waiting stream, the move of frames or a probe has a deadline.
+    /// Takes a waiting frame as a connection would, and loses it.
+    #[cfg(test)]
+    pub(in crate::swarm) fn lose_frame(&self, lane: crate::protocol::interface::Lane) {
+        assert!(self.link.lanes.pop(lane).is_some());
+    }
+
+    /// Whether anything waits that has a deadline: a dial, a Hello, a missing frame, a stream, the move of frames or a probe.
     pub(super) fn has_deadline(&self) -> bool {
-        self.dial.is_some() || !self.waiting.is_empty() || self.detour.is_some() || self.has_probes()
+        let is_connecting = self.dial.is_some() || self.dial_at.is_some() || self.link.greeted_at.is_some();
+        let is_moving = self.move_pending_since.is_some() || self.has_probes() || self.link.misses_frames();
+        is_connecting || is_moving || !self.waiting.is_empty()
     }
 
     /// True while a probe on a connection waits for its answer.
     pub(in crate::swarm) fn has_probes(&self) -> bool {
-        self.links.values().any(|link| link.probe.is_some())
+        self.connections.values().any(|connection| connection.probe.is_some())
     }
 
     /// Whether the connection runs through a relay.
-    pub(super) fn is_circuit(&self, connection: ConnectionId) -> bool {
-        self.connections.get(&connection) == Some(&true)
+    pub(super) fn is_circuit(&self, id: ConnectionId) -> bool {
+        self.connections.get(&id).is_some_and(|connection| connection.is_circuit)
+    }
+
+    pub(super) fn mailbox(&self, id: ConnectionId) -> Option<&Arc<Mailbox>> {
+        self.connections.get(&id)?.mailbox.as_ref()
     }
 
     /// Whether the connection carries frames or streams.
-    pub(super) fn uses(&self, connection: ConnectionId) -> bool {
-        self.frame_connection == Some(connection)
-            || self.links.get(&connection).is_some_and(|link| link.mailbox.has_streams())
-    }
-
-    /// Ranks a connection, the best first: direct, relayed, and relayed without streams.
-    fn rank_way(&self, connection: ConnectionId) -> (bool, bool) {
-        (self.is_circuit(connection), self.spared.contains(&connection))
+    pub(super) fn uses(&self, id: ConnectionId) -> bool {
+        self.frame_connection == Some(id) || self.mailbox(id).is_some_and(|mailbox| mailbox.has_streams())
     }
 
     /// True if frames take a relayed connection although a better one is open.
-    pub(super) fn takes_detour(&self) -> bool {
-        let Some(current) = self.frame_connection.map(|connection| self.rank_way(connection)) else { return false };
-        self.kind == PeerKind::Neblo
-            && self.links.iter().any(|(connection, link)| link.probe.is_none() && self.rank_way(*connection) < current)
+    pub(super) fn has_better_connection(&self) -> bool {
+        let Some(current) = self.frame_connection.and_then(|id| self.connections.get(&id)) else { return false };
+        let is_better = |other: &Connection| other.probe.is_none() && other.rank_way() < current.rank_way();
+        self.link.is_established() && self.list_ready().any(|(_, other)| is_better(other))
     }
 
     /// Whether a direct connection is open, and the peer has not left it.
-    pub(super) fn has_direct_link(&self) -> bool {
-        self.links.iter().any(|(connection, link)| link.probe.is_none() && !self.is_circuit(*connection))
+    pub(super) fn has_direct_connection(&self) -> bool {
+        self.list_ready().any(|(_, connection)| connection.probe.is_none() && !connection.is_circuit)
     }
 
-    /// Moves frames from a relayed connection to a direct one.
-    pub(super) fn move_to_direct(&mut self) {
-        self.detour = None;
-        if let Some(link) = self.frame_connection.take().and_then(|connection| self.links.get(&connection)) {
-            let _gone_already = link.mailbox.push(Job::Detach);
-        }
-        self.pick_frame_connection();
-        self.update_keep_alive();
-    }
-
-    /// Moves frames to a newer connection, on which the peer has just said Hello. Returns whether it did.
+    /// Chooses the connection for frames.
     ///
-    /// A peer sends its frames over one connection. It leaves that one when its address has changed. Nothing else reports that the old
-    /// connection is dead. After simultaneous dials the old one may still work, so it keeps the frames that it has taken, and gets a
-    /// probe. We never follow to an older connection, or both sides could switch forever.
-    pub(super) fn follow(&mut self, connection: ConnectionId, probe: Probe) -> bool {
-        if self.takes_detour() {
-            return false;
-        }
-        let Some(current) = self.frame_connection.filter(|current| *current < connection) else { return false };
-        let Some(old) = self.links.get_mut(&current).filter(|link| link.incarnation.is_some()) else { return false };
-        old.probe = Some(probe);
-        let old_lanes = std::mem::replace(&mut self.lanes, LaneQueues::new());
-        for (lane, cap) in [(Lane::Urgent, URGENT), (Lane::App, APP)] {
-            while let Some(frame) = old_lanes.pop(lane) {
-                self.lanes.push(lane, frame, cap);
-            }
-        }
-        let frame = Frame::<PeerId>::Link(LinkMessage { nonce: probe.nonce, answer: false, patient: true });
-        old_lanes.push(Lane::Urgent, frame.to_pieces(), URGENT);
-        self.use_for_frames(connection);
-        true
-    }
-
-    /// Picks the connection for frames, if the peer needs one and has none.
-    ///
-    /// Connections without a pending probe come first, then direct ones, then those on which the peer has said Hello, then the oldest.
-    pub(super) fn pick_frame_connection(&mut self) {
-        let is_needed = self.is_requested || self.held || self.kind == PeerKind::Neblo || !self.lanes.are_empty();
-        if self.frame_connection.is_some() || self.kind == PeerKind::Foreign || !is_needed {
-            return;
-        }
-        let rank = |(connection, link): &(&ConnectionId, &Link)| {
-            (link.probe.is_some(), self.rank_way(**connection), link.incarnation.is_none(), **connection)
+    /// Connections without a pending probe come first, then direct ones, then those with a lane of the peer, then the oldest.
+    pub(super) fn choose_frame_connection(&self) -> Option<ConnectionId> {
+        let rank = |(id, connection): &(ConnectionId, &Connection)| {
+            (connection.probe.is_some(), connection.rank_way(), connection.readers.is_empty(), *id)
         };
-        if let Some(connection) = self.links.iter().min_by_key(rank).map(|(connection, _)| *connection) {
-            self.use_for_frames(connection);
-        }
+        self.list_ready().min_by_key(rank).map(|(id, _)| id)
     }
 
-    /// Sends frames over this connection from now on.
-    fn use_for_frames(&mut self, connection: ConnectionId) {
-        if let Some(link) = self.links.get(&connection) {
-            let _ = link.mailbox.push(Job::Attach(self.lanes.clone()));
-            self.frame_connection = Some(connection);
-            self.update_keep_alive();
-        }
-    }
-
-    /// Picks the connection for streams: a direct one if possible, for example after hole punching, then the one with the frames.
-    pub(super) fn stream_connection(&self) -> Option<(ConnectionId, &Link)> {
-        let rank = |(connection, link): &(&ConnectionId, &Link)| {
-            (link.probe.is_some(), self.is_circuit(**connection), self.frame_connection != Some(**connection))
+    /// Chooses the connection for streams: a direct one if possible, for example after hole punching, then the one with the frames.
+    pub(super) fn choose_stream_connection(&self) -> Option<ConnectionId> {
+        let rank = |(id, connection): &(ConnectionId, &Connection)| {
+            (connection.probe.is_some(), connection.is_circuit, self.frame_connection != Some(*id))
         };
-        let able = self.links.iter().filter(|(connection, _)| !self.spared.contains(connection));
-        able.min_by_key(rank).map(|(connection, link)| (*connection, link))
+        self.list_ready().filter(|(_, connection)| !connection.is_spared).min_by_key(rank).map(|(id, _)| id)
     }
 
     /// Tells each handler whether to keep its idle connection.
@@ -256,20 +275,22 @@ impl PeerState {
     /// The connection with the frames stays if the node holds the peer. A separate connection for streams stays as long as frames have
     /// one.
     pub(super) fn update_keep_alive(&self) {
-        let stream_connection = self.stream_connection().map(|(connection, _)| connection);
-        for (connection, link) in &self.links {
+        let stream_connection = self.choose_stream_connection();
+        for (id, connection) in &self.connections {
             let keep_alive = match self.frame_connection {
                 None => false,
-                Some(current) if current == *connection => self.held,
-                Some(_) => stream_connection == Some(*connection),
+                Some(current) if current == *id => self.held,
+                Some(_) => stream_connection == Some(*id),
             };
-            link.mailbox.set_keep_alive(keep_alive);
+            if let Some(mailbox) = &connection.mailbox {
+                mailbox.set_keep_alive(keep_alive);
+            }
         }
     }
 
     /// The peer's incarnation on the newest connection on which it has said Hello.
     pub(super) fn incarnation(&self) -> Option<(ConnectionId, u64)> {
-        self.links.iter().rev().find_map(|(connection, link)| Some((*connection, link.incarnation?)))
+        self.connections.iter().rev().find_map(|(id, connection)| Some((*id, connection.incarnation?)))
     }
 
     pub(super) fn learn_addresses(&mut self, contact: &Contact<PeerId>) {

@@ -9,8 +9,14 @@ use crate::protocol::node::Input;
 use crate::swarm::stream::StreamActivity;
 
 impl Behaviour {
-    pub(super) fn list_stream_activity(&self, peer: PeerId) -> impl Iterator<Item = &StreamActivity> {
-        self.peers.get(&peer).into_iter().flat_map(|state| state.links.values()).map(|link| &*link.mailbox.activity)
+    fn list_stream_activity(&self, peer: PeerId) -> impl Iterator<Item = &StreamActivity> {
+        let connections = self.peers.get(&peer).into_iter().flat_map(|state| state.list_ready());
+        connections.filter_map(|(_, connection)| Some(&*connection.mailbox.as_ref()?.activity))
+    }
+
+    /// Returns when a peer last showed on a stream that it is alive.
+    pub(super) fn last_stream_activity(&self, peer: PeerId) -> Option<Time> {
+        self.list_stream_activity(peer).filter_map(|activity| activity.last_heard()).max()
     }
 
     /// Reports a peer's load if that has changed. The node takes it for heavy until it hears otherwise.

@@ -13,7 +13,11 @@ use crate::protocol::node::Input;
 use crate::swarm::connection::Job;
 use crate::swarm::counters::count;
 use crate::swarm::handle::{IncomingStream, Pending};
+use crate::swarm::stream::header::ANSWER_TIMEOUT;
 use crate::swarm::stream::{EndGuard, OwnStream, StreamPurpose, StreamRequest, Substream};
+
+/// Streams that may wait for a connection to one peer.
+const MAX_WAITING: usize = 32;
 
 /// A stream that a neighbour requests. The node has not decided on it yet.
 struct InboundStream {
@@ -162,6 +166,62 @@ impl Behaviour {
             }
             // The caller has stopped waiting. The guard reports the end.
             _ => drop(self.create_end_guard(id)),
+        }
+    }
+
+    /// Opens a stream to a peer and dials it first if necessary.
+    fn request_stream(&mut self, contact: &Contact<PeerId>, request: StreamRequest) {
+        self.expect_stream_traffic(contact.peer);
+        if self.ensure_connected(contact) {
+            self.route_stream_request(contact.peer, request);
+        } else {
+            self.fail_request(request, Refusal::Unreachable);
+        }
+    }
+
+    /// Passes the request to a connection, or lets it wait for a direct one.
+    fn route_stream_request(&mut self, peer: PeerId, request: StreamRequest) {
+        let now = self.timers.now();
+        let Some(state) = self.peers.get_mut(&peer) else { return self.fail_request(request, Refusal::Unreachable) };
+        let connection = state.choose_stream_connection();
+        let deadline = if connection.is_some() { state.direct_by } else { now + ANSWER_TIMEOUT };
+        let takes_circuit = now >= state.direct_by;
+        let connection = connection.filter(|id| takes_circuit || !state.is_circuit(*id));
+        if let Some(mailbox) = connection.and_then(|id| state.mailbox(id)) {
+            if let Err(unwanted) = mailbox.push(Job::Open(Box::new(request)))
+                && let (Job::Open(request), reason) = *unwanted
+            {
+                self.fail_request(*request, reason);
+            }
+        } else if state.waiting.len() < MAX_WAITING {
+            state.waiting.push((deadline, request));
+            self.with_deadlines.insert(peer);
+        } else {
+            self.fail_request(request, Refusal::Full);
+        }
+    }
+
+    /// Routes the streams that wait for a connection to a peer, if one can carry them now.
+    pub(super) fn route_waiting(&mut self, peer: PeerId) {
+        let Some(state) = self.peers.get_mut(&peer).filter(|state| state.choose_stream_connection().is_some()) else {
+            return;
+        };
+        for (_, request) in std::mem::take(&mut state.waiting) {
+            self.route_stream_request(peer, request);
+        }
+    }
+
+    /// Lets the streams that have waited long enough take a relayed connection. Without one, they fail.
+    pub(super) fn check_waiting_streams(&mut self, peer: PeerId, now: Time) {
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        let has_connection = state.choose_stream_connection().is_some();
+        let late: Vec<_> = state.waiting.extract_if(.., |(deadline, _)| *deadline <= now).collect();
+        for (_, request) in late {
+            if has_connection {
+                self.route_stream_request(peer, request);
+            } else {
+                self.fail_request(request, Refusal::Unreachable);
+            }
         }
     }
 

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use libp2p_identity::PeerId;
 
+use super::lane_queues::LaneQueues;
 use super::mailbox::{BatchGuard, Mailbox};
 use crate::protocol::WireError;
-use crate::protocol::interface::StreamHeader;
-use crate::protocol::node::{Frame, Hello};
+use crate::protocol::interface::{Lane, StreamHeader};
+use crate::protocol::node::{Frame, LinkHello};
 use crate::swarm::stream::Substream;
 
 /// How a peer broke the protocol.
@@ -25,12 +26,23 @@ pub enum Violation {
     Header,
 }
 
+/// Identifies a substream of the remote among those of its connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReaderId {
+    pub(crate) lane: Lane,
+    pub(crate) number: u64,
+}
+
 /// A frame that has arrived.
 #[derive(Debug)]
 pub enum AnyFrame {
+    /// The first frame of a substream. The remote speaks NEBLO on our network.
+    Hello(Box<LinkHello>),
     Released(Box<Frame<PeerId>>),
     /// The bytes of a frame that [`Frame`] cannot hold.
     Private(Vec<u8>),
+    /// A frame of a later release. The link only counts it.
+    Unknown,
 }
 
 /// An event from the handler to the behaviour.
@@ -38,14 +50,12 @@ pub enum AnyFrame {
 pub enum ToBehaviour {
     /// The connection is open. Its jobs go into this mailbox.
     Ready(Arc<Mailbox>),
-    /// The remote speaks NEBLO on our network.
-    Hello(Hello),
-    /// The remote does not speak NEBLO on our network, or has stopped.
+    /// The remote does not speak NEBLO on our network.
     Foreign,
-    /// A lane failed too often although the remote speaks NEBLO.
-    Broken,
-    /// Frames, in order of arrival within each lane.
-    Frames(Vec<AnyFrame>, BatchGuard),
+    /// A substream for these queues has ended, although the connection is still open. The remote has ended its link.
+    LaneReset(Arc<LaneQueues>),
+    /// Frames with their substreams, in order of arrival within each lane.
+    Frames(Vec<(ReaderId, AnyFrame)>, BatchGuard),
     /// The remote broke the protocol.
     Violation(Violation),
     /// The remote requests a stream.

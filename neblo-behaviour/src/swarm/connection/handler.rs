@@ -1,6 +1,6 @@
 //! The connection handler. It moves frames between substreams and the behaviour, and starts streams.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use libp2p_swarm::handler::{
 };
 use libp2p_swarm::{Stream, SubstreamProtocol};
 
-use super::events::{AnyFrame, ToBehaviour, Violation};
+use super::events::{AnyFrame, ReaderId, ToBehaviour, Violation};
 use super::idle_timeout::{IdleTimeout, IdleTimeouts};
 use super::lane_queues::LaneQueues;
-use super::lanes::{Broken, FramingError, LaneReader, LaneWriter, is_not_supported};
+use super::lanes::{FramingError, LaneReader, LaneWriter, is_not_supported};
 use super::mailbox::{Job, Mailbox};
 use super::upgrade::{Negotiated, ProtocolNames, SubstreamKind, Upgrade};
 use crate::protocol::WireError;
 use crate::protocol::interface::{Lane, MAX_FRAME, Refusal, StreamHeader};
 use crate::protocol::link::LinkMessage;
-use crate::protocol::node::{Frame, Hello};
+use crate::protocol::node::{Frame, Hello, LinkHello};
 use crate::swarm::clock::Sleep;
 use crate::swarm::counters::{add, count};
 use crate::swarm::shared::Shared;
@@ -40,16 +40,23 @@ const BATCH_FRAMES: usize = 64;
 const BATCH_BYTES: usize = 64 * 1024;
 /// Streams on one connection whose header we are reading or whose refusal we are sending.
 const MAX_HANDSHAKES: usize = 32;
-/// How long the remote may take to answer our Hello with its own.
-const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+/// Wait before the handler reports that a lane has ended. If the whole connection is closing, the swarm reports that first.
+const CLOSES_WITHIN: Duration = Duration::from_millis(100);
 
-/// The purpose of an outbound substream.
+/// The purpose of an outbound substream. Its number tells whether it is still wanted when it opens.
 #[derive(Debug)]
 pub enum Opening {
-    /// A lane.
-    Lane(Lane),
-    /// A stream.
-    Stream(Box<StreamRequest>),
+    /// A lane, with the number of its attachment.
+    Lane(Lane, u64),
+    /// A stream, with the number of its request.
+    Stream(u64),
+}
+
+/// The queues whose frames this connection carries.
+struct Attachment {
+    number: u64,
+    lanes: Arc<LaneQueues>,
+    hello: Bytes,
 }
 
 /// The result of a task.
@@ -69,24 +76,27 @@ pub struct Handler {
     names: ProtocolNames,
     shared: Arc<Shared>,
     mailbox: Arc<Mailbox>,
-    hello: Bytes,
     events: VecDeque<ToBehaviour>,
     jobs: VecDeque<Job>,
+    /// The last number of an attachment or request.
+    last_number: u64,
 
-    lanes: Option<Arc<LaneQueues>>,
+    attachment: Option<Attachment>,
+    /// Queues whose substream has ended, and the wait before their report.
+    reset: Option<(Arc<LaneQueues>, Sleep)>,
     outbound: [LaneWriter; 2],
     inbound: [LaneReader; 2],
     /// The next batch. It waits until the behaviour has handled the last one.
-    frames: Vec<AnyFrame>,
+    frames: Vec<(ReaderId, AnyFrame)>,
     frame_bytes: usize,
     /// The remote's limit on frame size.
     max_frame: usize,
     has_hello: bool,
     has_violation: bool,
-    /// Runs until the remote has answered our Hello.
-    hello_timeout: Option<Sleep>,
     idle_timeout: IdleTimeout,
 
+    /// Streams whose substream is being opened.
+    requests: BTreeMap<u64, Box<StreamRequest>>,
     tasks: FuturesUnordered<BoxFuture<'static, TaskResult>>,
     /// Streams whose header we are reading or whose refusal we are sending.
     handshakes: usize,
@@ -117,44 +127,58 @@ fn lane_index(lane: Lane) -> usize {
 
 impl Handler {
     /// Creates a handler. `idle_timeouts` say how long an idle connection outlives its last frame if this node does not hold it.
-    pub(crate) fn new(names: ProtocolNames, shared: Arc<Shared>, hello: Bytes, idle_timeouts: IdleTimeouts) -> Self {
+    pub(crate) fn new(names: ProtocolNames, shared: Arc<Shared>, idle_timeouts: IdleTimeouts) -> Self {
         let mailbox = Arc::<Mailbox>::default();
         Self {
             substreams: Substreams::new(mailbox.activity.clone(), shared.clone()),
             idle_timeout: IdleTimeout::new(idle_timeouts, shared.clock.clone()),
             names,
             shared,
-            hello,
             events: VecDeque::from([ToBehaviour::Ready(mailbox.clone())]),
             mailbox,
             jobs: VecDeque::new(),
-            lanes: None,
+            last_number: 0,
+            attachment: None,
+            reset: None,
             outbound: [LaneWriter::new(Lane::Urgent), LaneWriter::new(Lane::App)],
-            inbound: Default::default(),
+            inbound: [LaneReader::new(Lane::Urgent), LaneReader::new(Lane::App)],
             frames: Vec::new(),
             frame_bytes: 0,
             max_frame: MAX_FRAME,
             has_hello: false,
             has_violation: false,
-            hello_timeout: None,
+            requests: BTreeMap::new(),
             tasks: FuturesUnordered::new(),
             handshakes: 0,
         }
     }
 
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    /// Reports a violation. The handler then accepts no more substreams.
     fn report_violation(&mut self, violation: Violation) {
         if !self.has_violation {
             self.has_violation = true;
+            self.inbound.iter_mut().for_each(LaneReader::close);
             self.events.push_back(ToBehaviour::Violation(violation));
         }
     }
 
-    fn detach(&mut self) {
-        self.lanes = None;
-        self.hello_timeout = None;
-        for outbound in &mut self.outbound {
-            outbound.close();
-        }
+    fn detach(&mut self) -> Option<Attachment> {
+        self.outbound.iter_mut().for_each(LaneWriter::close);
+        self.attachment.take()
+    }
+
+    /// Closes our lanes and all streams. The substreams of other behaviours stay.
+    fn end_link(&mut self) {
+        self.detach();
+        self.requests.clear();
+        self.tasks.clear();
+        self.handshakes = 0;
+        self.substreams = Substreams::new(self.mailbox.activity.clone(), self.shared.clone());
     }
 
     fn report_foreign(&mut self) {
@@ -162,14 +186,18 @@ impl Handler {
         self.events.push_back(ToBehaviour::Foreign);
     }
 
-    fn on_lane_failed(&mut self, lane: Lane) {
-        if let Err(Broken) = self.outbound[lane_index(lane)].record_failure(self.shared.clock.now()) {
-            if self.has_hello {
-                self.detach();
-                self.events.push_back(ToBehaviour::Broken);
-            } else {
-                self.report_foreign();
-            }
+    /// Handles a lane that has failed. `is_refused` tells whether the remote lacks its protocol.
+    fn on_lane_failed(&mut self, is_refused: bool) {
+        if is_refused && !self.has_hello {
+            self.report_foreign();
+        } else if let Some(attachment) = self.detach() {
+            self.reset = Some((attachment.lanes, self.shared.clock.sleep(CLOSES_WITHIN)));
+        }
+    }
+
+    fn poll_reset(&mut self, cx: &mut Context<'_>) {
+        if let Some((lanes, _)) = self.reset.take_if(|(_, wait)| Pin::new(wait).poll(cx).is_ready()) {
+            self.events.push_back(ToBehaviour::LaneReset(lanes));
         }
     }
 
@@ -194,8 +222,9 @@ impl Handler {
 
     fn on_inbound_substream(&mut self, Negotiated { kind, stream }: Negotiated) {
         match kind {
+            _ if self.has_violation => {}
             SubstreamKind::Frames(lane) => {
-                if !self.inbound[lane_index(lane)].replace_substream(stream) {
+                if !self.inbound[lane_index(lane)].replace_substream(stream, self.shared.clock.now()) {
                     self.report_violation(Violation::Reopened);
                 }
             }
@@ -213,16 +242,13 @@ impl Handler {
 
     fn on_outbound_substream(&mut self, stream: Stream, opening: Opening) {
         match opening {
-            Opening::Lane(lane) => {
-                if self.lanes.is_none() {
-                    return;
-                }
-                self.outbound[lane_index(lane)].start(stream, self.hello.clone(), self.shared.clock.now());
-                if !self.has_hello && self.hello_timeout.is_none() {
-                    self.hello_timeout = Some(self.shared.clock.sleep(HELLO_TIMEOUT));
+            Opening::Lane(lane, number) => {
+                if let Some(attachment) = self.attachment.as_ref().filter(|attachment| attachment.number == number) {
+                    self.outbound[lane_index(lane)].start(stream, attachment.hello.clone());
                 }
             }
-            Opening::Stream(request) => {
+            Opening::Stream(number) => {
+                let Some(request) = self.requests.remove(&number) else { return };
                 let shared = self.shared.clone();
                 let stream = self.substreams.add(stream);
                 self.tasks.push(Box::pin(async {
@@ -235,53 +261,58 @@ impl Handler {
 
     fn on_substream_failed(&mut self, opening: Opening, error: StreamUpgradeError<Infallible>) {
         match opening {
-            Opening::Lane(_) if self.lanes.is_none() => {}
-            Opening::Lane(_) if matches!(error, StreamUpgradeError::NegotiationFailed) && !self.has_hello => {
-                self.report_foreign()
+            Opening::Lane(_, number) => {
+                if self.attachment.as_ref().is_some_and(|attachment| attachment.number == number) {
+                    self.on_lane_failed(matches!(error, StreamUpgradeError::NegotiationFailed));
+                }
             }
-            Opening::Lane(lane) => self.on_lane_failed(lane),
-            Opening::Stream(request) => self.fail_request(*request, Refusal::Unreachable),
+            Opening::Stream(number) => {
+                if let Some(request) = self.requests.remove(&number) {
+                    self.fail_request(*request, Refusal::Unreachable);
+                }
+            }
         }
     }
 
     fn on_frame(&mut self, lane: Lane, bytes: &Bytes) -> Result<(), Violation> {
         let inbound = &mut self.inbound[lane_index(lane)];
-        if !inbound.has_hello {
-            let Ok(Frame::<PeerId>::Hello(hello)) = Frame::from_shared(bytes) else { return Err(Violation::Hello) };
-            inbound.has_hello = true;
-            self.on_hello(hello);
+        let reader = inbound.id;
+        if !std::mem::replace(&mut inbound.has_hello, true) {
+            let hello = LinkHello::from_frame(bytes).map_err(|_| Violation::Hello)?;
+            self.on_hello(reader, hello);
             return Ok(());
         }
         let frame = match Frame::<PeerId>::read_private(bytes) {
             Err(WireError::UnknownKind) => Frame::from_shared(bytes).map(|frame| AnyFrame::Released(Box::new(frame))),
             private => private.map(AnyFrame::Private),
         };
-        match frame {
-            Ok(frame) => {
-                if let AnyFrame::Released(frame) = &frame {
-                    match **frame {
-                        Frame::Hello(_) => return Err(Violation::Hello),
-                        Frame::Link(LinkMessage { answer: false, .. }) => self.idle_timeout.record_probe(),
-                        _ => {}
-                    }
-                }
-                self.frames.push(frame);
-                self.frame_bytes += bytes.len();
+        let frame = match frame {
+            Ok(frame) => frame,
+            Err(WireError::UnknownKind) => {
+                count(&self.shared.counters.frames_unknown);
+                AnyFrame::Unknown
             }
-            Err(WireError::UnknownKind) => count(&self.shared.counters.frames_unknown),
             Err(error) => return Err(Violation::Malformed(error)),
+        };
+        if let AnyFrame::Released(frame) = &frame {
+            match **frame {
+                Frame::Hello(_) => return Err(Violation::Hello),
+                Frame::Link(LinkMessage { answer: false, .. }) => self.idle_timeout.record_probe(),
+                _ => {}
+            }
         }
+        self.frames.push((reader, frame));
+        self.frame_bytes += bytes.len();
         Ok(())
     }
 
-    fn on_hello(&mut self, hello: Hello) {
+    fn on_hello(&mut self, reader: ReaderId, hello: LinkHello) {
         if hello.versions & Hello::VERSION_1 == 0 {
             return self.report_foreign();
         }
         self.max_frame = usize::try_from(hello.max_frame).map_or(MAX_FRAME, |max| max.min(MAX_FRAME));
         self.has_hello = true;
-        self.hello_timeout = None;
-        self.events.push_back(ToBehaviour::Hello(hello));
+        self.frames.push((reader, AnyFrame::Hello(Box::new(hello))));
     }
 
     /// Reads frames of a lane until the batch is full.
@@ -317,18 +348,21 @@ impl Handler {
 
     /// Writes queued frames. Returns a lane that needs a substream.
     fn poll_outbound(&mut self, cx: &mut Context<'_>) -> Option<Opening> {
-        let lanes = self.lanes.clone()?;
+        let attachment = self.attachment.as_ref()?;
+        let (lanes, number) = (attachment.lanes.clone(), attachment.number);
         lanes.waker.register(cx.waker());
         for lane in [Lane::Urgent, Lane::App] {
             let outbound = &mut self.outbound[lane_index(lane)];
             match outbound.poll(cx, &lanes, self.max_frame, &self.shared.counters) {
                 Ok(0) => {}
                 Ok(_) => self.idle_timeout.record_use(),
-                Err(error) if is_not_supported(&error) && !self.has_hello => self.report_foreign(),
-                Err(_) => self.on_lane_failed(lane),
+                Err(error) => {
+                    self.on_lane_failed(is_not_supported(&error));
+                    return None;
+                }
             }
-            if self.lanes.is_some() && self.outbound[lane_index(lane)].take_substream_request(&lanes) {
-                return Some(Opening::Lane(lane));
+            if outbound.take_substream_request(&lanes) {
+                return Some(Opening::Lane(lane, number));
             }
         }
         None
@@ -337,15 +371,24 @@ impl Handler {
     /// Carries out the behaviour's jobs, up to the next stream to open.
     fn poll_jobs(&mut self, cx: &mut Context<'_>) -> Option<Opening> {
         self.mailbox.waker.register(cx.waker());
-        if self.jobs.is_empty() {
-            self.jobs = self.mailbox.take();
-        }
+        self.jobs.append(&mut self.mailbox.take());
         while let Some(job) = self.jobs.pop_front() {
             match job {
-                Job::Attach(lanes) => self.lanes = Some(lanes),
-                Job::Detach => self.detach(),
+                Job::Attach(lanes, hello) => {
+                    self.detach();
+                    self.attachment = Some(Attachment { number: self.next_number(), lanes, hello });
+                }
+                Job::CloseReader(id) => {
+                    self.inbound.iter_mut().filter(|reader| reader.id == id).for_each(LaneReader::close);
+                }
+                Job::EndLink => self.end_link(),
+                Job::LetGo => self.idle_timeout.stop(),
                 Job::Refuse(stream, reason) => self.refuse(stream, reason),
-                Job::Open(request) => return Some(Opening::Stream(request)),
+                Job::Open(request) => {
+                    let number = self.next_number();
+                    self.requests.insert(number, request);
+                    return Some(Opening::Stream(number));
+                }
             }
         }
         None
@@ -396,18 +439,14 @@ impl ConnectionHandler for Handler {
             }
             if let Some(opening) = self.poll_jobs(cx).or_else(|| self.poll_outbound(cx)) {
                 let kind = match &opening {
-                    Opening::Lane(lane) => SubstreamKind::Frames(*lane),
+                    Opening::Lane(lane, _) => SubstreamKind::Frames(*lane),
                     Opening::Stream(_) => SubstreamKind::Stream,
                 };
                 let protocol = SubstreamProtocol::new(self.names.request(kind), opening);
                 return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol });
             }
             self.poll_inbound(cx);
-            if let Some(timeout) = &mut self.hello_timeout
-                && Pin::new(timeout).poll(cx).is_ready()
-            {
-                self.report_foreign();
-            }
+            self.poll_reset(cx);
             if self.has_hello {
                 self.idle_timeout.poll(cx);
             }

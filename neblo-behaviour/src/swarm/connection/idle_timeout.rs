@@ -48,7 +48,8 @@ pub(super) struct IdleTimeout {
     clock: Clock,
     times: IdleTimeouts,
     time: Duration,
-    used: Instant,
+    /// `None` once the connection is let go.
+    used: Option<Instant>,
     delay: Option<Sleep>,
 }
 
@@ -57,7 +58,7 @@ impl IdleTimeout {
         let delay = None;
         #[cfg(test)]
         let delay = delay.or(times.runs_at_once.then(|| clock.sleep(times.usual)));
-        Self { times, time: times.usual, used: clock.now(), delay, clock }
+        Self { times, time: times.usual, used: Some(clock.now()), delay, clock }
     }
 
     /// Keeps the connection longer, because the peer holds it.
@@ -67,7 +68,13 @@ impl IdleTimeout {
 
     /// Records that a frame was sent or received.
     pub(super) fn record_use(&mut self) {
-        self.used = self.clock.now();
+        self.used = Some(self.clock.now());
+    }
+
+    /// Ends the time at once. The next use starts it again.
+    pub(super) fn stop(&mut self) {
+        self.used = None;
+        self.delay = None;
     }
 
     /// Whether the time was not over at the last poll.
@@ -77,14 +84,15 @@ impl IdleTimeout {
 
     /// Wakes the task when the time is over.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) {
-        if self.delay.is_none() && self.clock.elapsed(self.used) < self.time {
+        let Some(used) = self.used else { return };
+        if self.delay.is_none() && self.clock.elapsed(used) < self.time {
             self.delay = Some(self.clock.sleep(self.time));
         }
         while let Some(delay) = &mut self.delay {
             if Pin::new(&mut *delay).poll(cx) == Poll::Pending {
                 return;
             }
-            match self.time.checked_sub(self.clock.elapsed(self.used)) {
+            match self.time.checked_sub(self.clock.elapsed(used)) {
                 Some(rest) if !rest.is_zero() => delay.reset(rest),
                 _ => self.delay = None,
             }

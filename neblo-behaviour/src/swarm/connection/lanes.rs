@@ -8,29 +8,26 @@ use bytes::Bytes;
 use libp2p_core::upgrade::NegotiationError;
 use libp2p_swarm::Stream;
 
+use super::events::ReaderId;
 use super::frames::{FrameReader, FrameWriter, ReadError};
 use super::lane_queues::LaneQueues;
 use crate::protocol::interface::Lane;
 use crate::swarm::counters::{Counters, add, count};
 
-/// Consecutive failures of a lane after which we stop using the connection.
-const MAX_ATTEMPTS: u8 = 4;
-/// A lane that stays open this long resets its count of failures.
-const STABLE: Duration = Duration::from_secs(10);
-/// How often the remote may reopen a lane on one connection.
+/// How often the remote may open a lane on one connection within [`REOPENED_WITHIN`]. Each time may end a link, which costs work.
 const MAX_REOPENED: u8 = 32;
+const REOPENED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Our outbound substream of a lane.
 pub(super) struct LaneWriter {
     lane: Lane,
     state: State,
-    attempts: u8,
 }
 
 enum State {
     Closed,
     Opening,
-    Open { frames: Box<FrameWriter>, since: Instant },
+    Open(Box<FrameWriter>),
 }
 
 /// Whether a lazily negotiated substream failed because the remote does not support the protocol.
@@ -39,13 +36,9 @@ pub(super) fn is_not_supported(error: &io::Error) -> bool {
     matches!(inner, Some(NegotiationError::Failed))
 }
 
-/// The lane failed too often to retry.
-#[derive(Debug)]
-pub(super) struct Broken;
-
 impl LaneWriter {
     pub(super) fn new(lane: Lane) -> Self {
-        Self { lane, state: State::Closed, attempts: 0 }
+        Self { lane, state: State::Closed }
     }
 
     /// Returns true if the handler must request a substream now, and remembers that it does.
@@ -60,21 +53,11 @@ impl LaneWriter {
         wanted
     }
 
-    pub(super) fn start(&mut self, mut stream: Stream, hello: Bytes, now: Instant) {
+    pub(super) fn start(&mut self, mut stream: Stream, hello: Bytes) {
         stream.ignore_for_keep_alive();
         let mut frames = Box::new(FrameWriter::new(stream));
         frames.push(Vec::from(hello).into());
-        self.state = State::Open { frames, since: now };
-    }
-
-    /// Records a failed substream. An error means that the handler must not retry.
-    pub(super) fn record_failure(&mut self, now: Instant) -> Result<(), Broken> {
-        if matches!(&self.state, State::Open { since, .. } if now.saturating_duration_since(*since) > STABLE) {
-            self.attempts = 0;
-        }
-        self.state = State::Closed;
-        self.attempts += 1;
-        if self.attempts < MAX_ATTEMPTS { Ok(()) } else { Err(Broken) }
+        self.state = State::Open(frames);
     }
 
     pub(super) fn close(&mut self) {
@@ -89,7 +72,7 @@ impl LaneWriter {
         max: usize,
         counters: &Counters,
     ) -> io::Result<usize> {
-        let State::Open { frames, .. } = &mut self.state else { return Ok(0) };
+        let State::Open(frames) = &mut self.state else { return Ok(0) };
         // The remote sends nothing on this substream. Reading only detects its end or a failed lazy negotiation.
         if let Poll::Ready(error) = frames.poll_end(cx) {
             return Err(error);
@@ -122,10 +105,11 @@ impl LaneWriter {
 }
 
 /// The remote's substream of a lane.
-#[derive(Default)]
 pub(super) struct LaneReader {
     frames: Option<Box<FrameReader>>,
-    reopened: u8,
+    pub(super) id: ReaderId,
+    /// How often the remote has opened the lane since that time.
+    reopened: Option<(u8, Instant)>,
     /// A Hello has arrived on this substream.
     pub(super) has_hello: bool,
 }
@@ -135,13 +119,25 @@ pub(super) struct LaneReader {
 pub(super) struct FramingError;
 
 impl LaneReader {
+    pub(super) fn new(lane: Lane) -> Self {
+        Self { frames: None, id: ReaderId { lane, number: 0 }, reopened: None, has_hello: false }
+    }
+
     /// Replaces the lane's substream. False if the remote has reopened it too often.
-    pub(super) fn replace_substream(&mut self, mut stream: Stream) -> bool {
+    pub(super) fn replace_substream(&mut self, mut stream: Stream, now: Instant) -> bool {
         stream.ignore_for_keep_alive();
-        self.reopened = self.reopened.saturating_add(1);
         self.frames = Some(Box::new(FrameReader::new(stream)));
+        self.id.number += 1;
         self.has_hello = false;
-        self.reopened <= MAX_REOPENED
+        self.reopened.take_if(|(_, since)| now.saturating_duration_since(*since) > REOPENED_WITHIN);
+        let (count, _) = self.reopened.get_or_insert((0, now));
+        *count = count.saturating_add(1);
+        *count <= MAX_REOPENED
+    }
+
+    /// Closes the substream. Its writer notices that.
+    pub(super) fn close(&mut self) {
+        self.frames = None;
     }
 
     /// Polls for the next frame. The end of the substream is not an error, because the remote may reopen it.

@@ -4,24 +4,30 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
+use super::events::ReaderId;
 use super::lane_queues::LaneQueues;
 use crate::protocol::context::Time;
 use crate::protocol::interface::Refusal;
 use crate::swarm::stream::{StreamActivity, StreamRequest, Substream};
 
-/// Jobs that may wait in a mailbox. Further ones are refused.
+/// Jobs that may wait in a mailbox. Further ones for streams are refused. The others come only with a new link or substream.
 const MAX_JOBS: usize = 64;
 
 /// A job for one connection.
 #[derive(Debug)]
 pub(crate) enum Job {
-    /// Carry frames from these lanes.
-    Attach(Arc<LaneQueues>),
-    /// Stop carrying frames, because another connection does.
-    Detach,
+    /// Write the frames of these queues on new substreams, each after this `Hello`.
+    Attach(Arc<LaneQueues>, Bytes),
+    /// Close this substream of the remote, because it belongs to no present link.
+    CloseReader(ReaderId),
+    /// Close our substreams for frames, and all streams.
+    EndLink,
+    /// Stop keeping the connection open until it carries a frame again.
+    LetGo,
     /// Open a stream.
     Open(Box<StreamRequest>),
     /// Refuse a stream that the remote requested.
@@ -57,12 +63,17 @@ impl Mailbox {
         if jobs.closed {
             return Err(Box::new((job, Refusal::Unreachable)));
         }
-        if jobs.waiting.len() >= MAX_JOBS && !matches!(job, Job::Attach(_) | Job::Detach) {
+        if jobs.waiting.len() >= MAX_JOBS && matches!(job, Job::Open(_) | Job::Refuse(..)) {
             return Err(Box::new((job, Refusal::Full)));
         }
         jobs.waiting.push_back(job);
         self.waker.wake();
         Ok(())
+    }
+
+    /// Queues a job that needs no answer. A closed connection has nothing left to do.
+    pub(crate) fn order(&self, job: Job) {
+        let _is_closed = self.push(job);
     }
 
     /// Takes all queued jobs.

@@ -22,7 +22,7 @@ mod lanes;
 mod mailbox;
 pub(crate) mod upgrade;
 
-pub(crate) use self::events::{AnyFrame, ToBehaviour};
+pub(crate) use self::events::{AnyFrame, ReaderId, ToBehaviour};
 pub(crate) use self::handler::Handler;
 pub(crate) use self::idle_timeout::IdleTimeouts;
 pub(crate) use self::mailbox::{BatchGuard, Job, Mailbox};

@@ -64,7 +64,7 @@ impl Handle {
         Catalogue { shared: self.shared.clone(), id }
     }
 
-    /// Finds rows in the catalogue. Without any, it waits a moment, or up to `window` while the catalogue loads.
+    /// Finds rows in the catalogue. Without any, it waits a moment, or up to `window` while the catalogue loads or catches up.
     ///
     /// A node that keeps no catalogue finds nothing at once.
     pub(super) async fn search_catalogue(&self, filter: &RowFilter, window: Duration) -> (Vec<Hit>, CatalogueState) {
@@ -75,7 +75,7 @@ impl Handle {
                 let is_new = searched.replace(copy.version) != Some(copy.version);
                 let rows = copy.rows.iter().take_while(|_| is_new).filter(|(_, row)| filter(row));
                 let hits: Vec<_> = rows.map(|((subgroup, _), row)| row.to_hit(*subgroup)).collect();
-                (hits, if copy.is_followed { copy.state } else { CatalogueState::Partial })
+                (hits, copy.find_search_state())
             };
             let patience = match state {
                 CatalogueState::Loading => window,

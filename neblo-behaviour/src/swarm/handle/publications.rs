@@ -102,7 +102,9 @@ impl Handle {
         }
     }
 
-    /// Withdraws a publication. Others can no longer find it.
+    /// Withdraws a publication. This node serves it no more.
+    ///
+    /// The call does not wait for the leader. While the node runs, it repeats the withdrawal until the leader confirms that the row is gone.
     ///
     /// # Errors
     ///

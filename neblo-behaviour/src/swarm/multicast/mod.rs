@@ -44,6 +44,8 @@ struct GateState {
     endpoint: ConnectedPoint,
     /// gossipsub knows only connections with an open gate.
     is_open: bool,
+    /// The connection may be dead, so its gate stays closed.
+    is_silent: bool,
 }
 
 /// gossipsub behind its gates.
@@ -190,14 +192,14 @@ impl Multicast {
         for connection in connections {
             if on {
                 self.open(peer, connection);
-            } else if self.report_closed(peer, connection) {
-                self.requests.push(MulticastRequest::Notify(peer, connection, GateIn::Close));
+            } else {
+                self.close(peer, connection);
             }
         }
     }
 
     pub(crate) fn on_connected(&mut self, peer: PeerId, connection: ConnectionId, endpoint: &ConnectedPoint) {
-        let gate = GateState { endpoint: endpoint.clone(), is_open: false };
+        let gate = GateState { endpoint: endpoint.clone(), is_open: false, is_silent: false };
         self.gates.entry(peer).or_default().insert(connection, gate);
         if self.leaders.contains(&peer) {
             self.open(peer, connection);
@@ -210,8 +212,24 @@ impl Multicast {
             gates.remove(&connection);
             if gates.is_empty() {
                 self.gates.remove(&peer);
-                self.leaders.remove(&peer);
             }
+        }
+    }
+
+    /// Keeps gossipsub off a connection that may be dead, or lets it back on.
+    pub(crate) fn set_silent(&mut self, peer: PeerId, connection: ConnectionId, is_silent: bool) {
+        let Some(gate) = self.gates.get_mut(&peer).and_then(|gates| gates.get_mut(&connection)) else { return };
+        gate.is_silent = is_silent;
+        if is_silent {
+            self.close(peer, connection);
+        } else if self.leaders.contains(&peer) {
+            self.open(peer, connection);
+        }
+    }
+
+    fn close(&mut self, peer: PeerId, connection: ConnectionId) {
+        if self.report_closed(peer, connection) {
+            self.requests.push(MulticastRequest::Notify(peer, connection, GateIn::Close));
         }
     }
 
@@ -219,7 +237,7 @@ impl Multicast {
     fn open(&mut self, peer: PeerId, connection: ConnectionId) {
         let Some(gates) = self.gates.get_mut(&peer) else { return };
         let other_established = gates.values().filter(|gate| gate.is_open).count();
-        let Some(gate) = gates.get_mut(&connection).filter(|gate| !gate.is_open) else { return };
+        let Some(gate) = gates.get_mut(&connection).filter(|gate| !gate.is_open && !gate.is_silent) else { return };
         let handler = match &gate.endpoint {
             ConnectedPoint::Dialer { address, .. } => self.inner.handle_established_outbound_connection(
                 connection,

@@ -14,7 +14,7 @@ use crate::swarm::shared::Shared;
 
 /// A stream that this node requests on a connection.
 #[derive(Debug)]
-pub struct StreamRequest {
+pub(crate) struct StreamRequest {
     pub(crate) header: StreamHeader,
     pub(crate) purpose: StreamPurpose,
     pub(crate) guard: EndGuard,

@@ -1,4 +1,4 @@
-//! The substreams of streams, which end with their connection.
+//! The substreams of streams, which end with their link or their connection.
 //!
 //! Closing a muxer does not wake the tasks that wait for its substreams. yamux 0.14 wakes them only if the remote closed the connection
 //! or it failed. Since a stream outlives its handler, the handler must signal its own end. Otherwise readers and writers would hang until

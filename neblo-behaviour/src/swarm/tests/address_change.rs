@@ -7,7 +7,7 @@ use super::testnet::script_on;
 use super::*;
 
 /// Starts a node with an address on each of these machines. Returns it, and its contact at each.
-async fn start_on(machines: [&neblo_testing::Machine; 2]) -> (Swarm<Behaviour>, Vec<Contact<PeerId>>) {
+pub(super) async fn start_on(machines: [&neblo_testing::Machine; 2]) -> (Swarm<Behaviour>, Vec<Contact<PeerId>>) {
     let (peer, behaviour) = (machines[0].peer_id(), script_on(machines[0], machines[0].identity(), Config::default()));
     let [one, other] = machines.map(|machine| machine.create_transport(peer));
     let transport = Transport::map(one.or_transport(other), |either, _| either.into_inner());
@@ -43,9 +43,8 @@ fn a_peer_with_a_new_address_gets_frames_at_once_and_its_dead_connection_closes(
         }
         assert!(net.elapsed() - begun < Duration::from_secs(3), "{:?}", net.elapsed() - begun);
 
-        assert_eq!(nodes[1].behaviour().any_connection(peers[0].peer), Some(old));
-        nodes[1].behaviour_mut().probe_within = Duration::ZERO;
-        run(&mut nodes, |nodes| nodes[1].behaviour().any_connection(peers[0].peer) != Some(old)).await;
+        // The peer has begun another link, so it has given the old connection up.
+        assert_ne!(nodes[1].behaviour().any_connection(peers[0].peer), Some(old));
         send(&mut nodes[1], &Contact::bare(peers[0].peer), Lane::Urgent, probe(6));
         run(&mut nodes, |nodes| nonces(&mut nodes[0], peers[1].peer) == [2, 4, 5, 6]).await;
     });
@@ -59,7 +58,7 @@ fn a_connection_that_answers_its_probe_stays_open() {
         let [one, other] = [*nodes[0].local_peer_id(), *nodes[1].local_peer_id()];
         let to = contact(&nodes[1]);
         send(&mut nodes[0], &to, Lane::Urgent, probe(1));
-        run(&mut nodes, |nodes| inputs(&mut nodes[0]).iter().any(|input| matches!(input, Input::Connected(_)))).await;
+        run(&mut nodes, |nodes| has_connected(&mut nodes[0], other)).await;
         let old = nodes[1].behaviour().any_connection(one);
         // The first node believes that this connection is relayed, and leaves it for the next one.
         let relayed = nodes[0].behaviour().any_connection(other).unwrap();

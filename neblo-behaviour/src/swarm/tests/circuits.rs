@@ -174,14 +174,9 @@ fn a_dead_relay_does_not_make_the_peers_behind_it_dead() {
     neblo_testing::run(async |net| {
         let (mut relay, mut one, mut other, contact) = start_apart(&net, false).await;
         let peer = contact.peer;
-        send_probe(&mut one, &contact, 1);
+        one.behaviour_mut().neblo.execute(Output::Hold(contact));
         let has_greeted = |one: &Swarm<Home>| {
-            one.behaviour()
-                .neblo
-                .recorded_inputs
-                .iter()
-                .flatten()
-                .any(|input| matches!(input, Input::Connected(of) if *of == peer))
+            one.behaviour().neblo.recorded_inputs.iter().flatten().any(|input| is_link_with(input, peer))
         };
         run_apart((&mut relay, &mut one, &mut other), |one, _| has_greeted(one)).await;
         assert!(!is_direct(&one, peer));

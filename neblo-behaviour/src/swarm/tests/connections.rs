@@ -9,10 +9,6 @@ use super::testnet::start_with;
 use super::*;
 use crate::swarm::connection::IdleTimeouts;
 
-fn has_connected(node: &mut Swarm<Behaviour>, peer: PeerId) -> bool {
-    inputs(node).iter().any(|input| matches!(input, Input::Connected(known) if *known == peer))
-}
-
 fn is_unreachable(node: &mut Swarm<Behaviour>, peer: PeerId) -> bool {
     inputs(node).iter().any(|input| matches!(input, Input::Unreachable(known) if *known == peer))
 }
@@ -29,7 +25,7 @@ fn is_about_addresses(input: &Input<PeerId>) -> bool {
 #[test]
 fn a_node_hears_of_a_direct_connection_and_of_a_private_frame() {
     neblo_testing::run(async |net| {
-        use crate::protocol::interface::{Command, Event};
+        use crate::protocol::interface::Event;
 
         let mut nodes = vec![start_lazy(&net).await, start_lazy(&net).await];
         let (to, report) = (contact(&nodes[1]), vec![0x82, 8, 0xa1, 1, 0xf5]);
@@ -58,7 +54,8 @@ async fn frames_arrive_in_order(mut nodes: Vec<Swarm<Behaviour>>) {
     run(&mut nodes, |nodes| nonces(&mut nodes[0], peers[1].peer) == [99]).await;
     assert!(has_connected(&mut nodes[0], peers[1].peer) && has_connected(&mut nodes[1], peers[0].peer));
     // The Hello arrives before everything else.
-    assert!(matches!(inputs(&mut nodes[1]).iter().find(|input| !is_about_addresses(input)), Some(Input::Connected(_))));
+    let first = inputs(&mut nodes[1]).iter().find(|input| !is_about_addresses(input));
+    assert!(is_link_with(first.unwrap(), peers[0].peer));
     let gone = nodes.pop().unwrap();
     drop(gone);
     run(&mut nodes, |nodes| has_disconnected(&mut nodes[0], peers[1].peer)).await;
@@ -233,7 +230,7 @@ fn a_connection_that_one_side_holds_is_kept_until_it_is_released() {
 }
 
 #[test]
-fn disconnect_closes_every_connection() {
+fn a_host_closes_every_connection_to_a_dead_peer() {
     neblo_testing::run(async |net| {
         let mut nodes = vec![start(&net).await, start(&net).await];
         let peers: Vec<_> = nodes.iter().map(contact).collect();
@@ -399,9 +396,8 @@ fn a_restarted_peer_replaces_its_old_process() {
         run(&mut nodes, |nodes| nonces(&mut nodes[0], peers[1].peer) == [3]).await;
         // The restart is reported before the new process's frames.
         let reports: Vec<_> = inputs(&mut nodes[0]).drain(..).take(2).collect();
-        assert!(
-            matches!(reports[..], [Input::Restarted(one), Input::Connected(other)] if [one, other] == [peers[1].peer; 2])
-        );
+        assert!(matches!(reports[0], Input::Restarted(peer) if peer == peers[1].peer));
+        assert!(is_link_with(&reports[1], peers[1].peer));
         // Frames reach the new process, and only that.
         send(&mut nodes[0], &Contact::bare(peers[1].peer), Lane::Urgent, probe(4));
         run(&mut nodes, |nodes| {
@@ -430,9 +426,9 @@ fn two_nodes_with_one_identity_hear_of_each_other() {
         let mut nodes = [start_lazy(&net).await, start_as(&net, &key).await, start_as(&net, &key).await];
         let neighbour = contact(&nodes[0]);
         let mut told = [false; 3];
-        // Each cuts off the other one. The neighbour knows this from the third time on, and says it with its next Hello.
+        // Each cuts off the other one. The neighbour knows this from the third time on, and says it in its answer.
         for (nonce, talker) in [(1, 1), (2, 2), (3, 1), (4, 2), (5, 1)] {
-            assert_eq!(told, [false, false, nonce == 5]);
+            assert_eq!(told, [false, nonce > 3, nonce > 4]);
             send(&mut nodes[talker], &neighbour, Lane::Urgent, probe(nonce));
             let other = 3 - talker;
             let turn = |(nodes, told): &mut (&mut [Swarm<Behaviour>; 3], &mut [bool; 3]),

@@ -5,6 +5,7 @@ mod circuits;
 mod connections;
 mod handlers;
 mod known_peers;
+mod links;
 mod multicast;
 mod network_time;
 mod offers;
@@ -30,7 +31,7 @@ use self::testnet::{start, start_as, start_lazy};
 use super::{Behaviour, Clock, QuicWindows, SwarmConfig};
 use crate::protocol::Config;
 use crate::protocol::context::Contact;
-use crate::protocol::interface::Lane;
+use crate::protocol::interface::{Command, Lane};
 use crate::protocol::link::LinkMessage;
 use crate::protocol::node::{Frame, Input, Output};
 
@@ -174,6 +175,14 @@ async fn while_running<T>(nodes: &mut [Swarm<Behaviour>], work: impl Future<Outp
 
 fn inputs(node: &mut Swarm<Behaviour>) -> &mut Vec<Input<PeerId>> {
     node.behaviour_mut().recorded_inputs.as_mut().unwrap()
+}
+
+fn has_connected(node: &mut Swarm<Behaviour>, peer: PeerId) -> bool {
+    inputs(node).iter().any(|input| is_link_with(input, peer))
+}
+
+fn is_link_with(input: &Input<PeerId>, peer: PeerId) -> bool {
+    matches!(input, Input::Command(Command::BeginLink { peer: other }) if *other == peer)
 }
 
 fn nonces(node: &mut Swarm<Behaviour>, peer: PeerId) -> Vec<u64> {

@@ -34,10 +34,7 @@ async fn link(nodes: &mut [Swarm<Behaviour>], pairs: &[[usize; 2]]) {
 async fn hold(nodes: &mut [Swarm<Behaviour>], a: usize, b: usize) {
     let (one, other) = (*nodes[a].local_peer_id(), contact(&nodes[b]));
     nodes[a].behaviour_mut().execute(Output::Hold(other));
-    run(nodes, |nodes| {
-        inputs(&mut nodes[b]).iter().any(|input| matches!(input, Input::Connected(peer) if *peer == one))
-    })
-    .await;
+    run(nodes, |nodes| has_connected(&mut nodes[b], one)).await;
 }
 
 fn forwards(nodes: &[Swarm<Behaviour>], from: usize, to: usize) -> bool {

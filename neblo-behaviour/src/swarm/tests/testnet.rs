@@ -51,11 +51,11 @@ impl Timer for kit::Sleep {
     }
 }
 
-/// Creates a scripted node on the clock of a machine.
+/// Creates a scripted node on the clock of a machine. It closes connections, as in a host.
 pub(super) fn script_on(machine: &Machine, key: &Keypair, config: Config) -> Behaviour {
     let clock = Clock::new(machine.clock().clone());
     CLOCK.set(clock.clone());
-    scripted(key, config.with_join_cost(0), SwarmConfig::default().with_clock(clock))
+    scripted(key, config.with_join_cost(0), SwarmConfig::default().with_clock(clock).with_closing_connections(true))
 }
 
 /// Starts a node that negotiates substreams as libp2p does by default.

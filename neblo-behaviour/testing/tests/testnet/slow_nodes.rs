@@ -5,6 +5,11 @@ use libp2p::swarm::SwarmEvent;
 use super::links::start_pair;
 use super::*;
 
+/// Lets the nodes close their connections to dead peers. So a test sees when they give one up.
+fn close_connections_of_dead_peers(net: &Testnet) {
+    net.configure_binding(|binding| binding.with_closing_connections(true));
+}
+
 /// Returns whether a node has lost a connection since the last call.
 fn has_lost_connection(node: &Node) -> bool {
     let events = std::iter::from_fn(|| tokio::task::unconstrained(node.next_event()).now_or_never().flatten());
@@ -22,6 +27,7 @@ async fn measure_detection(net: &Testnet, nodes: &[Node]) -> Duration {
 #[test]
 fn starved_nodes_keep_each_other() {
     run_seeds(1..=3, async |net| {
+        close_connections_of_dead_peers(&net);
         let nodes = net.start_nodes(5).await;
         net.advance(30 * SECOND).await;
         nodes.iter().for_each(|node| _ = has_lost_connection(node));
@@ -42,6 +48,7 @@ fn starved_nodes_keep_each_other() {
 #[test]
 fn a_node_returns_after_a_long_stall() {
     run_seeds(1..=5, async |net| {
+        close_connections_of_dead_peers(&net);
         let nodes = net.start_nodes(5).await;
         net.advance(30 * SECOND).await;
         let (handles, slow) = (Vec::from_iter(nodes.iter().map(Node::handle)), &nodes[net.seed() as usize % 5]);
@@ -59,6 +66,7 @@ fn a_node_returns_after_a_long_stall() {
 #[test]
 fn a_healthy_node_notices_a_death_after_its_idle_time_and_three_probes() {
     run_seeds(1..=5, async |net| {
+        close_connections_of_dead_peers(&net);
         let nodes = start_pair(&net).await;
         // It has recovered from this stall.
         nodes[0].stall(SECOND);
@@ -72,6 +80,7 @@ fn a_healthy_node_notices_a_death_after_its_idle_time_and_three_probes() {
 #[test]
 fn a_node_that_is_always_slow_still_notices_a_death() {
     run(async |net| {
+        close_connections_of_dead_peers(&net);
         let nodes = start_pair(&net).await;
         let (dead, began) = (nodes[1].peer_id(), net.elapsed());
         net.isolate(&nodes[1]);

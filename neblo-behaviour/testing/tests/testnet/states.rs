@@ -160,3 +160,34 @@ fn a_code_prints_no_secret() {
         assert!(!printed.contains("seed"), "{printed}");
     });
 }
+
+/// Returns whether some searches in the catalogue tell a node that nobody offers something.
+async fn is_told_that_nobody_offers(node: &Handle) -> bool {
+    let mut finder = node.find(b"nothing".to_vec(), 1, |_| true).with_catalogue(|_| false);
+    for _ in 0..4 {
+        let _may_fail = finder.look_up(SECOND / 4).await;
+    }
+    finder.is_unknown()
+}
+
+#[test]
+fn a_member_is_ready_and_sure_that_nobody_offers_something_only_while_its_leader_answers() {
+    run(async |net| {
+        let nodes = net.start_nodes(6).await;
+        let member = nodes[5].handle();
+        let _catalogue = member.catalogue();
+        net.advance(MINUTE).await;
+        let is_ready = async || member.status().await.unwrap().ready;
+        assert!(is_ready().await && is_told_that_nobody_offers(member).await);
+
+        // The member hears everybody, but its requests reach no leader.
+        nodes[..5].iter().for_each(|other| net.cut_one_way(&nodes[5], other));
+        net.reset_connections(&nodes[5], &nodes[0]);
+        net.wait_until(async || !is_ready().await).await;
+        assert!(!is_told_that_nobody_offers(member).await);
+
+        nodes[..5].iter().for_each(|other| net.heal(&nodes[5], other));
+        let took = net.wait_until(async || is_ready().await && is_told_that_nobody_offers(member).await).await;
+        assert!(took < MINUTE, "{took:?}");
+    });
+}

@@ -234,16 +234,25 @@ fn lost_messages_only_delay_the_catalogue() {
     for seed in seeds(5_050..5_053) {
         let (mut sim, members) = start_filled(seed, 30, 10, 0);
         let mut count = 0;
+        let lossy_links = Rc::new(RefCell::new(BTreeSet::new()));
+        let recorded = lossy_links.clone();
         sim.filter_frames(move |sent| {
             let is_loading = read_catalogue(sent.frame).is_some_and(|it| !matches!(it, CatalogueMessage::Follow(_)));
             count += usize::from(is_loading);
-            !is_loading || count % 5 != 0
+            let is_lost = is_loading && count % 5 == 0;
+            if is_lost && !sent.frame.is_best_effort() {
+                recorded.borrow_mut().insert((sent.from.min(sent.to), sent.from.max(sent.to)));
+            }
+            !is_lost
         });
         (0..1_500).for_each(|nth| publish(&mut sim, members[nth % members.len()], nth));
         sim.run(Duration::from_secs(30));
-        // A member that has missed the last news finds that out when it compares its heads.
         sim.filter_frames(|_| true);
+        // A link that has lost a frame ends.
+        for (one, other) in lossy_links.take() {
+            sim.reset_link(one, other);
+        }
         let all = sim.living();
-        wait_for_rows(&mut sim, &all, 1_500, 1_100);
+        wait_for_rows(&mut sim, &all, 1_500, 60);
     }
 }

@@ -130,7 +130,7 @@ fn a_closed_code_keeps_all_who_came_through_it_even_behind_its_inviters_back() {
         assert!(friends.describe(late).is_latecomer && friends.describe(missed).is_latecomer, "seed {seed}");
 
         [1, 2].into_iter().for_each(|peer| friends.restart(peer));
-        friends.wait_until_together(&[0, 1, 2, missed], 150);
+        friends.wait_until_together(&[0, 1, 2, missed], 60);
         assert!(!friends.describe(missed).is_removed, "seed {seed}");
 
         // A friend who was away learns it from the others, although the founder has gone.

@@ -75,6 +75,10 @@ fn a_leader_that_breaks_every_path_sees_few_new_ones_an_hour() {
     );
     assert!(hour[0] < 16.0 && hour[5] < 2.0, "{hour:.1?}");
     assert!(most <= 3, "{most} peers were first relays of one owner");
+    sim.run(Duration::from_secs(1));
+    let waits: Vec<_> = members.iter().filter_map(|member| sim.node(*member).details().path_wait).collect();
+    assert_eq!(waits.len(), members.len(), "each member names its wait");
+    assert!(waits.iter().all(|wait| *wait < Duration::from_secs(700)), "{waits:?}");
 }
 
 /// A fifth of the members break every path that they relay but did not start. Honest members still have complete paths and use no other

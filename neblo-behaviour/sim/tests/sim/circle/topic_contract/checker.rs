@@ -170,7 +170,9 @@ impl Case<'_> {
         let Some(appeared) = appeared.filter(|appeared| *appeared <= call.ended) else {
             return tally.check(Rule::AWithdrawnPostNeverAppears, appeared.is_none(), self);
         };
-        let must_be_gone = |meeting: &&Meeting| meeting.is_last || due <= call.ended && call.ended < meeting.at;
+        // A batch that comes during the call promises no more than a later one. If its holder is lost, the author repeats the withdrawal.
+        let is_immediate = due <= if call.is_for_batch { call.began } else { call.ended };
+        let must_be_gone = |meeting: &&Meeting| meeting.is_last || is_immediate && call.ended < meeting.at;
         for meeting in self.history.meetings.iter().filter(must_be_gone) {
             // After its lifetime, it would be gone anyway.
             if meeting.at < appeared + LIFETIME || self.is_shown_at(meeting) {

@@ -1,0 +1,18 @@
+//! Read access to the state that the node itself holds for others, for tests.
+
+use super::Node;
+use crate::context::Peer;
+
+impl<P: Peer> Node<P> {
+    /// Returns whether this node has a link to a peer that numbers its links.
+    #[doc(hidden)]
+    pub fn has_link(&self, peer: P) -> bool {
+        self.unnumbered_links.is_numbered(peer)
+    }
+
+    /// Lists the peers that have said that they serve without hiding.
+    #[doc(hidden)]
+    pub fn list_open_servers(&self) -> Vec<P> {
+        self.open_servers.iter().copied().collect()
+    }
+}

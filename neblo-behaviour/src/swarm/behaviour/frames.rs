@@ -1,0 +1,125 @@
+//! Passes frames between the node and its links.
+
+use libp2p_identity::PeerId;
+use libp2p_swarm::ConnectionId;
+
+use super::Behaviour;
+use super::link_lifetime::LinkEnd;
+use crate::protocol::codec::Pieces;
+use crate::protocol::context::Contact;
+use crate::protocol::interface::{Command, Lane, MAX_FRAME};
+use crate::protocol::link::LinkMessage;
+use crate::protocol::node::{Frame, Input};
+use crate::swarm::connection::lane_queues::{APP, DIALLING, QueuedFrame, URGENT};
+use crate::swarm::connection::{AnyFrame, ReaderId};
+use crate::swarm::counters::count;
+
+/// A frame of the node.
+pub(super) struct OutboundFrame {
+    queued: QueuedFrame,
+    /// Its name in the counters.
+    kind: &'static str,
+    /// Whether a full lane may drop it without ending the link.
+    is_best_effort: bool,
+}
+
+impl OutboundFrame {
+    pub(super) fn released(frame: &Frame<PeerId>) -> Self {
+        let queued = QueuedFrame { bytes: frame.to_pieces(), is_counted: !matches!(frame, Frame::Link(_)) };
+        Self { queued, kind: frame.kind(), is_best_effort: frame.is_best_effort() }
+    }
+
+    pub(super) fn private(bytes: Vec<u8>) -> Self {
+        let queued = QueuedFrame { bytes: Pieces::from(bytes), is_counted: true };
+        Self { queued, kind: "private", is_best_effort: false }
+    }
+}
+
+impl Behaviour {
+    /// Sends a frame and dials the peer first if necessary.
+    pub(super) fn send(&mut self, to: &Contact<PeerId>, lane: Lane, frame: OutboundFrame) {
+        let OutboundFrame { queued, kind, is_best_effort } = frame;
+        if queued.bytes.len() > MAX_FRAME {
+            count(&self.shared.counters.frames_dropped);
+            tracing::error!(bytes = queued.bytes.len(), "a frame of ours is too long");
+            return;
+        }
+        // The node has written this frame for a link that has ended.
+        if self.unreported_ends.contains(&to.peer) || !self.ensure_connected(to) {
+            return;
+        }
+        self.shared.counters.count_sent(kind, queued.bytes.len());
+        let now = self.timers.now();
+        let Some(state) = self.peers.get_mut(&to.peer) else { return };
+        state.sent = now;
+        let cap = match lane {
+            _ if !state.is_connected() => DIALLING,
+            Lane::Urgent => URGENT,
+            Lane::App => APP,
+        };
+        if state.link.lanes.push(lane, queued, if is_best_effort { cap } else { cap.with_reserve() }) {
+            return;
+        }
+        count(&self.shared.counters.frames_dropped);
+        if !is_best_effort {
+            tracing::debug!(kind, "a full lane has lost a frame");
+            self.end_link(to.peer, LinkEnd::Reset);
+        }
+    }
+
+    /// Passes a batch of frames to the node, as far as they belong to the present link.
+    pub(super) fn on_frames(&mut self, peer: PeerId, connection: ConnectionId, frames: Vec<(ReaderId, AnyFrame)>) {
+        for (reader, frame) in frames {
+            let input = match frame {
+                AnyFrame::Hello(hello) => {
+                    self.on_hello(peer, connection, reader, &hello);
+                    continue;
+                }
+                AnyFrame::Released(frame) => Some(Input::Received { from: peer, frame }),
+                AnyFrame::Private(frame) => Some(Input::Command(Command::ReceiveFrame { from: peer, frame })),
+                AnyFrame::Unknown => None,
+            };
+            let probe = input.as_ref().and_then(find_probe);
+            if !self.count_frame(peer, connection, reader, probe.is_none()) {
+                continue;
+            }
+            if let Some(LinkMessage { nonce, answer: true, .. }) = probe {
+                self.on_probe_answered(peer, *nonce);
+            }
+            self.inputs.extend(input);
+        }
+        self.check_missing_frames(peer);
+    }
+
+    /// Counts a frame that has arrived. Returns false if its lane belongs to no present link.
+    fn count_frame(&mut self, peer: PeerId, connection: ConnectionId, reader: ReaderId, is_counted: bool) -> bool {
+        let Some(state) = self.peers.get_mut(&peer) else { return false };
+        let mut readers = state.connections.get(&connection).into_iter().flat_map(|connection| &connection.readers);
+        let Some((_, start)) = readers.find(|(known, _)| *known == reader) else { return false };
+        if is_counted {
+            state.link.count_frame(self.timers.now(), *start);
+        }
+        true
+    }
+
+    /// Ends a link that has lost a frame. While another connection may still bring that frame, the link waits for it.
+    pub(super) fn check_missing_frames(&mut self, peer: PeerId) {
+        let Some(state) = self.peers.get(&peer).filter(|state| state.link.misses_frames()) else { return };
+        let now = self.timers.now();
+        if state.connections.len() > 1 && !state.link.has_lost_frames(now, self.timers.grace(now)) {
+            self.with_deadlines.insert(peer);
+        } else {
+            tracing::debug!("a frame was lost with a connection");
+            self.end_link(peer, LinkEnd::Reset);
+        }
+    }
+}
+
+/// Returns the probe or answer that this input brings.
+fn find_probe(input: &Input<PeerId>) -> Option<&LinkMessage> {
+    let Input::Received { frame, .. } = input else { return None };
+    match &**frame {
+        Frame::Link(message) => Some(message),
+        _ => None,
+    }
+}
