@@ -1,6 +1,6 @@
 //! Reports the state of the node: its ring, paths and peers.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use libp2p::{PeerId, multiaddr::Protocol};
 use neblo_behaviour::{protocol::interface, swarm::Details};
@@ -56,6 +56,8 @@ impl Service {
             is_open: self.node.config().secret.is_none(),
             waits: [
                 Vec::from_iter(self.node.explain_start_wait()),
+                Vec::from_iter(details.path_wait.map(explain_path_wait)),
+                Vec::from_iter(details.withdrawal_wait.map(explain_withdrawal_wait)),
                 self.tunnels.list_waits(),
                 self.publications.list_waits(),
             ]
@@ -157,6 +159,18 @@ impl Service {
     pub fn peers(&self) -> Vec<Peer> {
         self.node.net.peers()
     }
+}
+
+/// Explains why a path is not built again at once.
+fn explain_path_wait(wait: Duration) -> String {
+    let seconds = wait.as_secs().max(1);
+    format!("a path has broken too often, and waits {seconds} s more, so that no relay can force many new paths")
+}
+
+/// Explains why an unpublished file may still be listed.
+fn explain_withdrawal_wait(wait: Duration) -> String {
+    let seconds = wait.as_secs().max(1);
+    format!("a former leader may list unpublished files for {seconds} s more, so that it cannot tell whose they were")
 }
 
 fn path_state(status: &interface::Status) -> PathState {

@@ -30,7 +30,7 @@ const WAIT_FOR_KEEPERS: u64 = 3_600;
 /// `URGENT_DAYS` gets a twelfth of it.
 const RENEW_WITHIN: Duration = Duration::from_secs(3_600);
 const URGENT_DAYS: u32 = 7;
-/// Pauses after failed visits. The third one in a row ends the trust in a copy.
+/// Pauses after failed visits. The third one in a row ends the trust in a copy. A keeper that leaves and returns ends the pause.
 const VISIT_PAUSE: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(3_600) };
 const MAX_FAILED_VISITS: u32 = 3;
 /// Pause after a deposit that has failed.
@@ -91,6 +91,10 @@ impl Step<'_> {
                 if has_news && !lessor.is_revoked && !is_paused && !std::mem::replace(&mut visits.is_running, true) {
                     self.actions.push(Action::Start(Job::Visit(lessor.id(), keeper, Box::new(hit.clone()))));
                 }
+            } else if !at.keepers.present.contains(&keeper) {
+                // The network may have caused the failures, so its return ends the long pauses.
+                visits.paused_until = None;
+                visits.failures = visits.failures.min(MAX_FAILED_VISITS);
             }
             self.record.visits.insert(keeper, visits);
         }
