@@ -25,7 +25,7 @@ struct Break<P> {
     repetitions_left: u8,
 }
 
-/// What this node remembers of peers without numbers, beyond their links.
+/// The state for peers without numbers that outlives their links.
 #[derive(Debug)]
 #[derive_where(Default)]
 pub(super) struct UnnumberedLinks<P> {

@@ -33,7 +33,7 @@ impl LinkNumbers {
     }
 }
 
-/// What a `Hello` means for the present link.
+/// The meaning of a `Hello` for the present link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HelloKind {
     /// It belongs to this link.

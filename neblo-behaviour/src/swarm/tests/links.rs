@@ -94,7 +94,7 @@ fn a_dead_connection_that_stays_open_is_replaced() {
         assert_eq!((count_resets(&mut nodes[1]), count_links(&mut nodes[1], me)), (1, 2));
         assert_eq!(count_connections(&nodes[0]), 2);
 
-        // What the old connection delivers late does not disturb the new link.
+        // Late frames of the old connection do not disturb the new link.
         net.reconnect(&old_line);
         while_running(&mut nodes, net.advance(Duration::from_secs(15))).await;
         send(&mut nodes[1], &Contact::bare(me), Lane::Urgent, nudge());

@@ -9,6 +9,9 @@ use super::history::{Attempt, History, Observation};
 use super::snapshot::{Hop, MemberList, NodeState, Row, Snapshot};
 use super::*;
 
+/// Makes the nodes disagree in one way.
+type Damage = fn(&mut [NodeState]);
+
 const SUBGROUPS: [OverlayAddr; 2] = [OverlayAddr(5), OverlayAddr(15)];
 
 /// Returns an open network in which all agree.
@@ -70,7 +73,7 @@ fn list_broken_by(damage: impl FnOnce(&mut [NodeState])) -> BTreeSet<Rule> {
 #[test]
 fn each_rule_rejects_a_disagreement() {
     assert_eq!(list_broken_by(|_| ()), [].into());
-    let damages: [(Rule, fn(&mut [NodeState])); 19] = [
+    let damages: [(Rule, Damage); 19] = [
         (TheRingIsWhole, |nodes| nodes[1].successors.truncate(1)),
         (ASubgroupHasOneLeader, |nodes| nodes[1].leads = nodes[0].leads),
         (AMemberHasTheListOfItsLeader, |nodes| nodes[0].lists[0].version += 1),

@@ -1,4 +1,4 @@
-//! What has happened in one seed. The story writes it, and the checker reads it.
+//! The history of one seed. The story writes it, and the checker reads it.
 
 use std::fmt::Display;
 

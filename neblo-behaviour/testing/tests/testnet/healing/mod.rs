@@ -80,7 +80,7 @@ const LEAST_FAULTS: [(FaultKind, usize); 10] = [
     (LastingCut, 5),
 ];
 
-/// What one seed has shown.
+/// The results of one seed.
 struct Outcome {
     verdicts: Vec<Verdict>,
     faults: Vec<FaultKind>,

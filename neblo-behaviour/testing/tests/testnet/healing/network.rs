@@ -15,7 +15,7 @@ const TCP_SILENCE: Duration = Duration::from_secs(15 * 60);
 /// The nodes of an open network, and the members at which a subgroup is full. Three subgroups are slow, so they are rare.
 const OPEN_SIZES: [(usize, usize); 8] = [(8, 4), (8, 4), (8, 4), (8, 4), (9, 5), (9, 5), (10, 5), (12, 4)];
 
-/// What a seed has drawn for its network.
+/// The network that a seed has drawn.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Setting {
     pub(super) is_circle: bool,

@@ -43,7 +43,7 @@ pub(super) struct File {
     pub(super) publisher: usize,
 }
 
-/// What the programs have asked for, and so expect of the network.
+/// The state that the programs' calls must lead to.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Expectations {
     /// Files by name, each with its publisher.
