@@ -90,7 +90,10 @@ impl Watched {
         let (sim, members) = (&self.friends.sim, crate::hostile::members(&self.friends.sim));
         let find_first = |owner: &u32| {
             let nodes = sim.node(*owner).details().first_relay_nodes;
-            (*owner, *members.iter().find(|member| nodes.contains(&member.to_bytes())).expect("a first relay"))
+            let in_use = members.iter().copied().find(|member| nodes.contains(&member.to_bytes()));
+            // All paths of an owner may skip its first relay, and so outlive that one. The next path takes a spare.
+            let mut spares = sim.node(*owner).paths().first_relays().all().into_iter().map(|(_, relay)| relay);
+            (*owner, in_use.or_else(|| spares.find(|relay| members.contains(relay))).expect("a first relay"))
         };
         let first_relays: BTreeMap<_, _> = members.iter().map(find_first).collect();
         let follow = |owner: u32, purpose: Purpose| {
