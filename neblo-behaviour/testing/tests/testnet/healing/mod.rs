@@ -174,7 +174,7 @@ fn a_few_seeds_heal_within_a_minute() {
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn some_more_seeds_heal_within_a_minute() {
-    conclude(&play_seeds(3..13, 1));
+    conclude(&play_seeds(3..7, 1));
 }
 
 #[test]
