@@ -293,7 +293,7 @@ impl<P: Peer> Links<P> {
         false
     }
 
-    /// Probes a watched peer whose link was reset. That begins the next link, and the pending probe was lost with the last.
+    /// Probes a watched peer whose link was reset. The new probe starts the next link. Any pending probe was lost.
     pub(crate) fn on_reset(&mut self, ctx: &mut LinkCtx<'_, P>, peer: P) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.probe = None;

@@ -171,7 +171,7 @@ impl<P: Peer> Frame<P> {
 
     /// Returns whether a full lane may drop the frame, for the libp2p binding.
     ///
-    /// Strangers can cause any number of these frames, and whoever waits for one asks again. The loss of any other frame ends its link.
+    /// Strangers can cause any number of these frames, and their senders retry. The loss of any other frame ends its link.
     #[doc(hidden)]
     pub fn is_best_effort(&self) -> bool {
         match self {

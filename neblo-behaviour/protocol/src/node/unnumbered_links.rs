@@ -101,7 +101,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Handles a new connection to a peer without numbers. It may be the first of a link, or replace one that the peer has given up.
+    /// Handles a new connection to a peer without numbers. It may be the first of a link, or replace one that the peer has abandoned.
     pub(super) fn on_unnumbered_connection(&mut self, step: &mut Step<'_, P>, peer: P) {
         self.repeat_breaks(step, peer);
         let former_followers = &mut self.unnumbered_links.former_followers;

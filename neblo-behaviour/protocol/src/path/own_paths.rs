@@ -80,7 +80,7 @@ pub(super) enum Role {
 pub(super) enum BrokenBy {
     /// The first relay has died.
     DeadFirstRelay,
-    /// The link to the first relay was reset. That relay can do so at will, so this counts like any other break.
+    /// The link to the first relay was reset. The relay can force a reset, so this counts like any other break.
     ResetLink,
     /// Any relay on the path, perhaps on purpose. Each such break makes the owner wait longer.
     AnyRelay,

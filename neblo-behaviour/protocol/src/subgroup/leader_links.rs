@@ -112,7 +112,7 @@ impl<P: Peer> Subgroups<P> {
         });
         let lost: Vec<_> = leading.links.lost.iter().map(|lost| lost.contact.clone()).collect();
         for silent in leading.links.silent(ctx.now) {
-            // Gossipsub subscribes only once, so both ends must begin anew.
+            // Gossipsub subscribes only once, so both ends must drop each other.
             ctx.out.send(&Contact::bare(silent), SubgroupMessage::SteppedDown(SteppedDown {}));
             self.unlink(ctx, silent);
         }

@@ -173,7 +173,7 @@ impl Behaviour {
         self.inputs.push_back(Input::CircuitRelays(relays));
     }
 
-    /// Reads the peer's clock from the first Hello on a connection. That of a later lane may be old.
+    /// Reads the peer's clock from the first Hello on a connection. The time in a later Hello may be stale.
     pub(super) fn record_clock(&mut self, peer: PeerId, id: ConnectionId, hello: &LinkHello) {
         let connection = self.peers.get(&peer).and_then(|state| state.connections.get(&id));
         if let Some(clock) = hello.clock

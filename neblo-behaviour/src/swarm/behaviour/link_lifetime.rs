@@ -178,7 +178,7 @@ impl Behaviour {
         self.end_link(peer, LinkEnd::Reset);
     }
 
-    /// Ends the link to a peer that the node has given up. Its connections may be dead.
+    /// Ends the link to a peer that the node has declared dead. Its connections may be dead.
     ///
     /// Connections to a peer that does not speak NEBLO belong to other behaviours alone.
     pub(super) fn give_up(&mut self, peer: PeerId) {
