@@ -250,6 +250,13 @@ pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
         ("detour-opened", cbor!([13, [1, { 1 => 9 }]])),
         ("detour-closed", cbor!([13, [2, { 1 => 9 }]])),
         ("compare-heads", cbor!([14, { 1 => id }])),
+        ("parting", cbor!([15, {}])),
+        ("stranded", cbor!([16, { 1 => 2 }])),
+        ("claim-connection", cbor!([17, {}])),
+        (
+            "hello-on-limited-circuit",
+            cbor!([0, { 1 => 2, 2 => 2, 3 => 7, 4 => 163_840, 7 => 11, 10 => Value::Bytes(vec![7; 8]) }]),
+        ),
         ("hello-with-link", cbor!([0, { 1 => 2, 2 => 0, 3 => 7, 4 => 163_840, 7 => 11, 8 => 12, 9 => 3 }])),
     ];
     frames.into_iter().map(|(name, value)| (name, encode(&value.unwrap()))).collect()

@@ -208,6 +208,11 @@ impl<P: Peer> Connectivity<P> {
         }
     }
 
+    /// Returns whether a link to a peer has a direct connection now.
+    pub(crate) fn is_connected_directly(&self, peer: P) -> bool {
+        self.direct.contains(&peer)
+    }
+
     /// Records that no connection to a peer is left.
     pub(crate) fn on_disconnected(&mut self, peer: P) {
         self.direct.remove(&peer);

@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 
-use super::{Details, Hit, Ownership, PublicationId, Refusal, Status};
+use super::{Details, Hit, Obstacle, Ownership, PublicationId, Refusal, Status};
 use crate::address::OverlayAddr;
 use crate::circle::CircleStatus;
 
@@ -126,6 +126,15 @@ pub enum Failure {
     /// The call reads the catalogue, and a network with the paper's paths has none.
     #[error("this needs the catalogue, which a network with the paper's path policy lacks: dial an address or a name")]
     NoCatalogue,
+    /// The subgroup has members, but this node can connect to too few of them.
+    #[error("too few relays to hide among ({relays} can be used): {obstacle}")]
+    #[non_exhaustive]
+    TooFewRelays {
+        /// Number of members that it can use as relays.
+        relays: usize,
+        /// What keeps it from the others.
+        obstacle: Obstacle,
+    },
 }
 
 impl Failure {
@@ -159,6 +168,7 @@ impl Failure {
             | Self::TooFew { .. }
             | Self::CircleFull
             | Self::LeadsAlone => (ErrorKind::NetworkUnreachable, true),
+            Self::TooFewRelays { obstacle, .. } => (ErrorKind::NetworkUnreachable, *obstacle == Obstacle::NoRoom),
             Self::Refused | Self::Suppressed | Self::ServerIsFirstRelay | Self::CodeRefused | Self::Removed => {
                 (ErrorKind::PermissionDenied, false)
             }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{
-    Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, ShelfRow, StreamLoad, Token,
+    Announcement, Failure, HandlerKind, Hit, Obstacle, Passage, PublicationId, Recipients, ShelfRow, StreamLoad, Token,
     TopicEntry,
 };
 use crate::address::OverlayAddr;
@@ -49,7 +49,7 @@ pub enum Command<P> {
     },
     /// Ask these peers for their ring soon, and join it if it is another one. No answer follows.
     AddKnownPeers {
-        /// Peers that the application has found after subscribing.
+        /// Peers that the application has found, before or after subscribing.
         known: Vec<Contact<P>>,
     },
     /// Publish, search and connect as if every command accepted weak anonymity, whenever the subgroup has fewer than four members. No
@@ -263,4 +263,14 @@ pub enum Command<P> {
     /// Record whether the transport of a link notices a dead connection by itself, as QUIC does. The node assumes that until it hears
     /// otherwise. No answer follows.
     RecordKeepAlive { peer: P, has_keep_alive: bool },
+    /// Set whether this node should be a client, which owns no range (design D48). No answer follows.
+    SetClientMode { is_client: bool },
+    /// Record what keeps this node from a peer, or that nothing does any more (design D49). No answer follows.
+    RecordObstacle { peer: P, obstacle: Option<Obstacle> },
+    /// Record whether the swarm has room for further peers. The node assumes that until it hears otherwise. No answer follows.
+    RecordRoom { has_room: bool },
+    /// Tell a peer that this node keeps their connection alive no more, for lack of room. No answer follows.
+    AnnounceParting { peer: P },
+    /// Tell a peer that the application here uses the connection that it has dialled. No answer follows.
+    ClaimConnection { peer: P },
 }

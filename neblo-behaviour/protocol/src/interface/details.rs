@@ -30,13 +30,20 @@ pub struct Details {
     /// How long the leader of a former subgroup may still list what this node has withdrawn. The path there ends only at a full minute,
     /// which hides whose it was.
     pub withdrawal_wait: Option<std::time::Duration>,
+    /// Whether it is a client: it has joined, but owns no range and asks through a member.
+    pub is_client: bool,
+    /// Fellow members that it does not use as relays now, because of an [`Obstacle`](super::Obstacle).
+    pub obstructed_members: usize,
+    /// [`TooFewRelays`](super::Failure::TooFewRelays), if those leave too few to hide among.
+    #[doc(hidden)]
+    pub relay_shortage: Option<super::Failure>,
     /// People in its subgroup, if the network is a circle.
     #[doc(hidden)]
     pub people: Option<usize>,
     /// Whether the application accepts weak anonymity for all its commands.
     #[doc(hidden)]
     pub allows_weak: bool,
-    /// Why its circle keeps it out.
+    /// Why its circle keeps it out, or why it cannot work in its swarm.
     #[doc(hidden)]
     pub exclusion: Option<super::Failure>,
     /// Whether it still loads the catalogue or the posts, after it has met its leader.

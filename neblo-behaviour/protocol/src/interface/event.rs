@@ -185,6 +185,16 @@ pub enum Event<P> {
     BatchesMissed(u64),
     /// Whether the catalogue has all that the leader has named over the present link. It is false at first.
     CatalogueCaughtUp(bool),
+    /// The node has become a client, or has taken a range again (design D48).
+    ClientMode(bool),
+    /// A peer that the application has named has made way for others in the full list of known peers.
+    KnownPeerDropped(P),
+    /// Other members than before can relay for the node, although its subgroups have the same members.
+    RelaysChanged,
+    /// A peer has no room for its connection to this node, and may soon close it. That close is no death.
+    Parting(P),
+    /// A peer's application uses the connection too, so NEBLO must not close it.
+    ConnectionClaimed(P),
 }
 
 /// A snapshot of a node for people and monitoring.

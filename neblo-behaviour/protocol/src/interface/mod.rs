@@ -7,6 +7,7 @@ mod copies;
 mod details;
 mod event;
 mod handlers;
+mod peers;
 mod publication;
 mod retries;
 mod stream;
@@ -22,6 +23,7 @@ pub use event::{Event, Purpose, Status};
 pub use handlers::{
     FIRST_USER_PORT, HandlerKind, Migration, Ownership, Passage, Passing, RangeWork, Recipients, Regeneration, Role,
 };
+pub use peers::{Need, Obstacle};
 pub use publication::{Announcement, Hit, PublicationId, in_turn, key_query, publication_id};
 pub(crate) use publication::{day_at, read_key_query};
 #[doc(hidden)]

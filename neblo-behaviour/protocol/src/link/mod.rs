@@ -77,7 +77,7 @@ pub enum LinkUse {
 pub enum DialFailure {
     /// The dial failed, or the peer lacks our protocol.
     Unreachable,
-    /// This node has too many connections.
+    /// This node or the peer has too many connections.
     NoRoom,
 }
 
@@ -123,6 +123,8 @@ struct Link<P> {
     probe: Option<Probe>,
     /// Unanswered probes and failed dials in a row.
     strikes: u8,
+    /// When a lack of room last counted as a strike.
+    no_room_at: Option<Time>,
     /// When something over the link ended, or began to wait for an answer. Cleared when anything arrives.
     suspected: Option<Time>,
     rtt: RttEstimator,
@@ -324,9 +326,17 @@ impl<P: Peer> Links<P> {
 
     /// Handles a failed dial. After three in a row the peer is dead.
     ///
-    /// Without room for another connection, the node waits longer before it dials again.
+    /// Without room for another connection, the node waits longer before it dials again. Other dials that fail meanwhile do not count.
     pub fn on_peer_unreachable(&mut self, ctx: &mut LinkCtx<'_, P>, peer: P, failure: DialFailure) {
         let Some(link) = self.links.get_mut(&peer) else { return };
+        if failure == DialFailure::NoRoom {
+            let counts_from = link.no_room_at.map_or(ctx.now, |at| at + REDIAL_WITHOUT_ROOM_AFTER);
+            if ctx.now < counts_from {
+                link.probe = None;
+                return self.set_timer(ctx, peer, counts_from.since(ctx.now).max(REDIAL_AFTER));
+            }
+            link.no_room_at = Some(ctx.now);
+        }
         link.strikes += 1;
         if link.strikes >= MAX_STRIKES {
             self.links.remove(&peer);
@@ -359,6 +369,7 @@ impl<P: Peer> Links<P> {
             last_traffic: Time(0),
             probe: None,
             strikes: 0,
+            no_room_at: None,
             suspected: None,
             rtt: RttEstimator::default(),
             steady_since: ctx.now,

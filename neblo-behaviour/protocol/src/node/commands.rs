@@ -6,7 +6,7 @@ use super::link_lifetime::LinkEnd;
 use super::log::log_answer;
 use super::{Node, Output, ReplyTo, Step, check_port, part};
 use crate::context::Peer;
-use crate::interface::{Answer, Command, Failure, Token};
+use crate::interface::{Answer, Command, Failure, Obstacle, Token};
 use crate::messaging::OutgoingRequest;
 use crate::topics::Caller;
 
@@ -108,7 +108,22 @@ impl<P: Peer> Node<P> {
             Command::RecordStreamLoad { peer, load } => self.record_stream_load(step, peer, load),
             Command::RecordConnection { peer, is_direct } => {
                 part!(self, step, keyless | ctx | self.connectivity.on_connection(ctx, peer, is_direct));
+                self.obstacles.review_soon();
             }
+            Command::SetClientMode { is_client } => self.set_client_mode(step, is_client),
+            Command::RecordObstacle { peer, obstacle } => {
+                self.obstacles.record(peer, obstacle);
+                if obstacle == Some(Obstacle::NoRoom) {
+                    self.replace_gateway(step, peer, true);
+                }
+                self.refresh_soon(step);
+            }
+            Command::RecordRoom { has_room } => {
+                self.obstacles.record_room(has_room);
+                self.refresh_soon(step);
+            }
+            Command::AnnounceParting { peer } => Self::announce_parting(step, peer),
+            Command::ClaimConnection { peer } => Self::claim_connection(step, peer),
             Command::BeginLink { peer } => {
                 self.unnumbered_links.set_numbered(peer, true);
                 self.begin_link(step, peer);

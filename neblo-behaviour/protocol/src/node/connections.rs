@@ -124,6 +124,7 @@ impl<P: Peer> Node<P> {
             // Another check has already run, or will run.
             return;
         }
+        self.obstacles.review_soon();
         if !self.is_ring_unchanged() {
             let neighbours = self.ring.neighbours().cloned().collect();
             let former_neighbours = std::mem::replace(&mut self.connections.ring_neighbours, neighbours);
@@ -163,8 +164,13 @@ impl<P: Peer> Node<P> {
             true => new(contact, LinkUse::Seldom),
             false => new(contact, LinkUse::Neighbour),
         }));
-        let members = self.subgroups.neighbours().chain(watched.iter().copied());
-        wanted.extend(members.map(|contact| new(contact, LinkUse::Neighbour)));
+        // Two clients cannot dial each other. Their leader watches both.
+        let is_client = self.ring_client.is_wanted();
+        let can_watch = |member: &&&Contact<P>| !is_client || member.is_dialable();
+        wanted.extend(watched.iter().filter(can_watch).map(|contact| new(contact, LinkUse::Neighbour)));
+        wanted.retain(|wanted| !self.is_skipped(wanted.peer));
+        let essential = self.subgroups.neighbours().chain(self.ring_client.gateway());
+        wanted.extend(essential.map(|contact| new(contact, LinkUse::Neighbour)));
         wanted.extend(self.paths.neighbours().map(|(peer, contact, busy)| {
             let used_for = if busy { LinkUse::Streams } else { choose_use(peer, LinkUse::Neighbour) };
             WantedConnection { peer, contact, used_for }

@@ -112,7 +112,7 @@ impl<P: Peer> Node<P> {
             }
             SubgroupEvent::Left => {
                 self.on_subgroups_changed(step, true);
-                if self.ring.me().is_none() {
+                if self.ring.me().is_none() && !self.is_staying() {
                     self.on_left(step);
                 }
             }

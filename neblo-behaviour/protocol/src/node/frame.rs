@@ -76,6 +76,24 @@ record! {
     pub(crate) struct OpenServer {}
 }
 
+record! {
+    /// The sender has no room for this connection, and keeps it alive no more (design D49).
+    pub(crate) struct Parting {}
+}
+
+record! {
+    /// The sender's application uses this connection too. The receiver must not close it, although it may have dialled it.
+    pub(crate) struct ClaimConnection {}
+}
+
+record! {
+    /// Tells the leader whether obstacles keep the sender from all other members. It can then relay for nobody.
+    pub(crate) struct Stranded {
+        /// 1: swarms refuse the connections. 2: only circuits with limits lead there. Without a known value, it is not stranded.
+        1 => obstacle: Option<u8>,
+    }
+}
+
 choice! {
     /// A message that [`Frame`] cannot hold. Receivers try this type first, so it may take over a released kind.
     pub(crate) enum PrivateFrame<P> {
@@ -93,16 +111,20 @@ choice! {
         13 => Detour(DetourMessage<P>),
         /// A leader compares its catalogue with a new neighbour.
         14 => CompareHeads(CompareHeads),
+        /// The connection may soon close.
+        15 => Parting(Parting),
+        /// A member reaches only its leader.
+        16 => Stranded(Stranded),
+        /// The connection should stay.
+        17 => ClaimConnection(ClaimConnection),
     }
 }
 
 impl<P> PrivateFrame<P> {
     pub(super) fn lane(&self) -> Lane {
         match self {
-            Self::Connectivity(_) | Self::Closing(_) | Self::SizeLimit(_) | Self::OpenServer(_) | Self::Detour(_) => {
-                Lane::Urgent
-            }
             Self::Topics(_) | Self::CompareHeads(_) => Lane::App,
+            _ => Lane::Urgent,
         }
     }
 }

@@ -39,7 +39,7 @@ pub enum Input<P> {
     Restarted(P),
     /// This node cannot dial a peer, or the peer lacks our protocol. Frames to it are lost, but it does not count as dead.
     Unreachable(P),
-    /// This node has too many connections to dial a peer, so frames to it are lost.
+    /// A limit or an [obstacle](crate::interface::Obstacle) allows no connection to a peer now, so frames to it are lost.
     NoRoom(P),
     /// This node's own reachable transport addresses.
     Addresses(Vec<Vec<u8>>),

@@ -22,6 +22,8 @@ record! {
         8 => peer_link: Option<u64>,
         /// Frames that the sender has written for this link before it moved to this connection. Probes do not count.
         9 => sent: Option<u64>,
+        /// The last eight bytes of the receiver's peer id, as the connection has proved it. A receiver with another key learns that so.
+        10 => receiver: Option<[u8; 8]>,
     }
 }
 
@@ -33,6 +35,9 @@ choice! {
 }
 
 impl LinkHello {
+    /// In [`features`](Self::features): this connection is a circuit with limits, so it should carry no streams.
+    pub const LIMITED_CIRCUIT: u64 = 1 << 1;
+
     /// Encodes it as a frame.
     pub fn to_frame(&self) -> Vec<u8> {
         to_bytes(&FirstFrame::Hello(self.clone()))

@@ -88,6 +88,7 @@ impl<P: Peer> Node<P> {
         self.subgroups.forget_origin(peer);
         self.distant_peers.remove(&peer);
         self.connectivity.on_disconnected(peer);
+        self.obstacles.forget_link(peer);
         self.forget_open_server(peer);
         self.links.forget_transport(peer);
         self.unnumbered_links.set_numbered(peer, false);
@@ -121,9 +122,11 @@ impl<P: Peer> Node<P> {
                 self.remember_lost(step.now, peer);
                 self.hurry_upkeep(step);
                 part!(self, step, keyless | ctx | self.ring.on_peer_dead(ctx, peer));
+                self.replace_gateway(step, peer, false);
             }
             LinkEnd::DialFailed(failure) => {
                 part!(self, step, keyless | ctx | self.links.on_peer_unreachable(ctx, peer, failure));
+                self.replace_gateway(step, peer, true);
             }
             LinkEnd::Reset | LinkEnd::Closed if self.find_use(peer).is_none() => {}
             LinkEnd::Reset => {

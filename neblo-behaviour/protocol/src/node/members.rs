@@ -35,6 +35,7 @@ impl<P: Peer> Node<P> {
         members.sort_unstable();
         let before = std::mem::replace(&mut self.fellow_members, members);
         self.update_open_servers(step, &before);
+        self.obstacles.review_soon();
         let refresh = leader || self.subgroups.leads() || self.is_connected_to_changed(&before);
         self.mechanism.on_members_changed(self, step, refresh);
     }
@@ -66,6 +67,15 @@ impl<P: Peer> Node<P> {
         self.keep_all_paths(step, path_subgroup);
         if refresh || step.out.len() > outputs {
             self.refresh_soon(step);
+        }
+    }
+
+    /// Starts the paths of a peer that has waited for a guest place, once the last other subgroup has gone.
+    pub(super) fn end_wait_for_guest_place(&mut self, step: &mut Step<'_, P>) {
+        let may_wait = !self.paths.has_view() && self.config.circle.is_none() && !self.config.path_policy.is_paper();
+        if may_wait && self.path_subgroup().is_some() {
+            self.update_paths(step, true);
+            Self::emit(step, Event::RelaysChanged);
         }
     }
 

@@ -21,6 +21,7 @@
 //! | a node | in |
 //! |---|---|
 //! | joins and leaves the ring | `subscription`, `known_peers` |
+//! | uses the ring without owning a range | `ring_client` |
 //! | holds back the frames of strangers to its circle | `admission` |
 //! | stays in the ring | `upkeep`, `other_rings` |
 //! | moves data when a range gets another owner | `ranges` |
@@ -34,6 +35,7 @@
 //! | measures its line | `line` |
 //! | learns which members it reaches directly | `connectivity` |
 //! | holds the connections that it needs | `connections` |
+//! | does without the peers that limits or bans keep from it | `obstacles` |
 //! | begins and ends all state for a peer | `link_lifetime`; for peers of earlier releases, `unnumbered_links` |
 //! | shows its state | `status`, `log` |
 
@@ -54,12 +56,14 @@ mod link_lifetime;
 mod log;
 mod members;
 mod numbered_timers;
+mod obstacles;
 mod open;
 mod other_rings;
 mod output;
 mod paper;
 mod ports;
 mod ranges;
+mod ring_client;
 mod ring_port;
 mod sealing_keys;
 mod sink;
@@ -106,6 +110,7 @@ pub use link_hello::LinkHello;
 use link_lifetime::LinkEnd;
 use members::{other_leaders, subgroup_config};
 use numbered_timers::NumberedTimers;
+use obstacles::Obstacles;
 use other_rings::OtherRings;
 pub use output::Output;
 use paper::PaperPaths;
@@ -113,6 +118,7 @@ use paper::PaperPaths;
 pub use ports::check_port;
 use ports::{Handlers, ReplyTo};
 use ranges::Ranges;
+use ring_client::RingClient;
 #[doc(hidden)]
 pub use ring_port::{FingerAsk, Locate, RegenerateAsk, RingRequest};
 pub use sink::Timer;
@@ -255,6 +261,7 @@ pub struct Node<P: Peer> {
     subscription: Subscription<P>,
     known_peers: KnownPeers<P>,
     other_rings: OtherRings<P>,
+    ring_client: RingClient<P>,
     upkeep: Upkeep,
     ranges: Ranges,
     /// Limits offers of ranges, because this peer may pass each one on to its predecessor.
@@ -279,6 +286,7 @@ pub struct Node<P: Peer> {
 
     /// The connections that the parts need.
     connections: Connections<P>,
+    obstacles: Obstacles<P>,
     unnumbered_links: UnnumberedLinks<P>,
     /// The handlers that the application has set.
     handlers: Handlers,
@@ -343,6 +351,7 @@ impl<P: Peer> Node<P> {
             subscription: Subscription::default(),
             known_peers: KnownPeers::default(),
             other_rings: OtherRings::default(),
+            ring_client: RingClient::default(),
             upkeep: Upkeep::default(),
             ranges: Ranges::default(),
             offer_rates: Rates::new(OFFERS_PER_NEIGHBOUR),
@@ -357,6 +366,7 @@ impl<P: Peer> Node<P> {
             distant_peers: BTreeSet::new(),
 
             connections: Connections::default(),
+            obstacles: Obstacles::default(),
             unnumbered_links: UnnumberedLinks::default(),
             handlers: Handlers::default(),
             open_requests: BTreeMap::new(),
@@ -427,6 +437,9 @@ impl<P: Peer> Node<P> {
             Input::Command(command) => self.on_command(step, command),
         }
         self.pass_events(step);
+        self.review_obstacles(step);
+        self.end_wait_for_guest_place(step);
+        self.pass_events(step);
         self.watch_leaders(step);
         self.send_circle_messages(step);
         for (to, message) in self.paths.take_detour_messages() {
@@ -465,6 +478,9 @@ impl<P: Peer> Node<P> {
                 part!(self, step, |ctx| self.subgroups.on_size_limit(ctx, from, limit));
             }
             AnyFrame::Private(PrivateFrame::OpenServer(_)) => self.record_open_server(step, from),
+            AnyFrame::Private(PrivateFrame::Parting(_)) => Self::emit(step, Event::Parting(from)),
+            AnyFrame::Private(PrivateFrame::ClaimConnection(_)) => Self::emit(step, Event::ConnectionClaimed(from)),
+            AnyFrame::Private(PrivateFrame::Stranded(report)) => self.on_stranded(from, &report),
             AnyFrame::Private(PrivateFrame::CompareHeads(compare)) => {
                 part!(self, step, |ctx| self.catalogue.on_compare_heads(ctx, from, &compare));
             }
@@ -483,6 +499,10 @@ impl<P: Peer> Node<P> {
             Frame::Messaging(message) => self.on_messaging_message(step, from, message),
             Frame::Subgroup(SubgroupMessage::Line(message)) => {
                 part!(self, step, keyless | ctx | self.line.on_message(ctx, from, &message));
+            }
+            // A leader needs a connection to each member. One that stays keeps its subgroup if this goes unanswered.
+            Frame::Subgroup(SubgroupMessage::Lead(lead)) if !lead.leaving && self.obstacles.is_full() => {
+                self.count("handovers declined for lack of room");
             }
             Frame::Subgroup(message) => {
                 part!(self, step, |ctx| self.subgroups.on_message(ctx, from, message));

@@ -242,7 +242,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Asks a peer for the owner of this peer's address in its ring.
-    fn ask_for_ring(&mut self, step: &mut Step<'_, P>, me: OverlayAddr, via: Contact<P>) {
+    pub(super) fn ask_for_ring(&mut self, step: &mut Step<'_, P>, me: OverlayAddr, via: Contact<P>) {
         let (secret, reply) = self.keys.generate(step.rng);
         let request = RingRequest::Locate(Locate { reply });
         self.send_ring_request(step, me, &request, LOCATE_WITHIN, Some(via), ReplyTo::OtherRing { secret });

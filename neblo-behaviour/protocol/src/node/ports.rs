@@ -161,8 +161,12 @@ impl<P: Peer> Node<P> {
         step: &mut Step<'_, P>,
         call: impl FnOnce(&mut Messaging<P>, &mut Ctx<'_, P, Messaging<P>>, &Router<'_, P>) -> T,
     ) -> T {
-        let router =
-            Router { route: &|target, previous| route(&self.ring, &self.fingers, target, previous), keys: &*self.keys };
+        let route = |target, previous: Option<PreviousHop<P>>| match self.ring_client.gateway() {
+            // A client forwards nothing for others.
+            Some(gateway) if previous.is_none() && !self.ring.is_member() => Route::Next(gateway.clone(), None),
+            _ => route(&self.ring, &self.fingers, target, previous),
+        };
+        let router = Router { route: &route, keys: &*self.keys };
         part!(self, step, keyless | ctx | call(&mut self.messaging, ctx, &router))
     }
 }

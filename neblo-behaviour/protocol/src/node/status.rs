@@ -19,6 +19,17 @@ impl<P: Peer> Node<P> {
         self.ring.me().filter(|_| self.ring.is_member()).map(|me| me.address)
     }
 
+    /// Returns the overlay address of a member or a client.
+    fn find_joined_address(&self) -> Option<OverlayAddr> {
+        self.address().or(self.ring_client.address())
+    }
+
+    /// Lists the counters by name.
+    #[doc(hidden)]
+    pub fn list_counters(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        self.counters.iter().map(|(name, count)| (*name, *count))
+    }
+
     /// Returns the ring part.
     #[doc(hidden)]
     pub fn ring(&self) -> &Ring<P> {
@@ -89,12 +100,13 @@ impl<P: Peer> Node<P> {
         // The leader of the only subgroup has its paths there, once it needs them.
         let leads_all = self.subgroups.leads()
             && self.subgroups.largest_other() == 0
+            && (self.allows_weak || self.find_relay_shortage().is_none())
             && self.subgroups.people().count(members) >= if self.allows_weak { 1 } else { AnonymitySet::LEAST }
             && home.is_some_and(|home| home.list.members.len() >= 2);
         let can_hide = is_hidden || leads_all || future_set.is_some_and(|members| members >= AnonymitySet::LEAST);
         let has_leader = self.subgroups.has_leader() && !self.catalogue.awaits_leader();
         let status = Status {
-            address: self.address(),
+            address: self.find_joined_address(),
             range: self.ring.range().map(|(range, _)| range),
             successors: self.ring.successors().len(),
             neighbours: self.ring.successors().iter().map(|entry| entry.contact.peer.to_bytes()).collect(),
@@ -118,7 +130,7 @@ impl<P: Peer> Node<P> {
             publications_held,
             rows: self.directory.rows(),
             copied_rows: self.directory.copied_rows(),
-            counters: self.counters.iter().map(|(name, count)| (*name, *count)).collect(),
+            counters: self.list_counters().collect(),
         };
         self.mechanism.complete_status(self, status)
     }
@@ -139,6 +151,9 @@ impl<P: Peer> Node<P> {
             member_limit: self.subgroups.member_limit(),
             path_wait: self.paths.find_end_of_break_wait().map(|end| end.since(self.now)),
             withdrawal_wait: self.client.find_withdrawal_wait(self.now),
+            is_client: self.ring_client.address().is_some(),
+            obstructed_members: self.obstacles.count_members(),
+            relay_shortage: self.find_relay_shortage(),
             people: self.config.circle.as_ref().map(|_| self.subgroups.people().count(self.fellow_members.clone())),
             allows_weak: self.allows_weak,
             exclusion: self.find_exclusion(),
@@ -149,10 +164,11 @@ impl<P: Peer> Node<P> {
     /// Returns why this node's circle keeps it out.
     fn find_exclusion(&self) -> Option<Failure> {
         if self.subgroups.is_removed() {
-            let has_been_in = self.address().is_some() && !self.subgroups.is_latecomer();
+            let has_been_in = self.find_joined_address().is_some() && !self.subgroups.is_latecomer();
             return Some(if has_been_in { Failure::Removed } else { Failure::CodeRefused });
         }
-        (self.subgroups.is_turned_away() && !self.ring.successors().is_empty()).then_some(Failure::CircleFull)
+        let has_company = !self.ring.successors().is_empty() || self.ring_client.gateway().is_some();
+        (self.subgroups.is_turned_away() && has_company).then_some(Failure::CircleFull)
     }
 
     /// Returns the size of another subgroup, including this peer, where this leader would become a guest.

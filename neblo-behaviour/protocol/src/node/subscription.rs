@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use derive_where::derive_where;
 
-use super::known_peers::{KnownPeers, MAX_PERMANENT};
+use super::known_peers::MAX_PERMANENT;
 use super::other_rings::OtherRings;
 use super::ring_port::{LOCATE_WITHIN, Locate, RingRequest};
 use super::{Node, ReplyTo, Step, Timer, arm, part};
-use crate::address::OverlayAddr;
+use crate::address::{AddrRange, OverlayAddr};
 use crate::context::{Contact, Peer, Time, random_bytes};
 use crate::interface::{Answer, Event, Failure, Token};
 use crate::ring::Principal;
@@ -49,8 +49,8 @@ struct OwnerQuery<P> {
     peers: usize,
     /// Number of those that have not answered.
     unanswered: usize,
-    /// Whether one of them is online without a ring.
-    has_ringless: bool,
+    /// Whether one of them is online, but has no ring or no room yet.
+    has_online_peer: bool,
     /// Number of questions so far.
     questions: usize,
     pass: Pass<P>,
@@ -100,17 +100,45 @@ pub(super) struct Subscription<P> {
     latecomer_attempts: usize,
 }
 
+impl<P> Subscription<P> {
+    /// Begins another search for a ring.
+    pub(super) fn restart_search(&mut self, now: Time) {
+        self.search_began = now;
+    }
+}
+
 impl<P: Peer> Node<P> {
+    /// Returns whether the application has subscribed, and has not asked to leave since.
+    pub(super) fn is_staying(&self) -> bool {
+        self.subscription.wanted && self.subscription.leaving.is_empty()
+    }
+
     /// Joins through the known peers. Without any, creates a ring.
     pub(super) fn subscribe(&mut self, step: &mut Step<'_, P>, token: Token, known: Vec<Contact<P>>) {
+        self.start_subscription(step, token, known, Vec::new());
+    }
+
+    /// Joins through the peers `known`, or creates a ring if there are none. The node looks for the rings of the `former` ones later.
+    fn start_subscription(
+        &mut self,
+        step: &mut Step<'_, P>,
+        token: Token,
+        known: Vec<Contact<P>>,
+        former: Vec<Contact<P>>,
+    ) {
         if self.subscription.wanted || !self.subscription.leaving.is_empty() {
             return Self::answer(step, token, Answer::Failed(Failure::AlreadySubscribed));
         }
-        self.known_peers = KnownPeers::new(self.without_self(known), MAX_PERMANENT);
+        let found_earlier = self.known_peers.take_unasked();
+        self.replace_known_peers(step, known, MAX_PERMANENT);
         self.subscription =
             Subscription { token: Some(token), wanted: true, search_began: step.now, ..Subscription::default() };
         self.other_rings = OtherRings::default();
         self.enter_ring(step);
+        if !former.is_empty() {
+            self.replace_known_peers(step, former, 0);
+        }
+        self.add_candidates(step, found_earlier);
         self.remember_friends();
         self.start_upkeep(step);
     }
@@ -124,12 +152,7 @@ impl<P: Peer> Node<P> {
 
     /// Creates a ring. The node then keeps looking for the known peers, as after isolation.
     pub(super) fn create_ring(&mut self, step: &mut Step<'_, P>, token: Token, known: Vec<Contact<P>>) {
-        let subscribed = self.subscription.wanted;
-        self.subscribe(step, token, Vec::new());
-        if !subscribed && self.subscription.wanted {
-            self.known_peers = KnownPeers::new(self.without_self(known), 0);
-            self.remember_friends();
-        }
+        self.start_subscription(step, token, Vec::new(), known);
     }
 
     /// Joins through the known peers with a new address. Without any, creates a ring.
@@ -182,7 +205,7 @@ impl<P: Peer> Node<P> {
         let some = self.known_peers.peek(most);
         query.number = number;
         (query.peers, query.unanswered) = (some.len(), some.len());
-        query.has_ringless = false;
+        query.has_online_peer = false;
         query.questions = query.questions.saturating_add(1);
         let wait = if peers == 1 { LOCATE_WITHIN } else { LOCATE_THROUGH_ONE_WITHIN };
         for via in some {
@@ -226,19 +249,24 @@ impl<P: Peer> Node<P> {
             return;
         }
         let is_ringless = result == Err(Failure::NoReceiver);
-        let has_ring = matches!(result, Err(Failure::NoRoute | Failure::Overloaded));
+        // A full swarm needs some seconds to make room.
+        let is_full = self.obstacles.is_refused(via);
+        let has_ring = is_full || matches!(result, Err(Failure::NoRoute | Failure::Overloaded));
         if let Some(owner) = result.ok().and_then(|sealed| self.open_sealed::<Contact<P>>(secret, &sealed)) {
             self.subscription.failed_attempts = FailedAttempts::default();
             self.subscription.query = OwnerQuery::default();
             self.known_peers.turn_to(via);
             let owner = self.known_peers.with_known_addresses(owner);
+            if self.ring_client.is_wanted() && self.ring.is_joining() {
+                return self.join_as_client(step, owner, via);
+            }
             return part!(self, step, keyless | ctx | self.ring.send_join(ctx, &owner));
         }
         let query = &mut self.subscription.query;
         query.unanswered = query.unanswered.saturating_sub(1);
         query.pass.has_seen_ring |= has_ring;
+        query.has_online_peer |= is_ringless || is_full;
         if is_ringless {
-            query.has_ringless = true;
             let lowest = query.pass.lowest_ringless.get_or_insert(via);
             *lowest = via.min(*lowest);
         }
@@ -255,7 +283,7 @@ impl<P: Peer> Node<P> {
         query.pass.peers += query.peers;
         self.known_peers.skip(query.peers);
         // An online peer may soon have a ring, so it gets as much time as a silent one.
-        if !query.has_ringless || step.now.since(subscription.ringless_counted_at) >= LOCATE_WITHIN {
+        if !query.has_online_peer || step.now.since(subscription.ringless_counted_at) >= LOCATE_WITHIN {
             subscription.failed_attempts.total += query.peers;
             subscription.failed_attempts.for_address += query.peers;
             subscription.ringless_counted_at = step.now;
@@ -290,11 +318,17 @@ impl<P: Peer> Node<P> {
 
     /// Continues after joining the ring.
     pub(super) fn on_joined(&mut self, step: &mut Step<'_, P>) {
+        let Some((address, range)) = self.address().zip(self.ring.range().map(|(range, _)| range)) else { return };
+        self.stop_being_client(step);
+        self.complete_subscription(step, address, range);
+    }
+
+    /// Tells the application that this node has joined, and starts what needs the ring.
+    pub(super) fn complete_subscription(&mut self, step: &mut Step<'_, P>, address: OverlayAddr, range: AddrRange) {
         self.subscription.failed_attempts = FailedAttempts::default();
         self.subscription.latecomer_attempts = 0;
         self.other_rings.end_isolation();
         self.subscription.may_create_ring = true;
-        let Some((address, range)) = self.address().zip(self.ring.range().map(|(range, _)| range)) else { return };
         if let Some(token) = self.subscription.token.take() {
             Self::answer(step, token, Answer::Subscribed { address });
         }
@@ -317,7 +351,7 @@ impl<P: Peer> Node<P> {
         if self.subscription.wanted {
             Self::emit(step, Event::Isolated);
             self.abandon_range();
-            self.subscription.search_began = step.now;
+            self.subscription.restart_search(step.now);
             self.enter_ring(step);
         }
     }
@@ -349,12 +383,17 @@ impl<P: Peer> Node<P> {
 
     /// Continues after this peer has left the ring.
     pub(super) fn on_left(&mut self, step: &mut Step<'_, P>) {
+        self.ranges.last = None;
+        if self.is_staying() {
+            // It has only handed its range over, to become a client.
+            self.subscription.restart_search(step.now);
+            return self.enter_ring(step);
+        }
         if self.subscription.leaving.is_empty() {
             return;
         }
         self.subscription.wanted = false;
         self.fingers.clear();
-        self.ranges.last = None;
         self.refresh_soon(step);
         if self.subgroups.is_leaving() {
             // The subgroup is still being handed over. The node continues here after that.
@@ -368,6 +407,7 @@ impl<P: Peer> Node<P> {
         if self.subscription.wanted || self.subgroups.is_leaving() {
             return;
         }
+        self.stop_being_client(step);
         for token in std::mem::take(&mut self.subscription.leaving) {
             Self::answer(step, token, Answer::Ok);
         }

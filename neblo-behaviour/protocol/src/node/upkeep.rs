@@ -17,6 +17,8 @@ const ISOLATED_SEARCH_ROUNDS: u64 = 8;
 const RARE_ISOLATED_SEARCH_ROUNDS: u64 = 64;
 /// Rounds after which an isolated node searches less often. Tuned by hand: ten minutes.
 const LONG_ISOLATED_ROUNDS: u64 = 300;
+/// Rounds between those of a client. It has no place on the ring to keep, and only rotates its key.
+const CLIENT_ROUNDS: u32 = 32;
 
 /// The state of maintenance rounds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -93,6 +95,9 @@ impl<P: Peer> Node<P> {
             return;
         }
         self.rotate_sealing_key(step);
+        if self.ring_client.is_wanted() && self.ring_client.gateway().is_some() {
+            return self.schedule_round(step, CLIENT_ROUNDS);
+        }
         let waited = self.upkeep.waited;
         let is_search_due = self.upkeep.count_isolated(waited);
         if !self.ring.is_alone() {
@@ -102,6 +107,7 @@ impl<P: Peer> Node<P> {
         }
         self.fingers.end_back_offs(step.now, None);
         self.find_other_rings(step, waited);
+        self.ask_candidates(step);
         self.upkeep.ring_due = self.upkeep.ring_due.saturating_sub(waited);
         if self.upkeep.ring_due == 0 {
             // In a ring without long links, no finger is missing.
@@ -117,10 +123,14 @@ impl<P: Peer> Node<P> {
         if self.ring.is_alone() {
             next = next.min(u32::try_from(self.upkeep.rounds_until_search()).unwrap_or(u32::MAX));
         }
+        if self.known_peers.has_unasked() {
+            next = 1;
+        }
         self.schedule_round(step, next);
         for _ in 0..self.fingers.take_due_requests(waited) {
             self.request_finger(step);
         }
+        self.leave_range_if_due(step);
     }
 
     /// Passes a message to the ring, and speeds up the rounds if it may change this peer's neighbours.
@@ -139,6 +149,7 @@ impl<P: Peer> Node<P> {
             self.hurry_upkeep(step);
             if nudge.leaving {
                 self.fingers.remove(from);
+                self.replace_gateway(step, from, false);
                 self.refresh_soon(step);
             }
         }

@@ -2,6 +2,7 @@
 //!
 //! The member list comes from the leader, which learns of a death later than a neighbour does.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use derive_where::derive_where;
@@ -22,6 +23,8 @@ const MAX_BACKED_OFF: usize = 64;
 #[derive_where(Default)]
 pub(super) struct BackedOff<P> {
     peers: Vec<BackedOffPeer<P>>,
+    /// Members to avoid for as long as an obstacle lasts (design D49).
+    pub(super) obstructed: BTreeSet<P>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +59,7 @@ impl<P: Peer> BackedOff<P> {
     }
 
     pub(super) fn contains(&self, now: Time, peer: P) -> bool {
-        self.peers.iter().any(|other| other.peer == peer && other.until > now)
+        self.obstructed.contains(&peer) || self.peers.iter().any(|other| other.peer == peer && other.until > now)
     }
 
     /// Picks a random relay among those with the highest rank. It avoids backed-off ones while there are others.

@@ -182,7 +182,8 @@ impl<P: Peer> Paths<P> {
     fn draw_detour(&self, ctx: &mut PathCtx<'_, P>, crossing: &Crossing<P>) -> Option<Contact<P>> {
         let is_possible = |member: &&Contact<P>| {
             let is_end = [self.me, crossing.next.peer].contains(&member.peer);
-            !is_end && !crossing.asked.contains(&member.peer) && self.reach.can_connect(member)
+            let is_within_reach = self.reach.can_connect(member) && !self.is_obstructed(member.peer);
+            !is_end && !crossing.asked.contains(&member.peer) && is_within_reach
         };
         let relays = self.views.iter().flat_map(|view| &view.relays).filter(is_possible);
         let relay = self.backed_off.choose_best(ctx.rng, ctx.now, relays, &self.people, |_| ());
@@ -240,7 +241,8 @@ impl<P: Peer> Paths<P> {
     fn carry_detour(&mut self, ctx: &mut PathCtx<'_, P>, from: P, open: OpenDetour<P>) {
         let OpenDetour { id, next } = open;
         let is_member = self.find_member(from).is_some();
-        let is_possible = ![self.me, from].contains(&next.peer) && self.people.admits(next.peer);
+        let is_possible =
+            ![self.me, from].contains(&next.peer) && self.people.admits(next.peer) && !self.is_obstructed(next.peer);
         let is_accepted = is_member
             && is_possible
             && self.detours.has_room_for(from)

@@ -8,6 +8,8 @@
 //!
 //! The owner also keeps one that the member list lacks, for as long as it answers. The leader may have left it out on purpose.
 
+use std::collections::BTreeSet;
+
 use derive_where::derive_where;
 use rand::Rng;
 
@@ -89,6 +91,7 @@ impl<P: Peer> FirstRelay<P> {
 pub(super) struct Candidates<'a, P> {
     pub(super) view: &'a View<P>,
     pub(super) backed_off: &'a BackedOff<P>,
+    obstructed: &'a BTreeSet<P>,
     people: &'a People<P>,
     /// The owner's own reach, if it can connect to some relays, but not to all.
     owner: Option<Reach>,
@@ -106,8 +109,18 @@ impl<'a, P: Peer> Candidates<'a, P> {
     pub(super) fn new(view: &'a View<P>, backed_off: &'a BackedOff<P>, people: &'a People<P>, owner: Reach) -> Self {
         let fitting = view.relays.iter().filter(|relay| owner.can_connect(relay)).count();
         let owner = Some(owner).filter(|_| fitting > 0 && fitting < view.relays.len());
-        let strict =
-            Self { view, backed_off, people, owner, avoids_leader: true, avoided: &[], slow: &[], left_out: &[] };
+        let obstructed = &backed_off.obstructed;
+        let strict = Self {
+            view,
+            backed_off,
+            obstructed,
+            people,
+            owner,
+            avoids_leader: true,
+            avoided: &[],
+            slow: &[],
+            left_out: &[],
+        };
         Self { avoids_leader: people.is_circle() && view.relays.iter().any(|relay| strict.fits(relay)), ..strict }
     }
 
@@ -144,7 +157,8 @@ impl<'a, P: Peer> Candidates<'a, P> {
     /// Returns whether the owner can use this relay.
     fn fits(&self, relay: &Contact<P>) -> bool {
         let is_leaders = self.avoids_leader && self.people.is_same(relay.peer, self.view.leader.peer);
-        self.can_reach(relay) && !is_leaders && !self.avoids(relay.peer) && !self.slow.contains(&relay.peer)
+        let is_within_reach = self.can_reach(relay) && !self.obstructed.contains(&relay.peer);
+        is_within_reach && !is_leaders && !self.avoids(relay.peer) && !self.slow.contains(&relay.peer)
     }
 
     /// Returns whether a circle has too few people to save a first relay.

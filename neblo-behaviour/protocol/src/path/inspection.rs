@@ -82,11 +82,22 @@ impl<P: Peer> Paths<P> {
 
     /// Returns the number of people in the subgroup for this peer's paths, including the leader and this peer.
     ///
-    /// The leader of the only subgroup is both.
+    /// The leader of the only subgroup is both. Members behind an obstacle do not count.
     pub fn anonymity_set(&self) -> usize {
         let Some(view) = &self.own_view else { return 0 };
         let leader = Some(view.leader.peer).filter(|leader| *leader != self.me);
-        self.people.count(view.relays.iter().map(|relay| relay.peer).chain(leader).chain([self.me]))
+        let relays = view.relays.iter().map(|relay| relay.peer).filter(|relay| !self.is_obstructed(*relay));
+        self.people.count(relays.chain(leader).chain([self.me]))
+    }
+
+    /// Lists the members that could relay this peer's paths if there were no obstacles.
+    pub(crate) fn list_possible_relays(&self) -> impl Iterator<Item = P> {
+        self.own_view.iter().flat_map(|view| &view.relays).map(|relay| relay.peer)
+    }
+
+    /// Lists the first relays of the paths in use.
+    pub(crate) fn list_first_relays_in_use(&self) -> impl Iterator<Item = P> {
+        self.own.in_use().filter_map(OwnPath::first_relay)
     }
 
     /// Returns the number of people among whom this peer has drawn its first relay, or of the possible ones if these are fewer now.

@@ -473,6 +473,15 @@ impl<P: Peer> Paths<P> {
         self.reach.can_dial(Reach::of(member))
     }
 
+    /// Sets the members that paths and detours avoid, because an obstacle lies between them and this peer.
+    pub(crate) fn set_obstructed(&mut self, members: BTreeSet<P>) {
+        self.backed_off.obstructed = members;
+    }
+
+    fn is_obstructed(&self, member: P) -> bool {
+        self.backed_off.obstructed.contains(&member)
+    }
+
     /// Lets paths use a member again whose connection has closed.
     pub(crate) fn end_back_off(&mut self, peer: P) {
         self.backed_off.remove(peer);

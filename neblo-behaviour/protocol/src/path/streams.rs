@@ -310,6 +310,9 @@ impl<P: Peer> Paths<P> {
                 if !self.has_room_between(from, next.peer) {
                     return ctx.out.emit(PathEvent::RefuseStream { stream, reason: Refusal::Full });
                 }
+                if header.link.is_none() && self.is_obstructed(next.peer) {
+                    self.seek_detour_to(ctx, next.peer);
+                }
                 self.streams.open.insert(stream, [Some(from), Some(next.peer)]);
                 ctx.out.emit(PathEvent::ForwardStream { stream, next, header });
             }

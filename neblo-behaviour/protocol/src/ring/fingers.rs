@@ -2,6 +2,7 @@
 //!
 //! A member knows only roughly where a finger lies: between 2^i and 2^i (1 + delta) from it. No frame carries the finger's address.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::Rng;
@@ -60,6 +61,8 @@ pub struct Fingers<P> {
     levels: u8,
     /// Unreachable peers that routes avoid, and since when.
     backed_off: Vec<(P, Time)>,
+    /// Peers that routes avoid for as long as an obstacle lasts.
+    obstructed: BTreeSet<P>,
 }
 
 impl<P: Peer> Fingers<P> {
@@ -75,6 +78,7 @@ impl<P: Peer> Fingers<P> {
             idle_rounds: 0,
             levels: 0,
             backed_off: Vec::new(),
+            obstructed: BTreeSet::new(),
         }
     }
 
@@ -99,7 +103,11 @@ impl<P: Peer> Fingers<P> {
 
     /// Returns whether routes avoid a peer.
     pub fn is_backed_off(&self, peer: P) -> bool {
-        self.backed_off.iter().any(|(other, _)| *other == peer)
+        self.obstructed.contains(&peer) || self.backed_off.iter().any(|(other, _)| *other == peer)
+    }
+
+    pub(crate) fn set_obstructed(&mut self, peers: BTreeSet<P>) {
+        self.obstructed = peers;
     }
 
     /// Removes a peer. Its level gets another finger.

@@ -164,6 +164,12 @@ impl<P: Peer> Ring<P> {
         self.stabilise(ctx);
     }
 
+    /// Stops joining, because this peer will use the ring as a client.
+    pub(crate) fn stay_outside(&mut self, ctx: &mut RingCtx<'_, P>) {
+        self.reset();
+        self.hand_over_former_range(ctx);
+    }
+
     /// Sends the data of the range in the former ring to its owners in this one.
     pub(super) fn hand_over_former_range(&mut self, ctx: &mut RingCtx<'_, P>) {
         if let Some((range, epoch)) = self.former_range.take() {

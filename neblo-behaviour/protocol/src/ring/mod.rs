@@ -330,6 +330,17 @@ impl<P: Peer> Ring<P> {
         small.chain(others).chain(self.partners()).map(|principal| &principal.contact).chain(question_peer)
     }
 
+    /// Lists the neighbours without which this member cannot keep its place. Messages reach all others from successor to successor.
+    pub(crate) fn list_essential(&self) -> impl Iterator<Item = P> {
+        let roster = self.roster.iter().flat_map(|roster| roster.members.iter());
+        let is_founder = roster.clone().next().is_some_and(|founder| self.me.as_ref().is_some_and(|me| founder.is(me)));
+        let of_roster = roster.take(if is_founder { usize::MAX } else { 1 });
+        let members =
+            self.successors.first().into_iter().chain(&self.predecessor).chain(self.partners()).chain(of_roster);
+        let asked = self.question.iter().map(|question| question.to.peer);
+        members.map(|member| member.contact.peer).chain(asked)
+    }
+
     /// Returns whether a neighbour is only a spare successor. The member before it reports its death.
     pub fn is_spare(&self, peer: P) -> bool {
         let is = |principal: &Principal<P>| principal.contact.peer == peer;

@@ -437,6 +437,13 @@ impl<P: Peer> Subgroups<P> {
         leaders.chain(led.flat_map(move |(leading, home)| home.relays(me).chain(leading.links.contacts())))
     }
 
+    /// Returns whether a peer leads a subgroup that this one knows, or has been asked for a place.
+    pub(crate) fn is_leading_peer(&self, peer: P) -> bool {
+        let is_asked =
+            |state: &MembershipState<P>| state.stage.target().is_some_and(|subgroup| state.has_asked(subgroup, peer));
+        is_asked(&self.home) || is_asked(&self.guest) || self.leaders().any(|row| row.statement.contact.peer == peer)
+    }
+
     fn state(&self, place: Place) -> &MembershipState<P> {
         match place {
             Place::Home => &self.home,
