@@ -107,7 +107,7 @@ pub(crate) fn build_behaviour(builder: &Builder) -> Result<(Behaviour, relay::cl
     let failed = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
     let (key, connections, meets) = (&builder.identity, builder.max_connections, builder.ipfs.is_some());
     let mut binding = SwarmConfig::default().with_relay_rate(builder.relay_rate).with_clock(clock.clone());
-    binding = binding.with_memory_budget(builder.budget.clone()).with_closing_connections(true);
+    binding = binding.with_memory_budget(builder.budget.clone()).for_host();
     if let Some(seed) = builder.seed {
         binding = binding.with_insecure_seed(seed);
     }

@@ -6,6 +6,7 @@ use futures::future::{Either, select};
 use futures::{FutureExt, StreamExt};
 use tokio::sync::watch;
 
+use crate::protocol::client::AnonymitySet;
 use crate::protocol::interface::Failure;
 use crate::swarm::{Handle, State, States};
 
@@ -103,7 +104,8 @@ fn count_too_few(state: State, before: Option<usize>) -> Option<usize> {
     match state {
         State::Ready { .. } => None,
         State::TooFewPeople { people, .. } => Some(people),
-        State::CircleFull | State::CodeRefused | State::Removed => Some(1),
+        State::TooFewRelays { relays, .. } => Some((relays + AnonymitySet::NON_CARRIERS).min(AnonymitySet::LEAST - 1)),
+        State::CircleFull | State::CodeRefused | State::Removed | State::Misconfigured { .. } => Some(1),
         // These say nothing about the people.
         State::Joining | State::CatchingUp => before,
     }

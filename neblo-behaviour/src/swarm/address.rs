@@ -5,6 +5,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use libp2p_core::{Multiaddr, multiaddr::Protocol};
+use libp2p_identity::PeerId;
 
 use crate::protocol::prefix::Prefix;
 
@@ -78,6 +79,13 @@ pub fn is_circuit(address: &Multiaddr) -> bool {
     address.iter().any(|part| part == Protocol::P2pCircuit)
 }
 
+/// Returns the relay of a circuit address, if that names one.
+pub(crate) fn find_relay(address: &Multiaddr) -> Option<PeerId> {
+    let before = address.iter().take_while(|part| *part != Protocol::P2pCircuit);
+    let relay = before.filter_map(|part| if let Protocol::P2p(relay) = part { Some(relay) } else { None }).last();
+    relay.filter(|_| is_circuit(address))
+}
+
 /// Whether it uses TCP.
 pub fn is_tcp(address: &Multiaddr) -> bool {
     address.iter().any(|part| matches!(part, Protocol::Tcp(_)))
@@ -90,8 +98,6 @@ pub fn port(address: &Multiaddr) -> Option<Protocol<'_>> {
 
 #[cfg(test)]
 mod tests {
-    use libp2p_identity::PeerId;
-
     use super::*;
 
     #[test]

@@ -3,6 +3,7 @@
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 
+use super::behaviour::{BanCost, Mode};
 use crate::address::{AddrRange, OverlayAddr};
 use crate::protocol::interface::{Failure, Hit, PublicationId, Purpose};
 
@@ -33,7 +34,7 @@ pub enum Event {
     /// The node joined a ring.
     Subscribed {
         address: OverlayAddr,
-        /// The addresses that it owns.
+        /// The addresses that it owns. A [client](Mode::Client) owns none, and names only its own address here.
         range: AddrRange,
     },
     /// The node's subgroup, leader or role changed.
@@ -75,6 +76,15 @@ pub enum Event {
     Twin,
     /// Members have replaced the paths that may have a slow relay. A stream keeps its relays, so open a long one again.
     FasterPaths,
+    /// [`Behaviour::subscribe`](super::Behaviour::subscribe) or [`rejoin`](super::Behaviour::rejoin) has failed.
+    SubscribeFailed(Failure),
+    /// The node has become a client, or is none any more. It starts as a server.
+    ModeChanged(Mode),
+    /// A peer that the program has named has made way in the full list of known peers. Name it again if it is still worth a try.
+    KnownPeerDropped(PeerId),
+    /// [`Behaviour::ban_peer`](super::Behaviour::ban_peer) has taken effect.
+    #[non_exhaustive]
+    Banned { peer: PeerId, cost: BanCost },
 }
 
 /// An event of a [`Lookup`](super::Lookup).

@@ -40,6 +40,8 @@ mod counters;
 mod event;
 pub(crate) mod handle;
 pub mod keys;
+#[cfg(feature = "metrics")]
+mod metrics;
 mod multicast;
 mod offers;
 pub(crate) mod open_connections;
@@ -54,10 +56,10 @@ mod tasks;
 mod tests;
 
 pub use crate::protocol::interface::{
-    Announcement, CatalogueState, Details, Hit, Migration, Ownership, Passage, Passing, PublicationId, Purpose,
-    Recipients, Refusal, Regeneration, Role, ShelfRow, Status,
+    Announcement, CatalogueState, Details, Hit, Migration, Need, Obstacle, Ownership, Passage, Passing, PublicationId,
+    Purpose, Recipients, Refusal, Regeneration, Role, ShelfRow, Status,
 };
-pub use behaviour::{Behaviour, SwarmConfig};
+pub use behaviour::{BanCost, Behaviour, Mode, SwarmConfig};
 pub use callbacks::{
     Ask, Delivery, Forwarder, MessageReceiver, MigrationHandler, RegenerationHandler, RequestReceiver, Responder,
     Transit,
@@ -69,6 +71,8 @@ pub use handle::{
     Catalogue, Directory, DirectoryEvent, ExactIndex, Finder, Found, Handle, Incoming, IncomingStream, Lookup,
     Messages, Offer, Race, Requests, ResponseHandle, Service, State, States,
 };
+#[cfg(feature = "metrics")]
+pub use metrics::Metrics;
 pub use offers::OfferState;
 pub use quic::QuicWindows;
 pub(crate) use stream::session::count_padding;

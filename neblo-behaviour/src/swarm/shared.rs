@@ -62,6 +62,9 @@ pub(crate) struct Notes {
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) counters: Counters,
+    /// A copy of the protocol's counters, from the end of the last poll.
+    #[cfg(feature = "metrics")]
+    pub(crate) node_counters: Mutex<Vec<(&'static str, u64)>>,
     pub(crate) limiter: RateLimiter,
     pub(crate) catalogue: Mutex<CatalogueCopy>,
     /// False with the paper's paths. The catalogue then stays empty.
@@ -103,6 +106,8 @@ impl Shared {
     pub(crate) fn new(config: &SwarmConfig) -> Self {
         Self {
             counters: Counters::default(),
+            #[cfg(feature = "metrics")]
+            node_counters: Mutex::default(),
             limiter: RateLimiter::new(config.relay_rate),
             catalogue: Mutex::default(),
             has_catalogue: true,

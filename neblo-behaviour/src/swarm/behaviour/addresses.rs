@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use libp2p_core::Multiaddr;
-use libp2p_core::multiaddr::Protocol;
 use libp2p_identity::PeerId;
 use libp2p_swarm::FromSwarm;
 
 use crate::protocol::context::Contact;
-use crate::swarm::address::{ip, is_circuit};
+use crate::swarm::address::{find_relay, ip, is_circuit};
 use crate::swarm::address_policy::{
     Audience, Facts, Network, Scope, Source, classify, is_public_endpoint, judge_stranger,
 };
@@ -21,6 +20,8 @@ const MAX_REMEMBERED: usize = 256;
 pub(super) struct OwnAddresses {
     facts: Facts,
     dirty: bool,
+    /// Whether the members cannot dial its direct addresses, because those are private.
+    is_behind_nat: bool,
     last_announced: Option<Vec<Vec<u8>>>,
 }
 
@@ -71,12 +72,27 @@ impl OwnAddresses {
         }
     }
 
+    /// Lists the addresses that the policy would tell members.
+    pub(super) fn list_stated(&self) -> Vec<Multiaddr> {
+        self.facts.tell(Audience::Members)
+    }
+
+    pub(super) fn is_listening(&self) -> bool {
+        !self.facts.listening.is_empty()
+    }
+
+    pub(super) fn set_behind_nat(&mut self, is_behind_nat: bool) {
+        self.dirty |= std::mem::replace(&mut self.is_behind_nat, is_behind_nat) != is_behind_nat;
+    }
+
     /// The addresses to announce to members, if they have changed.
     pub(super) fn take_change(&mut self) -> Option<Vec<Vec<u8>>> {
         if !std::mem::take(&mut self.dirty) {
             return None;
         }
-        let bytes: Vec<_> = self.facts.tell(Audience::Members).iter().map(Multiaddr::to_vec).collect();
+        let mut stated = self.list_stated();
+        stated.retain(|address| !self.is_behind_nat || is_circuit(address));
+        let bytes: Vec<_> = stated.iter().map(Multiaddr::to_vec).collect();
         if self.last_announced.as_ref() == Some(&bytes) {
             return None;
         }
@@ -86,12 +102,7 @@ impl OwnAddresses {
 
     /// The circuit relays in the confirmed addresses.
     pub(super) fn circuit_relays(&self) -> Vec<PeerId> {
-        let relay = |address: &Multiaddr| {
-            let before = address.iter().take_while(|part| *part != Protocol::P2pCircuit);
-            before.filter_map(|part| if let Protocol::P2p(relay) = part { Some(relay) } else { None }).last()
-        };
-        let mut relays: Vec<_> =
-            self.facts.advertised.iter().filter(|address| is_circuit(address)).filter_map(relay).collect();
+        let mut relays: Vec<_> = self.facts.advertised.iter().filter_map(find_relay).collect();
         relays.sort_unstable();
         relays.dedup();
         relays

@@ -7,7 +7,7 @@ use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 use libp2p_swarm::ToSwarm;
 
-use super::Behaviour;
+use super::{Behaviour, Mode};
 use crate::protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Purpose, Token};
 use crate::protocol::node::Input;
 use crate::swarm::counters::count;
@@ -17,21 +17,13 @@ use crate::swarm::handle::{DirectoryEvent, Pending, Request};
 /// Unanswered commands. Further ones fail with `Overloaded`.
 const MAX_PENDING: usize = 4096;
 
-/// Answers a command with a failure.
-fn fail(pending: Pending, failure: Failure) {
-    match pending {
-        Pending::Once(reply) => drop(reply.send(Err(failure))),
-        Pending::Connect(connect) => drop(connect.reply.send(Err(failure))),
-        Pending::Lookup(events) => send_last(&events, LookupEvent::Failed(failure)),
-    }
-}
-
 /// Whether the caller has stopped waiting.
 fn is_cancelled(pending: &Pending) -> bool {
     match pending {
         Pending::Once(reply) => reply.is_canceled(),
         Pending::Connect(connect) => connect.reply.is_canceled(),
         Pending::Lookup(events) => events.is_closed(),
+        Pending::Subscription => false,
     }
 }
 
@@ -40,11 +32,16 @@ fn send_last(events: &mpsc::Sender<LookupEvent>, event: LookupEvent) {
     let _ = events.clone().try_send(event);
 }
 
+fn is_join(command: &Command<PeerId>) -> bool {
+    matches!(command, Command::Subscribe { .. } | Command::CreateRing { .. } | Command::Rejoin { .. })
+}
+
 fn may_change_state(event: &NodeEvent<PeerId>) -> bool {
     matches!(
         event,
         NodeEvent::Subscribed { .. }
             | NodeEvent::Isolated
+            | NodeEvent::RelaysChanged
             | NodeEvent::RangeChanged { .. }
             | NodeEvent::SubgroupChanged { .. }
             | NodeEvent::PathReady(_)
@@ -57,14 +54,31 @@ fn may_change_state(event: &NodeEvent<PeerId>) -> bool {
 }
 
 impl Behaviour {
+    /// Answers a command with a failure.
+    fn fail(&mut self, pending: Pending, failure: Failure) {
+        match pending {
+            Pending::Once(reply) => drop(reply.send(Err(failure))),
+            Pending::Connect(connect) => drop(connect.reply.send(Err(failure))),
+            Pending::Lookup(events) => send_last(&events, LookupEvent::Failed(failure)),
+            Pending::Subscription => self.events.push_back(ToSwarm::GenerateEvent(Event::SubscribeFailed(failure))),
+        }
+    }
+
     /// Queues a command for the node.
-    fn push_command(&mut self, command: Command<PeerId>) {
+    pub(super) fn push_command(&mut self, command: Command<PeerId>) {
         if let Command::Subscribe { known, .. }
         | Command::CreateRing { known, .. }
         | Command::Rejoin { known, .. }
         | Command::AddKnownPeers { known } = &command
         {
             self.addresses.remember_given(known);
+        }
+        if is_join(&command) {
+            self.set_left(false);
+            self.start_choosing_mode();
+        }
+        if let Command::Leave { token } = command {
+            self.leave_token = Some(token);
         }
         if matches!(command, Command::AllowWeak | Command::RefuseWeak | Command::Leave { .. }) {
             self.shared.notify_state_readers();
@@ -77,8 +91,13 @@ impl Behaviour {
         match request {
             // The caller stopped waiting before we read the command.
             Request::Run { pending, .. } if is_cancelled(&pending) => {}
-            Request::Run { pending, .. } if self.pending.len() >= MAX_PENDING => fail(pending, Failure::Overloaded),
+            Request::Run { pending, .. } if self.pending.len() >= MAX_PENDING => {
+                self.fail(pending, Failure::Overloaded)
+            }
             Request::Run { token, command, pending } => {
+                if let Some(fault) = self.guest.setup.find_fault().filter(|_| is_join(&command)) {
+                    return self.fail(pending, fault);
+                }
                 self.pending.insert(token, pending);
                 self.push_command(command);
             }
@@ -154,8 +173,18 @@ impl Behaviour {
             }
             return;
         }
+        if self.leave_token.take_if(|leave| *leave == token).is_some() && matches!(answer, Answer::Ok) {
+            self.set_left(true);
+        }
         match (self.pending.remove(&token), answer) {
-            (Some(pending), Answer::Failed(failure)) => fail(pending, failure),
+            (Some(pending), Answer::Failed(Failure::NoBootstrap)) => {
+                self.fail(pending, self.guest.setup.find_likely_fault().unwrap_or(Failure::NoBootstrap));
+            }
+            (Some(pending), Answer::Failed(failure)) => self.fail(pending, failure),
+            (Some(Pending::Once(reply)), Answer::Details(mut details)) => {
+                self.complete_details(&mut details);
+                drop(reply.send(Ok(Answer::Details(details))));
+            }
             (Some(Pending::Once(reply)), answer) => drop(reply.send(Ok(answer))),
             (Some(Pending::Lookup(events)), Answer::LookupEnded { answered, asked }) => {
                 send_last(&events, LookupEvent::Ended { answered, asked });
@@ -217,6 +246,10 @@ impl Behaviour {
             NodeEvent::RelayRate(rate) => return self.shared.limiter.set_line_rate(rate),
             NodeEvent::Subscribed { address, range } => Event::Subscribed { address, range },
             NodeEvent::Isolated => Event::Isolated,
+            NodeEvent::ClientMode(is_client) => Event::ModeChanged(if is_client { Mode::Client } else { Mode::Server }),
+            NodeEvent::KnownPeerDropped(peer) => Event::KnownPeerDropped(peer),
+            NodeEvent::Parting(peer) => return self.on_parting(peer),
+            NodeEvent::ConnectionClaimed(peer) => return self.disown_connections(peer),
             NodeEvent::RangeChanged { range, epoch } => Event::RangeChanged { range, epoch },
             NodeEvent::SubgroupChanged { subgroup, leader, is_leader, members } => {
                 Event::SubgroupChanged { subgroup, leader, is_leader, members }

@@ -15,6 +15,9 @@ pub struct SwarmConfig {
     pub(crate) clock: Clock,
     pub(crate) budget: Option<MemoryBudget>,
     pub(crate) closes_connections: bool,
+    pub(crate) max_peers: Option<usize>,
+    pub(crate) uses_limited_circuits: bool,
+    pub(crate) is_host: bool,
     seed: Option<u64>,
 }
 
@@ -44,6 +47,30 @@ impl SwarmConfig {
     pub fn with_closing_connections(mut self, closes: bool) -> Self {
         self.closes_connections = closes;
         self
+    }
+
+    /// Returns settings in which NEBLO keeps connections to at most this many peers alive. Default: as many as the swarm has room for.
+    ///
+    /// Set it in a swarm with a limit, so that your own connections have room from the start. NEBLO goes beyond it only for
+    /// [essential](crate::swarm::Need::Essential) peers. A peer that dials it beyond that stays until the swarm's idle time-out.
+    pub fn with_max_peers(mut self, max_peers: Option<usize>) -> Self {
+        self.max_peers = max_peers;
+        self
+    }
+
+    /// Returns settings in which NEBLO uses every circuit like a direct connection, whatever limits its relay has. Default: no.
+    ///
+    /// Set it only for relays of your own. NEBLO soon uses up one with libp2p's default limits, which then refuses your circuits too.
+    pub fn with_limited_circuits(mut self, uses: bool) -> Self {
+        self.uses_limited_circuits = uses;
+        self
+    }
+
+    /// Returns the settings for the swarm of `neblo-host`, which manages connections, relays and reachability itself.
+    #[doc(hidden)]
+    pub fn for_host(mut self) -> Self {
+        self.is_host = true;
+        self.with_closing_connections(true)
     }
 
     /// Returns settings in which the node's random choices follow from `seed`. Give each start of a node another one.

@@ -1,6 +1,6 @@
 //! Manages the connections to peers: picks one for a link's frames, and stops using those that may be dead.
 //!
-//! The connections belong to the swarm. NEBLO closes one only if [`SwarmConfig`](super::SwarmConfig) allows that.
+//! The connections belong to the swarm. NEBLO closes only some that it has dialled, unless [`SwarmConfig`](super::SwarmConfig) allows more.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +11,11 @@ use libp2p_swarm::{CloseConnection, ConnectionId, ToSwarm};
 use rand::Rng;
 
 use super::Behaviour;
+use super::guest::shorten_peer_id;
 use super::link_lifetime::LinkEnd;
 use super::peer::{Connection, PeerKind, PeerState, Probe, Standing};
 use crate::protocol::context::Contact;
-use crate::protocol::interface::{Command, Lane};
+use crate::protocol::interface::{Command, Lane, Obstacle};
 use crate::protocol::link::LinkMessage;
 use crate::protocol::node::{Frame, Hello, Input, LinkHello};
 use crate::swarm::connection::lane_queues::{LaneQueues, QueuedFrame, URGENT};
@@ -24,6 +25,8 @@ use crate::swarm::connection::{Job, Mailbox};
 ///
 /// It covers a few round trips, so that the peer can dial back or both sides can punch a hole.
 const DIRECT_WITHIN: Duration = Duration::from_secs(3);
+/// A peer that closes a new connection this soon, and without a `Hello`, has refused it. libp2p applies its limits after the handshake.
+const REFUSED_WITHIN: Duration = Duration::from_secs(2);
 /// Peers without a direct connection to remember after they have disconnected. Tuned by hand: a node has fewer neighbours.
 const MAX_INDIRECT: usize = 1024;
 
@@ -36,7 +39,9 @@ impl Behaviour {
     }
 
     /// Records a new connection. Its handler sends the mailbox later.
-    pub(super) fn on_connected(&mut self, peer: PeerId, id: ConnectionId, connection: Connection) {
+    pub(super) fn on_connected(&mut self, peer: PeerId, id: ConnectionId, mut connection: Connection) {
+        connection.is_own = self.guest.own_dials.remove(&id).is_some();
+        self.guest.circuits.on_connected(peer, &mut connection);
         self.inputs.extend(connection.public_address.clone().map(|address| Input::Remote { peer, address }));
         let may_become_direct = connection.is_circuit && !self.indirect.contains(&peer);
         let now = self.timers.now();
@@ -44,9 +49,10 @@ impl Behaviour {
         if may_become_direct && !state.is_connected() {
             state.direct_by = now + DIRECT_WITHIN;
         }
-        state.connections.insert(id, connection);
+        state.add_connection(id, connection);
         state.dial = None;
         state.dial_at = None;
+        self.update_welcome(peer);
     }
 
     /// Starts to use a connection.
@@ -57,7 +63,9 @@ impl Behaviour {
         connection.mailbox = Some(mailbox);
         if !connection.is_circuit {
             self.indirect.remove(&peer);
+            self.on_direct_connection(peer);
         }
+        self.guest.review_soon();
         self.use_connections(peer);
     }
 
@@ -87,7 +95,12 @@ impl Behaviour {
             self.last_incarnations.insert(peer, incarnation);
         }
         let is_last = !state.is_connected() && state.list(Standing::Silent).next().is_none();
-        if connection.standing == Standing::Usable {
+        let is_new = connection.incarnation.is_none() && self.timers.now().since(connection.opened_at) < REFUSED_WITHIN;
+        let is_refused = connection.is_own && is_new && is_last && state.is_requested && !state.link.is_established();
+        if is_refused && self.guest.backs_off() {
+            self.back_off(peer, Obstacle::NoRoom);
+            self.end_link(peer, LinkEnd::NoRoom);
+        } else if connection.standing == Standing::Usable {
             self.on_connection_lost(peer, id, connection.is_circuit);
         } else if is_last && state.link.greeted_at.take().is_some() && state.dial.is_none() {
             // No silent connection is left that could answer.
@@ -168,7 +181,7 @@ impl Behaviour {
 
     /// Lets the node watch the relays through which others reach it. Relays that do not speak NEBLO cannot answer its probes.
     pub(super) fn watch_circuit_relays(&mut self) {
-        let mut relays = self.addresses.circuit_relays();
+        let mut relays = if self.guest.is_absent() { Vec::new() } else { self.addresses.circuit_relays() };
         relays.retain(|relay| self.peers.get(relay).is_some_and(|state| state.kind != PeerKind::Foreign));
         self.inputs.push_back(Input::CircuitRelays(relays));
     }
@@ -202,6 +215,7 @@ impl Behaviour {
         self.route_waiting(peer);
         self.schedule_move(peer);
         self.report_route(peer);
+        self.check_obstacle(peer);
         if let Some(state) = self.peers.get(&peer) {
             state.update_keep_alive();
         }
@@ -248,6 +262,10 @@ impl Behaviour {
         let mut hello = self.greeting.clone();
         state.link.fill_in(&mut hello);
         hello.clock = Some(self.shared.clock.unix_seconds());
+        hello.receiver = Some(shorten_peer_id(peer));
+        if state.connections.get(&id).is_some_and(|connection| self.guest.circuits.warns_of(connection)) {
+            hello.features |= LinkHello::LIMITED_CIRCUIT;
+        }
         if state.is_circuit(id) {
             hello.addresses = Contact::new(self.me, self.addresses.direct()).addresses;
         }
@@ -323,7 +341,12 @@ impl Behaviour {
 impl Behaviour {
     /// Stops using a connection. It is closed if the swarm's owner allows that. Otherwise it is silent until the peer says Hello on it.
     pub(super) fn retire_connection(&mut self, peer: PeerId, id: ConnectionId) {
-        self.withdraw_from(peer, id, Standing::Silent);
+        self.withdraw_from(peer, id, Standing::Silent, self.closes_connections);
+    }
+
+    /// Closes a connection that belongs to NEBLO alone.
+    pub(super) fn close_connection(&mut self, peer: PeerId, id: ConnectionId) {
+        self.withdraw_from(peer, id, Standing::Silent, true);
     }
 
     pub(super) fn retire_connections(&mut self, peer: PeerId) {
@@ -343,10 +366,10 @@ impl Behaviour {
 
     /// Stops using a connection for good, because the peer has broken the protocol on it.
     pub(super) fn bar_connection(&mut self, peer: PeerId, id: ConnectionId) {
-        self.withdraw_from(peer, id, Standing::Barred);
+        self.withdraw_from(peer, id, Standing::Barred, self.closes_connections);
     }
 
-    fn withdraw_from(&mut self, peer: PeerId, id: ConnectionId, standing: Standing) {
+    fn withdraw_from(&mut self, peer: PeerId, id: ConnectionId, standing: Standing, closes: bool) {
         let Some(state) = self.peers.get_mut(&peer) else { return };
         let Some(connection) = state.connections.get_mut(&id) else { return };
         let former_standing = connection.standing;
@@ -357,7 +380,7 @@ impl Behaviour {
         connection.end_link();
         connection.order(Job::LetGo);
         let is_circuit = connection.is_circuit;
-        if self.closes_connections {
+        if closes {
             state.connections.remove(&id);
             self.closing.insert(id, peer);
             self.events.push_back(ToSwarm::CloseConnection { peer_id: peer, connection: CloseConnection::One(id) });

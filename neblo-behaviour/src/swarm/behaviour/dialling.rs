@@ -8,10 +8,12 @@ use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p_swarm::{ConnectionId, DialError, ToSwarm};
 
 use super::Behaviour;
+use super::guest::CircuitSlot;
 use super::link_lifetime::LinkEnd;
 use super::peer::{Dial, Fallback, PeerKind, Standing};
 use crate::protocol::context::{Contact, Time};
-use crate::protocol::node::LinkHello;
+use crate::protocol::interface::Obstacle;
+use crate::protocol::node::{Input, LinkHello};
 use crate::swarm::address::is_circuit;
 use crate::swarm::counters::count;
 
@@ -33,6 +35,10 @@ impl Behaviour {
     /// Begins a link to the peer unless there is one, and dials it if necessary. False if it cannot be reached.
     pub(super) fn ensure_connected(&mut self, to: &Contact<PeerId>) -> bool {
         if to.peer == self.me {
+            return false;
+        }
+        if self.guest.is_banned(&to.peer) || self.spares_all_connections(to.peer) {
+            self.inputs.push_back(Input::NoRoom(to.peer));
             return false;
         }
         let state = self.find_or_add_peer(to.peer);
@@ -58,24 +64,38 @@ impl Behaviour {
         true
     }
 
-    /// Dials a peer. If too many dials are running, this reports it as unreachable and returns false.
+    /// Dials a peer. If this node may not, it ends the link and returns false.
     pub(super) fn dial_or_report(&mut self, peer: PeerId) -> bool {
-        let is_dialled = self.dial(peer, false);
-        if !is_dialled {
-            self.end_link(peer, LinkEnd::Unreachable);
+        let mut end = self.forbid_dial(peer);
+        if end.is_none() && !self.dial(peer, false) {
+            end = Some(LinkEnd::Unreachable);
         }
-        is_dialled
+        if let Some(end) = end {
+            self.end_link(peer, end);
+        }
+        end.is_none()
     }
 
-    /// Dials a peer. False if too many dials are running.
+    /// Dials a peer. False if too many dials are running, or if it needs a circuit and NEBLO has used its share of those.
     fn dial(&mut self, peer: PeerId, is_retry: bool) -> bool {
         if self.with_deadlines.len() >= MAX_DIALLING && !self.with_deadlines.contains(&peer) {
             return false;
         }
         let Some((circuits, direct)) = self.split_addresses(peer) else { return false };
         let over_relays = !circuits.is_empty() && (is_retry || direct.is_empty());
-        let (addresses, fallback) = if over_relays { (circuits, Fallback::Spent) } else { (direct, Fallback::Waiting) };
-        let connection = self.request_dial(peer, addresses, is_retry && !over_relays);
+        let (connection, fallback) = if !over_relays {
+            (self.request_dial(peer, direct, is_retry), Fallback::Waiting)
+        } else {
+            match self.take_circuit_slot(peer, &circuits) {
+                CircuitSlot::Free => (self.request_dial(peer, circuits, false), Fallback::Spent),
+                // The swarm counts its connections from 1.
+                CircuitSlot::Busy => (ConnectionId::new_unchecked(0), Fallback::Queued),
+                CircuitSlot::Exhausted => {
+                    self.back_off(peer, Obstacle::LimitedCircuit);
+                    return false;
+                }
+            }
+        };
         if let Some(state) = self.peers.get_mut(&peer) {
             state.dial = Some(Dial { connection, since: self.timers.now(), is_blocked: false, is_retry, fallback });
         }
@@ -83,20 +103,28 @@ impl Behaviour {
         true
     }
 
-    /// Dials the relays of each peer whose direct dial has had its head start. The direct dial goes on.
+    /// Dials the relays of each peer whose direct dial has had its head start, or that waits for a circuit. A direct dial goes on.
     pub(super) fn start_fallback_dials(&mut self, now: Time) {
         let head_start = DIRECT_HEAD_START + self.timers.grace(now);
         let find_due = |peer: &PeerId| {
             let dial = self.peers.get(peer)?.dial.as_ref()?;
-            (dial.fallback == Fallback::Waiting && now.since(dial.since) >= head_start).then_some(*peer)
+            let has_had_head_start = dial.fallback == Fallback::Waiting && now.since(dial.since) >= head_start;
+            (has_had_head_start || dial.fallback == Fallback::Queued).then_some(*peer)
         };
         for peer in self.with_deadlines.iter().filter_map(find_due).collect::<Vec<_>>() {
             let Some((circuits, _)) = self.split_addresses(peer).filter(|(circuits, _)| !circuits.is_empty()) else {
                 continue;
             };
+            if self.take_circuit_slot(peer, &circuits) != CircuitSlot::Free {
+                continue;
+            }
             let connection = self.request_dial(peer, circuits, false);
-            if let Some(dial) = self.peers.get_mut(&peer).and_then(|state| state.dial.as_mut()) {
-                dial.fallback = Fallback::Running(connection);
+            match self.peers.get_mut(&peer).and_then(|state| state.dial.as_mut()) {
+                Some(dial) if dial.fallback == Fallback::Queued => {
+                    *dial = Dial { connection, since: now, fallback: Fallback::Spent, ..*dial };
+                }
+                Some(dial) => dial.fallback = Fallback::Running(connection),
+                None => {}
             }
         }
     }
@@ -120,10 +148,12 @@ impl Behaviour {
             (true, false) => PeerCondition::NotDialing,
             (true, true) => PeerCondition::Always,
         };
+        let is_limited = over_relays && self.guest.circuits.is_any_limited(&addresses);
         let opts =
             DialOpts::peer_id(peer).condition(condition).addresses(addresses).extend_addresses_through_behaviour();
         let opts = if from_new_port { opts.allocate_new_port().build() } else { opts.build() };
         let connection = opts.connection_id();
+        self.guest.own_dials.insert(connection, is_limited);
         count(&self.shared.counters.dials);
         self.events.push_back(ToSwarm::Dial { opts });
         connection
@@ -131,6 +161,7 @@ impl Behaviour {
 
     pub(super) fn on_dial_failed(&mut self, peer: PeerId, connection: ConnectionId, error: &DialError) {
         let now = self.timers.now();
+        let was_limited = self.guest.own_dials.remove(&connection) == Some(true);
         let Some(state) = self.peers.get_mut(&peer) else { return };
         if state.is_connected() {
             state.dial = None;
@@ -158,8 +189,13 @@ impl Behaviour {
         match error {
             DialError::DialPeerConditionFalse(_) => dial.is_blocked = true,
             DialError::Denied { .. } => {
-                // Our own connection limit refused the dial. The peer may be fine.
+                // A limit or a block list of this swarm refused the dial. The peer may be fine.
+                self.back_off(peer, Obstacle::NoRoom);
                 self.give_up_dial(peer, LinkEnd::NoRoom);
+            }
+            _ if was_limited => {
+                self.back_off(peer, Obstacle::LimitedCircuit);
+                self.report_unreachable(peer);
             }
             _ => {
                 let failed_soon = now.since(dial.since) <= RETRY_WITHIN;

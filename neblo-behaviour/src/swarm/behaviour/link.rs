@@ -71,12 +71,23 @@ pub(super) struct Link {
     pub(super) was_direct: Option<bool>,
     /// Whether the transport had a keep-alive when the node last heard of it.
     pub(super) had_keep_alive: bool,
+    /// Whether the peer has heard that the application here uses its connection.
+    pub(super) is_claimed: bool,
 }
 
 impl Link {
     fn new(number: u64) -> Self {
         let lanes = LaneQueues::new();
-        Self { number, lanes, sent: 0, remote: None, greeted_at: None, was_direct: None, had_keep_alive: true }
+        Self {
+            number,
+            lanes,
+            sent: 0,
+            remote: None,
+            greeted_at: None,
+            was_direct: None,
+            had_keep_alive: true,
+            is_claimed: false,
+        }
     }
 
     /// Returns whether the peer has said `Hello`. The node knows only such links.

@@ -35,7 +35,7 @@ pub(super) enum LinkEnd {
     Restarted,
     /// No connection to the peer works.
     Unreachable,
-    /// This node's own limit allows no connection.
+    /// A limit or an obstacle allows no connection.
     NoRoom,
 }
 
@@ -65,6 +65,18 @@ fn is_from_link(input: &Input<PeerId>, peer: PeerId) -> bool {
 impl Behaviour {
     /// Handles the first frame of a peer's lane.
     pub(super) fn on_hello(&mut self, peer: PeerId, connection: ConnectionId, reader: ReaderId, hello: &LinkHello) {
+        let Some(carrier) = self.peers.get_mut(&peer).and_then(|state| state.connections.get_mut(&connection)) else {
+            return;
+        };
+        if self.guest.is_banned(&peer) {
+            return carrier.order(Job::CloseReader(reader));
+        }
+        if !self.guest.setup.check_identity(hello, carrier.dialled_address.is_some()) {
+            carrier.order(Job::CloseReader(reader));
+            self.shared.notify_state_readers();
+            return self.on_foreign(peer, connection);
+        }
+        self.guest.circuits.on_hello(carrier, hello);
         self.record_clock(peer, connection, hello);
         if hello.features & Hello::TWIN != 0 {
             self.on_duplicate_reported(peer);
@@ -157,6 +169,9 @@ impl Behaviour {
             if self.addresses.circuit_relays().contains(&peer) {
                 self.watch_circuit_relays();
             }
+            // This may be the first public node, and its next frame may let this node join.
+            self.review_mode();
+            self.guest.review_soon();
         }
         self.trust_connection(peer, id);
         self.follow_peer(peer, id);
@@ -211,7 +226,9 @@ impl Behaviour {
         }
         state.update_keep_alive();
         self.report_link_end(peer, end, link.is_established(), is_requested);
-        let reason = if end == LinkEnd::NoRoom { Refusal::Full } else { Refusal::Unreachable };
+        // A guest's streams find a detour. A caller would give up if they were refused as full.
+        let is_full = end == LinkEnd::NoRoom && !self.guest.backs_off();
+        let reason = if is_full { Refusal::Full } else { Refusal::Unreachable };
         for (_, request) in waiting {
             self.fail_request(request, reason);
         }
@@ -264,6 +281,12 @@ impl Behaviour {
 
     /// Returns what the close of a peer's connections means. If this node has just stalled, the peer may only have given it up.
     pub(super) fn explain_close(&mut self, peer: PeerId) -> LinkEnd {
-        if self.held.contains(&peer) && self.timers.has_stalled() { LinkEnd::Reset } else { LinkEnd::Closed }
+        if self.accept_parting(peer) {
+            LinkEnd::NoRoom
+        } else if self.held.contains(&peer) && self.timers.has_stalled() {
+            LinkEnd::Reset
+        } else {
+            LinkEnd::Closed
+        }
     }
 }

@@ -4,9 +4,11 @@
 //! |---|---|
 //! | receives events and frames from the swarm | `network_behaviour` |
 //! | receives commands from handles, and answers them | `commands` |
+//! | takes calls from the event loop | `calls` |
 //! | carries out the node's decisions | `outputs` |
 //! | begins and ends the link to a peer, and passes frames over it | `link_lifetime`, `link`, `frames` |
 //! | dials peers, and picks a connection for frames and one for streams | `dialling`, `connections`, `peer`, `addresses` |
+//! | lives within the limits of its swarm and of relays | `guest` |
 //! | gives up what takes too long | `deadlines` |
 //! | opens, accepts and refuses streams | `streams` |
 //! | waits for peers whose link has stalled before | `unsteady_links` |
@@ -17,6 +19,7 @@
 //! A *relayed* connection runs through a circuit relay of libp2p, not through the relays of a path.
 
 mod addresses;
+mod calls;
 mod commands;
 mod config;
 mod connections;
@@ -24,6 +27,7 @@ mod deadlines;
 mod dialling;
 mod duplicate_ids;
 mod frames;
+mod guest;
 mod link;
 mod link_lifetime;
 mod local_health;
@@ -51,10 +55,12 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 pub use self::config::SwarmConfig;
+pub use self::guest::{BanCost, Mode};
 
 use self::addresses::OwnAddresses;
 use self::deadlines::PROBE_TIMEOUT;
 use self::duplicate_ids::DuplicateIds;
+use self::guest::Guest;
 use self::link::LinkNumbers;
 use self::network_time::NetworkTime;
 use self::peer::PeerState;
@@ -105,8 +111,9 @@ use crate::protocol::{Config, Node};
 /// at the handle.
 ///
 /// - **Other behaviours:** it works alone, beside others, or under a `Toggle`.
-/// - **Connections:** it dials the peers that it needs. It closes none, unless [`SwarmConfig::with_closing_connections`] allows that. If it
-///   gives a peer up, it ends only its own substreams, and dials again when the old connection stays silent.
+/// - **Connections:** it dials the peers that it needs, within the swarm's limits. If it gives a peer up, it ends only its own substreams,
+///   and dials again when the old connection stays silent. It closes only circuits and surplus connections that it has dialled itself, unless
+///   [`SwarmConfig::with_closing_connections`] allows more.
 /// - **Sleep:** it notices when the machine has slept, and checks each connection before it uses that again.
 /// - **Speed:** `Version::V1Lazy` saves a round trip for each substream. Set it with
 ///   `libp2p_swarm::Config::with_substream_upgrade_protocol_override`.
@@ -125,6 +132,9 @@ pub struct Behaviour {
     link_numbers: LinkNumbers,
     /// Whether the swarm's owner lets NEBLO close connections.
     pub(super) closes_connections: bool,
+    guest: Guest,
+    /// The last command to leave, until its answer.
+    leave_token: Option<Token>,
     time: NetworkTime,
     /// How long an idle connection stays open after its last frame if the node does not hold it.
     pub(super) idle_timeouts: IdleTimeouts,
@@ -189,6 +199,8 @@ impl fmt::Debug for Behaviour {
 
 impl Behaviour {
     /// Creates a node with the swarm's key, which must be Ed25519 or secp256k1. Call [`Handle::subscribe`] to join a network.
+    ///
+    /// With any other key, or as a swarm's second circle, joining fails and says why.
     pub fn new(keypair: &Keypair, config: Config) -> Self {
         Self::with_swarm_config(keypair, config, SwarmConfig::default())
     }
@@ -229,6 +241,7 @@ impl Behaviour {
         // Every member passes all posts on. So none shows that its program reads them.
         let has_topics = config.has_topics();
         shared.posts.lock().configure(&config);
+        let guest = Guest::new(keypair, &config, &swarm);
         let node = Node::new(me, config, Box::new(keys), &mut rng);
         Self {
             me,
@@ -239,6 +252,8 @@ impl Behaviour {
             greeting,
             link_numbers,
             closes_connections: swarm.closes_connections,
+            guest,
+            leave_token: None,
             time: NetworkTime::default(),
             idle_timeouts,
             answer_within: ANSWER_TIMEOUT,
@@ -290,7 +305,7 @@ impl Behaviour {
         protocols.contains(&self.names.name(SubstreamKind::Stream))
     }
 
-    /// Returns true if the node needs this connection now. Do not close it then.
+    /// Returns true if this connection carries the node's frames or streams. [`list_peers`](Self::list_peers) says how much that matters.
     pub fn uses(&self, peer: &PeerId, connection: ConnectionId) -> bool {
         self.peers.get(peer).is_some_and(|state| state.uses(connection))
     }
@@ -302,8 +317,8 @@ impl Behaviour {
 
     /// Keeps streams away from a relayed connection. Call it when the swarm reports the connection.
     ///
-    /// Public relays end a connection after some kilobytes. This is enough for frames. Streams wait for another connection, and fail
-    /// if none comes.
+    /// Streams wait for another connection, and fail if none comes. The node does so by itself for relays with limits, unless you have set
+    /// [`SwarmConfig::with_limited_circuits`].
     pub fn spare_circuit(&mut self, peer: &PeerId, connection: ConnectionId) {
         if let Some(connection) = self.peers.get_mut(peer).and_then(|state| state.connections.get_mut(&connection)) {
             connection.is_spared = connection.is_circuit;

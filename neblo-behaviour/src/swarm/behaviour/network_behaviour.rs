@@ -59,9 +59,10 @@ impl NetworkBehaviour for Behaviour {
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
+        self.observe_swarm(&event);
         match event {
             FromSwarm::ConnectionEstablished(ConnectionEstablished { peer_id, connection_id, endpoint, .. }) => {
-                self.on_connected(peer_id, connection_id, Connection::new(endpoint));
+                self.on_connected(peer_id, connection_id, Connection::new(endpoint, self.timers.now()));
                 self.addresses.record_peer(endpoint.get_remote_address());
                 if let Some(multicast) = &mut self.multicast {
                     multicast.on_connected(peer_id, connection_id, endpoint);
@@ -94,6 +95,9 @@ impl NetworkBehaviour for Behaviour {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Event, THandlerInEvent<Self>>> {
+        if let Some(opts) = self.guest.setup.take_marker_dial() {
+            return Poll::Ready(ToSwarm::Dial { opts });
+        }
         if let Some(slept) = self.sleep.check(&self.shared.clock) {
             self.on_woken(slept);
         }
@@ -102,12 +106,13 @@ impl NetworkBehaviour for Behaviour {
                 return Poll::Ready(event);
             }
             let mut more = self.read_requests(cx);
+            let now = self.timers.now();
+            self.review_manners(now);
             if let Some(addresses) = self.addresses.take_change() {
                 self.inputs.push_back(Input::Addresses(addresses));
                 self.watch_circuit_relays();
             }
             more |= self.poll_multicast(cx);
-            let now = self.timers.now();
             self.queue_expired_timers(now);
             if self.timers.take_due_check(now) {
                 self.check_deadlines();
@@ -125,8 +130,11 @@ impl NetworkBehaviour for Behaviour {
                 self.inputs.push_back(Input::Expired(timer));
                 continue;
             }
+            #[cfg(feature = "metrics")]
+            self.copy_node_counters();
             let look_every = choose_check_interval(&self.shared.clock);
-            let has_deadlines = !self.with_deadlines.is_empty() || self.streams.has_undecided();
+            let has_deadlines =
+                !self.with_deadlines.is_empty() || self.streams.has_undecided() || self.guest.has_deadline(now);
             let is_connected = !self.peers.is_empty();
             self.sleep.set_watching(is_connected);
             if !has_deadlines {
@@ -243,6 +251,8 @@ impl Behaviour {
         match event {
             ToBehaviour::Ready(mailbox) => self.on_handler_ready(peer, connection, mailbox),
             ToBehaviour::Foreign => self.on_foreign(peer, connection),
+            ToBehaviour::ProtocolNamed => self.on_protocol_named(peer, connection),
+            ToBehaviour::RelayAnswer(has_limits) => self.on_relay_answer(peer, has_limits),
             ToBehaviour::LaneReset(lanes) => self.on_lane_reset(peer, connection, &lanes),
             ToBehaviour::Frames(frames, guard) => {
                 self.on_frames(peer, connection, frames);

@@ -11,7 +11,8 @@ use libp2p_swarm::ConnectionId;
 use super::link::Link;
 use crate::protocol::context::{Contact, Time};
 use crate::protocol::prefix::Prefix;
-use crate::swarm::connection::{Job, Mailbox, ReaderId};
+use crate::swarm::address::find_relay;
+use crate::swarm::connection::{Job, KeepAlive, Mailbox, ReaderId};
 use crate::swarm::stream::StreamRequest;
 
 /// Whether a connected peer speaks NEBLO.
@@ -44,8 +45,19 @@ pub(super) struct Connection {
     pub(super) standing: Standing,
     /// Whether it runs through a circuit relay of libp2p.
     pub(super) is_circuit: bool,
-    /// Whether it is a circuit that carries frames, but no streams.
+    /// That relay, if its address names it.
+    pub(super) relay: Option<PeerId>,
+    /// Whether it is a circuit on which the program wants no streams.
     pub(super) is_spared: bool,
+    /// Whether it is a circuit whose relay has limits, or may have. It carries no streams either.
+    pub(super) is_limited: bool,
+    /// Whether NEBLO has dialled it, and no other behaviour has wanted it.
+    pub(super) is_own: bool,
+    /// The peer's address without its id, if this swarm has dialled it.
+    pub(super) dialled_address: Option<Multiaddr>,
+    pub(super) opened_at: Time,
+    /// Since when NEBLO keeps this circuit alive no more.
+    pub(super) released_at: Option<Time>,
     /// Whether its transport notices by itself when it is dead.
     pub(super) has_keep_alive: bool,
     /// The peer's end, if that is a public address.
@@ -59,12 +71,21 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(endpoint: &ConnectedPoint) -> Self {
+    pub(super) fn new(endpoint: &ConnectedPoint, opened_at: Time) -> Self {
         let is_circuit = endpoint.is_relayed();
         let address = endpoint.get_remote_address();
         let is_quic = address.iter().any(|part| matches!(part, Protocol::QuicV1 | Protocol::Quic));
         let public_address = Some(address.to_vec()).filter(|address| Prefix::of(address).is_some());
-        Self { is_circuit, has_keep_alive: is_quic && !is_circuit, public_address, ..Self::default() }
+        let (relay, dialled_address) = match endpoint {
+            ConnectedPoint::Dialer { address, .. } => (find_relay(address), Some(remove_peer_id(address.clone()))),
+            ConnectedPoint::Listener { local_addr, .. } => (find_relay(local_addr), None),
+        };
+        let has_keep_alive = is_quic && !is_circuit;
+        Self { is_circuit, relay, dialled_address, opened_at, has_keep_alive, public_address, ..Self::default() }
+    }
+
+    fn carries_streams(&self) -> bool {
+        !self.is_spared && !self.is_limited
     }
 
     /// Gives its handler a job, if that runs.
@@ -84,8 +105,15 @@ impl Connection {
 
     /// Ranks it, the best first: direct, relayed, and relayed without streams.
     fn rank_way(&self) -> (bool, bool) {
-        (self.is_circuit, self.is_spared)
+        (self.is_circuit, !self.carries_streams())
     }
+}
+
+fn remove_peer_id(mut address: Multiaddr) -> Multiaddr {
+    if matches!(address.iter().last(), Some(Protocol::P2p(_))) {
+        address.pop();
+    }
+    address
 }
 
 /// A probe without an answer so far.
@@ -112,6 +140,8 @@ pub(super) enum Fallback {
     /// It starts after the direct dial's head start, if the peer has relays.
     Waiting,
     Running(ConnectionId),
+    /// No dial is running, and this one waits until fewer circuits are open.
+    Queued,
     /// It has failed, or the dial itself goes over relays.
     Spent,
 }
@@ -143,6 +173,16 @@ pub(in crate::swarm) struct PeerState {
     pub(super) move_pending_since: Option<Time>,
     /// Until then, streams wait for a direct connection rather than take a relayed one.
     pub(super) direct_by: Time,
+    /// Since when the peer has had a connection.
+    pub(super) connected_at: Time,
+    /// The peer is banned, or this node has left.
+    pub(super) is_unwelcome: bool,
+    /// This node has no room for the peer, and keeps its connections alive no more.
+    pub(super) is_shed: bool,
+    /// The peer has said the same.
+    pub(super) is_shed_by_peer: bool,
+    /// When the first of the two did so.
+    pub(super) parted_at: Time,
 }
 
 impl PeerState {
@@ -162,7 +202,44 @@ impl PeerState {
             sent: Time::default(),
             move_pending_since: None,
             direct_by: Time::default(),
+            connected_at: Time::default(),
+            is_unwelcome: false,
+            is_shed: false,
+            parted_at: Time::default(),
+            is_shed_by_peer: false,
         }
+    }
+
+    /// Adds a connection. A parting held only for the earlier ones.
+    pub(super) fn add_connection(&mut self, id: ConnectionId, connection: Connection) {
+        if self.connections.is_empty() {
+            self.connected_at = connection.opened_at;
+            self.is_shed = false;
+            self.is_shed_by_peer = false;
+        }
+        self.connections.insert(id, connection);
+    }
+
+    /// Returns whether NEBLO may be the reason why the peer is connected.
+    pub(super) fn is_kept(&self) -> bool {
+        self.kind == PeerKind::Neblo && self.is_connected() && !self.is_shed && !self.is_unwelcome
+    }
+
+    /// Returns whether one end lacks room for the other.
+    pub(super) fn is_parting(&self) -> bool {
+        self.is_shed || self.is_shed_by_peer
+    }
+
+    /// Returns whether the link has begun, and has a connection for streams.
+    pub(super) fn can_carry_streams(&self) -> bool {
+        self.link.is_established() && self.choose_stream_connection().is_some()
+    }
+
+    pub(super) fn has_streams(&self) -> bool {
+        self.connections
+            .values()
+            .filter_map(|connection| connection.mailbox.as_ref())
+            .any(|mailbox| mailbox.has_streams())
     }
 
     /// Lists the connections with this standing.
@@ -267,7 +344,7 @@ impl PeerState {
         let rank = |(id, connection): &(ConnectionId, &Connection)| {
             (connection.probe.is_some(), connection.is_circuit, self.frame_connection != Some(*id))
         };
-        self.list_ready().filter(|(_, connection)| !connection.is_spared).min_by_key(rank).map(|(id, _)| id)
+        self.list_ready().filter(|(_, connection)| connection.carries_streams()).min_by_key(rank).map(|(id, _)| id)
     }
 
     /// Tells each handler whether to keep its idle connection.
@@ -277,10 +354,17 @@ impl PeerState {
     pub(super) fn update_keep_alive(&self) {
         let stream_connection = self.choose_stream_connection();
         for (id, connection) in &self.connections {
-            let keep_alive = match self.frame_connection {
+            let is_needed = match self.frame_connection {
                 None => false,
                 Some(current) if current == *id => self.held,
                 Some(_) => stream_connection == Some(*id),
+            };
+            let keep_alive = if self.is_unwelcome || self.is_shed || connection.released_at.is_some() {
+                KeepAlive::Never
+            } else if is_needed {
+                KeepAlive::Always
+            } else {
+                KeepAlive::WhileUsed
             };
             if let Some(mailbox) = &connection.mailbox {
                 mailbox.set_keep_alive(keep_alive);
@@ -295,15 +379,7 @@ impl PeerState {
 
     pub(super) fn learn_addresses(&mut self, contact: &Contact<PeerId>) {
         let addresses = contact.addresses().filter_map(|bytes| Multiaddr::try_from(bytes.to_vec()).ok());
-        let addresses: Vec<_> = addresses
-            .map(|mut address| {
-                if matches!(address.iter().last(), Some(Protocol::P2p(_))) {
-                    address.pop();
-                }
-                address
-            })
-            .filter(|address| !address.is_empty())
-            .collect();
+        let addresses: Vec<_> = addresses.map(remove_peer_id).filter(|address| !address.is_empty()).collect();
         if !addresses.is_empty() {
             self.addresses = addresses;
         }

@@ -8,7 +8,7 @@ use libp2p_swarm::ConnectionId;
 use super::Behaviour;
 use crate::protocol::Config;
 use crate::protocol::context::{Contact, Time};
-use crate::protocol::interface::{PublicationId, Refusal, StreamHeader, Token};
+use crate::protocol::interface::{Obstacle, PublicationId, Refusal, StreamHeader, Token};
 use crate::protocol::node::Input;
 use crate::swarm::connection::Job;
 use crate::swarm::counters::count;
@@ -69,6 +69,9 @@ impl Behaviour {
         stream: Substream,
     ) {
         count(&self.shared.counters.streams_asked);
+        if self.guest.is_banned(&from) {
+            return self.refuse(from, connection, stream, Refusal::Unreachable);
+        }
         if !self.streams.has_room(from) {
             return self.refuse(from, connection, stream, Refusal::Full);
         }
@@ -172,7 +175,8 @@ impl Behaviour {
     /// Opens a stream to a peer and dials it first if necessary.
     fn request_stream(&mut self, contact: &Contact<PeerId>, request: StreamRequest) {
         self.expect_stream_traffic(contact.peer);
-        if self.ensure_connected(contact) {
+        let has_no_way = self.find_obstacle(&contact.peer) == Some(Obstacle::LimitedCircuit);
+        if !has_no_way && self.ensure_connected(contact) {
             self.route_stream_request(contact.peer, request);
         } else {
             self.fail_request(request, Refusal::Unreachable);

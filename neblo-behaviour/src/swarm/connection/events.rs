@@ -52,6 +52,10 @@ pub enum ToBehaviour {
     Ready(Arc<Mailbox>),
     /// The remote does not speak NEBLO on our network.
     Foreign,
+    /// The remote has named the protocol of our network, for example with identify.
+    ProtocolNamed,
+    /// Whether the remote limits the circuits that it relays. `None` if it has not said.
+    RelayAnswer(Option<bool>),
     /// A substream for these queues has ended, although the connection is still open. The remote has ended its link.
     LaneReset(Arc<LaneQueues>),
     /// Frames with their substreams, in order of arrival within each lane.

@@ -14,7 +14,7 @@ use futures::stream::FuturesUnordered;
 use libp2p_identity::PeerId;
 use libp2p_swarm::handler::{
     ConnectionEvent, ConnectionHandler, ConnectionHandlerEvent, DialUpgradeError, FullyNegotiatedInbound,
-    FullyNegotiatedOutbound, StreamUpgradeError,
+    FullyNegotiatedOutbound, ProtocolsChange, StreamUpgradeError,
 };
 use libp2p_swarm::{Stream, SubstreamProtocol};
 
@@ -22,7 +22,8 @@ use super::events::{AnyFrame, ReaderId, ToBehaviour, Violation};
 use super::idle_timeout::{IdleTimeout, IdleTimeouts};
 use super::lane_queues::LaneQueues;
 use super::lanes::{FramingError, LaneReader, LaneWriter, is_not_supported};
-use super::mailbox::{Job, Mailbox};
+use super::mailbox::{Job, KeepAlive, Mailbox};
+use super::relay_limits::ask_for_limits;
 use super::upgrade::{Negotiated, ProtocolNames, SubstreamKind, Upgrade};
 use crate::protocol::WireError;
 use crate::protocol::interface::{Lane, MAX_FRAME, Refusal, StreamHeader};
@@ -31,7 +32,7 @@ use crate::protocol::node::{Frame, Hello, LinkHello};
 use crate::swarm::clock::Sleep;
 use crate::swarm::counters::{add, count};
 use crate::swarm::shared::Shared;
-use crate::swarm::stream::header::{self, HeaderError};
+use crate::swarm::stream::header::{self, ANSWER_TIMEOUT, HeaderError};
 use crate::swarm::stream::{StreamRequest, Substream, Substreams};
 
 /// Maximum frames in one event to the behaviour.
@@ -50,6 +51,8 @@ pub enum Opening {
     Lane(Lane, u64),
     /// A stream, with the number of its request.
     Stream(u64),
+    /// The question for a relay's limits.
+    RelayHop,
 }
 
 /// The queues whose frames this connection carries.
@@ -101,6 +104,8 @@ pub struct Handler {
     /// Streams whose header we are reading or whose refusal we are sending.
     handshakes: usize,
     substreams: Substreams,
+    /// The open question for the remote's limits as a relay.
+    relay_question: Option<BoxFuture<'static, Option<bool>>>,
 }
 
 impl Drop for Handler {
@@ -150,6 +155,7 @@ impl Handler {
             requests: BTreeMap::new(),
             tasks: FuturesUnordered::new(),
             handshakes: 0,
+            relay_question: None,
         }
     }
 
@@ -223,6 +229,7 @@ impl Handler {
     fn on_inbound_substream(&mut self, Negotiated { kind, stream }: Negotiated) {
         match kind {
             _ if self.has_violation => {}
+            SubstreamKind::RelayHop => {}
             SubstreamKind::Frames(lane) => {
                 if !self.inbound[lane_index(lane)].replace_substream(stream, self.shared.clock.now()) {
                     self.report_violation(Violation::Reopened);
@@ -256,6 +263,21 @@ impl Handler {
                     TaskResult::Ended
                 }));
             }
+            Opening::RelayHop => {
+                let clock = self.shared.clock.clone();
+                self.relay_question = Some(Box::pin(async move {
+                    let answer = clock.timeout(ANSWER_TIMEOUT, ask_for_limits(stream)).await;
+                    let answer = answer.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
+                    answer.inspect_err(|error| tracing::debug!(%error, "a relay has not named its limits")).ok()
+                }));
+            }
+        }
+    }
+
+    fn poll_relay_question(&mut self, cx: &mut Context<'_>) {
+        if let Some(Poll::Ready(has_limits)) = self.relay_question.as_mut().map(|question| question.as_mut().poll(cx)) {
+            self.relay_question = None;
+            self.events.push_back(ToBehaviour::RelayAnswer(has_limits));
         }
     }
 
@@ -271,6 +293,7 @@ impl Handler {
                     self.fail_request(*request, Refusal::Unreachable);
                 }
             }
+            Opening::RelayHop => self.events.push_back(ToBehaviour::RelayAnswer(None)),
         }
     }
 
@@ -384,6 +407,7 @@ impl Handler {
                 Job::EndLink => self.end_link(),
                 Job::LetGo => self.idle_timeout.stop(),
                 Job::Refuse(stream, reason) => self.refuse(stream, reason),
+                Job::AskRelay => return Some(Opening::RelayHop),
                 Job::Open(request) => {
                     let number = self.next_number();
                     self.requests.insert(number, request);
@@ -425,7 +449,12 @@ impl ConnectionHandler for Handler {
     }
 
     fn connection_keep_alive(&self) -> bool {
-        self.mailbox.is_kept_alive() || self.idle_timeout.is_running() || !self.tasks.is_empty()
+        let is_kept = match self.mailbox.keep_alive() {
+            KeepAlive::Never => false,
+            KeepAlive::WhileUsed => self.idle_timeout.is_running(),
+            KeepAlive::Always => true,
+        };
+        is_kept || !self.tasks.is_empty()
     }
 
     fn on_behaviour_event(&mut self, event: Infallible) {
@@ -441,12 +470,14 @@ impl ConnectionHandler for Handler {
                 let kind = match &opening {
                     Opening::Lane(lane, _) => SubstreamKind::Frames(*lane),
                     Opening::Stream(_) => SubstreamKind::Stream,
+                    Opening::RelayHop => SubstreamKind::RelayHop,
                 };
                 let protocol = SubstreamProtocol::new(self.names.request(kind), opening);
                 return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol });
             }
             self.poll_inbound(cx);
             self.poll_reset(cx);
+            self.poll_relay_question(cx);
             if self.has_hello {
                 self.idle_timeout.poll(cx);
             }
@@ -467,6 +498,12 @@ impl ConnectionHandler for Handler {
             }
             ConnectionEvent::DialUpgradeError(DialUpgradeError { info, error }) => {
                 self.on_substream_failed(info, error)
+            }
+            ConnectionEvent::RemoteProtocolsChange(ProtocolsChange::Added(mut added)) => {
+                let ours = self.names.name(SubstreamKind::Stream);
+                if !self.has_hello && added.any(|protocol| *protocol == ours) {
+                    self.events.push_back(ToBehaviour::ProtocolNamed);
+                }
             }
             _ => {}
         }

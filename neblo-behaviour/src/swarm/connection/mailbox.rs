@@ -32,6 +32,18 @@ pub(crate) enum Job {
     Open(Box<StreamRequest>),
     /// Refuse a stream that the remote requested.
     Refuse(Substream, Refusal),
+    /// Ask the remote, which is a circuit relay, for its limits.
+    AskRelay,
+}
+
+/// How long NEBLO keeps a connection alive. A stream always does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum KeepAlive {
+    Never,
+    /// For a while after each frame, because the peer may hold it.
+    #[default]
+    WhileUsed,
+    Always,
 }
 
 /// Carries jobs from the behaviour to one connection handler.
@@ -39,8 +51,7 @@ pub(crate) enum Job {
 pub struct Mailbox {
     jobs: Mutex<Jobs>,
     pub(super) waker: AtomicWaker,
-    /// Keep the connection even when it is idle.
-    keep_alive: AtomicBool,
+    keep_alive: Mutex<KeepAlive>,
     /// The behaviour is handling a batch of frames.
     has_batch: AtomicBool,
     /// The handler waits until it can send the next batch.
@@ -111,14 +122,13 @@ impl Mailbox {
         Some(BatchGuard(self.clone()))
     }
 
-    /// Sets whether to keep the connection when it is idle.
-    pub(crate) fn set_keep_alive(&self, keep_alive: bool) {
-        self.keep_alive.store(keep_alive, Ordering::Relaxed);
+    pub(crate) fn set_keep_alive(&self, keep_alive: KeepAlive) {
+        *self.keep_alive.lock() = keep_alive;
         self.waker.wake();
     }
 
-    pub(super) fn is_kept_alive(&self) -> bool {
-        self.keep_alive.load(Ordering::Relaxed)
+    pub(super) fn keep_alive(&self) -> KeepAlive {
+        *self.keep_alive.lock()
     }
 }
 

@@ -20,9 +20,10 @@ mod idle_timeout;
 pub(crate) mod lane_queues;
 mod lanes;
 mod mailbox;
+mod relay_limits;
 pub(crate) mod upgrade;
 
 pub(crate) use self::events::{AnyFrame, ReaderId, ToBehaviour};
 pub(crate) use self::handler::Handler;
 pub(crate) use self::idle_timeout::IdleTimeouts;
-pub(crate) use self::mailbox::{BatchGuard, Job, Mailbox};
+pub(crate) use self::mailbox::{BatchGuard, Job, KeepAlive, Mailbox};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use libp2p_core::upgrade::{InboundUpgrade, OutboundUpgrade, UpgradeInfo};
 use libp2p_swarm::{Stream, StreamProtocol};
 
+use super::relay_limits::HOP_PROTOCOL;
 use crate::protocol::interface::Lane;
 
 /// The content of a substream. Each kind has a protocol name.
@@ -15,6 +16,8 @@ pub(crate) enum SubstreamKind {
     /// The frames of one lane.
     Frames(Lane),
     Stream,
+    /// A question to a circuit relay. NEBLO never accepts one.
+    RelayHop,
 }
 
 /// The protocol names of one network.
@@ -38,6 +41,7 @@ impl ProtocolNames {
             SubstreamKind::Frames(Lane::Urgent) => urgent,
             SubstreamKind::Frames(Lane::App) => app,
             SubstreamKind::Stream => data,
+            SubstreamKind::RelayHop => return HOP_PROTOCOL,
         }
         .clone()
     }

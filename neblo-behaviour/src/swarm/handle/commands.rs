@@ -37,6 +37,8 @@ pub(crate) enum Pending {
     Once(oneshot::Sender<Result<Answer, Failure>>),
     Lookup(mpsc::Sender<LookupEvent>),
     Connect(ConnectCall),
+    /// The event loop has asked to join, and gets an event.
+    Subscription,
 }
 
 /// Cancels a command when dropped, unless its answer has arrived.
@@ -81,7 +83,7 @@ impl Handle {
     }
 
     /// Sends a request to the behaviour, or fails if too many wait.
-    pub(super) fn try_submit(&self, request: Request) -> Result<(), Failure> {
+    pub(in crate::swarm) fn try_submit(&self, request: Request) -> Result<(), Failure> {
         let permit = self.shared.permit(MAX_COMMANDS).ok_or(Failure::Overloaded)?;
         // A cloned sender has a slot of its own, so this fails only if the queue is closed.
         self.commands.clone().try_send(Request::Permitted(Box::new(request), permit)).map_err(|_| Failure::Closed)

@@ -7,9 +7,11 @@ use super::{Handle, Request};
 use crate::protocol::interface::{Command, Failure};
 
 impl Handle {
-    /// Names peers that the program has found since it joined, for example on the home network.
+    /// Names peers that the program has found, for example on the home network. It may do so before it has joined.
     ///
-    /// If they have another ring of the same network, both become one. Each address must end with `/p2p/<peer id>`.
+    /// The node asks each for its ring. If that is another one of the same network, both become one. Each address must end with
+    /// `/p2p/<peer id>`. About a thousand peers can wait for their turn, and the node keeps 32 for long.
+    /// [`Event::KnownPeerDropped`](crate::Event::KnownPeerDropped) names each that makes way.
     ///
     /// # Errors
     ///

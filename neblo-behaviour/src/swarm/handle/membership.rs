@@ -1,5 +1,6 @@
 //! Joins and leaves a network.
 
+use std::collections::HashMap;
 use std::io;
 use std::time::Duration;
 
@@ -38,7 +39,7 @@ impl Handle {
     /// - [`NoBootstrap`](Failure::NoBootstrap): no known peer let this node join.
     /// - [`AlreadySubscribed`](Failure::AlreadySubscribed): the node has joined, or is joining.
     /// - [`Left`](Failure::Left): the program called [`leave`](Self::leave) meanwhile.
-    /// - [`Invalid`](Failure::Invalid): an address names no peer.
+    /// - [`Invalid`](Failure::Invalid): an address names no peer, or the node cannot work in this swarm. The text says why.
     /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
     #[doc(alias("join", "bootstrap"))]
     pub async fn subscribe(&self, known_peers: Vec<Multiaddr>) -> Result<OverlayAddr, Failure> {
@@ -114,7 +115,8 @@ impl Handle {
     /// minute at the latest.
     ///
     /// It first closes all [connections](crate::net), and waits up to 2 s until their other ends know. **Bytes that need longer
-    /// are lost,** so prefer [`shutdown`](Self::shutdown). The program may drop the swarm when the call returns.
+    /// are lost,** so prefer [`shutdown`](Self::shutdown). The program may drop the swarm when the call returns. If it keeps
+    /// the swarm, NEBLO keeps no connection alive.
     ///
     /// # Errors
     ///
@@ -135,14 +137,16 @@ impl Handle {
 }
 
 /// Groups addresses by the peer at their end. The peers keep their order, because the node tries the first ones first.
-pub(super) fn group_by_peer(addresses: Vec<Multiaddr>) -> Result<Vec<Contact<PeerId>>, Failure> {
+pub(crate) fn group_by_peer(addresses: Vec<Multiaddr>) -> Result<Vec<Contact<PeerId>>, Failure> {
     let mut peers: Vec<(PeerId, Vec<Vec<u8>>)> = Vec::new();
+    let mut places = HashMap::new();
     for mut address in addresses {
         let Some(Protocol::P2p(peer)) = address.pop() else {
             return Err(Failure::Invalid("the address of a known peer must end with /p2p/<peer id>"));
         };
         let address = (!address.is_empty()).then(|| address.to_vec());
-        match peers.iter_mut().find(|(other, _)| *other == peer) {
+        let place = *places.entry(peer).or_insert(peers.len());
+        match peers.get_mut(place) {
             Some((_, addresses)) => addresses.extend(address),
             None => peers.push((peer, address.into_iter().collect())),
         }

@@ -88,7 +88,7 @@ pub use self::states::{State, States};
 pub(crate) use self::commands::{MAX_COMMANDS, Pending, Request};
 pub(crate) use self::directory::DirectoryQueue;
 pub(crate) use self::incoming::IncomingQueues;
-pub(crate) use self::membership::FAREWELL_TIMEOUT;
+pub(crate) use self::membership::{FAREWELL_TIMEOUT, group_by_peer};
 pub(crate) use self::service::NO_EXPIRY;
 pub(crate) use self::service_link::check_name;
 

@@ -130,6 +130,15 @@ impl Handle {
                 Some((_, Err(failure))) => *last.lock() = Some(failure),
                 None => {}
             }
+            let is_too_weak = matches!(*last.lock(), Some(Failure::TooWeak { .. }));
+            if is_too_weak
+                && let Some(shortage @ Failure::TooFewRelays { .. }) = self.read_missing(self.allow_weak).await?
+            {
+                if !shortage.is_retryable() {
+                    return Err(shortage);
+                }
+                *last.lock() = Some(shortage);
+            }
             if !finder.has_next() || matches!(*last.lock(), Some(Failure::NoPath | Failure::NoRoute)) {
                 self.clock().sleep(RETRY_AFTER).await;
             }

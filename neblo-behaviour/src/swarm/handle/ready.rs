@@ -66,6 +66,8 @@ impl Handle {
     ///
     /// - [`NotSubscribed`](Failure::NotSubscribed): the node has not joined a network.
     /// - [`TooWeak`](Failure::TooWeak), [`TooFew`](Failure::TooFew): the subgroup has too few members.
+    /// - [`TooFewRelays`](Failure::TooFewRelays): this node can connect to too few of them. The call waits only if swarms lack room.
+    /// - [`Invalid`](Failure::Invalid): the node cannot work in this swarm. The call does not wait then.
     /// - [`LeadsAlone`](Failure::LeadsAlone): this node is a leader, and no other subgroup is large enough to hide it.
     /// - [`CircleFull`](Failure::CircleFull): the circle has no room for this computer.
     /// - [`CodeRefused`](Failure::CodeRefused), [`Removed`](Failure::Removed): this node needs a new code. The call does not wait then.
@@ -96,7 +98,7 @@ impl Handle {
         }
     }
 
-    async fn read_missing(&self, allow_weak: bool) -> Result<Option<Failure>, Failure> {
+    pub(super) async fn read_missing(&self, allow_weak: bool) -> Result<Option<Failure>, Failure> {
         Ok(find_missing(&self.status().await?, &self.details().await?, allow_weak))
     }
 }
@@ -109,6 +111,12 @@ pub(super) fn find_missing(status: &Status, details: &Details, allow_weak: bool)
     if status.address.is_none() {
         return Some(Failure::NotSubscribed);
     }
+    let allow_weak = allow_weak || details.allows_weak;
+    match details.relay_shortage {
+        Some(Failure::TooFewRelays { relays: 1.., .. }) if allow_weak => {}
+        Some(_) => return details.relay_shortage.clone(),
+        None => {}
+    }
     // A leader joins another subgroup as a guest when it first needs a path. `carriers` counts the members there.
     let is_hidden = status.anonymity_set >= AnonymitySet::LEAST
         || status.carriers >= AnonymitySet::LEAST - AnonymitySet::NON_CARRIERS;
@@ -117,7 +125,7 @@ pub(super) fn find_missing(status: &Status, details: &Details, allow_weak: bool)
     }
     let members = status.members.max(status.anonymity_set);
     let people = details.people.unwrap_or(members);
-    match allow_weak || details.allows_weak {
+    match allow_weak {
         true if status.paths_ready.contains(&Purpose::Publishing) || status.is_leader && members > 1 => None,
         true if members < LEAST_WEAK => Some(Failure::TooFew { members }),
         false if people < AnonymitySet::LEAST => Some(Failure::TooWeak { members: people }),

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::Handle;
 use super::ready::find_missing;
-use crate::protocol::interface::{Details, Failure, Status};
+use crate::protocol::interface::{Details, Failure, Obstacle, Status};
 
 /// Time after a sleep for which a node counts as behind. By then it has noticed that the others have gone on without it.
 const BEHIND_AFTER_SLEEP: Duration = Duration::from_secs(5);
@@ -48,6 +48,20 @@ pub enum State {
     CodeRefused,
     /// It was a member, and its code was taken back. It needs a new one.
     Removed,
+    /// Enough are online, but it can connect to too few of them to hide. It goes on trying.
+    #[non_exhaustive]
+    TooFewRelays {
+        /// Members that it can use as relays.
+        relays: usize,
+        /// What keeps it from the others.
+        obstacle: Obstacle,
+    },
+    /// It cannot work in this swarm.
+    #[non_exhaustive]
+    Misconfigured {
+        /// What the program must change.
+        reason: &'static str,
+    },
 }
 
 impl State {
@@ -57,7 +71,9 @@ impl State {
             Some(Failure::Removed) => Self::Removed,
             Some(Failure::CodeRefused) => Self::CodeRefused,
             Some(Failure::CircleFull) => Self::CircleFull,
+            Some(Failure::Invalid(reason)) => Self::Misconfigured { reason },
             _ if has_just_woken => Self::CatchingUp,
+            Some(Failure::TooFewRelays { relays, obstacle, .. }) => Self::TooFewRelays { relays, obstacle },
             Some(Failure::TooWeak { .. } | Failure::TooFew { .. } | Failure::LeadsAlone) if status.members > 0 => {
                 Self::TooFewPeople { people, computers: status.members, is_circle: details.people.is_some() }
             }
@@ -87,6 +103,10 @@ impl fmt::Display for State {
             Self::CircleFull => Failure::CircleFull.fmt(f),
             Self::CodeRefused => Failure::CodeRefused.fmt(f),
             Self::Removed => Failure::Removed.fmt(f),
+            Self::TooFewRelays { relays, obstacle } => {
+                write!(f, "too few relays to hide among ({relays} can be used): {obstacle}")
+            }
+            Self::Misconfigured { reason } => write!(f, "misconfigured: {reason}"),
         }
     }
 }
@@ -117,8 +137,7 @@ impl Handle {
         let changes = self.shared.state_changes.subscribe();
         let next = async |(handle, mut changes, last): (Self, watch::Receiver<Option<Instant>>, Option<State>)| loop {
             let woke_at = *changes.borrow_and_update();
-            let has_just_woken = woke_at.is_some_and(|at| handle.clock().elapsed(at) < BEHIND_AFTER_SLEEP);
-            match handle.read_state(has_just_woken).await {
+            match handle.read_state(woke_at).await {
                 // The node may have noticed its sleep while it answered.
                 Ok(_) if *changes.borrow() != woke_at => {}
                 Ok(state) if Some(state) != last => return Some((state, (handle, changes, Some(state)))),
@@ -130,8 +149,14 @@ impl Handle {
         States(unfold((self.clone(), changes, None), next).fuse().boxed().into())
     }
 
-    async fn read_state(&self, has_just_woken: bool) -> Result<State, Failure> {
-        Ok(State::derive(&self.status().await?, &self.details().await?, self.allow_weak, has_just_woken))
+    async fn read_state(&self, woke_at: Option<Instant>) -> Result<State, Failure> {
+        Ok(self.derive_state(&self.status().await?, &self.details().await?, woke_at))
+    }
+
+    /// Returns the state that follows from these facts. `woke_at` is the end of the machine's last sleep.
+    pub(in crate::swarm) fn derive_state(&self, status: &Status, details: &Details, woke_at: Option<Instant>) -> State {
+        let has_just_woken = woke_at.is_some_and(|at| self.clock().elapsed(at) < BEHIND_AFTER_SLEEP);
+        State::derive(status, details, self.allow_weak, has_just_woken)
     }
 }
 

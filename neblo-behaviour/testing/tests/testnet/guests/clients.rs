@@ -1,0 +1,80 @@
+//! Nodes that nobody can dial.
+
+use neblo_behaviour::swarm::Mode;
+
+use super::*;
+
+async fn start_mixed(net: &Testnet, servers: usize, clients: usize) -> Vec<Application> {
+    start_network(net, servers + clients, |number| Options { is_home: number >= servers, ..Options::default() }).await
+}
+
+fn is_client(application: &Application) -> bool {
+    application.with_neblo(|neblo| neblo.details().is_client && neblo.status().range.is_none())
+}
+
+#[test]
+fn clients_own_no_range_and_do_everything_else() {
+    run(async |net| {
+        let all = start_mixed(&net, 4, 10).await;
+        assert!(all[4..].iter().all(is_client));
+        assert!(has_seen(&all[4], |event| matches!(event, Event::ModeChanged(Mode::Client))));
+        assert_eq!(measure_cover(&all[..4]), 1_000);
+        expect_answers(&all).await;
+        expect_calls(&all).await;
+    });
+}
+
+#[test]
+fn clients_outlast_their_gateways() {
+    run(async |net| {
+        let mut all = start_mixed(&net, 5, 6).await;
+        wait_until_ready(&net, &all).await;
+        net.isolate(&all[1].machine);
+        let _silent = all.remove(1);
+        all[1].handle().leave().await.unwrap();
+        let _left = all.remove(1);
+        // All have joined through this one.
+        drop(all.remove(0));
+        net.advance(MINUTE).await;
+        assert!(all[2..].iter().all(is_client));
+        expect_answers(&all).await;
+    });
+}
+
+#[test]
+fn a_node_follows_its_addresses_unless_a_setting_overrules_them() {
+    run(async |net| {
+        let all = start_mixed(&net, 4, 1).await;
+        let node = &all[4];
+        let expect_mode = async |mode: Mode| {
+            let has_range = || node.with_neblo(|neblo| neblo.status().range.is_some());
+            let has_changed =
+                async || is_client(node) == (mode == Mode::Client) && has_range() == (mode == Mode::Server);
+            assert!(net.wait_until(has_changed).await < 15 * SECOND);
+            net.wait_until(async || measure_cover(&all) == 1_000).await;
+            expect_answers(&all).await;
+        };
+        let listener = node.with_swarm(|swarm| swarm.listen_on(node.machine.address())).unwrap();
+        expect_mode(Mode::Server).await;
+        node.with_neblo(|neblo| neblo.set_mode(Some(Mode::Client)));
+        expect_mode(Mode::Client).await;
+        node.with_neblo(|neblo| neblo.set_mode(None));
+        expect_mode(Mode::Server).await;
+        node.with_swarm(|swarm| swarm.remove_listener(listener));
+        expect_mode(Mode::Client).await;
+        node.with_neblo(|neblo| neblo.set_mode(Some(Mode::Server)));
+        expect_mode(Mode::Server).await;
+    });
+}
+
+#[test]
+fn a_client_that_finds_no_ring_owns_one_until_it_meets_a_server() {
+    run(async |net| {
+        let mut all = start_mixed(&net, 0, 1).await;
+        expect_answers(&all).await;
+        all.extend(start_mixed(&net, 1, 0).await);
+        all[0].with_neblo(|neblo| neblo.add_known_peers(vec![all[1].machine.address()])).unwrap();
+        net.wait_until(async || is_client(&all[0]) && measure_cover(&all) == 1_000).await;
+        expect_answers(&all).await;
+    });
+}

@@ -1,0 +1,87 @@
+//! Swarms that limit their connections.
+
+use neblo_behaviour::swarm::{Need, Obstacle};
+
+use super::*;
+
+/// The first node leads, and has no limit.
+async fn start_limited(net: &Testnet, count: usize, limit: u32, gossips: bool) -> Vec<Application> {
+    let options =
+        |number| Options { max_connections: Some(limit).filter(|_| number > 0), gossips, ..Options::default() };
+    start_network(net, count, options).await
+}
+
+#[test]
+fn nodes_work_within_a_limit_and_come_to_rest() {
+    for (count, limit, gossips) in [(12, 8, false), (12, 8, true), (20, 12, false)] {
+        run(async |net| {
+            let all = start_limited(&net, count, limit, gossips).await;
+            wait_until_ready(&net, &all).await;
+            expect_calls(&all).await;
+            expect_answers(&all).await;
+            net.advance(10 * MINUTE).await;
+            take_dials(&all);
+            net.advance(10 * MINUTE).await;
+            expect_answers(&all).await;
+            let dials = take_dials(&all);
+            assert!(dials <= 20 * count, "{dials} dials in ten minutes");
+            assert_eq!(measure_cover(&all), 1_000);
+        });
+    }
+}
+
+#[test]
+fn a_peer_manager_may_close_all_spare_peers() {
+    run(async |net| {
+        let all = start_network(&net, 20, |_| Options::default()).await;
+        wait_until_ready(&net, &all).await;
+        let list = |application: &Application| application.with_neblo(|neblo| neblo.list_peers().collect::<Vec<_>>());
+        let mut closed = 0;
+        for application in &all[1..] {
+            let peers = list(application);
+            assert!(peers.contains(&(all[0].id(), Need::Essential)));
+            // The leader, two neighbours on the ring, and a first relay.
+            assert!(peers.iter().filter(|(_, need)| *need == Need::Essential).count() <= 5, "{peers:?}");
+            for (peer, _) in peers.into_iter().filter(|(_, need)| *need == Need::Spare) {
+                closed += usize::from(application.with_swarm(|swarm| swarm.disconnect_peer_id(peer)).is_ok());
+            }
+            net.advance(SECOND).await;
+        }
+        assert!(closed >= all.len(), "{closed}");
+        expect_calls(&all).await;
+        expect_answers(&all).await;
+    });
+}
+
+#[test]
+fn a_node_without_room_for_relays_says_so() {
+    run(async |net| {
+        let all = start_network(&net, 6, |_| Options::default()).await;
+        // A client needs no neighbours on the ring, so it connects to little more than its leader.
+        let cramped =
+            Application::start(&net, Options { is_home: true, max_connections: Some(2), ..Options::default() });
+        join(&cramped, all.first()).await;
+        let is_short = || matches!(read_state(&cramped), State::TooFewRelays { obstacle: Obstacle::NoRoom, .. });
+        net.wait_until(async || is_short()).await;
+        let failure = cramped.handle().open("anything").await.unwrap_err();
+        assert!(matches!(failure, Failure::TooFewRelays { relays: 0 | 1, .. }), "{failure}");
+        assert!(read_state(&cramped).to_string().contains("raise their limits"));
+        expect_calls(&all).await;
+    });
+}
+
+#[test]
+fn a_node_that_has_left_keeps_no_connection_alive() {
+    run(async |net| {
+        let all = start_network(&net, 5, |_| Options::default()).await;
+        wait_until_ready(&net, &all).await;
+        all[4].handle().leave().await.unwrap();
+        // The others look for a lost peer now and then, so a new connection may be open by now.
+        net.advance(11 * SECOND).await;
+        assert!(all[..4].iter().all(|other| all[4].with_seen(|seen| seen.lost_peers.contains(&other.id()))));
+        net.wait_until(async || all[4].count_peers() == 0).await;
+        all[4].handle().subscribe(vec![all[0].machine.address()]).await.unwrap();
+        net.advance(MINUTE).await;
+        assert_eq!(all[4].count_peers(), 4);
+    });
+}
