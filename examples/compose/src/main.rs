@@ -1,7 +1,7 @@
-//! Runs eight behaviours in one swarm: two NEBLO networks next to Kademlia, gossipsub, identify, ping and relays.
+//! Runs two NEBLO networks in one swarm, next to limits, a block list, Kademlia, gossipsub, identify, ping and a relay.
 //!
-//! Four such swarms run in this process. Only the first one can be dialled. The others are reached through it, like nodes behind a home
-//! router.
+//! Four such swarms run in this process. Only the first one can be dialled. The others are reached through its relay, like nodes behind a
+//! home router.
 //!
 //! ```text
 //! cargo run -p compose
@@ -12,25 +12,47 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::StreamExt;
+use libp2p::allow_block_list::{self, BlockedPeers};
+use libp2p::connection_limits::{self, ConnectionLimits};
 use libp2p::kad::store::{MemoryStore, RecordStore};
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
-use libp2p::{Multiaddr, SwarmBuilder, gossipsub, identify, identity::Keypair, kad, noise, ping, relay, tcp, yamux};
-use neblo_behaviour::{Behaviour as Neblo, Config, Handle};
+use libp2p::{
+    Multiaddr, PeerId, SwarmBuilder, gossipsub, identify, identity::Keypair, kad, noise, ping, relay, tcp, yamux,
+};
+use neblo_behaviour::swarm::SwarmConfig;
+use neblo_behaviour::{Behaviour as Neblo, Config, Event, Handle};
 use tokio::sync::mpsc;
+
+/// Connections of the whole swarm.
+const MAX_CONNECTIONS: u32 = 32;
+/// The share of each NEBLO network. The rest stays free for the other behaviours.
+const MAX_PEERS: usize = 8;
 
 /// A NEBLO network is an ordinary behaviour. Two networks with different names never mix.
 #[derive(NetworkBehaviour)]
 struct Behaviour {
+    /// These two come first, so that the others never see a connection that they deny.
+    limits: connection_limits::Behaviour,
+    blocked: allow_block_list::Behaviour<BlockedPeers>,
     chess: Neblo,
     music: Neblo,
     kad: kad::Behaviour<MemoryStore>,
     gossipsub: gossipsub::Behaviour,
     identify: identify::Behaviour,
     ping: ping::Behaviour,
-    /// Reaches nodes behind routers through another node. NEBLO needs no extra setting for this.
     relay_client: relay::client::Behaviour,
+    /// It has libp2p's default limits. So NEBLO keeps its streams off it, and the nodes behind it are clients.
     relay: relay::Behaviour,
+}
+
+impl Behaviour {
+    /// The block list closes the peer's connections. NEBLO stops dialling it, and says what that costs.
+    fn ban(&mut self, peer: PeerId) {
+        self.blocked.block_peer(peer);
+        self.chess.ban_peer(peer);
+        self.music.ban_peer(peer);
+    }
 }
 
 fn behaviour(key: &Keypair, relay_client: relay::client::Behaviour) -> Result<Behaviour> {
@@ -39,9 +61,15 @@ fn behaviour(key: &Keypair, relay_client: relay::client::Behaviour) -> Result<Be
     kad.set_mode(Some(kad::Mode::Server));
     let signed = gossipsub::MessageAuthenticity::Signed(key.clone());
     let gossipsub = gossipsub::Behaviour::new(signed, Default::default()).map_err(anyhow::Error::msg)?;
+    let binding = SwarmConfig::default().with_max_peers(Some(MAX_PEERS));
+    let only_messages = Config::default().with_subgroups(false);
     Ok(Behaviour {
-        chess: Neblo::new(key, Config::default().with_network("chess")),
-        music: Neblo::new(key, Config::default().with_network("music").with_subgroups(false)), // only messages
+        limits: connection_limits::Behaviour::new(
+            ConnectionLimits::default().with_max_established(Some(MAX_CONNECTIONS)),
+        ),
+        blocked: allow_block_list::Behaviour::default(),
+        chess: Neblo::with_swarm_config(key, Config::default().with_network("chess"), binding.clone()),
+        music: Neblo::with_swarm_config(key, only_messages.with_network("music"), binding),
         kad,
         gossipsub,
         identify: identify::Behaviour::new(identify::Config::new("/compose/1".into(), key.public())),
@@ -62,7 +90,7 @@ struct Node {
     music: Handle,
 }
 
-/// Starts a swarm. It reports the greetings that it gets over Kademlia and gossipsub.
+/// Starts a swarm. It reports the greetings that it gets over Kademlia and gossipsub, and the news of its node in `chess`.
 async fn start(number: usize, first: Option<&Multiaddr>, greetings: mpsc::Sender<String>) -> Result<Node> {
     let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
@@ -90,6 +118,7 @@ async fn start(number: usize, first: Option<&Multiaddr>, greetings: mpsc::Sender
         _ => {
             // A relay tells its clients this address, so that they can advertise it.
             swarm.add_external_address(address.clone());
+            swarm.behaviour_mut().ban(PeerId::random());
             swarm.behaviour_mut().kad.store_mut().put(kad::Record::new(key, b"hello by Kademlia".to_vec()))?;
         }
     }
@@ -112,6 +141,12 @@ async fn start(number: usize, first: Option<&Multiaddr>, greetings: mpsc::Sender
                 SwarmEvent::Behaviour(BehaviourEvent::Gossipsub(gossipsub::Event::Message { message, .. })) => {
                     message.data
                 }
+                SwarmEvent::Behaviour(BehaviourEvent::Chess(Event::ModeChanged(mode))) => {
+                    format!("the mode {mode:?}").into_bytes()
+                }
+                SwarmEvent::Behaviour(BehaviourEvent::Chess(Event::Banned { cost, .. })) => {
+                    format!("the cost of its ban: {cost}").into_bytes()
+                }
                 _ => continue,
             };
             let _full = greetings.try_send(format!("node {number} got: {}", String::from_utf8_lossy(&greeting)));
@@ -127,7 +162,7 @@ async fn main() -> Result<()> {
     for number in 0..4 {
         let first = nodes.first().map(|first| first.address.clone());
         let node = start(number, first.as_ref(), sender.clone()).await?;
-        // The node has a ring and an overlay address in each network.
+        // Each network has a ring of its own. Only the first node owns a range, so it answers all questions.
         for (network, neblo) in [("chess", &node.chess), ("music", &node.music)] {
             let answer = async move |_: Vec<u8>| Some(format!("node {number} of {network} answers"));
             tokio::spawn(neblo.answer(2048, answer).await?);
@@ -140,7 +175,8 @@ async fn main() -> Result<()> {
         println!("{}", String::from_utf8(neblo.ask("greetings", 2048, "hello").await?)?);
     }
     let mut shown = BTreeSet::new();
-    while shown.len() < 6 {
+    // Three nodes get two greetings and a mode each, and the first one hears of its ban.
+    while shown.len() < 10 {
         let greeting = tokio::time::timeout(Duration::from_secs(20), greetings.recv()).await?.context("no swarm")?;
         if shown.insert(greeting.clone()) {
             println!("{greeting}");

@@ -11,6 +11,8 @@ fn two_networks_kademlia_and_gossipsub_share_swarms() {
         for way in ["Kademlia", "gossipsub"] {
             assert!(shown.contains(&format!("node {node} got: hello by {way}")), "{shown}");
         }
+        assert!(shown.contains(&format!("node {node} got: the mode Client")), "{shown}");
     }
-    assert!(shown.contains("of chess answers") && shown.contains("of music answers"), "{shown}");
+    assert!(shown.contains("node 0 got: the cost of its ban: the peer has no role"), "{shown}");
+    assert!(shown.contains("node 0 of chess answers") && shown.contains("node 0 of music answers"), "{shown}");
 }
