@@ -132,7 +132,7 @@ pub enum Failure {
     TooFewRelays {
         /// Number of members that it can use as relays.
         relays: usize,
-        /// What keeps it from the others.
+        /// The reason why it cannot use the others.
         obstacle: Obstacle,
     },
 }

@@ -12,7 +12,7 @@ pub enum Need {
     Essential,
 }
 
-/// What keeps a node from using a peer that may be alive. As text, it says what helps.
+/// The reason why a node cannot use a peer that may be alive. As text, it says what helps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum Obstacle {

@@ -293,7 +293,7 @@ mod tests {
         let asked: Vec<_> = std::iter::from_fn(|| known.take_candidate()).map(|candidate| candidate.peer).collect();
         assert_eq!(asked, Vec::from_iter(38..1_030));
         assert_eq!(known.len(), MAX_KNOWN);
-        assert_eq!(known.dropped.len() + known.len(), 1_030);
+        assert_eq!(known.dropped.len() + known.named.len(), 1_030);
         assert!(known.iter().take(MAX_PERMANENT).map(|known| known.peer).eq(0..8));
     }
 

@@ -148,6 +148,9 @@ impl<P: Peer> Node<P> {
 
     /// Returns the failure of calls, if obstacles leave this node too few relays to hide among.
     pub(super) fn find_relay_shortage(&self) -> Option<Failure> {
+        if self.subgroups.leads() && self.subgroups.guest().is_none() && self.subgroups.largest_other() > 0 {
+            return self.find_guest_place_shortage();
+        }
         if self.obstacles.members.is_empty() || self.paths.anonymity_set() >= AnonymitySet::LEAST {
             return None;
         }
@@ -155,6 +158,20 @@ impl<P: Peer> Node<P> {
         let obstacle = *list_obstacles().flatten().min()?;
         let relays = list_obstacles().filter(Option::is_none).count();
         Some(Failure::TooFewRelays { relays, obstacle })
+    }
+
+    /// Returns the failure of a leader's calls, if obstacles keep it from every other subgroup that could hide it.
+    fn find_guest_place_shortage(&self) -> Option<Failure> {
+        let largest = self.subgroups.largest_other();
+        if largest + 1 < AnonymitySet::LEAST && self.obstacles.is_full {
+            // The others have formed small subgroups, because this leader has no room for them.
+            return Some(Failure::TooFewRelays { relays: largest, obstacle: Obstacle::NoRoom });
+        }
+        let hosts = self.subgroups.leaders().filter(|row| usize::from(row.size) + 1 >= AnonymitySet::LEAST);
+        let hosts = hosts.map(|row| row.statement.contact.peer).filter(|leader| *leader != self.me.peer);
+        let obstacles: Option<Vec<_>> = hosts.map(|leader| self.obstacles.recorded.get(&leader).copied()).collect();
+        let obstacle = obstacles?.into_iter().min()?;
+        Some(Failure::TooFewRelays { relays: 0, obstacle })
     }
 
     /// Lists the peers whose connections this node wants, connected or not. All others are [spare](Need::Spare).

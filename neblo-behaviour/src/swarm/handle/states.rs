@@ -53,13 +53,13 @@ pub enum State {
     TooFewRelays {
         /// Members that it can use as relays.
         relays: usize,
-        /// What keeps it from the others.
+        /// The reason why it cannot use the others.
         obstacle: Obstacle,
     },
     /// It cannot work in this swarm.
     #[non_exhaustive]
     Misconfigured {
-        /// What the program must change.
+        /// The change that the program must make.
         reason: &'static str,
     },
 }

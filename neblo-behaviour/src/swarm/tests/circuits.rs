@@ -1,4 +1,4 @@
-//! Peers that reach each other through a relay (libp2p circuits).
+//! Hosts that reach each other through a relay (libp2p circuits). `neblo-testing` has the tests for guests in the swarms of others.
 
 use std::sync::atomic::Ordering;
 
@@ -9,7 +9,7 @@ use libp2p_identity::PeerId;
 use libp2p_swarm::{NetworkBehaviour, Swarm};
 
 use super::streams::open_early;
-use super::testnet::script_on;
+use super::testnet::script_host_on;
 use super::*;
 
 /// A node that can use relays.
@@ -36,7 +36,7 @@ async fn home(net: &Testnet, listens: bool) -> Swarm<Home> {
         .unwrap()
         .with_relay_client(noise::Config::new, yamux::Config::default)
         .unwrap()
-        .with_behaviour(|key, relay| Home { neblo: script_on(&machine, key, Config::default()), relay })
+        .with_behaviour(|key, relay| Home { neblo: script_host_on(&machine, key), relay })
         .unwrap()
         .with_swarm_config(|_| machine.swarm_config())
         .build();

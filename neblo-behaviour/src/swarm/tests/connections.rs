@@ -105,7 +105,9 @@ fn a_peer_that_cannot_be_dialled_is_unreachable() {
 #[test]
 fn our_connection_limit_does_not_make_a_peer_unreachable() {
     neblo_testing::run(async |net| {
-        let mut nodes = vec![start(&net).await, start(&net).await];
+        let machine = net.add_machine();
+        let host = machine.create_swarm(testnet::script_host_on(&machine, machine.identity()));
+        let mut nodes = vec![host, start(&net).await];
         let (me, peer) = (*nodes[0].local_peer_id(), contact(&nodes[1]));
         for _ in 0..4 {
             send(&mut nodes[0], &peer, Lane::Urgent, probe(1));

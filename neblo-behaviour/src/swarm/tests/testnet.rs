@@ -53,9 +53,18 @@ impl Timer for kit::Sleep {
 
 /// Creates a scripted node on the clock of a machine. It closes connections, as in a host.
 pub(super) fn script_on(machine: &Machine, key: &Keypair, config: Config) -> Behaviour {
+    script_with(machine, key, config, SwarmConfig::default().with_closing_connections(true))
+}
+
+/// Creates a scripted node as `neblo-host` does. Unlike a guest, it never backs off, and it uses any circuit.
+pub(super) fn script_host_on(machine: &Machine, key: &Keypair) -> Behaviour {
+    script_with(machine, key, Config::default(), SwarmConfig::default().for_host())
+}
+
+fn script_with(machine: &Machine, key: &Keypair, config: Config, swarm: SwarmConfig) -> Behaviour {
     let clock = Clock::new(machine.clock().clone());
     CLOCK.set(clock.clone());
-    scripted(key, config.with_join_cost(0), SwarmConfig::default().with_clock(clock).with_closing_connections(true))
+    scripted(key, config.with_join_cost(0), swarm.with_clock(clock))
 }
 
 /// Starts a node that negotiates substreams as libp2p does by default.

@@ -40,7 +40,7 @@ const ASK_AGAIN_AFTER: std::ops::Range<u64> = 500..3_000;
 /// Most relays of others to remember as having no limits. Circuits through further ones are dialled as sparingly as those with limits.
 const MAX_UNLIMITED: usize = 256;
 
-/// What this node knows of a relay at which it has a reservation.
+/// The state of a relay at which this node has a reservation.
 #[derive(Clone, Copy, Debug, Default)]
 struct OwnRelay {
     has_limits: Option<bool>,

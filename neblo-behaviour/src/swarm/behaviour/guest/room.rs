@@ -67,7 +67,7 @@ fn is_limit_on_established(cause: &ConnectionDenied) -> bool {
 }
 
 impl Behaviour {
-    /// Handles a connection that the swarm has denied, whoever wanted it.
+    /// Handles a connection that the swarm has denied to any behaviour.
     pub(super) fn learn_limit(&mut self, peer: PeerId, cause: &ConnectionDenied) {
         if is_limit_on_established(cause) {
             let connections = self.count_connections(|_| true);

@@ -18,7 +18,7 @@ const SECOND_CIRCLE: &str =
 /// address. Nothing leaves the machine. A node that hears of that before its own dial is the second one.
 const CIRCLE_MARKER: &[u8] = b"\x00\x0cneblo circle";
 
-/// What peers have said about this node's identity. A behaviour cannot see the swarm's key itself.
+/// The peers' reports about this node's identity. A behaviour cannot see the swarm's key itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Identity {
     Unconfirmed,

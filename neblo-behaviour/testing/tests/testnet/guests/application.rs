@@ -35,7 +35,7 @@ pub(super) struct Behaviours {
 #[derive(Default)]
 pub(super) struct Options {
     pub(super) lacks_neblo: bool,
-    /// gossipsub keeps every connection alive, whoever has dialled it.
+    /// gossipsub keeps every connection alive, also NEBLO's own.
     pub(super) gossips: bool,
     /// Nobody can dial it directly.
     pub(super) is_home: bool,
@@ -43,7 +43,7 @@ pub(super) struct Options {
     pub(super) relay: Option<relay::Config>,
 }
 
-/// What the application has seen.
+/// The application's record of events.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     pub(super) events: Vec<Event>,

@@ -8,11 +8,11 @@ use super::*;
 /// Nodes that others can dial. The first one is the relay, and has no limit.
 const PUBLIC: usize = 14;
 const HOMES: usize = 6;
-/// The application needs four connections. NEBLO gets five peers, and three more are for peers that dial it in vain.
+/// The application needs four connections. NEBLO gets five peers, and three more are for peers that it turns away.
 const MAX_CONNECTIONS: u32 = 12;
 const MAX_PEERS: usize = 5;
 
-/// What the application has got of all that it wanted.
+/// The application's results in one run.
 #[derive(Debug, PartialEq, Eq)]
 struct Outcome {
     connections: usize,

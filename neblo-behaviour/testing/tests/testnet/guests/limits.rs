@@ -71,6 +71,20 @@ fn a_node_without_room_for_relays_says_so() {
 }
 
 #[test]
+fn a_leader_without_room_for_all_members_says_so() {
+    run(async |net| {
+        let mut all = start_limited(&net, 12, 8, false).await;
+        wait_until_ready(&net, &all).await;
+        drop(all.remove(0));
+        net.advance(3 * MINUTE).await;
+        expect_answers(&all).await;
+        let is_leader = |application: &&Application| application.with_neblo(|neblo| neblo.status().is_leader);
+        let is_short = |leader| matches!(read_state(leader), State::TooFewRelays { obstacle: Obstacle::NoRoom, .. });
+        net.wait_until(async || all.iter().filter(is_leader).any(is_short)).await;
+    });
+}
+
+#[test]
 fn a_node_that_has_left_keeps_no_connection_alive() {
     run(async |net| {
         let all = start_network(&net, 5, |_| Options::default()).await;
