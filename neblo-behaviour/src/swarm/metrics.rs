@@ -40,7 +40,7 @@ macro_rules! register_metrics {
             }
         }
 
-        let collector = ::std::boxed::Box::new(NebloCollector($crate::Behaviour::metrics($behaviour)));
+        let collector = ::std::boxed::Box::new(NebloCollector($crate::swarm::Behaviour::metrics($behaviour)));
         let registry: &mut ::prometheus_client::registry::Registry = $registry;
         registry.sub_registry_with_prefix("neblo").register_collector(collector);
     }};

@@ -2,7 +2,7 @@
 //!
 //! The binding says which peers lie behind an [`Obstacle`]. Routes and paths avoid them, and the node holds no spare connection to them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use derive_where::derive_where;
 
@@ -103,7 +103,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Lists the successors and fingers that messages skip. There is no way round an essential neighbour, so the node keeps trying it.
-    fn list_obstructed_hops(&self) -> BTreeSet<P> {
+    fn list_obstructed_hops(&self) -> Vec<P> {
         let successors = self.ring.successors().iter().map(|successor| successor.contact.peer);
         let hops = successors.chain(self.fingers.iter().map(|finger| finger.contact.peer));
         hops.filter(|peer| self.is_skipped(*peer)).collect()

@@ -2,7 +2,6 @@
 //!
 //! A member knows only roughly where a finger lies: between 2^i and 2^i (1 + delta) from it. No frame carries the finger's address.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::Rng;
@@ -62,7 +61,7 @@ pub struct Fingers<P> {
     /// Unreachable peers that routes avoid, and since when.
     backed_off: Vec<(P, Time)>,
     /// Peers that routes avoid for as long as an obstacle lasts.
-    obstructed: BTreeSet<P>,
+    obstructed: Vec<P>,
 }
 
 impl<P: Peer> Fingers<P> {
@@ -78,7 +77,7 @@ impl<P: Peer> Fingers<P> {
             idle_rounds: 0,
             levels: 0,
             backed_off: Vec::new(),
-            obstructed: BTreeSet::new(),
+            obstructed: Vec::new(),
         }
     }
 
@@ -106,7 +105,7 @@ impl<P: Peer> Fingers<P> {
         self.obstructed.contains(&peer) || self.backed_off.iter().any(|(other, _)| *other == peer)
     }
 
-    pub(crate) fn set_obstructed(&mut self, peers: BTreeSet<P>) {
+    pub(crate) fn set_obstructed(&mut self, peers: Vec<P>) {
         self.obstructed = peers;
     }
 
