@@ -127,7 +127,8 @@ fn an_attacker_with_50_nodes_counts_as_one() {
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn an_attacker_with_500_nodes_counts_as_one() {
-    measure(500, seeds(4_220..4_223));
+    // Owners keep their first relays, so an hour has only about twelve draws. The limit holds for the hours together.
+    measure(500, all_seeds(4_220..4_223));
 }
 
 #[test]
