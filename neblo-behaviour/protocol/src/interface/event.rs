@@ -191,7 +191,7 @@ pub enum Event<P> {
     KnownPeerDropped(P),
     /// Other members than before can relay for the node, although its subgroups have the same members.
     RelaysChanged,
-    /// A peer has no room for its connection to this node, and may soon close it. That close is no death.
+    /// A peer has no room for its connection to this node, and may soon close it. The peer is still alive then.
     Parting(P),
     /// A peer's application uses the connection too, so NEBLO must not close it.
     ConnectionClaimed(P),

@@ -30,7 +30,7 @@ use crate::swarm::connection::Job;
 const DIRECT_WITHIN: Duration = Duration::from_secs(12);
 /// Circuits with limits beside which NEBLO dials no further one. libp2p's relay refuses a peer that has five.
 const MAX_OPEN: usize = 3;
-/// NEBLO dials at most 15 such circuits at once, and then one in four minutes. That is half of what libp2p's relay allows a peer.
+/// NEBLO dials at most 15 such circuits at once, and then one in four minutes. libp2p's relay allows a peer twice as many.
 const DIAL_COST: u64 = 240;
 const DIALS: Limit = Limit { per_second: 1, burst: 15 * DIAL_COST };
 /// Questions to a relay before its limits count as unknown.
