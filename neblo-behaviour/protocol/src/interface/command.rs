@@ -269,6 +269,8 @@ pub enum Command<P> {
     RecordObstacle { peer: P, obstacle: Option<Obstacle> },
     /// Record whether the swarm has room for further peers. The node assumes that until it hears otherwise. No answer follows.
     RecordRoom { has_room: bool },
+    /// Record how many peers this node may keep at most. A leader sizes its subgroup by that. No answer follows.
+    RecordMaxPeers { max_peers: Option<usize> },
     /// Tell a peer that this node keeps their connection alive no more, for lack of room. No answer follows.
     AnnounceParting { peer: P },
     /// Tell a peer that the application here uses the connection that it has dialled. No answer follows.

@@ -122,6 +122,9 @@ impl<P: Peer> Node<P> {
                 self.obstacles.record_room(has_room);
                 self.refresh_soon(step);
             }
+            Command::RecordMaxPeers { max_peers } => {
+                part!(self, step, |ctx| self.subgroups.set_max_peers(ctx, max_peers));
+            }
             Command::AnnounceParting { peer } => Self::announce_parting(step, peer),
             Command::ClaimConnection { peer } => Self::claim_connection(step, peer),
             Command::BeginLink { peer } => {

@@ -169,6 +169,8 @@ impl<P: Peer> Node<P> {
         let can_watch = |member: &&&Contact<P>| !is_client || member.is_dialable();
         wanted.extend(watched.iter().filter(can_watch).map(|contact| new(contact, LinkUse::Neighbour)));
         wanted.retain(|wanted| !self.is_skipped(wanted.peer));
+        let kept_relays = self.subgroups.list_kept_relays().filter(|relay| relay.is_dialable());
+        wanted.extend(kept_relays.map(|contact| new(contact, LinkUse::Neighbour)));
         let essential = self.subgroups.neighbours().chain(self.ring_client.gateway());
         wanted.extend(essential.map(|contact| new(contact, LinkUse::Neighbour)));
         wanted.extend(self.paths.neighbours().map(|(peer, contact, busy)| {

@@ -185,7 +185,7 @@ impl<P: Peer> Node<P> {
 
     /// Lists the peers without which this node loses its place on the ring or in a subgroup.
     fn list_essential(&self) -> impl Iterator<Item = P> {
-        let subgroup = self.subgroups.neighbours().map(|contact| contact.peer);
+        let subgroup = self.subgroups.neighbours().chain(self.subgroups.list_kept_relays()).map(|contact| contact.peer);
         let gateway = self.ring_client.gateway().map(|gateway| gateway.peer);
         self.ring.list_essential().chain(subgroup).chain(gateway)
     }

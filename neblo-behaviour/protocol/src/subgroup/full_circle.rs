@@ -9,7 +9,7 @@ use crate::seal::Keys;
 impl<P: Peer> Subgroups<P> {
     /// Returns the number of members at which this peer's subgroup is full.
     pub(crate) fn member_limit(&self) -> usize {
-        self.config.full
+        self.full_size()
     }
 
     /// Returns whether the leader of this peer's circle has had no room for it.

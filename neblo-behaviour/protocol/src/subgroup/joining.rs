@@ -117,7 +117,7 @@ impl<P: Peer> Subgroups<P> {
             subgroup: home.map(Membership::subgroup),
             leader: successor.or(home.and_then(Membership::leader).map(|leader| leader.contact.clone())),
             size: home.map(|home| u16::try_from(home.list.size()).unwrap_or(u16::MAX)),
-            full: home.map(|_| u16::try_from(self.config.full).unwrap_or(u16::MAX)),
+            full: home.map(|_| u16::try_from(self.full_size()).unwrap_or(u16::MAX)),
         }
     }
 

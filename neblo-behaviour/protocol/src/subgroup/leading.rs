@@ -98,6 +98,7 @@ impl<P: Peer> Subgroups<P> {
         self.set_membership(ctx, Place::Home, list.into());
         ctx.out.emit(SubgroupEvent::Leads(true));
         self.schedule_make_way(ctx);
+        self.remove_surplus_members(ctx);
         self.start_leader_round(ctx);
     }
 
@@ -137,7 +138,7 @@ impl<P: Peer> Subgroups<P> {
             return;
         }
         let is_full =
-            self.home().is_some_and(|home| home.list.member(from).is_none()) && self.size() >= self.config.full;
+            self.home().is_some_and(|home| home.list.member(from).is_none()) && self.size() >= self.full_size();
         if let Some(lighter) = is_full.then(|| self.find_lighter_member(from)).flatten() {
             self.on_member_lost(ctx, lighter);
             self.commit(ctx, None);
@@ -175,7 +176,8 @@ impl<P: Peer> Subgroups<P> {
     fn has_room_for(&self, home: &Membership<P>, newcomer: &Statement<P>) -> bool {
         let members = home.list.size();
         let guests = home.list.members.len() - members;
-        let has_room = if newcomer.guest { guests < MAX_GUESTS } else { members < self.config.full };
+        let has_room = if newcomer.guest { guests < MAX_GUESTS } else { members < self.full_size() };
+        let has_room = has_room && home.list.members.len() < self.max_entries();
         has_room && (self.circle.is_some() || self.accepts_network_of(&newcomer.contact))
     }
 

@@ -13,6 +13,7 @@
 
 mod admission;
 mod candidate_ranking;
+mod capacity;
 mod closings;
 mod equivocation;
 mod full_circle;
@@ -190,6 +191,8 @@ pub struct Subgroups<P> {
     circle: Option<Admission<P>>,
     /// The subgroup of this peer's first relays from an earlier run.
     former: Option<OverlayAddr>,
+    /// The most peers that this node may keep, under a limit on connections.
+    max_peers: Option<usize>,
     home: MembershipState<P>,
     guest: MembershipState<P>,
     /// Whether this peer wants a guest place and keeps looking for one.
@@ -238,6 +241,7 @@ impl<P: Peer> Subgroups<P> {
             sealing,
             circle: None,
             former: None,
+            max_peers: None,
             home: MembershipState::default(),
             guest: MembershipState::default(),
             wants_guest: false,

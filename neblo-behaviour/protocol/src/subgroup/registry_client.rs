@@ -77,7 +77,7 @@ impl<P: Peer> Subgroups<P> {
             statement: self.shorten_statement(ctx, statement).map_or_else(|| statement.clone(), Into::into),
             term: home.list.term,
             size: u16::try_from(home.list.size()).unwrap_or(u16::MAX),
-            full: u16::try_from(self.config.full).unwrap_or(u16::MAX),
+            full: u16::try_from(self.full_size()).unwrap_or(u16::MAX),
             signature: Default::default(),
         })
     }

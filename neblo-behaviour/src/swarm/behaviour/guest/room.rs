@@ -30,18 +30,27 @@ struct SwarmLimit {
     denied_at: Time,
 }
 
+impl SwarmLimit {
+    fn reserve(self) -> usize {
+        (self.connections / 4).clamp(1, MAX_RESERVE)
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Room {
     max_peers: Option<usize>,
     limit: Option<SwarmLimit>,
     /// Further peers for which there was room at the last review. `None` without any limit.
     free: Option<isize>,
+    /// The most peers that the node knows it may keep.
+    reported_max_peers: Option<usize>,
     has_young_links: bool,
 }
 
 impl Room {
     pub(super) fn new(max_peers: Option<usize>) -> Self {
-        Self { max_peers, limit: None, free: max_peers.map(|max| subtract(max, 0)), has_young_links: false }
+        let free = max_peers.map(|max| subtract(max, 0));
+        Self { max_peers, limit: None, free, reported_max_peers: None, has_young_links: false }
     }
 
     pub(super) fn has_deadline(&self) -> bool {
@@ -50,9 +59,13 @@ impl Room {
 
     /// Returns how many further peers fit beside so many of NEBLO's, and so many connections of the whole swarm.
     fn count_free(&self, peers: usize, connections: usize) -> Option<isize> {
-        let reserve = |limit: usize| (limit / 4).clamp(1, MAX_RESERVE);
-        let in_swarm = self.limit.map(|limit| subtract(limit.connections, connections + reserve(limit.connections)));
+        let in_swarm = self.limit.map(|limit| subtract(limit.connections, connections + limit.reserve()));
         in_swarm.into_iter().chain(self.max_peers.map(|max| subtract(max, peers))).min()
+    }
+
+    /// Returns how many peers fit while the application has no connections.
+    fn count_max_peers(&self) -> Option<usize> {
+        self.count_free(0, 0).map(|free| usize::try_from(free).unwrap_or(0))
     }
 }
 
@@ -99,6 +112,10 @@ impl Behaviour {
         let is_outdated =
             |limit: &mut SwarmLimit| connections > limit.connections || now.since(limit.denied_at) > LIMIT_LASTS;
         self.guest.room.limit.take_if(is_outdated);
+        let max_peers = self.guest.room.count_max_peers();
+        if std::mem::replace(&mut self.guest.room.reported_max_peers, max_peers) != max_peers {
+            self.push_command(Command::RecordMaxPeers { max_peers });
+        }
         self.shed_surplus(now);
         let free = self.guest.room.count_free(self.count_kept_peers(|_| true), connections);
         let has_room = |free: Option<isize>| free.is_none_or(|free| free > 0);

@@ -11,9 +11,9 @@ async fn start_limited(net: &Testnet, count: usize, limit: u32, gossips: bool) -
     start_network(net, count, options).await
 }
 
-/// Returns eleven nodes with room for eight connections each. Their first leader has died.
-async fn start_with_limited_leader(net: &Testnet) -> Vec<Application> {
-    let mut all = start_limited(net, 12, 8, false).await;
+/// Returns nodes that all have a limit, because their first leader has died.
+async fn start_with_limited_leader(net: &Testnet, count: usize, limit: u32) -> Vec<Application> {
+    let mut all = start_limited(net, count, limit, false).await;
     wait_until_ready(net, &all).await;
     drop(all.remove(0));
     net.advance(3 * MINUTE).await;
@@ -80,19 +80,25 @@ fn a_node_without_room_for_relays_says_so() {
 }
 
 #[test]
-fn a_leader_without_room_for_all_members_says_so() {
+fn a_leader_without_room_for_all_members_sends_some_to_other_subgroups() {
     run(async |net| {
-        let all = start_with_limited_leader(&net).await;
-        let is_leader = |application: &&Application| application.with_neblo(|neblo| neblo.status().is_leader);
-        let is_short = |leader| matches!(read_state(leader), State::TooFewRelays { obstacle: Obstacle::NoRoom, .. });
-        net.wait_until(async || all.iter().filter(is_leader).any(is_short)).await;
+        let all = start_with_limited_leader(&net, 20, 16).await;
+        expect_answers(&all).await;
+        expect_calls(&all).await;
+        // Each application has room for a peer of its own.
+        for application in &all {
+            net.wait_until(async || application.count_peers() < 16).await;
+        }
     });
 }
 
 #[test]
-#[ignore = "fails: a full leader cannot connect to a closer successor (design D49)"]
-fn a_leader_without_room_for_all_members_keeps_its_place_on_the_ring() {
-    run(async |net| expect_answers(&start_with_limited_leader(&net).await).await);
+fn a_leader_with_a_very_small_limit_keeps_its_place_on_the_ring() {
+    run(async |net| {
+        let all = start_with_limited_leader(&net, 12, 8).await;
+        expect_answers(&all).await;
+        assert_eq!(measure_cover(&all), 1_000);
+    });
 }
 
 #[test]
