@@ -10,6 +10,8 @@ pub mod net;
 #[cfg(feature = "swarm")]
 mod released;
 #[cfg(feature = "swarm")]
+pub mod store;
+#[cfg(feature = "swarm")]
 pub mod swarm;
 #[cfg(feature = "swarm")]
 pub mod topic;
@@ -23,5 +25,6 @@ pub use protocol::interface::{Failure, Migration, Ownership, Passage, Recipients
 pub use protocol::{AddrRange, Config, Mechanism, OverlayAddr, PathPolicy, ReturnWay, address, address::in_range};
 #[cfg(feature = "swarm")]
 pub use swarm::{
-    AnonymousStream, Ask, Behaviour, Clock, Delivery, Event, Handle, Responder, ResponseHandle, Service, State, Transit,
+    AnonymousStream, Ask, Behaviour, Clock, Delivery, Event, Handle, RangeChange, Responder, ResponseHandle, Service,
+    State, Transit,
 };

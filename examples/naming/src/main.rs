@@ -14,7 +14,7 @@ use libp2p::identity::Keypair;
 use neblo_behaviour::Config;
 
 use crate::record::Record;
-use crate::service::{install, register, resolve};
+use crate::service::Service;
 
 /// Registers names on NEBLO nodes in this process, and looks up each from every node.
 #[derive(Debug, Parser)]
@@ -28,23 +28,29 @@ struct Options {
 }
 
 /// Starts a ring of nodes with the naming service.
-async fn start(wiring: &Wiring, nodes: usize, time_to_live: Duration) -> Result<Vec<Node>> {
+async fn start(wiring: &Wiring, nodes: usize, time_to_live: Duration) -> Result<(Vec<Node>, Vec<Service>)> {
     // All nodes share this computer, so they join without a proof of work.
     let config = Config::default().with_network("naming example").with_subgroups(false).with_join_cost(0);
-    network(wiring, nodes, &config, async |_, node: &Node| install(&node.handle, time_to_live).await).await
+    let mut services = Vec::new();
+    let start_service = async |_, node: &Node| {
+        services.push(Service::start(&node.handle, time_to_live).await?);
+        Ok(())
+    };
+    let nodes = network(wiring, nodes, &config, start_service).await?;
+    Ok((nodes, services))
 }
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let Options { nodes, time_to_live } = Options::parse();
-    let nodes = start(&Wiring::Tcp, nodes, Duration::from_secs(time_to_live)).await?;
-    for (number, node) in nodes.iter().take(10).enumerate() {
+    let (nodes, services) = start(&Wiring::Tcp, nodes, Duration::from_secs(time_to_live)).await?;
+    for (number, service) in services.iter().take(10).enumerate() {
         let name = format!("shop-{number}.example");
         let record = Record::sign(&Keypair::generate_ed25519(), &name, &format!("192.0.2.{number}"), 1)?;
-        register(&node.handle, &record).await?;
+        service.register(&record).await?;
         let mut cached = 0;
-        for node in &nodes {
-            cached += usize::from(resolve(&node.handle, &name).await?.cached);
+        for service in &services {
+            cached += usize::from(service.resolve(&name).await?.cached);
         }
         println!("{name}: found from {} nodes, {cached} times in a forwarder's cache", nodes.len());
     }

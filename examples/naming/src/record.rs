@@ -1,8 +1,11 @@
 //! A record holds a name, its value, a version, and the signature of its owner.
 
+use std::cmp::Ordering;
+
 use anyhow::{Context, Result, ensure};
 use libp2p::identity::{Keypair, PublicKey};
 use neblo_behaviour::OverlayAddr;
+use neblo_behaviour::store::Rule;
 use serde::{Deserialize, Serialize};
 
 /// Longest name and value together, in bytes.
@@ -19,9 +22,9 @@ pub(crate) struct Record {
     signature: Vec<u8>,
 }
 
-/// The address of a name's record.
+/// The address of a name's record. The store has its first copy there.
 pub(crate) fn address_of(name: &str) -> OverlayAddr {
-    OverlayAddr::hash(&[b"name", name.as_bytes()])
+    OverlayAddr::from(name)
 }
 
 impl Record {
@@ -45,13 +48,23 @@ impl Record {
         ensure!(key.verify(&self.signed()?, &self.signature), "the signature of {:?} is wrong", self.name);
         Ok(())
     }
+}
 
-    /// Checks that the record may replace `old`. It needs the same key and a higher version, or must be equal.
-    pub(crate) fn may_replace(&self, old: &Self) -> Result<()> {
-        ensure!(self.key == old.key, "{:?} is taken by another key: choose another name", self.name);
-        let (name, version) = (&self.name, old.version);
-        ensure!(self.version > version || self == old, "{name:?} has version {version} already: sign a higher one");
-        Ok(())
+/// The store's rule: a name belongs to the first key that registers it, and that key's highest version counts.
+#[derive(Debug)]
+pub(crate) struct FirstSigner;
+
+impl Rule for FirstSigner {
+    fn is_valid(&self, key: &[u8], value: &[u8]) -> bool {
+        serde_json::from_slice::<Record>(value).is_ok_and(|record| record.check(OverlayAddr::hash(&[key])).is_ok())
+    }
+
+    fn compare(&self, _: &[u8], one: &[u8], other: &[u8]) -> Ordering {
+        match [one, other].map(serde_json::from_slice::<Record>) {
+            [Ok(one), Ok(other)] if one.key == other.key => one.version.cmp(&other.version),
+            // An owner keeps the record that it has.
+            _ => Ordering::Equal,
+        }
     }
 }
 
@@ -64,8 +77,8 @@ fn only_its_owner_replaces_a_record() {
     let changed = Record { value: "10.0.0.9".into(), ..first.clone() };
     assert!(changed.check(address_of("shop")).unwrap_err().to_string().contains("signature"));
     let other = Record::sign(&bob, "shop", "10.0.0.2", 2).unwrap();
-    assert!(other.may_replace(&first).unwrap_err().to_string().contains("taken"));
-    second.may_replace(&first).unwrap();
-    second.may_replace(&second).unwrap();
-    assert!(first.may_replace(&second).unwrap_err().to_string().contains("version 2"));
+    let [first, second, other] = [first, second, other].map(|record| serde_json::to_vec(&record).unwrap());
+    assert!(FirstSigner.is_valid(b"shop", &other) && !FirstSigner.is_valid(b"other", &other));
+    assert_eq!(FirstSigner.compare(b"shop", &other, &first), Ordering::Equal);
+    assert_eq!(FirstSigner.compare(b"shop", &second, &first), Ordering::Greater);
 }

@@ -1,39 +1,28 @@
-//! The naming service of a node. It stores records as an owner, and answers from its cache as a forwarder.
+//! The naming service of a node. Records lie in a store. Lookups have a port of their own, so that forwarders can cache them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use example_nodes::Shelf;
-use futures::future::try_join_all;
-use neblo_behaviour::{Ask, Handle, OverlayAddr, Passage, Recipients, Responder, Transit};
+use futures::StreamExt;
+use neblo_behaviour::store::{self, Store};
+use neblo_behaviour::{Ask, Handle, OverlayAddr, Passage, Responder, Transit};
 use serde::{Deserialize, Serialize};
 
-use crate::record::{Record, address_of};
+use crate::record::{FirstSigner, Record, address_of};
 
-/// The port of the service.
-const PORT: u16 = 5000;
-/// Number of owners of a record.
-const COPIES: u8 = 3;
+const STORE_PORT: u16 = 5001;
+const LOOKUP_PORT: u16 = 5000;
+/// A record must be registered again within this time.
+const LIFETIME: Duration = Duration::from_secs(30 * 24 * 3600);
+/// Lookups that an owner answers at once.
+const MAX_ANSWERED: usize = 16;
 /// Most records in a forwarder's cache.
 const MAX_CACHED: usize = 1_000;
 
 /// Records that passed through a forwarder, each with its expiry time.
 type Cache = BTreeMap<OverlayAddr, (Instant, Record)>;
-
-#[derive(Debug, Serialize, Deserialize)]
-enum Question {
-    Resolve,
-    Register(Record),
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-enum Reply {
-    Found(Found),
-    Registered,
-    Refused(String),
-}
 
 /// The result of a lookup.
 #[derive(Debug, Serialize, Deserialize)]
@@ -48,29 +37,75 @@ fn bytes(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).unwrap_or_default()
 }
 
-/// Installs the service on a node. Call this before the node subscribes.
-pub(crate) async fn install(handle: &Handle, time_to_live: Duration) -> Result<()> {
-    // The shelf keeps each record as the request that registers it, and sends that to new owners.
-    let shelf = Shelf::new(PORT, COPIES, <[u8]>::to_vec);
-    shelf.keep_copies(handle).await?;
-    let receiver = move |_: &Handle, ask: Ask, responder: Responder| responder.respond(answer(&shelf, &ask));
-    handle.set_request_receiver(PORT, receiver).await?;
+/// The naming service on one node.
+#[derive(Debug)]
+pub(crate) struct Service {
+    handle: Handle,
+    store: Store,
+}
 
+impl Service {
+    /// Starts the service. Call this before the node subscribes.
+    pub(crate) async fn start(handle: &Handle, time_to_live: Duration) -> Result<Self> {
+        let (store, running) = Store::builder(STORE_PORT, FirstSigner).start(handle).await?;
+        tokio::spawn(running);
+        let reader = store.clone();
+        let lookups = handle.request_receiver(LOOKUP_PORT).await?;
+        tokio::spawn(lookups.for_each_concurrent(MAX_ANSWERED, move |lookup| answer(reader.clone(), lookup)));
+        cache_records(handle, time_to_live).await?;
+        Ok(Self { handle: handle.clone(), store })
+    }
+
+    /// Registers a record with all its owners.
+    pub(crate) async fn register(&self, record: &Record) -> Result<()> {
+        match self.store.put(&record.name, bytes(record), LIFETIME).await {
+            Err(store::Error::Superseded) => bail!("{:?} is taken by another key, or has a later version", record.name),
+            stored => stored.map(drop).context("not registered"),
+        }
+    }
+
+    /// Looks up a name. It asks the first owner, so that forwarders can answer, and then the store.
+    pub(crate) async fn resolve(&self, name: &str) -> Result<Found> {
+        if let Ok(reply) = self.handle.ask(address_of(name), LOOKUP_PORT, name).await
+            && let Ok(found) = serde_json::from_slice::<Found>(&reply)
+            && found.record.check(address_of(name)).is_ok()
+        {
+            return Ok(found);
+        }
+        let found = read(&self.store, name.as_bytes()).await?;
+        found.with_context(|| format!("no owner knows {name:?}: is it registered, and written so?"))
+    }
+}
+
+async fn read(store: &Store, name: &[u8]) -> Result<Option<Found>> {
+    let Some(value) = store.get(name).await? else { return Ok(None) };
+    Ok(Some(Found { record: serde_json::from_slice(&value)?, cached: false }))
+}
+
+/// Answers a lookup as the first owner. After a refusal, the requester asks the store itself.
+async fn answer(store: Store, (ask, responder): (Ask, Responder)) {
+    let found = read(&store, &ask.payload).await.ok().flatten();
+    responder.respond(found.map(|found| bytes(&found)));
+}
+
+/// Lets this node cache the records that it forwards, and answer lookups from that cache.
+async fn cache_records(handle: &Handle, time_to_live: Duration) -> Result<()> {
     let cache = Arc::new(Mutex::new(Cache::new()));
     let filled = cache.clone();
-    let forwarder = move |node: &Handle, transit: Transit| {
-        let cache = cache.lock().unwrap_or_else(PoisonError::into_inner);
-        match (serde_json::from_slice(&transit.payload), cache.get(&transit.to)) {
-            (Ok(Question::Resolve), Some((expires, record))) if *expires > node.clock().now() => {
-                Passage::Answer(bytes(&Reply::Found(Found { record: record.clone(), cached: true })))
-            }
-            _ => Passage::Forward(transit.payload),
+    let forwarder = move |node: &Handle, transit: Transit| match cache
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .get(&transit.to)
+    {
+        Some((expires, record)) if *expires > node.clock().now() => {
+            Passage::Answer(bytes(&Found { record: record.clone(), cached: true }))
         }
+        _ => Passage::Forward(transit.payload),
     };
-    handle.set_request_forwarder(PORT, forwarder).await?;
+    handle.set_request_forwarder(LOOKUP_PORT, forwarder).await?;
     let forwarder = move |node: &Handle, transit: Transit| {
         // A record from another cache could live forever.
-        if let Ok(Reply::Found(Found { record, cached: false })) = serde_json::from_slice(&transit.payload)
+        if let Ok(Found { record, cached: false }) = serde_json::from_slice(&transit.payload)
             && record.check(transit.to).is_ok()
         {
             let (mut cache, now) = (filled.lock().unwrap_or_else(PoisonError::into_inner), node.clock().now());
@@ -81,51 +116,5 @@ pub(crate) async fn install(handle: &Handle, time_to_live: Duration) -> Result<(
         }
         Passage::Forward(transit.payload)
     };
-    Ok(handle.set_response_forwarder(PORT, forwarder).await?)
-}
-
-/// Answers as an owner. `None` refuses a request, so that another owner's answer wins.
-fn answer(shelf: &Shelf, ask: &Ask) -> Option<Vec<u8>> {
-    let stored = shelf.get(ask.to, ask.copy).and_then(|stored| match serde_json::from_slice(&stored) {
-        Ok(Question::Register(record)) => Some(record),
-        _ => None,
-    });
-    let reply = match serde_json::from_slice(&ask.payload).ok()? {
-        Question::Resolve => Reply::Found(Found { record: stored?, cached: false }),
-        Question::Register(record) => {
-            match record.check(ask.to).and_then(|()| stored.map_or(Ok(()), |old| record.may_replace(&old))) {
-                Ok(()) => {
-                    shelf.put(ask.to, ask.copy, ask.payload.clone());
-                    Reply::Registered
-                }
-                Err(reason) => Reply::Refused(reason.to_string()),
-            }
-        }
-    };
-    Some(bytes(&reply))
-}
-
-/// Registers a record with all its owners.
-pub(crate) async fn register(handle: &Handle, record: &Record) -> Result<()> {
-    let (question, at) = (bytes(&Question::Register(record.clone())), address_of(&record.name));
-    let asked = (0..COPIES).map(|copy| handle.ask_copies(Recipients::Only(copy), at, PORT, question.clone()));
-    for reply in try_join_all(asked).await.context("no answer from an owner: try again")? {
-        if let Reply::Refused(reason) = serde_json::from_slice(&reply)? {
-            bail!("not registered: {reason}");
-        }
-    }
-    Ok(())
-}
-
-/// Looks up a name. It asks the first owner, so that forwarders can answer, and then all owners.
-pub(crate) async fn resolve(handle: &Handle, name: &str) -> Result<Found> {
-    for copies in [1, COPIES] {
-        if let Ok(reply) = handle.ask_copies(copies, address_of(name), PORT, bytes(&Question::Resolve)).await
-            && let Ok(Reply::Found(found)) = serde_json::from_slice(&reply)
-            && found.record.check(address_of(name)).is_ok()
-        {
-            return Ok(found);
-        }
-    }
-    bail!("no owner knows {name:?}: is it registered, and written so?")
+    Ok(handle.set_response_forwarder(LOOKUP_PORT, forwarder).await?)
 }

@@ -10,20 +10,20 @@ const DEADLINE: Duration = Duration::from_secs(30);
 #[test]
 fn forwarders_answer_from_their_caches_until_records_expire() {
     neblo_testing::run(async |net| {
-        let nodes = start(&Wiring::Testnet(net), 24, Duration::from_secs(2)).await.unwrap();
+        let (_nodes, services) = start(&Wiring::Testnet(net), 24, Duration::from_secs(2)).await.unwrap();
         let (ann, bob) = (Keypair::generate_ed25519(), Keypair::generate_ed25519());
-        register(&nodes[0].handle, &Record::sign(&ann, "a", "old", 1).unwrap()).await.unwrap();
-        let mut turn = nodes.iter().cycle();
-        let cached = async || resolve(&turn.next().unwrap().handle, "a").await.unwrap().cached;
+        services[0].register(&Record::sign(&ann, "a", "old", 1).unwrap()).await.unwrap();
+        let mut turn = services.iter().cycle();
+        let cached = async || turn.next().unwrap().resolve("a").await.unwrap().cached;
         until("an answer by a forwarder", DEADLINE, cached).await.unwrap();
-        let taken = register(&nodes[1].handle, &Record::sign(&bob, "a", "2", 2).unwrap()).await.unwrap_err();
+        let taken = services[1].register(&Record::sign(&bob, "a", "2", 2).unwrap()).await.unwrap_err();
         assert!(taken.to_string().contains("taken by another key"), "{taken}");
-        register(&nodes[1].handle, &Record::sign(&ann, "a", "new", 2).unwrap()).await.unwrap();
-        for node in &nodes {
-            let new = async || resolve(&node.handle, "a").await.unwrap().record.value == "new";
+        services[1].register(&Record::sign(&ann, "a", "new", 2).unwrap()).await.unwrap();
+        for service in &services {
+            let new = async || service.resolve("a").await.unwrap().record.value == "new";
             until("the update", DEADLINE, new).await.unwrap();
         }
-        let unknown = resolve(&nodes[2].handle, "nobody").await.unwrap_err();
+        let unknown = services[2].resolve("nobody").await.unwrap_err();
         assert!(unknown.to_string().contains("is it registered"), "{unknown}");
     });
 }
@@ -31,7 +31,8 @@ fn forwarders_answer_from_their_caches_until_records_expire() {
 #[test]
 fn a_name_outlives_its_owner() {
     neblo_testing::run(async |net| {
-        let mut nodes = start(&Wiring::Testnet(net), 8, Duration::ZERO).await.unwrap();
+        net.set_delay(Duration::from_millis(50));
+        let (mut nodes, mut services) = start(&Wiring::Testnet(net), 8, Duration::ZERO).await.unwrap();
         // One node may own several copies. The first owner of this name does not own the second copy.
         let mut name = String::new();
         let owner = 'found: loop {
@@ -44,9 +45,9 @@ fn a_name_outlives_its_owner() {
                 }
             }
         };
-        register(&nodes[0].handle, &Record::sign(&Keypair::generate_ed25519(), &name, "1", 1).unwrap()).await.unwrap();
-        drop(nodes.remove(owner));
-        let found = async || resolve(&nodes[0].handle, &name).await.is_ok_and(|found| found.record.value == "1");
+        services[0].register(&Record::sign(&Keypair::generate_ed25519(), &name, "1", 1).unwrap()).await.unwrap();
+        drop((nodes.remove(owner), services.remove(owner)));
+        let found = async || services[0].resolve(&name).await.is_ok_and(|found| found.record.value == "1");
         until("an answer by the new owner", DEADLINE, found).await.unwrap();
     });
 }

@@ -4,7 +4,6 @@
 //! cargo run -p storage
 //! ```
 
-mod store;
 #[cfg(test)]
 mod tests;
 mod world;
@@ -14,6 +13,7 @@ use std::process::ExitCode;
 use anyhow::{Result, ensure};
 use clap::Parser;
 use example_nodes::Wiring;
+use neblo_behaviour::store::MAX_VALUE_LEN;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
@@ -33,7 +33,7 @@ struct Options {
     /// Number of blocks to store.
     #[arg(long, default_value_t = 200)]
     blocks: usize,
-    /// Bytes in a block, at most 65535.
+    /// Bytes in a block, at most 64000.
     #[arg(long, default_value_t = 4096)]
     size: usize,
     /// Number of copies of a block, 1 to 8.
@@ -54,7 +54,7 @@ struct Options {
 async fn run(wiring: &Wiring, options: &Options) -> Result<usize> {
     let Options { nodes, blocks, size, copies, kill, rounds, seed } = *options;
     ensure!((1..=8).contains(&copies), "--copies {copies}: an address has 1 to 8 owners");
-    ensure!(size < 64 * 1024, "--size {size}: a block and the byte before it must fit in a message of 65536 bytes");
+    ensure!(size <= MAX_VALUE_LEN, "--size {size}: a value has at most {MAX_VALUE_LEN} bytes");
     ensure!(
         kill < usize::from(copies),
         "--kill {kill} could kill all owners of a block: use fewer than --copies {copies}"

@@ -1,18 +1,18 @@
 //! Runs all nodes: stores and reads blocks, kills nodes, adds new ones, and finds missing copies.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use example_nodes::{Node, Shelf, Wiring, network, until};
+use example_nodes::{Node, Wiring, network, until};
 use futures::StreamExt;
 use neblo_behaviour::protocol::messaging::placement;
-use neblo_behaviour::{AddrRange, Config, Handle, OverlayAddr};
+use neblo_behaviour::store::{Backend, ContentHash, MemoryBackend, Store};
+use neblo_behaviour::{AddrRange, Config, OverlayAddr};
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt};
 
-use crate::store;
-
+const PORT: u16 = 4000;
+const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Concurrent reads or writes.
 const AT_ONCE: usize = 16;
 /// Time limit of a repair.
@@ -23,8 +23,10 @@ const REPAIR: Duration = Duration::from_secs(60);
 pub(crate) struct World {
     wiring: Wiring,
     nodes: Vec<Node>,
-    shelves: Vec<Arc<Shelf>>,
-    blocks: Vec<OverlayAddr>,
+    /// The store of each node, and the memory in which its blocks lie.
+    stores: Vec<(Store, MemoryBackend)>,
+    /// The keys of the blocks.
+    blocks: Vec<[u8; 32]>,
     copies: u8,
     rng: StdRng,
 }
@@ -34,71 +36,75 @@ fn config() -> Config {
     Config::default().with_network("storage example").with_subgroups(false).with_join_cost(0)
 }
 
+/// Starts the store on a node. Call this before the node joins.
+async fn start_store(node: &Node, copies: u8) -> Result<(Store, MemoryBackend)> {
+    let memory = MemoryBackend::default();
+    let builder = Store::builder(PORT, ContentHash).with_copies(copies).with_backend(memory.clone());
+    let (store, running) = builder.start(&node.handle).await?;
+    tokio::spawn(running);
+    Ok((store, memory))
+}
+
 impl World {
     /// Starts a ring of `nodes` nodes.
     pub(crate) async fn start(wiring: &Wiring, nodes: usize, copies: u8, rng: StdRng) -> Result<Self> {
-        let mut shelves = Vec::new();
+        let mut stores = Vec::new();
         let nodes = network(wiring, nodes, &config(), async |_, node: &Node| {
-            shelves.push(store::install(&node.handle, copies).await?);
+            stores.push(start_store(node, copies).await?);
             Ok(())
         })
         .await?;
-        Ok(Self { wiring: wiring.clone(), nodes, shelves, blocks: Vec::new(), copies, rng })
+        Ok(Self { wiring: wiring.clone(), nodes, stores, blocks: Vec::new(), copies, rng })
     }
 
-    fn any(&mut self) -> Handle {
+    fn any(&mut self) -> Store {
         let at = self.rng.random_range(0..self.nodes.len());
-        self.nodes[at].handle.clone()
+        self.stores[at].0.clone()
     }
 
     /// Stores random blocks, each from a random node.
     pub(crate) async fn store(&mut self, blocks: usize, size: usize) -> Result<()> {
-        let copies = self.copies;
         let mut storing = Vec::new();
         for _ in 0..blocks {
             let mut block = vec![0; size];
             self.rng.fill_bytes(&mut block);
-            let handle = self.any();
-            storing.push(async move { store::put(&handle, copies, &block).await });
+            let (store, key) = (self.any(), ContentHash::key(&block));
+            storing.push(async move { store.put(key, block, LIFETIME).await.map(|_| key) });
         }
         let stored: Vec<_> = futures::stream::iter(storing).buffer_unordered(AT_ONCE).collect().await;
-        for address in stored {
-            self.blocks.push(address.context("storing")?);
+        for key in stored {
+            self.blocks.push(key.context("storing")?);
         }
         Ok(())
     }
 
     /// Reads every block once, each from a random node. Returns the number of valid blocks.
     pub(crate) async fn read(&mut self) -> usize {
-        let copies = self.copies;
-        let asked: Vec<_> = self.blocks.clone().into_iter().map(|address| (address, self.any())).collect();
-        let reading = asked
-            .into_iter()
-            .map(|(address, handle)| async move { store::get(&handle, copies, address).await.is_ok() });
+        let asked: Vec<_> = self.blocks.clone().into_iter().map(|key| (key, self.any())).collect();
+        let reading = asked.into_iter().map(|(key, store)| async move { matches!(store.get(key).await, Ok(Some(_))) });
         futures::stream::iter(reading).buffer_unordered(AT_ONCE).filter(|read| std::future::ready(*read)).count().await
     }
 
     /// Number of copies that their owner does not have.
     async fn missing(&self) -> usize {
-        let mut owners: Vec<(AddrRange, &Shelf)> = Vec::new();
-        for (node, shelf) in self.nodes.iter().zip(&self.shelves) {
+        let mut owners: Vec<(AddrRange, &MemoryBackend)> = Vec::new();
+        for (node, (_, memory)) in self.nodes.iter().zip(&self.stores) {
             let range = node.handle.status().await.ok().and_then(|status| status.range);
-            owners.extend(range.map(|range| (range, &**shelf)));
+            owners.extend(range.map(|range| (range, memory)));
         }
-        let copies = self.blocks.iter().flat_map(|at| (0..self.copies).map(move |copy| (*at, copy)));
-        copies
-            .filter(|(at, copy)| {
-                let place = placement(*at, *copy);
-                !owners.iter().any(|(range, shelf)| range.contains(place) && shelf.has(*at, *copy))
-            })
-            .count()
+        let is_missing = |(at, copy): &(OverlayAddr, u8)| {
+            let has_block = |memory: &MemoryBackend| matches!(memory.clone().read(*at), Ok(Some(_)));
+            !owners.iter().any(|(range, memory)| range.contains(placement(*at, *copy)) && has_block(memory))
+        };
+        let addresses = self.blocks.iter().map(|key| OverlayAddr::hash(&[key]));
+        addresses.flat_map(|at| (0..self.copies).map(move |copy| (at, copy))).filter(is_missing).count()
     }
 
     /// Kills random nodes at once, whatever they are doing.
     pub(crate) fn kill(&mut self, count: usize) {
         for _ in 0..count.min(self.nodes.len() - 1) {
             let victim = self.rng.random_range(0..self.nodes.len());
-            self.shelves.swap_remove(victim);
+            self.stores.swap_remove(victim);
             drop(self.nodes.swap_remove(victim));
         }
     }
@@ -107,11 +113,11 @@ impl World {
     pub(crate) async fn join(&mut self, count: usize) -> Result<()> {
         for _ in 0..count {
             let node = Node::start(&self.wiring, config()).await?;
-            let shelf = store::install(&node.handle, self.copies).await?;
+            let store = start_store(&node, self.copies).await?;
             let known = self.rng.random_range(0..self.nodes.len());
             node.join(Some(&self.nodes[known])).await?;
             self.nodes.push(node);
-            self.shelves.push(shelf);
+            self.stores.push(store);
         }
         Ok(())
     }
@@ -120,8 +126,8 @@ impl World {
     pub(crate) async fn leave(&mut self, count: usize) -> Result<()> {
         for _ in 0..count.min(self.nodes.len() - 1) {
             let leaver = self.rng.random_range(0..self.nodes.len());
-            let (node, _shelf) = (self.nodes.swap_remove(leaver), self.shelves.swap_remove(leaver));
-            node.handle.leave().await.context("leaving")?;
+            self.stores.swap_remove(leaver);
+            self.nodes.swap_remove(leaver).handle.leave().await.context("leaving")?;
         }
         Ok(())
     }

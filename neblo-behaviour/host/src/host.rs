@@ -34,6 +34,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use libp2p::{Multiaddr, PeerId, identity::Keypair, multiaddr::Protocol};
+use neblo_behaviour::Failure;
 use neblo_behaviour::swarm::address_policy::Facts;
 use neblo_behaviour::{Clock, Handle};
 use parking_lot::Mutex;
@@ -70,6 +71,8 @@ use crate::{
 const TWIN_LASTS: Duration = Duration::from_secs(180);
 /// Time limit for leaving the ring.
 const LEAVE_WITHIN: Duration = Duration::from_secs(5);
+/// The same in a shutdown if the program has data to hand over. The node itself waits for a little more than a minute.
+const MIGRATE_WITHIN: Duration = Duration::from_secs(90);
 /// Time for closing all connections. Only one message to each peer has to leave.
 const DISCONNECT_WITHIN: Duration = Duration::from_millis(500);
 /// Time for the router to close the forwarded ports.
@@ -341,20 +344,23 @@ impl Host {
 
     /// Ends a program: closes all [connections](neblo_behaviour::net), waits while their bytes move, and then [leaves](Self::leave).
     ///
-    /// `Ok` means that all bytes that the program has written have arrived. Streams that are still open break.
+    /// `Ok` means that all bytes that the program has written have arrived, and that other nodes have the data of its range handlers and
+    /// stores. Streams that are still open break.
     ///
     /// # Errors
     ///
-    /// Bytes may be lost, as for [`Handle::shutdown`]. The host has stopped all the same.
+    /// Bytes or data may be lost, as for [`Handle::shutdown`]. The host has stopped all the same.
     pub async fn shutdown(&self) -> io::Result<()> {
         let delivered = self.handle().drain_connections().await;
-        self.leave().await;
-        delivered
+        let migrates_data = self.handle().migrates_data();
+        let left = self.leave_ring(if migrates_data { MIGRATE_WITHIN } else { LEAVE_WITHIN }).await;
+        self.close().await;
+        delivered.and(if migrates_data { left.map_err(io::Error::from) } else { Ok(()) })
     }
 
     /// Leaves the network and stops, within six seconds and the storage's last write. Its folder and ports are free then.
     ///
-    /// Connections get 2 s for their last bytes, and **the rest is lost.** So prefer [`shutdown`](Self::shutdown).
+    /// Connections get 2 s for their last bytes, and data on the ring gets 5 s. **The rest is lost.** So prefer [`shutdown`](Self::shutdown).
     pub async fn leave(&self) {
         self.unsubscribe().await;
         self.close().await;
@@ -362,13 +368,16 @@ impl Host {
 
     /// Leaves ring and subgroup, and closes the ports that the router forwards. It is the first half of [`leave`](Self::leave).
     pub async fn unsubscribe(&self) {
+        let _logged = self.leave_ring(LEAVE_WITHIN).await;
+    }
+
+    async fn leave_ring(&self, within: Duration) -> Result<(), Failure> {
         self.0.leaving.cancel();
         // Some routers would keep the ports for ever.
         let closing = self.clock().timeout(PORTS_CLOSED_WITHIN, self.request(Request::ClosePorts));
-        let (left, _late) = tokio::join!(self.clock().timeout(LEAVE_WITHIN, self.handle().leave()), closing);
-        if !matches!(left, Ok(Ok(()))) {
-            tracing::debug!(target: "neblo", "could not leave in order");
-        }
+        let (left, _late) = tokio::join!(self.clock().timeout(within, self.handle().leave()), closing);
+        let left = left.unwrap_or(Err(Failure::TimedOut));
+        left.inspect_err(|failure| tracing::debug!(target: "neblo", %failure, "could not leave in order"))
     }
 
     /// Closes all connections and stops. Without that, peers would wait for seconds over QUIC.

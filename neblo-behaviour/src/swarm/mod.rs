@@ -61,8 +61,8 @@ pub use crate::protocol::interface::{
 };
 pub use behaviour::{BanCost, Behaviour, Mode, SwarmConfig};
 pub use callbacks::{
-    Ask, Delivery, Forwarder, MessageReceiver, MigrationHandler, RegenerationHandler, RequestReceiver, Responder,
-    Transit,
+    Ask, Delivery, Forwarder, MessageReceiver, MigrationHandler, RangeChange, RegenerationHandler, RequestReceiver,
+    Responder, Transit,
 };
 pub use catalogue::CatalogueEvent;
 pub use clock::Clock;

@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
@@ -16,6 +16,7 @@ use crate::address::OverlayAddr;
 use crate::budget::MemoryBudget;
 use crate::protocol::context::Time;
 use crate::protocol::interface::{Failure, Passage, PublicationId, Refusal, ShelfRow, Token};
+use crate::swarm::callbacks::Arrival;
 use crate::swarm::catalogue::CatalogueCopy;
 use crate::swarm::counters::Counters;
 use crate::swarm::offers::Offers;
@@ -42,8 +43,12 @@ pub(crate) struct Notes {
     pub(crate) responses: Vec<(u64, Result<Vec<u8>, Failure>)>,
     /// Decisions of forwarders.
     pub(crate) passages: Vec<(u64, Result<Passage, Failure>)>,
-    /// Range work that is done or has no handler.
-    pub(crate) work_done: Vec<u64>,
+    /// Responses that count only if this node still owns their address.
+    pub(crate) owner_responses: Vec<(u64, Arrival, Option<Vec<u8>>)>,
+    /// Range work that has ended or has no handler, each with whether it has failed.
+    pub(crate) work_done: Vec<(u64, bool)>,
+    /// The future of an async range handler has been dropped.
+    pub(crate) has_range_task_ended: bool,
     /// The matching rows of each search.
     pub(crate) search_results: Vec<(u64, Vec<u64>)>,
     /// Registrations of dropped receivers.
@@ -85,6 +90,8 @@ pub(crate) struct Shared {
     pub(crate) rng: Mutex<StdRng>,
     /// Seconds that the network is ahead of this computer's clock.
     pub(crate) clock_ahead: AtomicI64,
+    /// Whether the program has a handler for migrations.
+    pub(crate) migrates_data: AtomicBool,
     pub(super) offers: Mutex<Offers>,
     /// Wakes the behaviour.
     pub(crate) waker: AtomicWaker,
@@ -122,6 +129,7 @@ impl Shared {
             start: config.clock.now(),
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),
+            migrates_data: AtomicBool::new(false),
             offers: Offers::new(config.clock.clone()).into(),
             waker: AtomicWaker::new(),
             notes: Mutex::new(Some(Notes::default())),

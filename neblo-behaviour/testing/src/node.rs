@@ -144,11 +144,16 @@ impl<B: NetworkBehaviour + Send> Node<B> {
     ///
     /// It gets a new [`handle`](Self::handle), and has forgotten all else. It knows the nodes that were started with it or added to them.
     pub async fn restart(&mut self) {
-        self.kill();
-        (self.handle, self.process) = spawn_process(&self.machine, &self.network).await;
+        self.restart_unjoined().await;
         let mut known = self.network.addresses.borrow().clone();
         known.retain(|address| address.iter().last() != Some(Protocol::P2p(self.peer_id())));
         self.handle.rejoin(known).await.unwrap_or_else(|failure| panic!("a restarted node cannot join: {failure}"));
+    }
+
+    /// Starts the node again like [`restart`](Self::restart), but does not join. Set its handlers first, and then call `rejoin`.
+    pub async fn restart_unjoined(&mut self) {
+        self.kill();
+        (self.handle, self.process) = spawn_process(&self.machine, &self.network).await;
     }
 }
 

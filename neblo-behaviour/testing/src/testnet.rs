@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::panic::Location;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use neblo_behaviour::swarm::SwarmConfig;
@@ -147,6 +148,11 @@ impl Testnet {
     /// Sets the one-way delay between two machines.
     pub fn set_link_delay(&self, one: &Machine, other: &Machine, delay: Duration) {
         self.0.wire.change(|links| _ = links.delays.insert(to_link(one.number(), other.number()), delay));
+    }
+
+    /// Returns how many bytes all machines have sent so far. That includes Yamux, but neither encryption nor packet headers.
+    pub fn sent_bytes(&self) -> u64 {
+        self.0.wire.sent_bytes.load(Ordering::Relaxed)
     }
 }
 

@@ -135,6 +135,12 @@ pub enum Failure {
         /// The reason why it cannot use the others.
         obstacle: Obstacle,
     },
+    /// The receiver has answered "not yet" until the time was over.
+    #[error("the owner of the address cannot answer yet: its data may still be on the way")]
+    NotYet,
+    /// The node has left, but no other node has all of its data. The text says why.
+    #[error("the node has left without handing all its data over: {0}")]
+    DataLeftBehind(String),
 }
 
 impl Failure {
@@ -152,7 +158,8 @@ impl Failure {
                 (ErrorKind::NotFound, true)
             }
             Self::TimedOut => (ErrorKind::TimedOut, true),
-            Self::Overloaded => (ErrorKind::ResourceBusy, true),
+            Self::Overloaded | Self::NotYet => (ErrorKind::ResourceBusy, true),
+            Self::DataLeftBehind(_) => (ErrorKind::ConnectionAborted, false),
             Self::StreamRefused(Refusal::Full) => (ErrorKind::ConnectionRefused, true),
             Self::NoRoom => (ErrorKind::QuotaExceeded, true),
             Self::NextHopDied

@@ -111,13 +111,15 @@ pub enum Command<P> {
     },
     /// The handler has finished [`Event::RangeWork`](super::Event::RangeWork).
     RangeWorkDone { work: u64 },
+    /// The handler could not finish [`Event::RangeWork`](super::Event::RangeWork). After a migration, `Leave` then fails.
+    RangeWorkFailed { work: u64 },
     /// Ask whether this node owns an address. Ends with `Owns`.
     Owns { token: Token, address: OverlayAddr },
     /// Answer a request that arrived as [`Event::Asked`](super::Event::Asked).
     Respond {
         /// Identifies the request.
         ask: u64,
-        /// The response, or `Refused` or `Overloaded`.
+        /// The response, or `Refused`, `Overloaded` or `NotYet`.
         payload: Result<Vec<u8>, Failure>,
     },
     /// Publish anonymously until `Withdraw`. Answers with `Announced` when a leader has stored the publication.

@@ -60,8 +60,8 @@ record! {
     /// Reports that no response will come.
     pub struct NoResponse {
         1 => track: u64,
-        /// The reason. 1: no route, 2: no receiver, 3: refused, 4: next hop died, 5: overloaded, 6: suppressed by a forwarder.
-        /// Others count as refused.
+        /// The reason. 1: no route, 2: no receiver, 3: refused, 4: next hop died, 5: overloaded, 6: suppressed by a forwarder,
+        /// 7: not yet. Others count as refused.
         2 => reason: u8,
         3 => onion: Option<Onion>,
     }

@@ -222,7 +222,8 @@ impl<P: Peer> Messaging<P> {
         open.last_failure = failure.clone();
         // The requester has chosen this first hop itself, so another attempt would fail too.
         let has_lost_first_hop = open.via.is_some() && failure == Failure::NextHopDied;
-        let is_temporary = matches!(failure, Failure::NoRoute | Failure::NextHopDied | Failure::Overloaded);
+        let is_temporary =
+            matches!(failure, Failure::NoRoute | Failure::NextHopDied | Failure::Overloaded | Failure::NotYet);
         if is_temporary && !has_lost_first_hop && open.deadline > ctx.now + again {
             return ctx.out.arm(again, MessagingTimer::RetryRequest(id));
         }

@@ -199,6 +199,7 @@ fn reason_of(failure: &Failure) -> u8 {
         Failure::NextHopDied => 4,
         Failure::Overloaded => 5,
         Failure::Suppressed => 6,
+        Failure::NotYet => 7,
         _ => 3,
     }
 }
@@ -210,6 +211,7 @@ pub(super) fn failure_of(reason: u8) -> Failure {
         4 => Failure::NextHopDied,
         5 => Failure::Overloaded,
         6 => Failure::Suppressed,
+        7 => Failure::NotYet,
         _ => Failure::Refused,
     }
 }

@@ -54,11 +54,13 @@ impl<P: Peer> Node<P> {
                 let handlers = &mut self.handlers;
                 handlers.migration = migration.unwrap_or(handlers.migration);
                 handlers.regeneration = regeneration.unwrap_or(handlers.regeneration);
+                self.ring.set_has_data(handlers.migration);
             }
             Command::Pass { pass, passage } => {
                 self.messaging(step, |messaging, ctx, router| messaging.pass(ctx, router, pass, passage));
             }
             Command::RangeWorkDone { work } => self.on_range_work_done(step, work),
+            Command::RangeWorkFailed { work } => self.on_range_work_failed(step, work),
             Command::Owns { token, address } => {
                 Self::answer(step, token, Answer::Owns(self.ring.ownership(address)));
             }

@@ -95,12 +95,17 @@ pub(super) struct Ranges {
     pub(super) last: Option<(AddrRange, u64)>,
     /// A range without a handover, because this peer has lost all neighbours.
     abandoned: Option<(AddrRange, u64)>,
+    /// Whether this peer leaves, and no other member has accepted its range yet.
+    awaits_new_owner: bool,
+    /// Whether a migration has failed, or was left out, since this peer last left.
+    has_failed_migration: bool,
 }
 
 impl<P: Peer> Node<P> {
     /// Starts to migrate the data of a range that the ring has handed over.
     pub(super) fn on_handed_over(&mut self, step: &mut Step<'_, P>, range: AddrRange, epoch: u64) {
         self.pass_registry(step, range);
+        self.ranges.awaits_new_owner &= self.ring.range().is_some();
         if !self.handlers.migration {
             return part!(self, step, keyless | ctx | self.ring.on_data_sent(ctx, epoch));
         }
@@ -148,6 +153,7 @@ impl<P: Peer> Node<P> {
             return self.ranges.waiting.push_back((cause, what));
         }
         self.count("work on ranges left out");
+        self.ranges.has_failed_migration |= matches!(cause, Cause::Migration(_));
         self.on_work_done(step, cause);
     }
 
@@ -164,6 +170,35 @@ impl<P: Peer> Node<P> {
             self.start_work(step, cause, what);
         }
         self.on_work_done(step, cause);
+    }
+
+    /// Continues after the application's handler has failed.
+    pub(super) fn on_range_work_failed(&mut self, step: &mut Step<'_, P>, work: u64) {
+        self.ranges.has_failed_migration |= matches!(self.ranges.calls.get(&work), Some(Cause::Migration(_)));
+        self.on_range_work_done(step, work);
+    }
+
+    /// Records that this peer begins to leave. The last member of a ring has nobody to give its data to.
+    pub(super) fn expect_new_owner(&mut self) {
+        self.ranges.awaits_new_owner = self.ring.range().is_some() && !self.ring.is_alone();
+    }
+
+    /// Returns the failure of leaving, if the migration handler has not sent all data.
+    pub(super) fn take_migration_failure(&mut self) -> Option<Failure> {
+        let awaits_new_owner = std::mem::take(&mut self.ranges.awaits_new_owner);
+        let has_failed = std::mem::take(&mut self.ranges.has_failed_migration);
+        let cause = if !self.handlers.migration {
+            return None;
+        } else if awaits_new_owner {
+            "no other node has accepted its range"
+        } else if !self.ranges.migrations.is_empty() {
+            "the migration handler has not finished in time"
+        } else if has_failed {
+            "the migration handler has failed"
+        } else {
+            return None;
+        };
+        Some(Failure::DataLeftBehind(cause.to_owned()))
     }
 
     fn on_work_done(&mut self, step: &mut Step<'_, P>, cause: Cause) {

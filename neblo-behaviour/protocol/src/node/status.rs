@@ -20,7 +20,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns the overlay address of a member or a client.
-    fn find_joined_address(&self) -> Option<OverlayAddr> {
+    #[doc(hidden)]
+    pub fn find_joined_address(&self) -> Option<OverlayAddr> {
         self.address().or(self.ring_client.address())
     }
 

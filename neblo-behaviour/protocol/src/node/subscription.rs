@@ -371,6 +371,7 @@ impl<P: Peer> Node<P> {
         if let Some(token) = self.subscription.token.take() {
             Self::answer(step, token, Answer::Failed(Failure::Left));
         }
+        self.expect_new_owner();
         self.mechanism.leave(self, step);
         part!(self, step, |ctx| self.subgroups.leave(ctx));
         part!(self, step, keyless | ctx | self.ring.leave(ctx));
@@ -408,8 +409,9 @@ impl<P: Peer> Node<P> {
             return;
         }
         self.stop_being_client(step);
+        let answer = self.take_migration_failure().map_or(Answer::Ok, Answer::Failed);
         for token in std::mem::take(&mut self.subscription.leaving) {
-            Self::answer(step, token, Answer::Ok);
+            Self::answer(step, token, answer.clone());
         }
     }
 }

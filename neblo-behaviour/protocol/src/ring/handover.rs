@@ -17,6 +17,12 @@ impl<P: Peer> Ring<P> {
         self.partners().count()
     }
 
+    /// Returns whether the old owner of a part of this member's range is still sending its data.
+    #[doc(hidden)]
+    pub fn is_receiving(&self) -> bool {
+        self.incoming.open().next().is_some()
+    }
+
     /// Returns the other members of all handovers in progress.
     pub(super) fn partners(&self) -> impl Iterator<Item = &Principal<P>> {
         let new_owners = self.outgoing.open().map(|outgoing| &outgoing.to);

@@ -6,6 +6,8 @@ use crate::context::Peer;
 
 /// Rounds of a second that the successor has to accept the range.
 const OFFER_ROUNDS: u8 = 6;
+/// The same if the range has data. A successor that leaves too accepts nothing until it has sent its own data.
+const OFFER_ROUNDS_WITH_DATA: u8 = 30;
 /// Rounds that the leaving member has to send the range's data.
 const MIGRATE_ROUNDS: u8 = 60;
 
@@ -27,9 +29,14 @@ impl<P: Peer> Ring<P> {
         self.outgoing.iter().find(|outgoing| outgoing.range.to == me.address)
     }
 
+    /// Records whether the application keeps data at this member's addresses.
+    pub(crate) fn set_has_data(&mut self, has_data: bool) {
+        self.settings.has_data = has_data;
+    }
+
     /// Leaves the ring. The successor gets the range, then [`RingEvent::Left`] follows.
     pub fn leave(&mut self, ctx: &mut RingCtx<'_, P>) {
-        if !self.is_member() || self.successors.is_empty() {
+        if !self.is_member() || self.successors.is_empty() && !self.awaits_first_successor() {
             return self.finish_leaving(ctx);
         }
         if self.leaving.is_none() {
@@ -42,9 +49,14 @@ impl<P: Peer> Ring<P> {
         }
     }
 
+    /// Returns whether this lone member has data, and is letting in a newcomer that can take it.
+    fn awaits_first_successor(&self) -> bool {
+        self.settings.has_data && self.successors.is_empty() && self.is_admitting()
+    }
+
     /// Takes the next step of leaving.
     pub(super) fn continue_leaving(&mut self, ctx: &mut RingCtx<'_, P>) {
-        if self.leaving.is_none() {
+        if self.leaving.is_none() || self.awaits_first_successor() {
             return;
         }
         let Some(head) = self.successors.first().cloned() else { return self.finish_leaving(ctx) };
@@ -60,7 +72,8 @@ impl<P: Peer> Ring<P> {
 
     /// Counts a round of leaving. After too many rounds, the member leaves without a handover.
     pub(super) fn count_leaving_round(&mut self, ctx: &mut RingCtx<'_, P>) {
-        let max_rounds = if self.has_given_all() { MIGRATE_ROUNDS } else { OFFER_ROUNDS };
+        let offer_rounds = if self.settings.has_data { OFFER_ROUNDS_WITH_DATA } else { OFFER_ROUNDS };
+        let max_rounds = if self.has_given_all() { MIGRATE_ROUNDS } else { offer_rounds };
         let Some(leaving) = &mut self.leaving else { return };
         leaving.rounds = leaving.rounds.saturating_add(1);
         if leaving.rounds > max_rounds {

@@ -101,11 +101,13 @@ struct Settings {
     rules: Rules,
     /// Wait before a member inherits a pending range.
     claim_after: Duration,
+    /// Whether the application keeps data at this member's addresses.
+    has_data: bool,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { max_successors: MAX_SUCCESSORS, rules: Rules::default(), claim_after: CLAIM_AFTER }
+        Self { max_successors: MAX_SUCCESSORS, rules: Rules::default(), claim_after: CLAIM_AFTER, has_data: false }
     }
 }
 

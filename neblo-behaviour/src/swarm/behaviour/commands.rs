@@ -8,8 +8,9 @@ use libp2p_identity::PeerId;
 use libp2p_swarm::ToSwarm;
 
 use super::{Behaviour, Mode};
-use crate::protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Purpose, Token};
+use crate::protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Ownership, Purpose, Token};
 use crate::protocol::node::Input;
+use crate::swarm::callbacks::{Arrival, LeftoverChecks, Position, Slot};
 use crate::swarm::counters::count;
 use crate::swarm::event::{Event, LookupEvent};
 use crate::swarm::handle::{DirectoryEvent, Pending, Request};
@@ -109,10 +110,44 @@ impl Behaviour {
                 let _ = reply.send(result);
             }
             Request::Clear(port) => self.inputs.extend(self.callbacks.clear(port).into_iter().map(Input::Command)),
+            Request::AddRangeTask { task, reply } => {
+                let _ = reply.send(self.callbacks.range_tasks.add(task));
+                self.review_range_tasks();
+            }
+            Request::ReleaseRangeWork(pending) => drop(pending),
+            Request::CheckLeftovers(reply) => {
+                let answers = self.callbacks.range_tasks.check_leftovers();
+                let _ = reply.send(Ok(LeftoverChecks { has_closure: self.callbacks.has_migration_closure(), answers }));
+            }
             Request::Permitted(request, permit) => {
                 drop(permit);
                 self.on_request(*request);
             }
+        }
+    }
+
+    /// Tells the node whether ranges have handlers, because an async one has come or gone.
+    fn review_range_tasks(&mut self) {
+        self.callbacks.range_tasks.remove_ended();
+        for slot in [Slot::Migration, Slot::Regeneration] {
+            self.push_command(self.callbacks.describe_slot(slot));
+        }
+    }
+
+    /// Tells the async range handlers of a change of the node's range.
+    pub(super) fn send_position(&mut self) {
+        if !self.callbacks.range_tasks.is_empty() {
+            self.callbacks.range_tasks.send_position(Position::read(&self.node));
+        }
+    }
+
+    /// Returns the response to a request for data, or "not yet" if a move of that data may have made it wrong.
+    fn check_owner_response(&self, arrival: Arrival, payload: Option<Vec<u8>>) -> Result<Vec<u8>, Failure> {
+        let ring = self.node.ring();
+        match payload {
+            Some(payload) if ring.range().is_some_and(|(range, _)| range.contains(arrival.place)) => Ok(payload),
+            None if arrival.was_owned && ring.ownership(arrival.place) == Ownership::Yes => Err(Failure::Refused),
+            _ => Err(Failure::NotYet),
         }
     }
 
@@ -142,8 +177,18 @@ impl Behaviour {
         for (pass, passage) in notes.passages {
             self.push_command(Command::Pass { pass, passage });
         }
-        for work in notes.work_done {
-            self.push_command(Command::RangeWorkDone { work });
+        for (ask, arrival, payload) in notes.owner_responses {
+            self.push_command(Command::Respond { ask, payload: self.check_owner_response(arrival, payload) });
+        }
+        for (work, has_failed) in notes.work_done {
+            self.push_command(if has_failed {
+                Command::RangeWorkFailed { work }
+            } else {
+                Command::RangeWorkDone { work }
+            });
+        }
+        if notes.has_range_task_ended {
+            self.review_range_tasks();
         }
         for (ask, rows) in notes.search_results {
             self.push_command(Command::DirectoryAnswer { ask, rows });
@@ -173,7 +218,8 @@ impl Behaviour {
             }
             return;
         }
-        if self.leave_token.take_if(|leave| *leave == token).is_some() && matches!(answer, Answer::Ok) {
+        let has_left = matches!(answer, Answer::Ok | Answer::Failed(Failure::DataLeftBehind(_)));
+        if self.leave_token.take_if(|leave| *leave == token).is_some() && has_left {
             self.set_left(true);
         }
         match (self.pending.remove(&token), answer) {
@@ -201,7 +247,7 @@ impl Behaviour {
 
     /// Passes on a node event: to a handler, to the directory, or to the swarm.
     pub(super) fn report(&mut self, event: NodeEvent<PeerId>) {
-        let Some(event) = self.callbacks.dispatch(event) else { return };
+        let Some(event) = self.callbacks.dispatch(event, self.node.ring()) else { return };
         if may_change_state(&event) {
             self.shared.notify_state_readers();
         }

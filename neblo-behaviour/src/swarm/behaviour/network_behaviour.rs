@@ -180,6 +180,7 @@ impl Behaviour {
         let unix = self.time.unix(now, self.shared.clock.unix_seconds(), &self.held);
         self.shared.clock_ahead.store(self.time.ahead(), Ordering::Relaxed);
         self.node.process(now, unix, &mut self.rng, input, &mut outputs);
+        self.send_position();
         for output in outputs.drain(..) {
             self.execute(output);
         }

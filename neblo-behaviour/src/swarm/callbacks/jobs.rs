@@ -1,6 +1,7 @@
 //! The work that waits for a handler. Each job gives the node a safe answer if it is dropped.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::address::OverlayAddr;
 use crate::protocol::interface::{Failure, Passage, Passing, RangeWork};
@@ -10,7 +11,7 @@ pub(crate) enum Job {
     Message(Delivery),
     Request(Ask, Responder),
     Transit(PendingTransit),
-    Range(RangeWork, PendingRange),
+    Range(RangeWork, Arc<PendingRange>),
 }
 
 impl Job {
@@ -29,7 +30,10 @@ impl Job {
             Self::Message(_) => {}
             Self::Request(_, mut responder) => responder.answer(Err(Failure::Overloaded)),
             Self::Transit(mut pending) => pending.answer(Err(Failure::Overloaded)),
-            Self::Range(..) => tracing::warn!("too many ranges wait for their handler: one is left out"),
+            Self::Range(_, pending) => {
+                tracing::warn!("too many ranges wait for their handler: one is left out");
+                pending.fail();
+            }
         }
     }
 }
@@ -64,17 +68,44 @@ pub struct Ask {
 #[derive(Debug)]
 pub struct Responder {
     ask: Option<u64>,
+    arrival: Arrival,
     shared: Arc<Shared>,
 }
 
+/// The facts about a request at the time it arrived.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Arrival {
+    /// The place of the requested copy on the ring.
+    pub(crate) place: OverlayAddr,
+    /// Whether this node owned that place, with all its data.
+    pub(crate) was_owned: bool,
+}
+
 impl Responder {
-    pub(super) fn new(ask: u64, shared: Arc<Shared>) -> Self {
-        Self { ask: Some(ask), shared }
+    pub(super) fn new(ask: u64, arrival: Arrival, shared: Arc<Shared>) -> Self {
+        Self { ask: Some(ask), arrival, shared }
     }
 
     /// Sends the response, at most 64 KiB, or refuses the request with `None`. The node drops a response that comes too late.
     pub fn respond(mut self, payload: Option<Vec<u8>>) {
         self.answer(payload.ok_or(Failure::Refused));
+    }
+
+    /// Answers "not yet". The requester's node asks again, and fails with [`NotYet`](Failure::NotYet) only when its time is over.
+    ///
+    /// A node of release 0.2.5 or earlier on the way turns this answer into a refusal.
+    pub fn respond_not_yet(mut self) {
+        self.answer(Err(Failure::NotYet));
+    }
+
+    /// Responds like [`respond`](Self::respond) for data that lies at the request's address. Call it after reading or writing that data.
+    ///
+    /// The requester gets ["not yet"](Self::respond_not_yet) instead if the address has moved to another node meanwhile. In place of a
+    /// refusal, it also gets that while the address's data is moving.
+    pub fn respond_as_owner(mut self, payload: Option<Vec<u8>>) {
+        if let Some(ask) = self.ask.take() {
+            self.shared.note(|notes| notes.owner_responses.push((ask, self.arrival, payload)));
+        }
     }
 
     fn answer(&mut self, payload: Result<Vec<u8>, Failure>) {
@@ -129,17 +160,27 @@ impl Drop for PendingTransit {
     }
 }
 
-/// Work on a range. Dropping it reports it as done.
+/// Work on a range, shared by all its handlers. Dropping it reports it as done, or as failed.
+#[derive(Debug)]
 pub(crate) struct PendingRange {
-    /// Number of the work. `None` once a thread has taken it.
-    pub(super) work: Option<u64>,
-    pub(super) shared: Arc<Shared>,
+    work: u64,
+    has_failed: AtomicBool,
+    shared: Arc<Shared>,
+}
+
+impl PendingRange {
+    pub(super) fn new(work: u64, shared: Arc<Shared>) -> Arc<Self> {
+        Arc::new(Self { work, has_failed: AtomicBool::new(false), shared })
+    }
+
+    pub(super) fn fail(&self) {
+        self.has_failed.store(true, Ordering::Relaxed);
+    }
 }
 
 impl Drop for PendingRange {
     fn drop(&mut self) {
-        if let Some(work) = self.work {
-            self.shared.note(|notes| notes.work_done.push(work));
-        }
+        let (work, has_failed) = (self.work, *self.has_failed.get_mut());
+        self.shared.note(|notes| notes.work_done.push((work, has_failed)));
     }
 }

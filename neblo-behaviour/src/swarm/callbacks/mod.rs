@@ -3,6 +3,8 @@
 //! A port has five independent handlers (NEBLO paper §4.2), and ranges have two. Each handler is a queue of jobs. A task reads it as a
 //! stream, or a thread reads it and calls closures. The closures of one port share a thread and its queue.
 //!
+//! Ranges may also have any number of async handlers, which `range_tasks` feeds and `range_runner` runs.
+//!
 //! The event loop never waits for the application. Each queue has 64 places for messages, 64 for requests and 64 for traffic to forward,
 //! shared fairly among neighbours. When a queue is full, messages are dropped and counted; requests and forwarded traffic fail as
 //! overloaded.
@@ -10,24 +12,31 @@
 mod fair_queue;
 mod handlers;
 mod jobs;
+mod range_runner;
+mod range_tasks;
 mod slot;
 mod threads;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use libp2p_identity::PeerId;
 
-use crate::protocol::interface::{Command, Event, Failure, HandlerKind, Passing, RangeWork};
+use crate::protocol::interface::{Command, Event, Failure, HandlerKind, Ownership, Passing, RangeWork, placement};
+use crate::protocol::ring::Ring;
 use crate::swarm::counters::count;
 use crate::swarm::handle::Handle;
 use crate::swarm::shared::Shared;
 
 use self::fair_queue::{FairQueue, Neighbour};
 pub use self::handlers::{Forwarder, MessageReceiver, MigrationHandler, RegenerationHandler, RequestReceiver};
-pub(crate) use self::jobs::Job;
+use self::jobs::PendingTransit;
+pub(crate) use self::jobs::{Arrival, Job, PendingRange};
 pub use self::jobs::{Ask, Delivery, Responder, Transit};
-use self::jobs::{PendingRange, PendingTransit};
+pub use self::range_runner::RangeChange;
+pub(crate) use self::range_runner::{LEFTOVER_CHECK_WITHIN, RangeRunner};
+pub(crate) use self::range_tasks::{LeftoverChecks, Position, RangeTask, RangeTasks};
 pub(crate) use self::slot::Slot;
 use self::threads::{Closure, Worker};
 
@@ -63,13 +72,28 @@ pub(super) struct Callbacks {
     routes: BTreeMap<Slot, Route>,
     /// The threads by port. The thread for ranges has no port.
     workers: HashMap<Option<u16>, Worker>,
+    pub(super) range_tasks: RangeTasks,
     handle: Handle,
     shared: Arc<Shared>,
 }
 
 impl Callbacks {
     pub(super) fn new(handle: Handle, shared: Arc<Shared>) -> Self {
-        Self { routes: BTreeMap::new(), workers: HashMap::new(), handle, shared }
+        Self { routes: BTreeMap::new(), workers: HashMap::new(), range_tasks: RangeTasks::default(), handle, shared }
+    }
+
+    pub(super) fn has_migration_closure(&self) -> bool {
+        self.routes.contains_key(&Slot::Migration)
+    }
+
+    /// Returns the command that tells the node whether a slot has a handler. An async range handler serves both slots of ranges.
+    pub(super) fn describe_slot(&self, slot: Slot) -> Command<PeerId> {
+        let has_task = slot.port().is_none() && !self.range_tasks.is_empty();
+        let is_on = has_task || self.routes.contains_key(&slot);
+        if slot == Slot::Migration {
+            self.shared.migrates_data.store(is_on, Ordering::Relaxed);
+        }
+        slot.to_command(is_on)
     }
 
     /// Sets the reader of a slot, in place of an earlier one. Returns the command that informs the node.
@@ -96,7 +120,7 @@ impl Callbacks {
                 }
             }
         }
-        Ok(slot.to_command(true))
+        Ok(self.describe_slot(slot))
     }
 
     /// Removes all handlers of a port, or those of ranges.
@@ -112,20 +136,23 @@ impl Callbacks {
 
     fn remove_routes(&mut self, is_meant: impl Fn(Slot, &Route) -> bool) -> Vec<Command<PeerId>> {
         let meant = self.routes.iter().filter(|(slot, route)| is_meant(**slot, route));
-        let commands = meant.map(|(slot, _)| slot.to_command(false)).collect();
-        self.routes.retain(|slot, route| !is_meant(*slot, route));
-        commands
+        let removed: Vec<Slot> = meant.map(|(slot, _)| *slot).collect();
+        self.routes.retain(|slot, _| !removed.contains(slot));
+        removed.into_iter().map(|slot| self.describe_slot(slot)).collect()
     }
 
     /// Passes an event to its handler. Returns events that are not for the application's handlers.
-    pub(super) fn dispatch(&self, event: Event<PeerId>) -> Option<Event<PeerId>> {
+    pub(super) fn dispatch(&self, event: Event<PeerId>, ring: &Ring<PeerId>) -> Option<Event<PeerId>> {
         match event {
             Event::Delivered { port, to, copy, payload, from } => {
                 let job = Job::Message(Delivery { port, to, copy, payload });
                 self.queue(Slot::Port(port, HandlerKind::MessageReceiver), from, job);
             }
             Event::Asked { ask, port, to, copy, payload, from } => {
-                let job = Job::Request(Ask { port, to, copy, payload }, Responder::new(ask, self.shared.clone()));
+                let place = placement(to, copy);
+                let arrival = Arrival { place, was_owned: ring.ownership(place) == Ownership::Yes };
+                let responder = Responder::new(ask, arrival, self.shared.clone());
+                let job = Job::Request(Ask { port, to, copy, payload }, responder);
                 self.queue(Slot::Port(port, HandlerKind::RequestReceiver), from, job);
             }
             Event::Passing { pass, kind, port, to, copy, payload, from } => {
@@ -140,11 +167,9 @@ impl Callbacks {
             }
             Event::RangeWork { work, what } => {
                 let slot = if matches!(what, RangeWork::Migration(_)) { Slot::Migration } else { Slot::Regeneration };
-                self.queue(
-                    slot,
-                    None,
-                    Job::Range(what, PendingRange { work: Some(work), shared: self.shared.clone() }),
-                );
+                let pending = PendingRange::new(work, self.shared.clone());
+                self.range_tasks.send_work(what, &pending);
+                self.queue(slot, None, Job::Range(what, pending));
             }
             other => return Some(other),
         }

@@ -68,22 +68,26 @@ fn run(queue: &FairQueue<(Slot, Job)>, changes: &Changes, handle: &Handle, share
                     catch_panic(shared, || drop(old));
                 }
             }
-            Next::Item((slot, mut job)) => {
+            Next::Item((slot, job)) => {
                 let Some(Some(closure)) = closures.get_mut(&slot) else { continue };
-                let work = if let Job::Range(_, pending) = &mut job { pending.work.take() } else { None };
-                catch_panic(shared, || closure(handle, job));
-                if let Some(work) = work {
-                    handle.report_range_work(work);
+                let pending = if let Job::Range(_, pending) = &job { Some(pending.clone()) } else { None };
+                let has_returned = catch_panic(shared, || closure(handle, job));
+                let Some(pending) = pending else { continue };
+                if !has_returned && slot == Slot::Migration {
+                    pending.fail();
                 }
+                handle.release_range_work(pending);
             }
         }
     }
 }
 
-/// Runs the program's code, and counts and contains its panics.
-fn catch_panic(shared: &Shared, work: impl FnOnce()) {
-    if catch_unwind(AssertUnwindSafe(work)).is_err() {
+/// Runs the program's code, and counts and contains its panics. Returns whether it has ended without one.
+fn catch_panic(shared: &Shared, work: impl FnOnce()) -> bool {
+    let has_returned = catch_unwind(AssertUnwindSafe(work)).is_ok();
+    if !has_returned {
         count(&shared.counters.handler_panics);
         tracing::error!("a handler panicked");
     }
+    has_returned
 }

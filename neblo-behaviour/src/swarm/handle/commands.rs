@@ -9,7 +9,7 @@ use libp2p_identity::PeerId;
 
 use super::Handle;
 use crate::protocol::interface::{Answer, Command, Failure, Token};
-use crate::swarm::callbacks::{Reader, Slot};
+use crate::swarm::callbacks::{LeftoverChecks, PendingRange, RangeTask, Reader, Slot};
 use crate::swarm::clock::Clock;
 use crate::swarm::event::LookupEvent;
 use crate::swarm::shared::{Permit, Shared};
@@ -28,6 +28,12 @@ pub(crate) enum Request {
     Register { slot: Slot, reader: Reader, reply: oneshot::Sender<Result<(), Failure>> },
     /// Remove all handlers of a port, or those of ranges.
     Clear(Option<u16>),
+    /// Add an async range handler.
+    AddRangeTask { task: RangeTask, reply: oneshot::Sender<Result<(), Failure>> },
+    /// A closure has finished this work. It ends after the closure's earlier requests.
+    ReleaseRangeWork(Arc<PendingRange>),
+    /// Ask the async range handlers whether they have data left.
+    CheckLeftovers(oneshot::Sender<Result<LeftoverChecks, Failure>>),
     /// A request from a call that never waits.
     Permitted(Box<Request>, Permit),
 }
@@ -90,7 +96,7 @@ impl Handle {
     }
 
     /// Waits for an answer that a polled swarm gives at once.
-    pub(super) async fn wait_briefly(&self, answer: oneshot::Receiver<Result<(), Failure>>) -> Result<(), Failure> {
+    pub(super) async fn wait_briefly<T>(&self, answer: oneshot::Receiver<Result<T, Failure>>) -> Result<T, Failure> {
         match self.clock().timeout(self.polled_within, answer).await {
             Ok(answer) => answer.unwrap_or(Err(Failure::Closed)),
             Err(_) => Err(Failure::NotPolled),

@@ -1,12 +1,16 @@
 //! Sets the handlers of ports and ranges (NEBLO paper §4.2, §4.3; design D8).
 
+use std::fmt::Display;
+use std::sync::Arc;
+
 use futures::channel::oneshot;
 
 use super::{Handle, Request};
-use crate::protocol::interface::{Command, Failure, HandlerKind, RangeWork};
+use crate::protocol::interface::{Failure, HandlerKind, RangeWork};
 use crate::protocol::node::check_port;
 use crate::swarm::callbacks::{
-    Forwarder, Job, MessageReceiver, MigrationHandler, Reader, RegenerationHandler, RequestReceiver, Slot,
+    Forwarder, Job, MessageReceiver, MigrationHandler, PendingRange, RangeChange, RangeRunner, Reader,
+    RegenerationHandler, RequestReceiver, Slot,
 };
 
 /// # Advanced: handlers
@@ -135,10 +139,40 @@ impl Handle {
         self.submit(Request::Clear(Some(port))).await
     }
 
+    /// Adds an async handler for migration and regeneration, which can fail. The returned future runs it. Spawn it, and keep it until the
+    /// node has left. A node may have several such handlers, and each gets all calls.
+    ///
+    /// - **[`Migration`](RangeChange::Migration)** comes for each copy, one after another: after joining, after each change of the
+    ///   node's range, and when it leaves. So it also moves the data of an earlier run.
+    /// - **After an error or a panic,** the call is repeated with growing pauses. A migration is repeated until it succeeds, and a
+    ///   regeneration five times. The new owner waits for five attempts, and a minute at most.
+    /// - **[`leave`](Self::leave)** ends with one more migration. If that finds data, it cannot send it, and `leave` fails.
+    ///
+    /// The range may return to this node at any time, and the handler's own request then arrives here. So take a value out before you
+    /// send it, and put it back if that fails. [Data at addresses](crate#data-at-addresses) has an example.
+    ///
+    /// # Errors
+    ///
+    /// [`Overloaded`](Failure::Overloaded) if the node has 256 such handlers.
+    pub async fn handle_ranges<F, E>(&self, handler: F) -> Result<impl Future<Output = ()> + use<F, E>, Failure>
+    where
+        F: AsyncFn(RangeChange) -> Result<(), E>,
+        E: Display,
+    {
+        let (runner, task) = RangeRunner::new(self.shared.clone());
+        let (reply, answer) = oneshot::channel();
+        self.submit(Request::AddRangeTask { task, reply }).await?;
+        self.wait_briefly(answer).await?;
+        Ok(runner.run(handler))
+    }
+
     /// Sets the handler for ranges that moved to another node (`set_migrat_handler` in the paper). It sends their data to the new owner.
     ///
     /// Messages into the range already reach the new owner, also those from the handler. The migration is complete when the handler
     /// returns. Up to 1,024 ranges wait for it.
+    ///
+    /// It is called once for each range, and can fail only by a panic. For data that must not get lost, use
+    /// [`handle_ranges`](Self::handle_ranges).
     ///
     /// # Errors
     ///
@@ -167,7 +201,7 @@ impl Handle {
         .await
     }
 
-    /// Removes the handlers for ranges. Waiting ranges count as complete.
+    /// Removes the two handlers for ranges that the calls above have set. Waiting ranges count as complete.
     ///
     /// # Errors
     ///
@@ -177,8 +211,8 @@ impl Handle {
     }
 
     /// Reports that a range handler has returned. The report follows the messages that the handler sent.
-    pub(crate) fn report_range_work(&self, work: u64) {
+    pub(crate) fn release_range_work(&self, pending: Arc<PendingRange>) {
         // If the behaviour is gone, nobody needs the report.
-        let _ = futures::executor::block_on(self.submit(Request::Notify(Command::RangeWorkDone { work })));
+        let _ = futures::executor::block_on(self.submit(Request::ReleaseRangeWork(pending)));
     }
 }

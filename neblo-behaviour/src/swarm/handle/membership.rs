@@ -2,16 +2,20 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::channel::oneshot;
+use futures::future::try_join_all;
 use libp2p_core::Multiaddr;
 use libp2p_core::multiaddr::Protocol;
 use libp2p_identity::PeerId;
 
-use super::Handle;
+use super::{Handle, Request};
 use crate::address::OverlayAddr;
 use crate::protocol::context::Contact;
 use crate::protocol::interface::{Answer, Command, Failure, Token};
+use crate::swarm::callbacks::{LEFTOVER_CHECK_WITHIN, LeftoverChecks};
 use crate::swarm::open_connections::CloseOrder;
 
 /// Time for the last word with a connection's other end. It is a round trip over two paths. An end that does not read must not delay the close.
@@ -111,8 +115,8 @@ impl Handle {
         }
     }
 
-    /// Leaves the network. Returns once another node owns this node's addresses and the migration handler has sent their data, after a
-    /// minute at the latest.
+    /// Leaves the network. Returns once another node owns this node's addresses and the migration handler has sent their data, after
+    /// about a minute at the latest.
     ///
     /// It first closes all [connections](crate::net), and waits up to 2 s until their other ends know. **Bytes that need longer
     /// are lost,** so prefer [`shutdown`](Self::shutdown). The program may drop the swarm when the call returns. If it keeps
@@ -120,12 +124,33 @@ impl Handle {
     ///
     /// # Errors
     ///
+    /// - [`DataLeftBehind`](Failure::DataLeftBehind): a range handler or a [store](crate::store) could not send all its data. The node
+    ///   has left all the same.
     /// - [`Overloaded`](Failure::Overloaded): too many calls of this method wait.
     /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
     pub async fn leave(&self) -> Result<(), Failure> {
         let _no_new_connections = self.shared.connections.close_all(CloseOrder::Leave);
         self.close_connections().await;
-        self.run_long(|token| Command::Leave { token }).await.map(drop)
+        let left = self.run_long(|token| Command::Leave { token }).await.map(drop);
+        if !self.migrates_data() || !matches!(left, Ok(()) | Err(Failure::DataLeftBehind(_))) {
+            return left;
+        }
+        let (reply, answer) = oneshot::channel();
+        self.submit(Request::CheckLeftovers(reply)).await?;
+        let LeftoverChecks { has_closure, answers } = self.wait_briefly(answer).await?;
+        let checked = self.clock().timeout(2 * LEFTOVER_CHECK_WITHIN, try_join_all(answers)).await;
+        let Ok(Ok(results)) = checked else {
+            return Err(Failure::DataLeftBehind("the future of its range handler or store does not run".to_owned()));
+        };
+        results.into_iter().try_for_each(|result| result.map_err(Failure::DataLeftBehind))?;
+        // The node only sees whether the migration has ended. An async handler knows whether it had any data.
+        if has_closure { left } else { Ok(()) }
+    }
+
+    /// Returns whether the program has a handler for migrations, so that leaving may take a minute.
+    #[doc(hidden)]
+    pub fn migrates_data(&self) -> bool {
+        self.shared.migrates_data.load(Ordering::Relaxed)
     }
 
     /// Closes all connections, and waits a moment until their other ends know. [`leave`](Self::leave) does that first.

@@ -64,7 +64,7 @@ impl Handle {
 
     /// Sends a question to the owner of an overlay address or of a name, and returns the answer.
     ///
-    /// When a node on the way dies, the question is sent again. The owner may therefore get it twice.
+    /// When a node on the way dies, or the owner answers "not yet", the question is sent again. The owner may therefore get it twice.
     ///
     /// # Errors
     ///
@@ -116,13 +116,12 @@ impl Handle {
         question: Vec<u8>,
         last: &mut Option<Failure>,
     ) -> Result<Vec<u8>, Failure> {
+        use Failure::{NextHopDied, NoRoute, NotYet, Overloaded, TimedOut};
         loop {
             let response = self.request(recipients, port, to, question.clone(), ANSWER_WITHIN).await?;
             match response.wait().await {
-                Err(Failure::NoRoute) if self.address().await?.is_none() => return Err(Failure::NotSubscribed),
-                Err(failure @ (Failure::NoRoute | Failure::NextHopDied | Failure::TimedOut | Failure::Overloaded)) => {
-                    *last = Some(failure)
-                }
+                Err(NoRoute) if self.address().await?.is_none() => return Err(Failure::NotSubscribed),
+                Err(failure @ (NoRoute | NextHopDied | TimedOut | Overloaded | NotYet)) => *last = Some(failure),
                 answer => return answer,
             }
             self.clock().sleep(RETRY_AFTER).await;

@@ -35,6 +35,11 @@ impl Handle {
         self
     }
 
+    /// Returns the time limit of this handle's calls.
+    pub fn deadline(&self) -> Duration {
+        self.deadline
+    }
+
     /// Accepts a subgroup of fewer than four members for everything that this node does from now on, also over other handles.
     ///
     /// Use it once the user has agreed: in such a subgroup, others can tell who does what. While it has more members, this changes

@@ -13,7 +13,7 @@ mod transport;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -99,6 +99,8 @@ pub(crate) struct Wire {
     former_ports: Mutex<BTreeSet<u16>>,
     /// Both directions of each connection.
     directions: Mutex<Vec<(Route, Weak<Mutex<Direction>>)>>,
+    /// Bytes that all machines have written to their connections.
+    pub(crate) sent_bytes: AtomicU64,
 }
 
 /// Delays, cuts, and the ways in which connections end.
@@ -144,6 +146,7 @@ impl Wire {
             ports: Mutex::default(),
             former_ports: Mutex::default(),
             directions: Mutex::default(),
+            sent_bytes: AtomicU64::new(0),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -125,6 +126,7 @@ impl AsyncWrite for Pipe {
             return Poll::Pending;
         }
         outbound.bytes.extend(&bytes[..len]);
+        self.here.wire.sent_bytes.fetch_add(len as u64, Ordering::Relaxed);
         let arrival = self.find_arrival();
         match outbound.arrivals.back_mut() {
             Some((at, count)) if *at >= arrival => *count += len,

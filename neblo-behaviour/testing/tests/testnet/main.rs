@@ -1,6 +1,7 @@
 //! Tests the kit as a program's tests use it.
 
 mod circles;
+mod faults;
 mod guests;
 mod healing;
 mod hosts;
@@ -8,11 +9,13 @@ mod links;
 mod listeners;
 mod nodes;
 mod partial_faults;
+mod range_handlers;
 mod readme;
 mod seeds;
 mod slow_nodes;
 mod speed;
 mod states;
+mod store;
 mod time;
 mod topics;
 mod unsteady_links;
@@ -26,6 +29,10 @@ use neblo_testing::{Node, Testnet, run, run_seeds};
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
+
+fn read_number(variable: &str) -> Option<u64> {
+    std::env::var(variable).ok().map(|text| text.parse().expect("a whole number"))
+}
 
 /// Offers a service that says hello.
 async fn serve_greeting(server: &Handle) {

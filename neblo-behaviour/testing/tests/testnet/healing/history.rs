@@ -2,9 +2,9 @@
 
 use std::fmt::Display;
 
-use super::faults::FaultKind;
 use super::snapshot::Snapshot;
 use super::*;
+use crate::faults::FaultKind;
 
 #[derive(Debug, Default)]
 pub(super) struct History {

@@ -7,7 +7,6 @@
 //! |---|---|
 //! | `network` | draws a circle or an open network, and starts it |
 //! | `programs` | publishes, withdraws, posts and downloads, as the programs on the nodes do |
-//! | `faults` | draws the faults of a round, and causes and mends them |
 //! | `story` | plays one seed |
 //! | `history`, `snapshot` | hold what has happened, and the state of all nodes at one moment |
 //! | `checker` | has the rules, and applies them to a history |
@@ -16,7 +15,6 @@
 mod agreements;
 mod bad_histories;
 mod checker;
-mod faults;
 mod history;
 mod network;
 mod paths;
@@ -32,7 +30,7 @@ use std::sync::Mutex;
 use neblo_fuzz::Tally;
 
 use self::checker::{Rule, Rule::*, Verdict};
-use self::faults::{FaultKind, FaultKind::*};
+use super::faults::{FaultKind, FaultKind::*, choose};
 use super::*;
 
 const USUAL_SEEDS: usize = 2;
@@ -94,10 +92,6 @@ impl Outcome {
         rules.dedup();
         rules
     }
-}
-
-fn read_number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok().map(|text| text.parse().expect("a whole number"))
 }
 
 fn record_history(seed: u64) -> history::History {

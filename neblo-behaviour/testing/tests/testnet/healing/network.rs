@@ -5,7 +5,6 @@
 use neblo_behaviour::swarm::circle::{self, Chain, Circle};
 use rand::RngExt;
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
 
 use super::*;
 
@@ -38,10 +37,6 @@ pub(super) struct Network {
     pub(super) starts: Vec<Duration>,
     /// The founder's chain, in a circle.
     pub(super) founder: Option<Chain>,
-}
-
-pub(super) fn choose<T: Copy>(rng: &mut StdRng, options: &[T]) -> T {
-    *options.choose(rng).expect("there is an option")
 }
 
 impl Setting {

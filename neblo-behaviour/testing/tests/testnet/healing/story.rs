@@ -6,12 +6,12 @@ use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::faults::Fault;
 use super::history::{Attempt, History, Observation};
-use super::network::{Network, Setting, choose};
+use super::network::{Network, Setting};
 use super::programs::{Call, Programs};
 use super::snapshot::Snapshot;
 use super::*;
+use crate::faults::Fault;
 
 const ROUNDS: usize = 3;
 /// All must be right this long after the network is.
@@ -112,9 +112,9 @@ impl Story<'_> {
                 Step::Cause(fault) => {
                     self.note(&fault);
                     self.history.faults.push(fault.kind);
-                    fault.cause(self.network);
+                    fault.cause(self.net, &self.network.nodes);
                 }
-                Step::Mend(fault) => fault.mend(self.network),
+                Step::Mend(fault) => fault.mend(self.net, &self.network.nodes),
                 Step::Begin(call) => self.begin(call),
             }
         }
@@ -129,7 +129,11 @@ impl Story<'_> {
             if self.network.setting.is_circle { [OPEN_CALLS, CIRCLE_CALLS].concat() } else { OPEN_CALLS.to_vec() };
         let mut steps = Vec::new();
         for _ in 0..rng.random_range(1..=3) {
-            let fault = Fault::draw(self.network, rng);
+            // Half of the faults hit a leader, because it holds most state for others.
+            let fault = Fault::draw(self.network.nodes.len(), rng, |rng| {
+                let leader = self.network.list_by_role(true).into_iter().choose(rng).filter(|_| rng.random_ratio(1, 2));
+                leader.unwrap_or_else(|| self.network.draw_node(rng))
+            });
             let start = SECOND + Duration::from_millis(rng.random_range(0..15_000));
             let end = start + fault.lasts;
             steps.push((start, Step::Cause(fault.clone())));

@@ -4,9 +4,9 @@ use std::fmt;
 
 use rand::RngExt;
 use rand::rngs::StdRng;
-use rand::seq::IteratorRandom;
+use rand::seq::{IndexedRandom, IteratorRandom};
 
-use super::network::{Network, choose};
+use self::FaultKind::*;
 use super::*;
 
 /// Seconds that a cut lasts at least. Some end before anybody notices, some between the two ends noticing, and some after the transport
@@ -49,18 +49,21 @@ pub(super) struct Fault {
     pub(super) lasts: Duration,
 }
 
+pub(super) fn choose<T: Copy>(rng: &mut StdRng, options: &[T]) -> T {
+    *options.choose(rng).expect("there is an option")
+}
+
 fn draw_duration(rng: &mut StdRng, seconds: &[u64]) -> Duration {
     Duration::from_secs(choose(rng, seconds)) + Duration::from_millis(rng.random_range(0..3_000))
 }
 
 impl Fault {
-    /// Draws a fault. Half of them hit a leader, because it holds most state for others.
-    pub(super) fn draw(network: &Network, rng: &mut StdRng) -> Self {
+    /// Draws a fault among so many nodes. `draw_node` returns the one that it hits.
+    pub(super) fn draw(nodes: usize, rng: &mut StdRng, draw_node: impl FnOnce(&mut StdRng) -> usize) -> Self {
         let kind = choose(rng, &[Cut, OneWayCut, Dropout, NewAddress, ReplacedConnection, StalledLoop, FrozenMachine]);
-        let leader = network.list_by_role(true).into_iter().choose(rng).filter(|_| rng.random_ratio(1, 2));
-        let node = leader.unwrap_or_else(|| network.draw_node(rng));
-        let count = rng.random_range(1..network.nodes.len());
-        let mut others = (0..network.nodes.len()).filter(|other| *other != node).sample(rng, count);
+        let node = draw_node(rng);
+        let count = rng.random_range(1..nodes);
+        let mut others = (0..nodes).filter(|other| *other != node).sample(rng, count);
         others.sort_unstable();
         let lasts = match kind {
             Cut | OneWayCut | Dropout => draw_duration(rng, &CUT_SECONDS),
@@ -71,16 +74,15 @@ impl Fault {
     }
 
     /// Lists the node with each of the others, in the direction of the fault.
-    fn list_pairs<'a>(&self, network: &'a Network) -> Vec<(&'a Node, &'a Node)> {
-        let node = &network.nodes[self.node];
-        let others = self.others.iter().map(|other| &network.nodes[*other]);
+    fn list_pairs<'a>(&self, nodes: &'a [Node]) -> Vec<(&'a Node, &'a Node)> {
+        let node = &nodes[self.node];
+        let others = self.others.iter().map(|other| &nodes[*other]);
         others.map(|other| if self.is_outbound { (node, other) } else { (other, node) }).collect()
     }
 
-    pub(super) fn cause(&self, network: &Network) {
-        let net = &network.net;
-        let node = &network.nodes[self.node];
-        let pairs = self.list_pairs(network).into_iter();
+    pub(super) fn cause(&self, net: &Testnet, nodes: &[Node]) {
+        let node = &nodes[self.node];
+        let pairs = self.list_pairs(nodes).into_iter();
         match self.kind {
             Cut => pairs.for_each(|(one, other)| net.cut(one, other)),
             OneWayCut => pairs.for_each(|(from, to)| net.cut_one_way(from, to)),
@@ -94,12 +96,10 @@ impl Fault {
     }
 
     /// The other kinds end by themselves.
-    pub(super) fn mend(&self, network: &Network) {
+    pub(super) fn mend(&self, net: &Testnet, nodes: &[Node]) {
         match self.kind {
-            Cut | OneWayCut => {
-                self.list_pairs(network).into_iter().for_each(|(one, other)| network.net.heal(one, other))
-            }
-            Dropout => network.net.reconnect(&network.nodes[self.node]),
+            Cut | OneWayCut => self.list_pairs(nodes).into_iter().for_each(|(one, other)| net.heal(one, other)),
+            Dropout => net.reconnect(&nodes[self.node]),
             _ => {}
         }
     }

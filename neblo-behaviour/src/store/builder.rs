@@ -1,0 +1,81 @@
+//! Configures and starts a store.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::backend::{Backend, MemoryBackend};
+use super::error::Error;
+use super::owners::Owners;
+use super::rule::Rule;
+use super::settings::Settings;
+use super::{Store, upkeep};
+use crate::protocol::interface::Recipients;
+use crate::swarm::Handle;
+
+const DEFAULT_COPIES: u8 = 3;
+const DEFAULT_QUOTA: u64 = 64 << 20;
+const DEFAULT_MAX_LIFETIME: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// Configures and starts a store. [`Store::builder`] returns it.
+#[must_use]
+pub struct Builder {
+    settings: Settings,
+    backend: Box<dyn Backend>,
+}
+
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Builder").field("port", &self.settings.port).finish_non_exhaustive()
+    }
+}
+
+impl Builder {
+    pub(super) fn new(port: u16, rule: impl Rule) -> Self {
+        let settings = Settings {
+            port,
+            rule: Arc::new(rule),
+            copies: DEFAULT_COPIES,
+            quota: DEFAULT_QUOTA,
+            max_lifetime: DEFAULT_MAX_LIFETIME,
+        };
+        Self { settings, backend: Box::new(MemoryBackend::default()) }
+    }
+
+    /// Sets the number of copies of each value, from 1 to 8. Default: 3.
+    pub fn with_copies(mut self, copies: u8) -> Self {
+        self.settings.copies = copies;
+        self
+    }
+
+    /// Sets how many bytes this node holds at most. A value counts with its key, and 128 bytes more. Default: 64 MiB.
+    pub fn with_quota(mut self, bytes: u64) -> Self {
+        self.settings.quota = bytes;
+        self
+    }
+
+    /// Sets the longest lifetime of a value. Default: 30 days.
+    pub fn with_max_lifetime(mut self, lifetime: Duration) -> Self {
+        self.settings.max_lifetime = lifetime;
+        self
+    }
+
+    /// Sets where this node's values lie. Default: a new [`MemoryBackend`]. Each store needs a backend of its own.
+    pub fn with_backend(mut self, backend: impl Backend) -> Self {
+        self.backend = Box::new(backend);
+        self
+    }
+
+    /// Starts the store on a node. Spawn the returned future, and keep it until the node has left. It ends with the node.
+    ///
+    /// # Errors
+    ///
+    /// - [`Backend`](Error::Backend): the backend cannot be read.
+    /// - [`Network`](Error::Network): the port is below 1,024, the number of copies is out of bounds, or the node has ended.
+    pub async fn start(self, neblo: &Handle) -> Result<(Store, impl Future<Output = ()> + Send + use<>), Error> {
+        Recipients::First(self.settings.copies).copies()?;
+        let owners = Owners { handle: neblo.clone(), settings: self.settings };
+        let running = upkeep::start(owners.clone(), self.backend).await?;
+        Ok((Store { owners }, running))
+    }
+}
