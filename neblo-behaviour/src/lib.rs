@@ -6,6 +6,8 @@
 #[cfg(feature = "swarm")]
 pub mod budget;
 #[cfg(feature = "swarm")]
+pub mod gossip;
+#[cfg(feature = "swarm")]
 pub mod net;
 #[cfg(feature = "swarm")]
 mod released;

@@ -141,6 +141,9 @@ pub enum Failure {
     /// The node has left, but no other node has all of its data. The text says why.
     #[error("the node has left without handing all its data over: {0}")]
     DataLeftBehind(String),
+    /// Exits have got the message, and none has published it in time.
+    #[error("the message has not come back from the topic: it may be invalid or a duplicate, or the exits drop it")]
+    NotPublished,
 }
 
 impl Failure {
@@ -157,7 +160,7 @@ impl Failure {
             Self::NotFound | Self::Gone | Self::UnknownPost | Self::StreamRefused(Refusal::Withdrawn) => {
                 (ErrorKind::NotFound, true)
             }
-            Self::TimedOut => (ErrorKind::TimedOut, true),
+            Self::TimedOut | Self::NotPublished => (ErrorKind::TimedOut, true),
             Self::Overloaded | Self::NotYet => (ErrorKind::ResourceBusy, true),
             Self::DataLeftBehind(_) => (ErrorKind::ConnectionAborted, false),
             Self::StreamRefused(Refusal::Full) => (ErrorKind::ConnectionRefused, true),

@@ -123,6 +123,7 @@ pub(crate) enum DialPause {
 /// | post to a whole circle, and read | [`topic`](Self::topic) |
 /// | publish for a search of your own, and find | [`offer`](Self::offer), [`catalogue`](Self::catalogue) |
 /// | ask the owner of an overlay address, and answer | [`ask`](Self::ask), [`answer`](Self::answer) |
+/// | publish in your own gossipsub, anonymously | [`gossip::join`](crate::gossip::join) |
 /// | keep values on the ring | [`Store`](crate::store::Store) |
 /// | stop calling among fewer than four people | [`with_dial_pause`](Self::with_dial_pause) |
 /// | accept fewer than four people | [`with_weak_anonymity`](Self::with_weak_anonymity) |

@@ -16,7 +16,7 @@ pub(crate) const HOUR: Duration = Duration::from_secs(3_600);
 const CALM_VALUES: usize = 10_000;
 const CALM_READS: usize = 2_000;
 const CHURN_VALUES: usize = 1_000;
-const CHURN_LASTS: Duration = Duration::from_secs(3 * 3_600);
+const CHURN_LASTS: Duration = Duration::from_secs(9_000);
 const READ_EVERY: Duration = Duration::from_secs(2);
 /// The 2007 paper's times online are Pareto-distributed, with this shape and this least number of seconds.
 const ALPHA: f64 = 0.83;
@@ -122,7 +122,7 @@ fn find_median_milliseconds(reads: &[(bool, Duration)]) -> f64 {
 
 pub(crate) async fn measure_calm<N: StoreNode>(net: &Testnet, count: usize) -> Figures {
     let network = Network::<N>::start(net, count).await;
-    let empty = 2.0 * network.count_megabytes(HOUR / 2).await;
+    let empty = 4.0 * network.count_megabytes(HOUR / 4).await;
     let before = net.sent_bytes();
     network.fill(CALM_VALUES).await;
     let put_bytes = (net.sent_bytes() - before) as f64 / CALM_VALUES as f64;
