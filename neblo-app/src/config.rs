@@ -52,6 +52,10 @@ pub(crate) struct Settings {
     pub(crate) announce: Vec<Multiaddr>,
     /// The only network interface that the node uses.
     pub(crate) interface: Option<String>,
+    /// Whether the node asks no router, and names no address of its own.
+    pub(crate) hide_home: bool,
+    /// Whether a node that has joined through a VPN also runs without one.
+    pub(crate) without_vpn: bool,
     pub(crate) lan: bool,
     pub(crate) subgroup_size: usize,
     pub(crate) join_cost: u8,
@@ -69,6 +73,8 @@ impl Default for Settings {
             bootstrap: Vec::new(),
             announce: Vec::new(),
             interface: None,
+            hide_home: false,
+            without_vpn: false,
             lan: false,
             subgroup_size: USUAL_SUBGROUP_SIZE,
             join_cost: neblo_behaviour::protocol::cost::USUAL_JOIN_COST,
@@ -264,6 +270,10 @@ impl Settings {
         if self.interface.is_some() && self.lan {
             return Err(Problem::usage("a node that is tied to one interface cannot search the home network")
                 .hint(format!("leave out --lan or --interface, or delete one of the two in {CONFIG_FILE}")));
+        }
+        if self.hide_home && self.lan {
+            return Err(Problem::usage("a node that hides its home cannot search the home network")
+                .hint(format!("leave out --lan or --hide-home, or delete one of the two in {CONFIG_FILE}")));
         }
         if !(0.0..=0.95).contains(&self.paths.p) {
             return Err(Problem::usage(format!("paths.p = {} is not allowed", self.paths.p))

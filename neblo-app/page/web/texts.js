@@ -411,6 +411,7 @@ export const texts = {
     show: 'Show the text',
     hide: 'Hide the text',
   },
+  givesAway: hosts => `It gives away your address: ${hosts.join(', ')}`,
   address: {
     title: 'New address',
     lead: 'If a friend cannot find the circle any more, send this message. It lets no stranger in.',

@@ -146,7 +146,9 @@ impl Settings {
             // Without its interface, the node would give its user away. No interface has an empty name, so it stays silent.
             let text = file::read(&path).ok().flatten().unwrap_or_default();
             let interface = text.lines().any(|line| line.trim_start().starts_with("interface")).then(String::new);
-            Self { interface, ..Self::default() }.replace_released(config)
+            let hide_home =
+                text.lines().any(|line| line.trim_start().starts_with("hide_home") && !line.contains("false"));
+            Self { interface, hide_home, ..Self::default() }.replace_released(config)
         })
     }
 

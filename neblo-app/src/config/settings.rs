@@ -74,6 +74,11 @@ pub(crate) fn save_interface(path: &Path, name: &str) -> Result<(), Problem> {
     change_file(path, |document| set_value(document, "interface", name.into()))
 }
 
+/// Turns on a setting at the top of the file.
+pub(crate) fn save_switch(path: &Path, key: &str) -> Result<(), Problem> {
+    change_file(path, |document| set_value(document, key, true.into()))
+}
+
 /// Changes the file at `path`. Other settings and comments stay.
 fn change_file(path: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<(), Problem> {
     // Two requests at once would otherwise undo each other's change.

@@ -117,6 +117,9 @@ pub(crate) struct AddressMessage {
     pub(crate) message: String,
     /// The addresses that it names, in the format of `--bootstrap`.
     pub(crate) addresses: Vec<String>,
+    /// The IP addresses and host names of this computer among them.
+    #[serde(default)]
+    pub(crate) gives_away: Vec<String>,
     /// Why friends elsewhere cannot use the message, and what would help.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) warning: Option<String>,

@@ -377,6 +377,31 @@ pub(crate) struct StillKept {
     pub(crate) last_day: u32,
     /// Why this node has not ended it.
     pub(crate) cause: KeptCause,
+    /// With `not_told`: why its revocation still waits, in words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<String>,
+}
+
+/// A publication or version that is taken back, although no keeper or leader has confirmed that.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Unconfirmed {
+    /// The name of the file or folder.
+    pub(crate) name: String,
+    /// Why its revocation still waits, in words.
+    pub(crate) reason: String,
+}
+
+/// Words unconfirmed revocations, with one sentence for each reason.
+pub(crate) fn describe_unconfirmed(all: &[Unconfirmed]) -> Vec<String> {
+    let mut by_reason = std::collections::BTreeMap::<_, Vec<_>>::new();
+    for Unconfirmed { name, reason } in all {
+        by_reason.entry(reason).or_default().push(name.as_str());
+    }
+    let describe = |(reason, names): (_, Vec<_>)| {
+        format!("taken back, but not confirmed, so a keeper may still show it: {}; {reason}", names.join(", "))
+    };
+    by_reason.into_iter().map(describe).collect()
 }
 
 /// Why a keeper still serves a copy.
@@ -384,7 +409,7 @@ pub(crate) struct StillKept {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum KeptCause {
-    /// This node has reached nobody. It tells the circle as soon as it can.
+    /// Nobody has confirmed its revocation. This node tells the circle as soon as it can.
     NotTold,
     /// Another node has published the same content, or this one before it lost its data directory.
     OtherPublisher,

@@ -46,6 +46,10 @@ pub(crate) fn explain_obstacle(obstacle: &Obstacle) -> Option<NodeProblem> {
             format!("the node may use only the interface {name}, which is down or missing, so it sends nothing"),
             format!("turn on that VPN or network; or correct or delete `interface` in {CONFIG_FILE}, and restart the node"),
         ),
+        Obstacle::VpnDown => (
+            "you have joined through a VPN, and none is on now, so the node sends nothing".to_owned(),
+            "turn on the VPN; or show friends your home's address: `neblo stop`, `neblo up --without-vpn`".to_owned(),
+        ),
         Obstacle::UnknownName(name) => (
             format!("your announced name {name} has no address"),
             "check your internet connection, the name's spelling, and DynDNS in your router".to_owned(),
@@ -72,16 +76,18 @@ pub(crate) fn describe_address(own: &OwnAddress) -> Option<model::AddressUse> {
         AddressReason::Overlay => "for friends in the same VPN",
         AddressReason::Untested => "public, but a firewall may block it",
         AddressReason::Secondary => "for another network of this computer",
-        AddressReason::HomeBesideVpn => "beside the VPN, so only for housemates",
         AddressReason::Temporary => "temporary, so only for hole punching",
         AddressReason::Deprecated => "no longer in use",
         AddressReason::Container => "only for containers",
         AddressReason::Loopback => "only for this computer",
         AddressReason::BesideVpn => "beside the VPN, so never told",
+        AddressReason::Unseen => "no friend has seen you there, so only your own codes name it",
+        AddressReason::Hidden => "you hide your home, so never told",
         _ => return None,
     };
     // People paste their status into chats.
-    let address = (own.reason != AddressReason::BesideVpn).then(|| own.address.to_string());
+    let is_secret = matches!(own.reason, AddressReason::BesideVpn | AddressReason::Unseen | AddressReason::Hidden);
+    let address = if is_secret { None } else { Some(own.address.to_string()) };
     Some(model::AddressUse { address, reason: reason.to_owned() })
 }
 
@@ -118,6 +124,10 @@ fn advise(facts: &Reachability) -> Option<String> {
             format!("if friends elsewhere cannot join, check that your firewall lets {} in", list(ports))
         }
         Advice::LeaveVpn => "nobody can join through your VPN: let another friend open a port, or turn it off, which shows friends your home's address".to_owned(),
+        Advice::FindReachableFriend => {
+            format!("nobody can join through a hidden home: let another friend open a port, or delete `hide_home` in {CONFIG_FILE}")
+        }
+        Advice::AnnounceUnseen => "nothing, if your router has a VPN; otherwise let friends in with --announce and the address on your router's page".to_owned(),
         _ => return None,
     })
 }
@@ -168,6 +178,11 @@ fn describe_answer(answer: &RouterAnswer, version: &str) -> Option<String> {
         RouterAnswer::Private(protocol) => return Some(format!("has no public address itself ({protocol})")),
         RouterAnswer::NoAddress(protocol) => {
             return Some(format!("has no public address itself{version}, or is offline ({protocol})"));
+        }
+        RouterAnswer::Unseen(protocol) => {
+            return Some(format!(
+                "names an address at which no friend has seen you, so it keeps no port open ({protocol})"
+            ));
         }
         RouterAnswer::Given(protocol, leases, refusal) => (protocol, leases, refusal),
         _ => return None,

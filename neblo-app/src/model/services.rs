@@ -25,6 +25,9 @@ pub(crate) struct NodeNeed {
     /// The names of its publications that no keeper has.
     #[serde(default)]
     pub(crate) only_here: Vec<String>,
+    /// What the user has taken back, and a keeper may still show.
+    #[serde(default)]
+    pub(crate) unconfirmed: Vec<super::Unconfirmed>,
 }
 
 impl NodeUse {

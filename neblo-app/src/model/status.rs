@@ -61,6 +61,12 @@ pub(crate) struct CommandStatus {
     pub(crate) circle: Option<super::Circle>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) allows_weak: Option<bool>,
+    /// Number of publications, downloads, ports and posts for which a command's consent to weak anonymity still holds.
+    #[serde(default)]
+    pub(crate) saved_consents: usize,
+    /// What the user has taken back, and a keeper may still show.
+    #[serde(default)]
+    pub(crate) unconfirmed: Vec<super::Unconfirmed>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trouble: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -113,7 +119,7 @@ pub(crate) struct CommandStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct AddressUse {
-    /// Missing if it would give the home away beside a VPN.
+    /// Missing if it could give the home away.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<String>,
     /// Why the node tells it or withholds it, in words.

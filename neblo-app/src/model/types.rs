@@ -37,6 +37,9 @@ pub(crate) struct CommandInvitation {
     /// In a circle: most people that the code counts as. With 0, its computers count as the inviter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) people: Option<u8>,
+    /// The IP addresses and host names of this computer that the code gives away.
+    #[serde(default)]
+    pub(crate) gives_away: Vec<String>,
 }
 
 /// A peer in an invitation.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::Clock;
+use neblo_host::SavedState;
 use neblo_platform::{
     file_id::{identify, read_own_time},
     removals::RemovalWatch,
@@ -146,12 +147,20 @@ impl DataDir {
 
     /// A copy of the node's persisted state.
     pub fn remembered(&self) -> Remembered {
-        self.persisted.now()
+        self.persisted.now().remembered
     }
 
     /// Changes the state. A background thread saves it if it differs.
     pub fn remember(&self, change: impl FnOnce(&mut Remembered)) {
-        self.persisted.change(change);
+        self.persisted.change(|state| change(&mut state.remembered));
+    }
+
+    pub(super) fn load_host_state(&self, network: &str) -> SavedState {
+        self.persisted.now().read_host(network)
+    }
+
+    pub(super) fn save_host_state(&self, network: &str, saved: &SavedState) {
+        self.persisted.change(|state| state.write_host(network, saved));
     }
 
     /// Saves the state at once. Blocks on the disk.

@@ -97,7 +97,7 @@ fn explain_untried(host: &str, why: &DialCause) -> Option<NodeProblem> {
     Some(unreachable(&format!("your friend's computer at {host} cannot be reached ({why})")).advise(advice))
 }
 
-fn name_host(address: &Multiaddr) -> String {
+pub(super) fn name_host(address: &Multiaddr) -> String {
     match address.iter().next() {
         // A member has chosen the name, and it may contain anything.
         Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) | Protocol::Dnsaddr(name)) => {
@@ -170,7 +170,7 @@ fn hash_network(config: &Settings, join_cost: u8, policy: Policy) -> String {
 /// The same for causes on this computer alone.
 pub(crate) fn diagnose_locally(net: &Net, data: &DataDir) -> Option<NodeProblem> {
     find_duplicate_id(net, data).or_else(|| match net.host().reachability().obstacle? {
-        obstacle @ Obstacle::InterfaceDown(_) => explain_obstacle(&obstacle),
+        obstacle @ (Obstacle::InterfaceDown(_) | Obstacle::VpnDown) => explain_obstacle(&obstacle),
         obstacle @ Obstacle::Offline if net.connected() == 0 => explain_obstacle(&obstacle),
         _ => None,
     })

@@ -75,11 +75,11 @@ impl Storage for HostStorage {
     }
 
     fn load(&self) -> SavedState {
-        self.data.remembered().read_host(&self.configured.network.name)
+        self.data.load_host_state(&self.configured.network.name)
     }
 
     fn save(&self, state: &SavedState) {
-        self.data.remember(|remembered| remembered.write_host(&self.configured.network.name, state));
+        self.data.save_host_state(&self.configured.network.name, state);
     }
 
     fn load_posts(&self) -> Option<Vec<Vec<u8>>> {

@@ -42,6 +42,8 @@ impl Net {
             .with_protocol(configure_protocol(config))
             .with_listen(config.listen.clone())
             .with_announce(config.announce.clone())
+            .with_hidden_home(config.hide_home)
+            .allow_running_without_vpn(config.without_vpn)
             .with_mdns(config.lan)
             .with_relaying(config.limits.relay)
             .with_relay_rate(config.limits.relayed_rate.bytes())

@@ -1,6 +1,7 @@
 //! Ports, peers and relays that a node remembers across restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
@@ -8,13 +9,15 @@ use std::thread::JoinHandle;
 use libp2p::Multiaddr;
 use neblo_behaviour::OverlayAddr;
 use neblo_host::SavedState;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::storage::store::{Store, StoreError};
 
 /// Database setting that stores [`Remembered`].
 const REMEMBERED: &str = "network";
+/// Database setting that stores [`Disclosed`] for each network.
+const DISCLOSED: &str = "disclosed";
 
 /// Ports, peers and relays that a node remembers across restarts.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -63,7 +66,7 @@ impl Remembered {
     }
 
     /// Replaces the host's part, for one network.
-    pub(super) fn write_host(&mut self, network: &str, saved: &SavedState) {
+    fn write_host(&mut self, network: &str, saved: &SavedState) {
         /// An entry shows that the node has been in a network, so an empty list creates none.
         fn replace<T>(all: &mut BTreeMap<String, Vec<T>>, network: &str, list: Vec<T>) {
             if !list.is_empty() || all.contains_key(network) {
@@ -81,11 +84,48 @@ impl Remembered {
     }
 }
 
+/// What a node has disclosed in one network. [`SavedState`] explains the fields.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct Disclosed {
+    given_out: Vec<IpAddr>,
+    has_told_address: bool,
+    needs_vpn: bool,
+}
+
+/// All that is saved. [`Remembered`] is a released type, and cannot take further fields.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct State {
+    pub(super) remembered: Remembered,
+    disclosed: BTreeMap<String, Disclosed>,
+}
+
+impl State {
+    /// Returns the host's state for one network.
+    pub(super) fn read_host(&self, network: &str) -> SavedState {
+        let mut saved = self.remembered.read_host(network);
+        let disclosed = self.disclosed.get(network).cloned().unwrap_or_default();
+        saved.given_out = disclosed.given_out;
+        saved.has_told_address = disclosed.has_told_address;
+        saved.needs_vpn = disclosed.needs_vpn;
+        saved
+    }
+
+    /// Replaces the host's state for one network.
+    pub(super) fn write_host(&mut self, network: &str, saved: &SavedState) {
+        self.remembered.write_host(network, saved);
+        let given_out = saved.given_out.clone();
+        let disclosed = Disclosed { given_out, has_told_address: saved.has_told_address, needs_vpn: saved.needs_vpn };
+        self.disclosed.insert(network.to_owned(), disclosed);
+        self.disclosed.retain(|_, disclosed| *disclosed != Disclosed::default());
+    }
+}
+
 /// The state and the thread that saves it.
 #[derive(Debug)]
 pub(super) struct PersistedState {
     store: Store,
-    remembered: Arc<Mutex<Remembered>>,
+    state: Arc<Mutex<State>>,
     writer: Mutex<Option<Writer>>,
 }
 
@@ -97,28 +137,32 @@ struct Writer {
 }
 
 impl Writer {
-    fn start(store: Store, remembered: Arc<Mutex<Remembered>>) -> std::io::Result<Self> {
+    fn start(store: Store, state: Arc<Mutex<State>>) -> std::io::Result<Self> {
         // One pending signal is enough: the next write saves all changes.
         let (changed, changes) = sync_channel(1);
         let thread = std::thread::Builder::new().name("neblo-memory".to_owned());
-        Ok(Self { changed, thread: thread.spawn(move || write_changes(&store, &remembered, &changes))? })
+        Ok(Self { changed, thread: thread.spawn(move || write_changes(&store, &state, &changes))? })
     }
 }
 
 /// Saves changes until the data directory closes.
-fn write_changes(store: &Store, remembered: &Mutex<Remembered>, changes: &Receiver<()>) {
+fn write_changes(store: &Store, state: &Mutex<State>, changes: &Receiver<()>) {
     while changes.recv().is_ok() {
-        save(store, remembered);
+        save(store, state);
     }
 }
 
 /// Saves the state as it is now. A failure is logged, and the node continues.
-fn save(store: &Store, remembered: &Mutex<Remembered>) {
+fn save(store: &Store, state: &Mutex<State>) {
     // An older state must not be written last.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _held = ONE_AT_A_TIME.lock();
-    let now = remembered.lock().clone();
-    match serde_json::to_string(&now).map(|text| store.set_setting(REMEMBERED, &text)) {
+    let now = state.lock().clone();
+    let encode =
+        || serde_json::Result::Ok([serde_json::to_string(&now.remembered)?, serde_json::to_string(&now.disclosed)?]);
+    match encode()
+        .map(|[remembered, disclosed]| store.set_settings(&[(REMEMBERED, &remembered), (DISCLOSED, &disclosed)]))
+    {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
         Err(error) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
@@ -141,26 +185,28 @@ impl PersistedState {
     pub(super) fn open(store: Store) -> Result<Self, StoreError> {
         let remembered =
             store.read_json_setting(REMEMBERED, "its first relays, and who is removed until a member tells it")?;
-        Ok(Self { store, remembered: Arc::new(Mutex::new(remembered.unwrap_or_default())), writer: Mutex::default() })
+        let disclosed = store.read_json_setting(DISCLOSED, "whether it needs a VPN, and the addresses in its codes")?;
+        let state = State { remembered: remembered.unwrap_or_default(), disclosed: disclosed.unwrap_or_default() };
+        Ok(Self { store, state: Arc::new(Mutex::new(state)), writer: Mutex::default() })
     }
 
     /// A copy of the current state.
-    pub(super) fn now(&self) -> Remembered {
-        self.lock().clone()
+    pub(super) fn now(&self) -> State {
+        self.state.lock().clone()
     }
 
     /// Changes the state. The thread saves it if it differs.
-    pub(super) fn change(&self, change: impl FnOnce(&mut Remembered)) {
-        let mut remembered = self.lock();
-        let before = remembered.clone();
-        change(&mut remembered);
-        if *remembered == before {
+    pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
+        let mut state = self.state.lock();
+        let before = state.clone();
+        change(&mut state);
+        if *state == before {
             return;
         }
-        drop(remembered);
+        drop(state);
         let mut writer = self.writer.lock();
         if writer.is_none() {
-            match Writer::start(self.store.clone(), self.remembered.clone()) {
+            match Writer::start(self.store.clone(), self.state.clone()) {
                 Ok(started) => *writer = Some(started),
                 Err(error) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
             }
@@ -171,11 +217,7 @@ impl PersistedState {
 
     /// Saves the state at once. Blocks on the disk.
     pub(super) fn flush(&self) {
-        save(&self.store, &self.remembered);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Remembered> {
-        self.remembered.lock()
+        save(&self.store, &self.state);
     }
 }
 
@@ -191,11 +233,14 @@ mod tests {
         saved.first_relays.push((OverlayAddr(7), libp2p::PeerId::random()));
         (saved.has_founded, saved.circle) = (true, vec![7]);
         [saved.known, saved.public_addresses, saved.ipfs_hosts] = [(); 3].map(|()| vec![address.clone()]);
-        let mut remembered = Remembered::default();
-        remembered.write_host("other", &SavedState::default());
-        assert_eq!(remembered, Remembered::default());
-        remembered.write_host("n", &saved);
-        assert_eq!(remembered.read_host("n"), saved);
-        assert!(remembered.read_host("other").known.is_empty());
+        (saved.has_told_address, saved.needs_vpn) = (true, true);
+        saved.given_out.push([203, 0, 113, 7].into());
+        let mut state = State::default();
+        state.write_host("other", &SavedState::default());
+        assert_eq!(state, State::default());
+        state.write_host("n", &saved);
+        assert_eq!(state.read_host("n"), saved);
+        let other = state.read_host("other");
+        assert!(other.known.is_empty() && other.given_out.is_empty());
     }
 }

@@ -1,9 +1,10 @@
 //! Draws whole circles from kinds of home, computer and overnight change, and plays them with real nodes.
 //!
 //! `draw` turns a seed into a circle, and `world` builds it in the lab. `ways` finds the ways in with plain sockets.
-//! `play` checks that the nodes use them, or name the cause from `causes`.
+//! `play` checks that the nodes use them, or name the cause from `causes`. `disclosure` checks which addresses they tell.
 
 mod causes;
+mod disclosure;
 mod draw;
 mod play;
 mod requests;
@@ -28,6 +29,12 @@ const THREADS: u64 = 5;
 
 pub(crate) fn two_circles_form_and_stay_together() {
     play_seeds(&USUAL_SEEDS, USUAL_SEEDS.len());
+}
+
+pub(crate) fn odd_vpns_hide_their_homes() {
+    let mut record = Record::default();
+    play::play(&Draw::with_odd_vpns(), &mut record);
+    assert!(record.has_way_in);
 }
 
 pub(crate) fn many_circles_form_and_stay_together() {

@@ -104,7 +104,9 @@ fn main() -> std::process::ExitCode {
         probe::a_host_moves_to_another_home: [Lab],
         friends::relayed_friends: [Lab],
         drawn::two_circles_form_and_stay_together: [Lab, MINIUPNPD, DNSMASQ, CONNTRACK, TAYGA],
+        drawn::odd_vpns_hide_their_homes: [Lab, MINIUPNPD, DNSMASQ],
         recipes::a_node_is_tied_to_its_vpn: [Lab, MINIUPNPD, DNSMASQ],
+        recipes::a_node_hides_its_home_and_needs_its_vpn: [Lab, MINIUPNPD],
         recipes::a_message_tells_a_new_address: [Lab, MINIUPNPD, CONNTRACK],
         recipes::friends_meet_through_ipfs: [Lab, KUBO],
         recipes::a_rented_server_lets_friends_in: [Lab],
@@ -142,7 +144,7 @@ fn main() -> std::process::ExitCode {
         programs::curl_reads_a_hundred_pages_at_once: [Program("curl")],
         programs::python_publishes_searches_and_downloads: [Program("python3")],
         proxy::curl_git_and_ssh_reach_their_services_and_nothing_else:
-            [Lab, Program("curl"), Program("git"), Program("/usr/sbin/sshd"), Program("nc.openbsd")],
+            [Lab, Program("curl"), Program("git"), Program("wget"), Program("python3"), Program("/usr/sbin/sshd"), Program("nc.openbsd")],
         visit::a_site_reaches_the_outside_only_without_visit: [Lab, Program("chromium"), Program("firefox-esr")],
         drawn::many_circles_form_and_stay_together: [Lab, MINIUPNPD, DNSMASQ, CONNTRACK, TAYGA, Request],
         friends::friends_start_often: [Lab, Request],

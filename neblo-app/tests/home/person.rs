@@ -5,8 +5,10 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -26,12 +28,25 @@ const UNREACHABLE: i32 = 5;
 /// The first process of the namespaces. It collects ended nodes while it waits for `cat`, which ends with its input.
 const INIT: &str = "mount --bind resolv.conf /etc/resolv.conf && mount -t tmpfs run /run && echo && cat; exit";
 
+/// Returns the part of a multiaddress that all addresses of one home share.
+pub(crate) fn write_home(address: IpAddr) -> String {
+    match address {
+        IpAddr::V4(address) => format!("/{address}/"),
+        IpAddr::V6(address) => {
+            let [a, b, c, d, ..] = address.segments();
+            format!("/{a:x}:{b:x}:{c:x}:{d:x}:")
+        }
+    }
+}
+
 /// A user and their computer.
 pub(crate) struct Person {
     pub(crate) name: &'static str,
     pub(crate) host: Host,
     init: Child,
     home: TempDir,
+    /// The addresses that commands have said to give away.
+    given_out: Mutex<Vec<IpAddr>>,
 }
 
 impl Person {
@@ -48,7 +63,7 @@ impl Person {
         let mut init = host.spawn(command).expect("unshare starts");
         let greeting = BufReader::new(init.stdout.as_mut().unwrap()).lines().next();
         assert!(greeting.is_some(), "the namespaces for {name} cannot be made");
-        Self { name, host, init, home }
+        Self { name, host, init, home, given_out: Mutex::default() }
     }
 
     /// Returns the path of a file in the home folder. The node's own files are in `data`.
@@ -77,7 +92,21 @@ impl Person {
     pub(crate) fn run_until(&self, line: &str, deadline: Instant) -> Finished {
         let args = line.strip_prefix("neblo ").unwrap_or_else(|| panic!("`{line}` is no command of NEBLO"));
         let args: Vec<_> = args.split_whitespace().collect();
-        self.run_program(locate_program().to_str().unwrap(), &args, deadline)
+        let finished = self.run_program(locate_program().to_str().unwrap(), &args, deadline);
+        let notes = finished.stderr.lines().filter_map(|line| line.split_once("gives away your address: "));
+        let hosts = notes.flat_map(|(_, hosts)| hosts.split(", ")).filter_map(|host| host.parse::<IpAddr>().ok());
+        self.given_out.lock().unwrap().extend(hosts);
+        finished
+    }
+
+    pub(crate) fn list_given_out(&self) -> Vec<IpAddr> {
+        self.given_out.lock().unwrap().clone()
+    }
+
+    /// Returns whether the node's files name this public address. For IPv6, any address of its /64 counts.
+    pub(crate) fn has_saved(&self, address: IpAddr) -> bool {
+        let deadline = choose_deadline(Instant::now() + COMMAND_WITHIN);
+        !self.run_program("grep", &["-rlF", &write_home(address), "data"], deadline).stdout.is_empty()
     }
 
     /// Runs a line that may fail.

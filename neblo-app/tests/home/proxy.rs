@@ -1,6 +1,7 @@
 //! Tests `neblo proxy` with real curl, git and ssh.
 
 mod plain_http;
+mod redirects;
 
 use std::fs;
 use std::io::{ErrorKind, Read, Write};
@@ -66,6 +67,8 @@ pub(crate) fn curl_git_and_ssh_reach_their_services_and_nothing_else() {
         }
         let plain = started["hosts"][2].as_str().unwrap();
         plain_http::check_requests(at, plain, &server);
+        plain_http::check_interim_answers(at, plain, &server);
+        redirects::check_printed_lines(at, plain, &server, net.dir.path());
         drop(server);
         for _ in 0..2 {
             assert!(run(&mut prepare_curl(http, plain)).stderr.contains("502"));

@@ -11,7 +11,7 @@ use crate::countdown::Countdown;
 use crate::guide::{Step, list_blocks, read_block, read_inline, read_section};
 use crate::ipfs::start_ipfs;
 use crate::lab::{Families, Host, Lab, Routes};
-use crate::miniupnpd::{ALLOW, Miniupnpd, Protocol};
+use crate::miniupnpd::{ALLOW, Miniupnpd, Protocol, count_lasting_mappings};
 use crate::names::NameServers;
 use crate::nodes::do_at_once;
 use crate::person::Person;
@@ -206,7 +206,7 @@ pub(crate) fn a_node_is_tied_to_its_vpn() {
 
     let user = &circle.people[1];
     user.wait_for_words("VPN", NOTICED_WITHIN);
-    follow(user, &read_block("VPNs"), &[]);
+    follow(user, &read_block("Tie the node to an interface"), &[]);
     circle.wait_whole(1, Countdown::start(WITHIN));
 
     user.host.watch_traffic();
@@ -227,9 +227,41 @@ pub(crate) fn a_node_is_tied_to_its_vpn() {
     assert_eq!(user.host.count_traffic().from_inside, 0, "packets have left beside the VPN after its return");
 }
 
-fn check_silence(user: &Person, device: &str, when: &str) {
+pub(crate) fn a_node_hides_its_home_and_needs_its_vpn() {
+    let mut lab = Lab::open();
+    let mut hosts = vec![lab.public(Families::Both)];
+    hosts.extend(add_homes(&mut lab, 3));
+    lab.add_ipv6(&mut hosts[3]);
+    let _router = Miniupnpd::start(&hosts[3], Protocol::Pcp, ALLOW);
+    let vpn = lab.start_vpn(&mut hosts[3], Routes::Halves);
+    let circle = Circle::gather("hidden-home", hosts, "");
+    let (founder, user) = (circle.found(), &circle.people[3]);
+    circle.invite(&circle.people[1..3]);
+    user.host.watch_traffic();
+    follow(user, &read_block("Hide your home"), &[("CODE", &founder.run_and_copy("neblo invite"))]);
+    circle.wait_whole(3, Countdown::start(WITHIN));
+
+    user.run("neblo stop");
+    user.host.set_links(&[format!("link del {}", vpn.device)]);
+    user.run("neblo up --background");
+    check_silence(user, "--without-vpn", "after a start without the VPN");
+    vpn.add_device(&user.host);
+    circle.wait_whole(3, Countdown::start(WITHIN));
+    assert_eq!(user.host.count_traffic().from_inside, 0, "packets have left beside the VPN after its return");
+
+    // Friends now see the home, but the node still opens no port and names no address.
+    user.host.set_links(&[format!("link del {}", vpn.device)]);
+    follow(user, &read_block("Run without the VPN"), &[]);
+    circle.wait_whole(3, Countdown::start(WITHIN));
+    user.run("neblo invite");
+    assert_eq!((count_lasting_mappings(&user.host), user.list_given_out()), (0, Vec::new()));
+    assert!(founder.list_given_out().contains(&founder.host.public));
+}
+
+/// The status must contain `words`.
+fn check_silence(user: &Person, words: &str, when: &str) {
     thread::sleep(SILENCE);
-    user.wait_for_words(device, NOTICED_WITHIN);
+    user.wait_for_words(words, NOTICED_WITHIN);
     let traffic = user.host.count_traffic();
     assert_eq!(traffic.from_inside, 0, "packets have left beside the VPN {when}: {traffic:?}");
 }

@@ -132,6 +132,8 @@ pub(crate) fn build_behaviour(builder: &Builder) -> Result<(Behaviour, relay::cl
     } else {
         None
     };
+    // There, AutoNAT's real timer would change the order of tasks, and a seed would not repeat its test.
+    let is_simulated = !builder.uses_sockets && builder.seed.is_some();
     let (circuits, relay_client) = relay::client::new(peer);
     let behaviour = Behaviour {
         limits: connection_limits::Behaviour::new(limits),
@@ -140,8 +142,7 @@ pub(crate) fn build_behaviour(builder: &Builder) -> Result<(Behaviour, relay::cl
         // Off until others can dial this node.
         relay: RelayServer::new(peer, relay_config(connections, builder.relay_rate)),
         dcutr: PublicOnly::new(HolePunching::new(peer, clock.clone())),
-        // In a simulated network, its real timer would change the order of tasks, and a seed would not repeat its test.
-        autonat: DialTests::new(clock.clone(), builder.uses_sockets || builder.seed.is_none()),
+        autonat: DialTests::new(clock.clone(), !is_simulated && !builder.hides_home),
         dial_back: DialBack::new(clock.clone()),
         dht: meets.then(|| PublicOnly::new(build_dht(peer))).into(),
         mdns: mdns.into(),

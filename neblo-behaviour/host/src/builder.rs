@@ -7,6 +7,7 @@ use libp2p::identity::Keypair;
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::budget::MemoryBudget;
 use neblo_behaviour::swarm::address::is_loopback;
+use neblo_behaviour::swarm::address_policy::Disclosure;
 use neblo_behaviour::{Clock, Config, Failure};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -38,6 +39,8 @@ pub struct Builder {
     pub(crate) listen: Vec<Multiaddr>,
     pub(crate) announce: Vec<Multiaddr>,
     pub(crate) interface: Option<String>,
+    pub(crate) hides_home: bool,
+    pub(crate) may_run_without_vpn: bool,
     pub(crate) uses_mdns: bool,
     /// The hosts that lead into the DHT, if this node meets its friends there.
     pub(crate) ipfs: Option<Vec<Multiaddr>>,
@@ -70,6 +73,8 @@ impl Builder {
             listen: default_listen(),
             announce: Vec::new(),
             interface: None,
+            hides_home: false,
+            may_run_without_vpn: false,
             uses_mdns: false,
             ipfs: None,
             relays: true,
@@ -236,6 +241,24 @@ impl Builder {
         self
     }
 
+    /// Sets whether to hide the home. Default: no.
+    ///
+    /// The node then asks no router for a port, and names no address of its own but the [announced](Self::with_announce) ones. Members reach
+    /// it through relays. Those whom it dials still see where its packets come from, so it needs a VPN too. The start fails with
+    /// [mDNS](Self::with_mdns), which would show its addresses.
+    pub fn with_hidden_home(mut self, is_hidden: bool) -> Self {
+        self.hides_home = is_hidden;
+        self
+    }
+
+    /// Sets whether a node that has joined through a VPN also runs without one. Default: no.
+    ///
+    /// Otherwise it sends nothing while it finds no VPN, and [`Reachability::obstacle`](crate::reachability::Reachability) says so.
+    pub fn allow_running_without_vpn(mut self, is_allowed: bool) -> Self {
+        self.may_run_without_vpn = is_allowed;
+        self
+    }
+
     /// Sets whether to find nodes on the home network. It shows this node's peer id to everybody there. Default: no.
     pub fn with_mdns(mut self, is_on: bool) -> Self {
         self.uses_mdns = is_on;
@@ -310,6 +333,13 @@ impl Builder {
     /// Whether this node depends on the machine's interfaces and routers.
     pub(crate) fn uses_network(&self) -> bool {
         self.uses_sockets && (!self.is_local() || self.interface.is_some())
+    }
+
+    /// Returns what others know of this node's addresses at its start. Over a program's own transport, the node tells all of them.
+    pub(crate) fn describe_disclosure(&self) -> Option<Disclosure> {
+        let mut disclosure = Disclosure::default();
+        disclosure.hides_home = self.hides_home;
+        Some(disclosure).filter(|_| self.uses_network() || self.hides_home)
     }
 
     /// Puts network and circle into the options of the protocol.

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -161,24 +162,43 @@ struct StateFile {
     /// In hex digits.
     circle: String,
     ipfs_hosts: Vec<Multiaddr>,
+    given_out: Vec<IpAddr>,
+    has_told_address: bool,
+    needs_vpn: bool,
 }
 
 impl From<SavedState> for StateFile {
     fn from(state: SavedState) -> Self {
-        let SavedState { ports, known, first_relays, has_founded, public_addresses, circle, ipfs_hosts } = state;
-        let first_relays = first_relays.into_iter().map(|(group, peer)| (group.0, peer.to_string())).collect();
-        let (ports, circle) = (ports.into_iter().collect(), HEXLOWER.encode(&circle));
-        Self { ports, known, first_relays, has_founded, public_addresses, circle, ipfs_hosts }
+        Self {
+            ports: state.ports.into_iter().collect(),
+            known: state.known,
+            first_relays: state.first_relays.into_iter().map(|(group, peer)| (group.0, peer.to_string())).collect(),
+            has_founded: state.has_founded,
+            public_addresses: state.public_addresses,
+            circle: HEXLOWER.encode(&state.circle),
+            ipfs_hosts: state.ipfs_hosts,
+            given_out: state.given_out,
+            has_told_address: state.has_told_address,
+            needs_vpn: state.needs_vpn,
+        }
     }
 }
 
 impl From<StateFile> for SavedState {
     fn from(file: StateFile) -> Self {
-        let StateFile { ports, known, first_relays, has_founded, public_addresses, circle, ipfs_hosts } = file;
         let read_relay = |(group, peer): (u128, String)| Some((OverlayAddr(group), peer.parse().ok()?));
-        let first_relays = first_relays.into_iter().filter_map(read_relay).collect();
-        let (ports, circle) = (ports.into_iter().collect(), HEXLOWER.decode(circle.as_bytes()).unwrap_or_default());
-        Self { ports, known, first_relays, has_founded, public_addresses, circle, ipfs_hosts }
+        Self {
+            ports: file.ports.into_iter().collect(),
+            known: file.known,
+            first_relays: file.first_relays.into_iter().filter_map(read_relay).collect(),
+            has_founded: file.has_founded,
+            public_addresses: file.public_addresses,
+            circle: HEXLOWER.decode(file.circle.as_bytes()).unwrap_or_default(),
+            ipfs_hosts: file.ipfs_hosts,
+            given_out: file.given_out,
+            has_told_address: file.has_told_address,
+            needs_vpn: file.needs_vpn,
+        }
     }
 }
 

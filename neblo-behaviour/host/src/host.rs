@@ -35,7 +35,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use libp2p::{Multiaddr, PeerId, identity::Keypair, multiaddr::Protocol};
 use neblo_behaviour::Failure;
-use neblo_behaviour::swarm::address_policy::Facts;
+use neblo_behaviour::swarm::address::ip;
+use neblo_behaviour::swarm::address_policy::{Facts, is_public_endpoint};
 use neblo_behaviour::{Clock, Handle};
 use parking_lot::Mutex;
 use rand::{RngExt, rngs::StdRng};
@@ -51,8 +52,8 @@ use self::listen::{is_any_v6, listen};
 pub use self::state::Peer;
 use self::state::{Shared, SwarmState};
 use self::stop::{HeldStorage, close_sockets_after, watch_stop};
-use self::task::{Request, record_reach, run_swarm};
-use crate::address::find_dialable_peer;
+use self::task::{Request, maintain_reach, record_reach, run_swarm};
+use crate::address::{find_dialable_peer, find_peer};
 use crate::budget::PeerAccounts;
 use crate::membership::Membership;
 use crate::reach::AddressManager;
@@ -127,7 +128,7 @@ impl Host {
         membership: Membership,
         mut swarm: Box<dyn AnySwarm>,
     ) -> Result<Self, Error> {
-        let mut reach = AddressManager::new(&builder);
+        let mut reach = AddressManager::new(&builder, &membership);
         let uses_network = builder.uses_network();
         let Builder { identity, protocol, storage, saved, uses_mdns, budget, clock, rng, .. } = builder;
         let friends = membership.bootstrap.iter().chain(&saved.known).filter_map(find_dialable_peer);
@@ -162,7 +163,7 @@ impl Host {
             reach.on_swarm_event(&mut *swarm, &event);
             events::record_event(&shared, event);
         }
-        reach.maintain(&mut *swarm);
+        maintain_reach(&mut *swarm, &shared, &mut reach);
         record_reach(&shared, &mut reach);
         let (peer_id, handle) = (*swarm.local_peer_id(), swarm.behaviour().neblo.handle());
         let blocking = if builder.seed.is_some() { Blocking::InPlace } else { Blocking::OnThread };
@@ -259,6 +260,15 @@ impl Host {
 
     pub(crate) fn change_saved(&self, change: impl FnOnce(&mut SavedState)) {
         self.0.shared.save(change);
+    }
+
+    /// Remembers that the user gives out this node's addresses among these. The node may tell them from now on.
+    pub(crate) fn record_given_out(&self, addresses: &[Multiaddr]) {
+        let own = addresses.iter().filter(|address| find_peer(address) == Some(self.peer_id()));
+        let hosts = own.filter(|address| is_public_endpoint(address)).filter_map(ip);
+        self.change_saved(|saved| saved.add_given_out(hosts));
+        // With a full queue, the task wakes anyway.
+        let _is_full = self.0.requests.try_send(Request::Review);
     }
 
     /// Returns whether this node meets its friends through IPFS.

@@ -2,8 +2,10 @@
 //!
 //! libp2p's own transport would ask the name servers of the network in which the node started. A laptop may be in another one by now.
 
+mod system;
+
 use std::collections::VecDeque;
-use std::net::{IpAddr, Ipv4Addr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,17 +15,10 @@ use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::Clock;
 use neblo_behaviour::swarm::address_policy::{Network, serves_version, translate_for_nat64};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 
+use self::system::ask_system;
 use crate::address::find_dialable_peer;
 use crate::network_monitor::is_silenced_now;
-
-/// Time limit of a lookup.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Most addresses of one name, for each IP version.
-const MAX_ADDRESSES: usize = 4;
-/// Lookups that may wait for the system at once. Each blocks a thread, and strangers choose the names. Further ones wait their turn.
-static LOOKUPS: Semaphore = Semaphore::const_new(16);
 
 /// Time limit for all lookups of one address.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -136,24 +131,6 @@ pub(crate) async fn look_up_nat64(clock: &Clock, network: &Network, host: Ipv4Ad
         IpAddr::V6(discovered) => translate_for_nat64(host, discovered).map(IpAddr::from),
         IpAddr::V4(_) => None,
     })
-}
-
-async fn ask_system(clock: &Clock, name: String) -> Vec<IpAddr> {
-    // No such name exists (RFC 6761), so no name server needs to hear of it.
-    if name.ends_with(".invalid") {
-        return Vec::new();
-    }
-    let asking = async {
-        let turn = LOOKUPS.acquire().await.ok()?;
-        let ask = move || {
-            let _turn = turn;
-            (name, 0).to_socket_addrs()
-        };
-        tokio::task::spawn_blocking(ask).await.ok()?.ok()
-    };
-    let Ok(Some(found)) = clock.timeout(LOOKUP_TIMEOUT, asking).await else { return Vec::new() };
-    let (v4, v6): (Vec<_>, Vec<_>) = found.map(|at| at.ip()).partition(IpAddr::is_ipv4);
-    [v4, v6].into_iter().flat_map(|hosts| hosts.into_iter().take(MAX_ADDRESSES)).collect()
 }
 
 #[cfg(test)]

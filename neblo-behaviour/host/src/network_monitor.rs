@@ -5,9 +5,11 @@ mod notices;
 use std::cmp::Reverse;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use neblo_behaviour::Clock;
+use neblo_behaviour::swarm::address::is_link_local;
 use neblo_behaviour::swarm::address_policy::{Interface, InterfaceAddress, Network, Recheck, Route, choose_pause};
 use netdev::interface::types::InterfaceType;
 use route_manager::RouteManager;
@@ -17,31 +19,40 @@ use self::notices::Notices;
 
 /// Time in which the notices of one change arrive. A VPN sets its interface, routes and rules one after the other.
 const NOTICES_WITHIN: Duration = Duration::from_millis(500);
-/// Addresses for documentation. They select the routes to the internet, and nothing is sent to them.
+/// They select the routes to the internet, and nothing is sent to them. Some VPNs leave the IPv4 addresses for documentation at home.
 const FAR_HOSTS: [IpAddr; 2] =
-    [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1))];
+    [IpAddr::V4(Ipv4Addr::new(64, 0, 0, 1)), IpAddr::V6(Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1))];
 
 /// The latest snapshot of the machine's network. Cheap to clone. The default one stays empty.
 #[derive(Clone, Debug)]
 pub(crate) struct NetworkMonitor {
     network: watch::Receiver<Arc<Network>>,
     refresh: Arc<Notify>,
+    needs_vpn: Arc<AtomicBool>,
 }
 
 impl Default for NetworkMonitor {
     fn default() -> Self {
-        Self { network: watch::channel(Arc::default()).1, refresh: Arc::default() }
+        Self { network: watch::channel(Arc::default()).1, refresh: Arc::default(), needs_vpn: Arc::default() }
     }
 }
 
 impl NetworkMonitor {
     /// Reads the network before the node sends anything, and then watches it until the last clone is dropped.
-    pub(crate) fn start(bound_interface: Option<String>, clock: Clock) -> Self {
+    pub(crate) fn start(bound_interface: Option<String>, needs_vpn: bool, clock: Clock) -> Self {
         let notices = Notices::subscribe();
-        let (sender, network) = watch::channel(Arc::new(read_network(bound_interface)));
+        let (sender, network) = watch::channel(Arc::new(read_network(bound_interface, needs_vpn)));
         let refresh = Arc::new(Notify::new());
-        tokio::spawn(watch_network(sender, notices, refresh.clone(), clock));
-        Self { network, refresh }
+        let needs_vpn = Arc::new(AtomicBool::new(needs_vpn));
+        tokio::spawn(watch_network(sender, notices, refresh.clone(), needs_vpn.clone(), clock));
+        Self { network, refresh, needs_vpn }
+    }
+
+    /// Silences the node from now on whenever it finds no VPN.
+    pub(crate) fn require_vpn(&self) {
+        if !self.needs_vpn.swap(true, Ordering::Relaxed) {
+            self.refresh();
+        }
     }
 
     pub(crate) fn snapshot(&self) -> Arc<Network> {
@@ -63,6 +74,7 @@ async fn watch_network(
     sender: watch::Sender<Arc<Network>>,
     notices: Option<Notices>,
     refresh: Arc<Notify>,
+    needs_vpn: Arc<AtomicBool>,
     clock: Clock,
 ) {
     let mut read_at = clock.now();
@@ -86,7 +98,8 @@ async fn watch_network(
             continue;
         }
         let bound_interface = before.bound_interface.clone();
-        let network = tokio::task::spawn_blocking(move || read_network(bound_interface)).await;
+        let needs_vpn = needs_vpn.load(Ordering::Relaxed);
+        let network = tokio::task::spawn_blocking(move || read_network(bound_interface, needs_vpn)).await;
         read_at = clock.now();
         // Every machine has an interface. An empty list is a failure, and must not make the node forget its VPN.
         let network = network.ok().filter(|network| !network.interfaces.is_empty());
@@ -99,14 +112,18 @@ async fn watch_network(
 
 /// Returns whether the node must send nothing at this moment. A snapshot can be a second old, and its interface gone since.
 pub(crate) async fn is_silenced_now(snapshot: &Network) -> bool {
-    let Some(interface) = snapshot.bound_interface.clone() else { return false };
-    let read = move || read_network(Some(interface)).is_silenced();
+    let (interface, needs_vpn) = (snapshot.bound_interface.clone(), snapshot.needs_vpn);
+    if interface.is_none() && !needs_vpn {
+        return false;
+    }
+    let read = move || read_network(interface, needs_vpn).is_silenced();
     snapshot.is_silenced() || tokio::task::spawn_blocking(read).await.unwrap_or(true)
 }
 
-fn read_network(bound_interface: Option<String>) -> Network {
+fn read_network(bound_interface: Option<String>, needs_vpn: bool) -> Network {
     let mut network = Network::default();
     network.bound_interface = bound_interface;
+    network.needs_vpn = needs_vpn;
     network.sources = read_sources();
     network.interfaces = netdev::get_interfaces().into_iter().map(convert_interface).collect();
     // Their order is random, and another order would count as a change of the network.
@@ -124,7 +141,9 @@ pub(crate) fn find_source(to: IpAddr) -> Option<IpAddr> {
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).ok()?;
     socket.connect((to, 1)).ok()?;
-    Some(socket.local_addr().ok()?.ip())
+    let source = socket.local_addr().ok()?.ip();
+    // A machine gives itself a link-local address if no router answers. That leads nowhere else.
+    Some(source).filter(|source| !is_link_local(*source) || is_link_local(to))
 }
 
 fn convert_interface(system: netdev::Interface) -> Interface {

@@ -84,6 +84,10 @@ pub enum Advice {
     CheckFirewall(Vec<Port>),
     /// A VPN keeps others out. Turn it off, or let a friend be the reachable one.
     LeaveVpn,
+    /// The node hides its home, so nobody can join through it. Let a friend be the reachable one.
+    FindReachableFriend,
+    /// The router names an address at which no peer has seen this node. Announce it only if friends may know it.
+    AnnounceUnseen,
 }
 
 /// A port on which a host listens.
@@ -112,7 +116,7 @@ pub struct Lease {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RouterAnswer {
-    /// This machine is behind no router.
+    /// This machine is behind no router, or may not ask it.
     #[default]
     NotAsked,
     /// The first answer may still come.
@@ -125,6 +129,8 @@ pub enum RouterAnswer {
     NoAddress(&'static str),
     /// It forwards ports, or refuses to. It may grant one port and refuse the other.
     Given(&'static str, Vec<Lease>, Option<Refusal>),
+    /// It names an address at which no peer has seen this node, as with a VPN in the router. So the node keeps no port open.
+    Unseen(&'static str),
 }
 
 /// The reason why a router does not forward a port.

@@ -1,6 +1,7 @@
 //! The state that a host keeps across restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::OverlayAddr;
@@ -14,6 +15,8 @@ const MAX_KNOWN: usize = 32;
 const MAX_ADDRESSES: usize = 4;
 /// Most remembered hosts of IPFS. Many of them stay for months.
 const MAX_IPFS_HOSTS: usize = 32;
+/// Most remembered addresses from the user's codes and messages. The oldest makes way.
+const MAX_GIVEN_OUT: usize = 8;
 
 /// A host's saved state for one network. It names peers, so keep it private.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,6 +36,12 @@ pub struct SavedState {
     pub circle: Vec<u8>,
     /// Hosts of IPFS that have answered, the latest last. They lead into the DHT if its bootstrap peers are gone.
     pub ipfs_hosts: Vec<Multiaddr>,
+    /// This node's public addresses in its user's codes and messages, the latest last. It may tell them although no peer has seen them.
+    pub given_out: Vec<IpAddr>,
+    /// Whether this node has told members of a public address. It then keeps its port open while it reaches nobody.
+    pub has_told_address: bool,
+    /// Whether this node has joined through a VPN. It then stays silent without one.
+    pub needs_vpn: bool,
 }
 
 impl SavedState {
@@ -60,6 +69,15 @@ impl SavedState {
             known.retain(|address| find_peer(address) != goes);
         }
         known.extend(its);
+    }
+
+    pub(crate) fn add_given_out(&mut self, hosts: impl IntoIterator<Item = IpAddr>) {
+        for host in hosts {
+            if !self.given_out.contains(&host) {
+                self.given_out.push(host);
+            }
+        }
+        self.given_out.drain(..self.given_out.len().saturating_sub(MAX_GIVEN_OUT));
     }
 
     pub(crate) fn add_ipfs_hosts(&mut self, hosts: &[Multiaddr]) {

@@ -4,6 +4,7 @@ mod bound_tcp;
 mod guarded;
 mod quic;
 mod socket;
+mod wildcard;
 
 use std::io;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use neblo_behaviour::swarm::QuicWindows;
 use self::bound_tcp::BoundTcp;
 use self::guarded::GuardedTransport;
 use self::quic::{QuicConfig, QuicTransport};
+use self::wildcard::WildcardAddresses;
 use crate::behaviour::{CircuitQueue, SharedPort};
 use crate::budget::QuicMuxer;
 use crate::builder::Builder;
@@ -49,7 +51,8 @@ pub(crate) fn build_transport(
     let sockets = builder.udp_sockets.clone().with_clock(&builder.clock);
     let mut quic = QuicConfig::new(&builder.identity, windows, builder.clock.clone(), sockets)?;
     quic.monitor = builder.monitor.clone();
-    let sockets = GuardedTransport::new(join(build_quic(builder, quic), tcp), builder);
+    let sockets = WildcardAddresses::new(join(build_quic(builder, quic), tcp), builder.monitor.clone());
+    let sockets = GuardedTransport::new(sockets.boxed(), builder);
     let all = join(sockets.boxed(), circuits);
     Ok(TransportTimeout::new(all, CONNECTS_WITHIN).boxed())
 }

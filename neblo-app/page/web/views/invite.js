@@ -44,12 +44,13 @@ function nameForm() {
   ];
 }
 
-function code({ code, reach, next_step: next }) {
+function code({ code, reach, next_step: next, gives_away: hosts = [] }) {
   const [steps, message] = state.status.is_open ? [words.openSteps, words.openMessage] : [words.steps, words.message];
   return [
     h(reach === 'internet' ? 'p.fine' : 'p.warning', { role: 'status' }, h('strong', {}, words.reach[reach]), ' ', adviseOnReach(next), ' ', words.otherWay[reach]),
     h('code', { tabindex: 0 }, code),
     h('p.note', {}, steps, ' ', state.status.circle && (state.status.circle.is_founder ? words.oneEach : words.asMember)),
+    hosts.length > 0 && h('p.note', {}, texts.givesAway(hosts)),
     h('div.buttons', {}, copyButton(words.copy, message(nameNetwork(), code), { look: 'main' })),
   ];
 }

@@ -36,6 +36,7 @@ export function addressSection() {
     h('h2', {}, words.title),
     circle.has_moved ? h('p.warning', {}, words.moved) : h('p.note', {}, words.lead),
     addresses && h('code', { tabindex: 0 }, addresses.message),
+    addresses?.gives_away?.length > 0 && h('p.note', {}, texts.givesAway(addresses.gives_away)),
     h('div.buttons', {}, addresses
       ? copyButton(words.copy, words.message(nameNetwork(), addresses.message), { look: 'main' })
       : button(words.show, show('addresses'), { place: 'addresses', look: circle.has_moved && 'main' })),

@@ -86,7 +86,7 @@ routes! {
     get "/v1/status" status: "Reports the state of the node",
     get "/v1/use" page::describe_use: "Counts who uses the node now",
     post "/v1/stop" stop_node: "Ends the node, and says who used it",
-    post "/v1/allow-weak" allow_weak: "Saves whether the user agrees to share while fewer than four are here. False takes a yes back",
+    post "/v1/allow-weak" allow_weak: "Saves whether the user agrees to share while fewer than four are here. False takes every yes back",
     get "/v1/peers" peers: "Lists the connected peers",
     get "/v1/paths" paths: "Reports the node's paths, and what it relays",
 
@@ -198,7 +198,7 @@ async fn stop_node(State(service): State<Service>) -> Json<NodeNeed> {
 }
 
 async fn allow_weak(State(service): State<Service>, Json(allow): Json<bool>) -> Answer<()> {
-    Ok(Json(service.node.allow_weak(allow).await?))
+    Ok(Json(service.set_consent(allow).await?))
 }
 
 async fn invitation(service: State<Service>) -> Answer<CommandInvitation> {

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::Env;
+use super::{Env, invite::note_given_away};
 use crate::{frontend::api, problem::Problem};
 
 /// Print a message that tells your friends where the circle is reachable now
@@ -22,6 +22,7 @@ impl Address {
         let told: api::AddressMessage = env.client()?.post("/v1/addresses", &()).await?;
         env.out.say("your friends run `neblo join MESSAGE` with this message, or paste it into their page:");
         env.out.data(&told, |told| told.message.clone());
+        note_given_away(env, "message", &told.gives_away);
         if let Some(warning) = &told.warning {
             env.out.say(format_args!("warning: {warning}"));
         }

@@ -83,7 +83,7 @@ fn warn_of_answering(listed: &ListedExposure, typed: Option<Pause>) -> Option<&'
             "it goes on answering when fewer than 4 are online, and a caller can then tell that it is you; --pause prevents that",
         ),
         (Pause::NewCallers | Pause::AllTraffic, true) => Some(
-            "it does not pause, because you have agreed to share among fewer than 4; to take that back, remove allow_weak from neblo.toml and restart",
+            "it does not pause, because you have agreed to share among fewer than 4; to take that back, set paths.allow_weak = false in neblo.toml and restart",
         ),
         _ => None,
     }

@@ -73,6 +73,7 @@ impl Invite {
             env.out.say(format_args!("{who} runs `neblo join CODE` with this code:"));
         }
         env.out.data(&told, |told| told.invitation.code.clone());
+        note_given_away(env, "code", &told.gives_away);
         env.warn_if_open(&client).await;
         match told.people {
             Some(0) if !self.mine => env
@@ -87,6 +88,13 @@ impl Invite {
             env.out.say(limit);
         }
         Ok(())
+    }
+}
+
+/// Says which of this computer's addresses a code or message contains.
+pub(super) fn note_given_away(env: &Env, what: &str, hosts: &[String]) {
+    if !hosts.is_empty() {
+        env.out.say(format_args!("note: this {what} gives away your address: {}", hosts.join(", ")));
     }
 }
 

@@ -14,6 +14,8 @@ use crate::{formats::codes::service::ServiceAddress, frontend::proxy, problem::P
 
 /// The node lets one program dial so many connections.
 const MAX_SERVICES: usize = 64;
+/// Each covers only the URLs of its scheme, and a site may redirect to any scheme.
+const PROXY_VARIABLES: [&str; 5] = ["http_proxy", "https_proxy", "ftp_proxy", "ftps_proxy", "all_proxy"];
 
 /// Let unchanged programs use services, through a proxy that leads nowhere else
 ///
@@ -25,9 +27,13 @@ const MAX_SERVICES: usize = 64;
 #[command(after_help = "\
 Examples:
   neblo proxy neblo-connect:aeah... --port 1080
-  curl -x socks5h://127.0.0.1:1080 http://HOST/
-  git -c http.proxy=socks5h://127.0.0.1:1080 clone http://HOST/notes.git
-  http_proxy=http://127.0.0.1:1080 wget http://HOST/
+  curl --noproxy '' -x socks5h://127.0.0.1:1080 http://HOST/
+  no_proxy= git -c http.proxy=socks5h://127.0.0.1:1080 clone http://HOST/a.git
+  P=http://127.0.0.1:1080; http_proxy=$P https_proxy=$P ftp_proxy=$P \\
+    ftps_proxy=$P all_proxy=$P no_proxy= NO_PROXY= wget http://HOST/
+
+Give other programs all variables of the last line. Without one of them, a
+site can redirect you past the proxy, and see your address.
 
 ssh needs no proxy:
   ssh -o ProxyCommand='neblo connect @link.txt - --pause=all-traffic' user@any
@@ -77,14 +83,14 @@ impl Proxy {
         };
         env.out.data(&started, |it| format!("proxy: {}\nhost:  {}", it.proxy, it.hosts.join("\nhost:  ")));
         if let Some(host) = started.hosts.first().filter(|_| !env.out.json()) {
-            env.out.say(format_args!(
-                "most programs take: http_proxy={}\ntry: curl -x {} http://{host}/",
-                started.http_proxy, started.proxy
-            ));
+            let variables = PROXY_VARIABLES.map(|name| format!("{name}={}", started.http_proxy)).join(" ");
+            env.out.say(format_args!("most programs need all of these: {variables} no_proxy= NO_PROXY="));
+            env.out.say(format_args!("try: curl --noproxy '' -x {} http://{host}/", started.proxy));
         }
-        if ["no_proxy", "NO_PROXY"].into_iter().any(|name| std::env::var(name).is_ok_and(|it| it.contains("localhost")))
-        {
-            env.out.say("warning: your NO_PROXY names localhost, so programs skip this proxy; run them with no_proxy= NO_PROXY=");
+        if ["no_proxy", "NO_PROXY"].into_iter().any(|name| std::env::var(name).is_ok_and(|hosts| !hosts.is_empty())) {
+            env.out.say(
+                "warning: programs skip this proxy for the hosts in your NO_PROXY; run them with no_proxy= NO_PROXY=",
+            );
         }
         tokio::select! {
             never = proxy.serve() => match never {},

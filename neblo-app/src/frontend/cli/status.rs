@@ -98,7 +98,7 @@ fn describe(status: &api::CommandStatus) -> String {
     }
     text.extend(status.observers.iter().map(|observer| describe_observer(observer, status)));
     text.extend(status.next_batch.map(describe_batch));
-    text.push_str(describe_trust(status));
+    text.push_str(&describe_trust(status));
     let is_said = status
         .reachability
         .to_do
@@ -151,7 +151,8 @@ fn describe_openness(status: &api::CommandStatus) -> String {
 }
 
 fn describe_waits(status: &api::CommandStatus) -> String {
-    status.waits.iter().map(|wait| format!("\nwaiting     {wait}")).collect()
+    let waits = status.waits.iter().cloned().chain(api::describe_unconfirmed(&status.unconfirmed));
+    waits.map(|wait| format!("\nwaiting     {wait}")).collect()
 }
 
 /// Returns the words for one member and for several. Only a circle can tell people apart.
@@ -208,14 +209,16 @@ fn describe_observer(observer: &Observer, status: &api::CommandStatus) -> String
 }
 
 /// Reminds users of their yes to a small circle.
-fn describe_trust(status: &api::CommandStatus) -> &'static str {
-    match status.allows_weak {
-        Some(true) => {
-            "\ntrust       you also share while fewer than 4 are here; to take that back, see Settings\n            \
-             in `neblo open`, or set paths.allow_weak = false in neblo.toml and restart"
-        }
-        _ => "",
-    }
+fn describe_trust(status: &api::CommandStatus) -> String {
+    let what = match (status.allows_weak, status.saved_consents) {
+        (Some(true), _) => "you also share while fewer than 4 are here".to_owned(),
+        (_, 0) => return String::new(),
+        (_, count) => format!("--allow-weak still holds for {count} of your files, downloads, ports and posts"),
+    };
+    format!(
+        "\ntrust       {what}; to take that back, see Settings\n            in `neblo open`, or set paths.allow_weak = false in \
+         neblo.toml and restart"
+    )
 }
 
 fn describe_details(status: &api::CommandStatus) -> String {
@@ -268,11 +271,8 @@ fn describe_details(status: &api::CommandStatus) -> String {
         status.anonymity_set,
         if status.anonymity_set < 6 { " (weak)" } else { "" },
     ));
-    for line in status
-        .observers
-        .iter()
-        .map(|observer| describe_observer(observer, status))
-        .chain([describe_trust(status).to_owned()])
+    for line in
+        status.observers.iter().map(|observer| describe_observer(observer, status)).chain([describe_trust(status)])
     {
         text.extend(line.strip_prefix('\n').map(|line| format!("{line}\n")));
     }
@@ -355,7 +355,7 @@ fn describe_reachability(status: &api::CommandStatus, advises: bool) -> String {
     let vpn = status
         .vpn
         .as_ref()
-        .map(|name| format!("{name} carries your traffic; only --announce tells a public address beside it"));
+        .map(|name| format!("{name} seems to carry your traffic; the node sends nothing to the internet beside it"));
     let lines = [
         ("VPN", &vpn),
         ("router", &status.router),

@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Env;
 use crate::{
-    frontend::api::{Client, NodeNeed},
+    frontend::api::{Client, NodeNeed, describe_unconfirmed},
     problem::{Code, Problem},
     storage::{store::is_locked, traces::list_examples},
 };
@@ -19,7 +19,8 @@ const ENDS_WITHIN: Duration = Duration::from_secs(20);
 
 /// Stop your node
 ///
-/// The node tells the others that it leaves, and says if somebody is fetching from you, and what no keeper has. `neblo up` starts it again, with
+/// The node tells the others that it leaves, and says if somebody is fetching from you, what no keeper has, and what you have taken
+/// back without a confirmation. `neblo up` starts it again, with
 /// everything that you share.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -32,10 +33,11 @@ impl Stop {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let client = env.client()?;
         let need = stop_node(&client).await?;
-        env.out.data(&need, |NodeNeed { users, only_here }| {
+        env.out.data(&need, |NodeNeed { users, only_here, unconfirmed }| {
             let only_here = list_examples(only_here)
                 .map(|names| format!("only this computer has {names}: friends must wait until it is back"));
             let lines = ["stopped".to_owned(), users.describe_end()].into_iter().chain(only_here);
+            let lines = lines.chain(describe_unconfirmed(unconfirmed));
             lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
         });
         Ok(())

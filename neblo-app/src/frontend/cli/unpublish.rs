@@ -128,9 +128,11 @@ async fn withdraw(
     Ok(())
 }
 
-fn describe_kept(StillKept { name, last_day, cause }: &StillKept) -> String {
+fn describe_kept(StillKept { name, last_day, cause, reason }: &StillKept) -> String {
+    let reason = reason.as_deref().unwrap_or("your node has reached nobody");
+    let not_told = format!("{reason}; leave it running, and it tells the keeper when it can");
     let why = match cause {
-        KeptCause::NotTold => "your node has reached nobody; leave it running, and it tells the keeper when it can",
+        KeptCause::NotTold => &not_told,
         KeptCause::NextBatch => "it goes with the next batch, and you may go offline",
         KeptCause::LostKey => {
             "your node cannot read the key that takes copies back; the keeper can end that with `neblo keep --refuse`"

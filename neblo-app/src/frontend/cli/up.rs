@@ -45,6 +45,8 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
   bootstrap = []
   announce = []                  # addresses where others reach this node
   interface = \"...\"              # use only this network interface
+  hide_home = false              # ask no router, name no address of your own
+  without_vpn = false            # also run without the VPN of your first join
   lan = false                    # find nodes on the home network
   subgroup_size = 75
   join_cost = 20                 # weekly proof of work, 0 to 30 bits; must
@@ -66,7 +68,8 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
                                  # whatever all would see appear waits for up
                                  # to two hours, unless this is 0
   allow_weak = false             # share even while fewer than 4 computers are
-                                 # here; the others can then tell what you do
+                                 # here; the others can then tell what you do.
+                                 # With false, each start ends --allow-weak
   batch_every = 259200           # seconds between the batches of --later, and
   batch_offset = 14400           # their time of day in UTC; the whole circle
                                  # needs the same
@@ -96,7 +99,7 @@ pub(super) struct Up {
     #[arg(long, value_name = "POLICY")]
     path_policy: Option<Policy>,
     /// Settings file to use instead of <data dir>/neblo.toml
-    #[arg(long, value_name = "FILE", conflicts_with = "interface")]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["interface", "hide_home", "without_vpn"])]
     config: Option<PathBuf>,
     /// Serve counts for Prometheus at this port of 127.0.0.1, under /metrics; every user of this computer can read them
     #[arg(long, env = "NEBLO_METRICS", value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
@@ -119,6 +122,12 @@ pub(super) struct ReachArgs {
     /// Use only this network interface, such as a VPN's, and stay silent while it is down; the node remembers it
     #[arg(long, value_name = "NAME", value_parser = parse_interface, conflicts_with = "lan")]
     interface: Option<String>,
+    /// Ask no router for a port, and name no address of this computer; use it with a VPN; the node remembers it
+    #[arg(long, conflicts_with = "lan")]
+    hide_home: bool,
+    /// Also run without the VPN through which you have joined; friends then see your home's address; the node remembers it
+    #[arg(long)]
+    without_vpn: bool,
     /// Find nodes on the home network; everybody there can see that you run NEBLO
     #[arg(long)]
     lan: bool,
@@ -136,19 +145,26 @@ impl ReachArgs {
         self.background && !is_detached()
     }
 
-    /// Saves the announced addresses and the interface for the next start. Without these options, the settings stay.
+    /// Saves the options that the node remembers. Without them, the settings stay.
     pub(super) fn save(&self, data_dir: &Path) -> Result<(), Problem> {
         let file = data_dir.join(CONFIG_FILE);
         if !self.announce.is_empty() {
             settings::save_announce(&file, &self.announce)?;
         }
+        if self.hide_home {
+            settings::save_switch(&file, "hide_home")?;
+        }
+        if self.without_vpn {
+            settings::save_switch(&file, "without_vpn")?;
+        }
         self.interface.as_ref().map_or(Ok(()), |name| settings::save_interface(&file, name))
     }
 
-    /// Refuses an interface for a node that runs already, and would go on using all others.
+    /// Refuses the options for a VPN if the node runs already, and would go on without them.
     pub(super) fn check_restart(&self, data_dir: &Path) -> Result<(), Problem> {
-        if self.interface.is_some() && is_running(data_dir) {
-            return Err(Problem::usage("a running node cannot take another interface").hint("run `neblo stop` first"));
+        let change = if self.interface.is_some() { "take another interface" } else { "take that option" };
+        if (self.interface.is_some() || self.hide_home || self.without_vpn) && is_running(data_dir) {
+            return Err(Problem::usage(format!("a running node cannot {change}")).hint("run `neblo stop` first"));
         }
         Ok(())
     }
@@ -190,6 +206,8 @@ impl Up {
         let mut config = Settings::load(&data_dir, over.clone())?;
         config.ipfs.meet = meets.then_some(true).or(config.ipfs.meet);
         config.interface = self.reach.interface.clone().or(config.interface);
+        config.hide_home |= self.reach.hide_home;
+        config.without_vpn |= self.reach.without_vpn;
         config.check()?;
         config.check_meeting()?;
         claim(&data_dir, &config.network)?;

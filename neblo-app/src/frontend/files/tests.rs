@@ -117,7 +117,7 @@ fn programs_found_join_and_resume_a_circle() {
         assert!(another.unwrap_err().hint.unwrap().contains("folder of its own"));
         let founder = found("Familie Müller").await;
         let friend = join(&net.add_machine(), local(Options::from_code(&ben, &code).unwrap())).await;
-        friend.node().service().node.allow_weak(true).await.unwrap();
+        friend.node().service().set_consent(true).await.unwrap();
         fs::write(&file, "calm").unwrap();
         let link = founder.publish(&file).await.unwrap();
         let fetched = friend.get(&link, dir.path().join("fetched"), |_, _| {}).await.unwrap();

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio_util::either::Either;
 
+use super::interim::{InterimSender, InterimSocket, pass_interim_answers};
 use super::{HANDSHAKE_TIMEOUT, gate::Gate, headers::remove_hop_headers, refusal::Refusal, upstream::Upstream};
 use crate::tasks;
 
@@ -35,8 +36,9 @@ pub(super) async fn serve(
     may_half_close: bool,
 ) -> io::Result<Option<Tunnel<'_>>> {
     let tunnel = Mutex::new(None);
+    let (socket, interim) = InterimSocket::new(socket);
     let service = service_fn(|request| async {
-        let (response, opened) = answer(request, gate).await;
+        let (response, opened) = answer(request, gate, interim.clone()).await;
         *tunnel.lock() = opened;
         Ok::<_, Infallible>(response)
     });
@@ -57,7 +59,7 @@ pub(super) async fn serve(
     Ok(Some((service, stream)))
 }
 
-async fn answer(request: Request<Incoming>, gate: &Gate) -> (Response, Option<Tunnel<'_>>) {
+async fn answer(request: Request<Incoming>, gate: &Gate, interim: InterimSender) -> (Response, Option<Tunnel<'_>>) {
     let service = match admit(&request, gate) {
         Ok(service) => service,
         Err(refusal) => {
@@ -69,7 +71,7 @@ async fn answer(request: Request<Incoming>, gate: &Gate) -> (Response, Option<Tu
         Ok(stream) if request.method() == Method::CONNECT => {
             return (Response::default(), Some((service, Either::Left(stream))));
         }
-        Ok(stream) => match pass_on(request, stream).await {
+        Ok(stream) => match pass_on(pass_interim_answers(request, interim), stream).await {
             Ok((response, upgraded)) => return (response, upgraded.map(|stream| (service, Either::Right(stream)))),
             Err(error) if error.is_user() => "the request is incomplete".to_owned(),
             Err(_) => {
@@ -104,12 +106,11 @@ fn admit<'a>(request: &Request<Incoming>, gate: &'a Gate) -> Result<&'a Upstream
 }
 
 /// Returns the service's answer, and the stream if the service has switched to another protocol.
-async fn pass_on(
-    mut request: Request<Incoming>,
-    stream: Stream,
-) -> hyper::Result<(Response, Option<TokioIo<Upgraded>>)> {
+async fn pass_on(mut request: Request<Body>, stream: Stream) -> hyper::Result<(Response, Option<TokioIo<Upgraded>>)> {
     address_to_service(&mut request);
     let mut http = client::conn::http1::Builder::new();
+    // A proxy must take such a space out (RFC 9112, section 5.1).
+    http.allow_spaces_after_header_name_in_responses(true);
     let (mut sender, connection) =
         http.preserve_header_case(true).max_buf_size(BUFFER).handshake(TokioIo::new(stream)).await?;
     // This task ends when the request or its answer is dropped. Those also get its errors.
@@ -126,7 +127,7 @@ async fn pass_on(
 }
 
 /// Gives a request the form that it would have without a proxy.
-fn address_to_service(request: &mut Request<Incoming>) {
+fn address_to_service(request: &mut Request<Body>) {
     remove_hop_headers(request.headers_mut());
     let url = std::mem::take(request.uri_mut());
     let host = url.authority().and_then(|authority| authority.as_str().rsplit('@').next()?.parse().ok());

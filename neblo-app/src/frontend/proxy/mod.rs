@@ -5,6 +5,7 @@
 mod gate;
 mod headers;
 mod http;
+mod interim;
 mod password;
 mod refusal;
 mod socks;

@@ -111,14 +111,19 @@ impl Context {
         let leases = self.catalogue.leases.read();
         if let Some(name) = lost.filter(|_| self.is_in_circle()) {
             // A copy that waits for its batch has no row, and its keeper may be off.
-            return Some(StillKept { name, last_day: choose_last_day(self.today()), cause: KeptCause::LostKey });
+            return Some(StillKept {
+                name,
+                last_day: choose_last_day(self.today()),
+                cause: KeptCause::LostKey,
+                reason: None,
+            });
         }
         let copies = leases.iter().filter(|row| row.root == *root && row.holder.is_some());
         let served =
             copies.filter(|row| !own.contains(&row.lease.id.key) && leases.find_revocation(row.lease.id).is_none());
         let hit = &served.max_by_key(|row| row.hit.expiry_day)?.hit;
         let name = Metadata::decode(&hit.payload).ok()?.name;
-        Some(StillKept { name, last_day: hit.expiry_day, cause: KeptCause::OtherPublisher })
+        Some(StillKept { name, last_day: hit.expiry_day, cause: KeptCause::OtherPublisher, reason: None })
     }
 
     /// Returns whether a hit is a copy that its publisher has taken back.

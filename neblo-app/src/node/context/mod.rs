@@ -5,6 +5,7 @@
 //! | keeps its copy of all that is shared | `catalogue` |
 //! | finds versions in it | `versions` |
 //! | knows which keepers are here, and tells them what is taken back | `keepers`, `revocations`, `parting` |
+//! | says what is taken back, but not confirmed | `confirmations` |
 //! | knows when batches appear, and takes things back with them | `batches` |
 //! | knows the time, and the network's date | `clock` |
 //! | hides when its publications, downloads and ports return after it has joined | `comeback`, `session` |
@@ -16,6 +17,7 @@ mod catalogue;
 mod catching_up;
 mod clock;
 pub(super) mod comeback;
+mod confirmations;
 mod keepers;
 pub(super) mod observers;
 mod parting;
@@ -55,6 +57,8 @@ pub(crate) struct Context {
     pub(super) disks: Disks,
     /// Whether the user agrees to share in a small circle.
     allows_weak: watch::Sender<Option<bool>>,
+    /// Whether too few are online to hide this node. It counts so until the node is first ready.
+    pub(super) has_too_few: watch::Sender<bool>,
     pub(super) catalogue: HomeCatalogue,
     pub(super) keepers: watch::Sender<Keepers>,
     pub(super) attendance: watch::Sender<Attendance>,
@@ -62,6 +66,8 @@ pub(crate) struct Context {
     start_waits: watch::Sender<()>,
     revocations: Mutex<RevocationOffers>,
     batch_revocations: BatchRevocations,
+    /// The names of what this run has taken back. They stay off the disk.
+    revoked_names: Mutex<confirmations::Names>,
     pub(super) stopping: CancellationToken,
 }
 
@@ -72,6 +78,8 @@ impl Context {
         Ok(Self {
             disks,
             allows_weak: watch::Sender::new(config.paths.allow_weak),
+            has_too_few: watch::Sender::new(true),
+            revoked_names: Mutex::default(),
             catalogue: HomeCatalogue::new(data.clock().clone()),
             keepers: watch::Sender::default(),
             attendance: watch::Sender::default(),

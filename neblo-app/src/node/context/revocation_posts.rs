@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::{StreamExt, stream};
 use libp2p::PeerId;
 use neblo_behaviour::{
     Failure,
@@ -15,9 +15,9 @@ use neblo_behaviour::{
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::Notify;
+use tokio::sync::watch;
 
-use super::{Context, comeback::Attendance};
+use super::{Context, comeback::Attendance, confirmations::Delay};
 use crate::{
     formats::metadata::{
         lease::{LeaseId, LeaseKey},
@@ -33,9 +33,8 @@ const REVOCATION_TOPIC: &str = "neblo revocations";
 const SETTING: &str = "revocations for a batch";
 /// Pause after an attempt that has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
-/// Time that `unpublish` waits for each revocation, and the interval at which it looks.
-const HELD_WITHIN: Duration = Duration::from_secs(20);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// Most keepers' streams that are open at once.
+const MAX_TELLING: usize = 8;
 /// Days by which a keeper that was off can extend a lease.
 const MAX_EXTENSION_DAYS: u32 = 365;
 /// Most posts whose signatures are checked in one go.
@@ -66,13 +65,40 @@ struct Queued {
     /// Until this time, nobody has seen its publication. So its moment would tell nothing.
     #[serde(default)]
     unseen_until: u64,
+    /// Whether this run has tried to tell those keepers. Its post waits for that.
+    #[serde(skip)]
+    was_tried: bool,
+    /// Why its last try has failed.
+    #[serde(skip)]
+    failure: Option<Failure>,
+}
+
+/// The post that a revocation needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Post {
+    AtOnce,
+    WithBatch,
+}
+
+impl Queued {
+    /// `now` is in seconds since 1970.
+    fn choose_post(&self, now: u64) -> Option<Post> {
+        let lacks_keeper = !self.untold.is_empty();
+        if lacks_keeper && !self.was_tried {
+            None
+        } else if lacks_keeper && now < self.unseen_until || self.is_public && !self.is_held {
+            Some(Post::AtOnce)
+        } else {
+            Some(Post::WithBatch).filter(|_| !self.is_held)
+        }
+    }
 }
 
 /// This node's revocations, by their hex digits.
 #[derive(Debug, Default)]
 pub(super) struct BatchRevocations {
     all: Mutex<BTreeMap<String, Queued>>,
-    added: Notify,
+    changes: watch::Sender<()>,
 }
 
 fn decode(digits: &str) -> Option<RevocationRow> {
@@ -119,6 +145,7 @@ impl Context {
         if !change(&mut all) {
             return;
         }
+        self.batch_revocations.changes.send_replace(());
         all.retain(|_, it| !it.is_held || !it.is_public && it.last_day.saturating_add(MAX_EXTENSION_DAYS) >= today);
         // A full disk must not keep the user from unpublishing.
         if let Err(error) = self.store().set_setting(SETTING, &serde_json::to_string(&*all).unwrap_or_default()) {
@@ -134,7 +161,6 @@ impl Context {
             }
             all.len() > before
         });
-        self.batch_revocations.added.notify_one();
     }
 
     /// Tells the keepers with the next batch. Blocks on the disk.
@@ -173,70 +199,140 @@ impl Context {
         taken
     }
 
-    /// Waits while the revocations under these keys make progress. Returns whether all have arrived.
-    pub(in crate::node) async fn wait_until_revoked_later(&self, keys: &BTreeSet<LeaseKey>) -> bool {
-        let (clock, mut fewest, mut since) = (self.clock(), usize::MAX, self.clock().now());
-        while clock.elapsed(since) < HELD_WITHIN {
-            let waiting = self.batch_revocations.list_waiting();
-            if !waiting.iter().any(|(digits, _)| decode(digits).is_some_and(|row| keys.contains(&row.id.key))) {
-                return true;
+    /// Lists the revocations that wait, each with the reason.
+    pub(super) fn list_post_delays(&self) -> Vec<(LeaseKey, Delay)> {
+        let (is_among_few, present) = (self.is_among_few(), self.keepers.borrow().present.clone());
+        let explain = |queued: Queued| {
+            let has_keeper = present.iter().any(|keeper| queued.untold.contains(&keeper.to_base58()));
+            if is_among_few && !queued.allow_weak {
+                Delay::TooFewPeople
+            } else if queued.was_tried && !has_keeper && queued.choose_post(self.now()).is_none() {
+                Delay::KeeperAway
+            } else {
+                queued.failure.map_or(Delay::UnderWay, Delay::Failed)
             }
-            if waiting.len() < fewest {
-                (fewest, since) = (waiting.len(), clock.now());
-            }
-            clock.sleep(LOOK_EVERY).await;
-        }
-        false
+        };
+        let mut waiting = self.batch_revocations.list_waiting();
+        // A keeper that never returns must not stay in the status for a year.
+        waiting.retain(|(_, queued)| !queued.is_held || queued.last_day >= self.today());
+        waiting.into_iter().filter_map(|(digits, queued)| Some((decode(&digits)?.id.key, explain(queued)))).collect()
     }
 
-    /// Delivers revocations until the node stops.
+    pub(in crate::node) fn count_weak_revocations(&self) -> usize {
+        let waiting = self.batch_revocations.list_waiting();
+        waiting.iter().filter(|(_, queued)| queued.allow_weak && !queued.is_public).count()
+    }
+
+    /// Lets the revocations for a batch wait for four people.
+    pub(in crate::node) async fn withdraw_consent_of_revocations(self: &Arc<Self>) {
+        let node = self.clone();
+        let withdraw = |all: &mut BTreeMap<_, Queued>| {
+            let weak: Vec<_> = all.values_mut().filter(|queued| queued.allow_weak && !queued.is_public).collect();
+            let has_any = !weak.is_empty();
+            weak.into_iter().for_each(|queued| queued.allow_weak = false);
+            has_any
+        };
+        let _is_stopping = tasks::spawn_blocking(move || node.change_batch_revocations(withdraw)).await;
+    }
+
+    /// Delivers revocations until the node stops. Each way has a loop of its own, because a post can wait 15 s for its slot.
     pub(in crate::node) async fn keep_revoking_later(self: Arc<Self>) {
-        let list_waiting = || self.batch_revocations.list_waiting();
-        if !list_waiting().is_empty() {
+        if !self.batch_revocations.list_waiting().is_empty() {
             self.wait_after_start().await;
         }
+        tokio::join!(self.keep_telling_keepers(), self.keep_posting(Post::AtOnce), self.keep_posting(Post::WithBatch));
+    }
+
+    async fn keep_telling_keepers(self: &Arc<Self>) {
+        let mut changes = self.batch_revocations.changes.subscribe();
+        let (mut keepers, mut has_too_few) = (self.keepers.subscribe(), self.has_too_few.subscribe());
+        let mut is_retry_due = true;
         loop {
-            // Hidden copies come first, because a post may wait for its moment.
-            for (digits, mut queued) in list_waiting().into_iter().filter(|(_, queued)| !queued.untold.is_empty()) {
-                self.tell_keepers(&hex::decode(&digits).unwrap_or_default(), &mut queued).await;
-                self.update_queued(digits, queued).await;
-            }
-            let mut waiting = list_waiting();
-            waiting.sort_by_key(|(_, queued)| !queued.is_public);
-            for (digits, queued) in waiting.into_iter().filter(|(_, queued)| !queued.is_held) {
-                if let Err(failure) = self.post_revocation(&hex::decode(&digits).unwrap_or_default(), &queued).await {
-                    tracing::debug!(target: "neblo", %failure, "cannot post a revocation yet");
-                    break;
-                }
-                self.update_queued(digits, Queued { is_held: true, ..queued }).await;
-            }
+            let mut due = self.batch_revocations.list_waiting();
+            due.retain(|(_, queued)| !queued.untold.is_empty() && (is_retry_due || !queued.was_tried));
+            let tell = |(digits, queued)| self.tell_keepers(digits, queued);
+            stream::iter(due).for_each_concurrent(MAX_TELLING, tell).await;
             if *self.attendance.borrow() == Attendance::Removed {
                 // No holder takes its posts any more.
-                let (node, waiting) = (self.clone(), list_waiting());
+                let (node, waiting) = (self.clone(), self.batch_revocations.list_waiting());
                 let keys: BTreeSet<_> = waiting.iter().filter_map(|(digits, _)| Some(decode(digits)?.id.key)).collect();
                 let _is_stopping = tasks::spawn_blocking(move || {
                     node.revoke(node.take_batch_revocations(|key| keys.contains(&key)), true)
                 })
                 .await;
             }
-            let pause = if list_waiting().is_empty() { Duration::MAX } else { RETRY_PAUSE };
-            let _is_due = self.clock().timeout(pause, self.batch_revocations.added.notified()).await;
+            let is_idle = self.batch_revocations.list_waiting().is_empty();
+            is_retry_due = tokio::select! {
+                _ = changes.changed() => false,
+                _ = keepers.changed(), if !is_idle => true,
+                _ = has_too_few.changed(), if !is_idle => true,
+                () = self.clock().sleep(RETRY_PAUSE), if !is_idle => true,
+            };
         }
     }
 
-    async fn update_queued(self: &Arc<Self>, digits: String, now: Queued) {
+    async fn keep_posting(self: &Arc<Self>, post: Post) {
+        let mut changes = self.batch_revocations.changes.subscribe();
+        loop {
+            let waiting = self.batch_revocations.list_waiting();
+            let due = waiting.into_iter().filter(|(_, queued)| queued.choose_post(self.now()) == Some(post));
+            // One that waits for four people must not hold up one that has consent.
+            let Some((digits, queued)) = due.min_by_key(|(_, queued)| !queued.allow_weak) else {
+                let _is_stopping = changes.changed().await;
+                continue;
+            };
+            if self.is_among_few() && !queued.allow_weak {
+                let mut has_too_few = self.has_too_few.subscribe();
+                tokio::select! {
+                    _ = changes.changed() => {}
+                    _ = has_too_few.wait_for(|has_too_few| !has_too_few) => {}
+                    () = self.clock().sleep(RETRY_PAUSE) => {}
+                }
+                continue;
+            }
+            let posted = self.post_revocation(&hex::decode(&digits).unwrap_or_default(), &queued, post).await;
+            let failure = posted.clone().err();
+            let record = move |queued: &mut Queued| {
+                queued.is_held |= failure.is_none();
+                if failure.is_none() && post == Post::AtOnce {
+                    // A keeper reads it before its batch.
+                    queued.untold.clear();
+                }
+                queued.failure = failure;
+            };
+            self.update_queued(digits, queued.is_public, record).await;
+            if let Err(failure) = posted {
+                tracing::debug!(target: "neblo", %failure, "cannot post a revocation yet");
+                self.clock().sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    /// Changes a revocation, unless the user has made it public meanwhile.
+    async fn update_queued(
+        self: &Arc<Self>,
+        digits: String,
+        is_public: bool,
+        change: impl FnOnce(&mut Queued) + Send + 'static,
+    ) {
         let node = self.clone();
         let update = move |all: &mut BTreeMap<_, Queued>| {
-            // The user may have made it public meanwhile.
-            let before = all.get_mut(&digits).filter(|before| before.is_public == now.is_public && **before != now);
-            before.map(|before| *before = now).is_some()
+            let Some(queued) = all.get_mut(&digits).filter(|queued| queued.is_public == is_public) else {
+                return false;
+            };
+            let before = queued.clone();
+            change(queued);
+            *queued != before
         };
         let _is_stopping = tasks::spawn_blocking(move || node.change_batch_revocations(update)).await;
     }
 
-    async fn post_revocation(&self, row: &[u8], queued: &Queued) -> Result<(), Failure> {
+    async fn post_revocation(&self, row: &[u8], queued: &Queued, post: Post) -> Result<(), Failure> {
         let topic = self.handle().clone().with_weak_anonymity(queued.allow_weak).topic(REVOCATION_TOPIC)?;
-        if queued.is_public { topic.post(row).await } else { topic.post_later(row).await }.map(drop)
+        match post {
+            Post::AtOnce => topic.post(row).await.map(drop),
+            Post::WithBatch => topic.post_later(row).await.map(drop),
+        }
     }
 
     /// Posts a revocation if this keeper is the only holder, and returns whether it has taken the post. It reads that before its batch.
@@ -247,22 +343,50 @@ impl Context {
         if queued.is_held || !is_only_holder().await {
             return false;
         }
-        queued.is_held = self.post_revocation(row, queued).await.is_ok();
+        queued.is_held = self.post_revocation(row, queued, Post::WithBatch).await.is_ok();
         queued.is_held && is_only_holder().await
     }
 
-    async fn tell_keepers(&self, row: &[u8], queued: &mut Queued) {
-        let present = self.keepers.borrow().present.clone();
+    /// Gives a revocation to those keepers with a hidden copy that are here.
+    async fn tell_keepers(self: &Arc<Self>, digits: String, mut queued: Queued) {
+        if self.is_among_few() && !queued.allow_weak {
+            return;
+        }
+        let (row, present) = (hex::decode(&digits).unwrap_or_default(), self.keepers.borrow().present.clone());
         let untold: Vec<PeerId> = present.into_iter().filter(|it| queued.untold.contains(&it.to_base58())).collect();
+        let (mut told, mut failure) = (BTreeSet::new(), None);
         for keeper in untold {
-            let Ok(mut stream) = self.open_deposit(keeper, queued.allow_weak).await else { continue };
-            if send_deposit(&mut stream, self.clock(), row).await.is_ok() || self.post_to(keeper, row, queued).await {
-                queued.untold.remove(&keeper.to_base58());
+            match self.open_deposit(keeper, queued.allow_weak).await {
+                Ok(mut stream) => {
+                    let is_told = send_deposit(&mut stream, self.clock(), &row).await.is_ok();
+                    if is_told || self.post_to(keeper, &row, &mut queued).await {
+                        told.insert(keeper.to_base58());
+                    }
+                }
+                Err(cause) => failure = Some(cause),
             }
         }
-        let is_public = !queued.untold.is_empty() && self.now() < queued.unseen_until;
-        if is_public && self.post_revocation(row, &Queued { is_public, ..queued.clone() }).await.is_ok() {
-            (queued.is_held, queued.untold) = (true, BTreeSet::new());
-        }
+        let record = move |now: &mut Queued| {
+            now.untold.retain(|keeper| !told.contains(keeper));
+            now.is_held |= queued.is_held;
+            (now.was_tried, now.failure) = (true, failure);
+        };
+        self.update_queued(digits, queued.is_public, record).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_post_follows_the_try_to_tell_the_keeper_and_goes_at_once_only_while_nobody_has_seen_the_copy() {
+        let hidden = Queued { untold: ["keeper".to_owned()].into(), unseen_until: 10, ..Queued::default() };
+        assert_eq!(hidden.choose_post(0), None);
+        let tried = Queued { was_tried: true, ..hidden };
+        assert_eq!([9, 10].map(|now| tried.choose_post(now)), [Some(Post::AtOnce), Some(Post::WithBatch)]);
+        let held = Queued { is_held: true, ..tried.clone() };
+        assert_eq!([9, 10].map(|now| held.choose_post(now)), [Some(Post::AtOnce), None]);
+        assert_eq!(Queued { untold: BTreeSet::new(), ..tried }.choose_post(0), Some(Post::WithBatch));
     }
 }

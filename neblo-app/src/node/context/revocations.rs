@@ -119,6 +119,10 @@ impl Context {
         }
     }
 
+    pub(super) fn list_undelivered_revocations(&self) -> BTreeSet<LeaseId> {
+        self.revocations.lock().list_undelivered()
+    }
+
     pub(super) fn has_undelivered_revocations(&self) -> bool {
         !self.revocations.lock().undelivered.is_empty()
     }

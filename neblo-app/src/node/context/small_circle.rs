@@ -1,10 +1,12 @@
 //! Sharing among a few computers, where the others can tell what each one does. Users agree to that once, and can take it back.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::Failure;
+use futures::StreamExt;
 use neblo_behaviour::protocol::{client::AnonymitySet, interface::Status};
 use neblo_behaviour::swarm::Details;
+use neblo_behaviour::{Failure, State};
 
 use super::Context;
 use crate::{
@@ -59,16 +61,42 @@ impl Context {
         self.allows_weak() == Some(true) && status.anonymity_set < AnonymitySet::LEAST
     }
 
-    /// Saves the user's answer for this network. A no takes an earlier yes back, for all that has not begun yet.
-    pub(crate) async fn allow_weak(&self, allow: bool) -> Result<(), NodeProblem> {
-        let told = match allow {
-            true => self.handle().allow_weak_anonymity().await,
-            false => self.handle().refuse_weak_anonymity().await,
-        };
-        told.map_err(|failure| failure::explain("save whether you trust a small circle", &failure))?;
-        self.allows_weak.send_replace(Some(allow));
+    /// Saves the user's answer for this network.
+    pub(in crate::node) async fn save_weak_answer(&self, agrees: bool) -> Result<(), NodeProblem> {
         let path = self.data.path().join(CONFIG_FILE);
-        run_blocking(move || Ok(settings::save_allow_weak(&path, allow)?)).await
+        let saved = run_blocking(move || Ok(settings::save_allow_weak(&path, agrees)?)).await;
+        // A no must hold for this run, even if it cannot be saved.
+        if saved.is_ok() || !agrees {
+            self.allows_weak.send_replace(Some(agrees));
+            self.tell_weak_answer(agrees).await?;
+        }
+        saved
+    }
+
+    /// Passes the user's answer to the protocol.
+    pub(in crate::node) async fn tell_weak_answer(&self, agrees: bool) -> Result<(), NodeProblem> {
+        let handle = self.handle();
+        let told = if agrees { handle.allow_weak_anonymity().await } else { handle.refuse_weak_anonymity().await };
+        told.map_err(|failure| failure::explain("save whether you trust a small circle", &failure))
+    }
+
+    /// Returns whether what the node sends by itself must wait, because too few are online and its user has not agreed to that.
+    pub(in crate::node) fn is_among_few(&self) -> bool {
+        *self.has_too_few.borrow() && self.allows_weak() != Some(true)
+    }
+
+    /// Follows the protocol's verdict on the number of people, until the node stops.
+    pub(in crate::node) async fn keep_counting_people(self: Arc<Self>) {
+        let mut states = self.handle().clone().with_weak_anonymity(false).states();
+        while let Some(state) = states.next().await {
+            let has_too_few = match state {
+                // A removed member hides among nobody any more.
+                State::Ready { .. } | State::Removed => false,
+                State::TooFewPeople { .. } | State::CircleFull => true,
+                _ => continue,
+            };
+            self.has_too_few.send_if_modified(|before| std::mem::replace(before, has_too_few) != has_too_few);
+        }
     }
 
     /// Returns how many nodes must be here before this one shares.

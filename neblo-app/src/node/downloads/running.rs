@@ -114,6 +114,13 @@ impl Downloads {
         }))
     }
 
+    /// Lets all running downloads wait for four people before they open another stream.
+    pub(in crate::node) fn withdraw_consent(&self) {
+        for running in self.active.running().values() {
+            running.allow_weak.send_if_modified(std::mem::take);
+        }
+    }
+
     /// Waits until all cancelled downloads have stopped.
     pub(in crate::node) async fn wait_for_downloads(&self) {
         let running: Vec<_> = self.active.running().values().cloned().collect();

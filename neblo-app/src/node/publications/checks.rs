@@ -74,6 +74,15 @@ impl Publications {
         times.into_iter().sum()
     }
 
+    /// Checks the sources of the publications for later.
+    pub(in crate::node) async fn check_those_for_later(&self) {
+        let rows = self.executor.select(|slot| {
+            let Version { publication, choices, .. } = &slot.record.version;
+            Some(publication.row).filter(|_| choices.is_later)
+        });
+        stream::iter(rows).for_each_concurrent(MAX_CHECKS, async |row| _ = self.check(row).await).await;
+    }
+
     /// Checks the source of a publication, and publishes its new version if that is wanted. Returns the time that its drive has taken.
     pub(super) async fn check(&self, row: PublicationRow) -> Duration {
         let Ok(Some(record)) = self.executor.run(move |turn| turn.read(row)).await else { return Duration::ZERO };

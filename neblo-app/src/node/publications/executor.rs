@@ -16,6 +16,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use super::ledger::{self, Action, Ending, Event, Job, Lessor, Predecessor, Record, Round, Situation, Version};
 use super::rows::{encode_rows, list_secret_keys};
 use crate::{
+    formats::metadata::lease::LeaseKey,
     node::{context::Context, failure::explain, run_blocking},
     problem::NodeProblem,
     storage::store::{Entry, MAX_PUBLICATIONS, Publication, PublicationRow, PublicationState},
@@ -143,6 +144,7 @@ impl Executor {
             is_cut_off: node.is_cut_off(),
             has_delays: node.config().paths.return_within > 0,
             allows_weak: node.allows_weak() == Some(true),
+            is_among_few: node.is_among_few(),
             leases: &node.catalogue.leases.read(),
         };
         ledger::apply(record, event, &at, &mut rand::rng())
@@ -235,6 +237,16 @@ impl Turn<'_> {
         self.carry_out(row, event)
     }
 
+    fn name_revocations(&self, row: PublicationRow, key: Option<LeaseKey>) {
+        let read_name = |slot: &Slot| {
+            let metadata = &slot.record.version.publication.metadata;
+            if metadata.find_previewed().is_some() { "thumbnails".to_owned() } else { metadata.name.clone() }
+        };
+        if let Some((key, name)) = key.zip(self.0.inspect(row, read_name)) {
+            self.node().name_revocations(key, name);
+        }
+    }
+
     fn carry_out(&self, row: PublicationRow, event: Event) -> Result<Vec<Predecessor>, NodeProblem> {
         let executor = self.0;
         let store = self.node().store();
@@ -283,9 +295,15 @@ impl Turn<'_> {
                     if urgent.needs_post {
                         self.node().post_unlisted_revocations(&rows);
                     }
+                    let key = rows.first().map(|revocation| revocation.id.key);
                     self.node().revoke(rows, urgent.is_kept);
+                    self.name_revocations(row, key);
                 }
-                Action::RevokeLater(delayed) => self.node().revoke_later(delayed),
+                Action::RevokeLater(delayed) => {
+                    let key = delayed.first().map(|delayed| delayed.row.id.key);
+                    self.node().revoke_later(delayed);
+                    self.name_revocations(row, key);
+                }
                 Action::PassOn(versions) => inherited = versions,
                 Action::EndStreams(why) => {
                     change(&mut |slot, _| _ = std::mem::take(&mut slot.stream_end).send_replace(Some(why)))

@@ -155,7 +155,8 @@ impl Publications {
                 && offers.is_empty()
                 && !record.version.choices.is_later
                 && metadata.find_previewed().is_none();
-            Some((record.explain_wait().filter(|_| is_awaited)?, metadata.name.clone()))
+            let reason = record.explain_wait().filter(|_| is_awaited).or(record.explain_waiting_edits())?;
+            Some((reason, metadata.name.clone()))
         });
         let mut by_reason = BTreeMap::new();
         for (reason, name) in waiting {

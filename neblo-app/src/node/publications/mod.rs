@@ -9,7 +9,7 @@
 //! | applies the choices of earlier versions | `versions` |
 //! | withdraws rows that outlast their offers | `withdrawals` |
 //! | checks a keeper's copy, or brings one for a batch | `visit`, `deposits` |
-//! | takes publications back | `unpublish` |
+//! | takes publications back, or their consent to weak anonymity | `unpublish`, `consent` |
 //! | publishes thumbnails of a folder's photos | `previews` |
 //! | checks their sources | `checks`, `source_check`, `lost_sources`, `losses`, `moves` |
 //! | publishes new versions by itself | `new_versions` |
@@ -19,6 +19,7 @@
 mod albums;
 mod checks;
 mod cleaned;
+mod consent;
 mod deposits;
 mod describing;
 mod drafts;

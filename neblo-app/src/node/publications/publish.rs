@@ -195,6 +195,7 @@ impl Publications {
         publishing: RwLockReadGuard<'_, ()>,
     ) -> Result<(), NodeProblem> {
         let (earlier, again) = (job.earlier.clone(), job.options.again || job.options.replace);
+        let has_user = !job.options.is_automatic;
         let published = self.try_publish(job, &events).await;
         drop(publishing);
         let version = match published {
@@ -211,11 +212,24 @@ impl Publications {
         for version in earlier.iter().chain([&version]) {
             self.remove_previews(version.publication.metadata.root).await?;
         }
+        if has_user {
+            self.confirm_replacement(&version, &events).await;
+        }
         // A leader has just had it, even if its path has broken since.
         let state = model::PublicationState::Offered;
         let described = model::Publication { state, ..self.describe_publication(&version.publication, &Look::Same) };
         let _reader_gone = events.send(PublishEvent::Published(described)).await;
         Ok(())
+    }
+
+    /// Waits until keepers know that a version for later is replaced, because its user may close the computer next. Warns otherwise.
+    async fn confirm_replacement(&self, now: &Version, events: &mpsc::Sender<PublishEvent>) {
+        let Some(key) = now.lessor.as_ref().filter(|lessor| lessor.later.is_some()).map(|lessor| lessor.key) else {
+            return;
+        };
+        self.node.wait_for_confirmations(|other| other == key).await;
+        let describe = |reason| model::Unconfirmed { name: format!("the earlier version of {}", now.name()), reason };
+        warn(events, model::describe_unconfirmed(self.node.explain_delay(key).map(describe).as_slice())).await;
     }
 
     /// Takes back the versions that `now` replaces. If it hides its dates or forbids copies, the remaining ones do too.

@@ -74,6 +74,7 @@ impl Publications {
         let (clock, mut changes, mut keepers) =
             (self.node.clock(), self.node.catalogue.watch(), self.node.keepers.subscribe());
         let (mut attendance, mut first_round) = (self.node.attendance.subscribe(), None);
+        let mut has_too_few = self.node.has_too_few.subscribe();
         loop {
             let (began, session) = (clock.now(), attendance.borrow_and_update().find_start());
             first_round.take_if(|(before, _)| *before != session);
@@ -92,6 +93,7 @@ impl Publications {
                 _ = changes.changed() => {}
                 _ = keepers.changed() => {}
                 _ = attendance.changed() => {}
+                _ = has_too_few.changed() => {}
                 () = self.executor.needs_round.notified() => {}
                 () = clock.sleep_until(due) => {}
             }

@@ -13,7 +13,7 @@ use crate::{
     },
     model::{KeptCause, StillKept, UnpublishOptions, UnpublishResult, Unpublished},
     node::{publications::Publications, run_blocking},
-    problem::{NextStep, NodeProblem},
+    problem::{Code, NextStep, NodeProblem},
     storage::{
         content::Root,
         store::{Publication, PublicationRow},
@@ -49,7 +49,14 @@ impl Publications {
             Some(true) if !chosen.iter().all(is_for_later) => {
                 return Err(NodeProblem::usage("only what was published for later can go with a batch"));
             }
-            Some(true) => {}
+            Some(true) => {
+                let lacks_consent = chosen.iter().any(|it| !it.publication.allow_weak);
+                if lacks_consent && !self.node.is_cut_off() && self.node.is_weak().await {
+                    let message = "cannot take it back with the batch: with fewer than 4 here, the others could tell that it is yours";
+                    return Err(NodeProblem::new(Code::Unreachable, message)
+                        .advise("it is still shared; wait for more friends, or take it back at once with --now"));
+                }
+            }
             _ => {
                 for version in [chosen.clone(), self.list_previews(root)].concat() {
                     self.executor.report(version.publication.row, Event::BatchDeclined).await;
@@ -69,11 +76,19 @@ impl Publications {
             let undelivered = self.node.wait_until_revoked().await;
             kept.retain(|(.., key)| undelivered.iter().any(|id| id.key == *key));
             other = self.node.find_irrevocable_copy(&root, &own, lost);
-        } else if self.node.wait_until_revoked_later(&own).await {
-            batch_day = u32::try_from(self.node.find_next_batch() / 86_400).ok();
+        } else {
+            self.node.wait_for_confirmations(|key| own.contains(&key)).await;
+            if own.iter().all(|key| self.node.explain_delay(*key).is_none()) {
+                batch_day = u32::try_from(self.node.find_next_batch() / 86_400).ok();
+            }
         }
         let cause = if batch_day.is_some() { KeptCause::NextBatch } else { KeptCause::NotTold };
-        let kept = kept.into_iter().map(|(name, day, _)| StillKept { name, last_day: batch_day.unwrap_or(day), cause });
+        let kept = kept.into_iter().map(|(name, day, key)| StillKept {
+            name,
+            last_day: batch_day.unwrap_or(day),
+            cause,
+            reason: self.node.explain_delay(key),
+        });
         Ok(UnpublishResult { unpublished: Unpublished { unpublished }, still_kept: kept.chain(other).collect() })
     }
 
@@ -88,8 +103,11 @@ impl Publications {
             own.and_then(|row| Some((Metadata::decode(&row.hit.payload).ok()?, row))).ok_or_else(explain_unpublished)
         });
         let (metadata, row) = revoking.await?;
-        let kept = StillKept { name: metadata.name.clone(), last_day: row.hit.expiry_day, cause: KeptCause::NotTold };
-        let still_kept = Vec::from_iter(self.node.wait_until_revoked().await.contains(&row.lease.id).then_some(kept));
+        let is_kept = self.node.wait_until_revoked().await.contains(&row.lease.id);
+        let reason = self.node.explain_delay(row.lease.id.key);
+        let kept =
+            StillKept { name: metadata.name.clone(), last_day: row.hit.expiry_day, cause: KeptCause::NotTold, reason };
+        let still_kept = Vec::from_iter(is_kept.then_some(kept));
         let publication = self.describe_row(&metadata, row.hit.expiry_day);
         Ok(UnpublishResult { unpublished: Unpublished { unpublished: vec![publication] }, still_kept })
     }

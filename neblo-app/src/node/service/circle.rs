@@ -1,6 +1,9 @@
 //! Invites friends, ends invitations, and keeps the circle's founder and addresses. The host does the work.
 
-use libp2p::Multiaddr;
+use std::collections::BTreeSet;
+
+use libp2p::{Multiaddr, multiaddr::Protocol};
+use neblo_behaviour::swarm::address::is_circuit;
 use neblo_host::circle::{Invitation, InviteOptions, IssuedCode};
 use neblo_host::{Error, JoinCode, address::Reach, code::InvitedPeer};
 
@@ -12,7 +15,7 @@ use crate::{
         spelling::fold,
     },
     model::{self, InviteRequest, ListedCode, Reached},
-    node::{membership::explain_circle_trouble, run_blocking},
+    node::{diagnosis::name_host, membership::explain_circle_trouble, run_blocking},
     problem::{Code, NextStep, NodeProblem},
 };
 
@@ -27,7 +30,13 @@ impl Service {
         request.name.as_deref().map_or(Ok(()), check_title)?;
         let (host, mut options) = (self.node.net.host(), InviteOptions::default());
         (options.name, options.people) = (request.name, request.people);
-        let Invitation { code, reach, .. } = host.invite(options)?;
+        let Invitation { code, reach, .. } = host.invite(options).map_err(|error| match error {
+            Error::NoAddress if self.node.config().hide_home => {
+                NodeProblem::new(Code::Unreachable, "you hide your home, and know no friend whom others can reach")
+                    .advise("let a friend found the circle, or name a way in with --announce")
+            }
+            error => error.into(),
+        })?;
         let (how, here) = (self.node.net.reachability(), host.peers());
         let is_here = |peer: &InvitedPeer| peer.id == host.peer_id() || here.iter().any(|other| other.id == peer.id);
         let is_public = matches!(how.state, Reached::Public | Reached::Forwarded);
@@ -47,7 +56,16 @@ impl Service {
             reach,
             peers: code.peers.iter().map(describe_peer).collect(),
         };
-        Ok(model::CommandInvitation { invitation, next_step, people: code.people() })
+        let gives_away = self.list_own_hosts(&code.bootstrap());
+        Ok(model::CommandInvitation { invitation, next_step, people: code.people(), gives_away })
+    }
+
+    /// Lists the IP addresses and host names at which these addresses lead to this node without a relay.
+    fn list_own_hosts(&self, addresses: &[Multiaddr]) -> Vec<String> {
+        let own_end = Protocol::P2p(self.node.net.peer_id());
+        let own =
+            addresses.iter().filter(|address| !is_circuit(address) && address.iter().last() == Some(own_end.clone()));
+        BTreeSet::from_iter(own.map(name_host)).into_iter().collect()
     }
 
     /// Describes the circle, and the trouble that it has with this node.
@@ -92,6 +110,7 @@ impl Service {
             warning.map(|to_do| format!("this message may lead to you only within your own network; {to_do}"));
         Ok(model::AddressMessage {
             warning,
+            gives_away: self.list_own_hosts(&message.addresses()),
             message: message.to_string(),
             addresses: write_addresses(&message.addresses()),
         })

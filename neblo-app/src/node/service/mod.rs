@@ -5,10 +5,12 @@
 //! | does what programs ask for | `operations` |
 //! | reports its state | `status` |
 //! | takes choices that hold at once | `preferences` |
+//! | gives consent to weak anonymity, and takes it back | `consent` |
 //! | invites friends, and takes invitations back | `circle` |
 //! | ends when a command asks for it | `shutdown` |
 
 mod circle;
+mod consent;
 mod operations;
 mod preferences;
 mod shutdown;
@@ -22,7 +24,7 @@ use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    contents::Contents, context::Context, downloads::Downloads, failure, keeper::Keeper, programs::Programs,
+    contents::Contents, context::Context, downloads::Downloads, keeper::Keeper, programs::Programs,
     publications::Publications, search::Search, served_streams::ServedStreams, tunnels::Tunnels, uploads::Uploads,
 };
 use crate::{
@@ -89,18 +91,17 @@ impl Service {
             tasks::spawn(node.clone().keep_reading_revocations()).abort_handle(),
             tasks::spawn(node.clone().keep_parting()).abort_handle(),
             tasks::spawn(node.clone().keep_attendance()).abort_handle(),
+            tasks::spawn(node.clone().keep_counting_people()).abort_handle(),
             tasks::spawn(service.clone().keep_serving()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_pending()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_freeing_cache()).abort_handle(),
             tasks::spawn(service.keeper.clone().keep_copies()).abort_handle(),
             tasks::spawn(offering).abort_handle(),
         ];
-        if node.allows_weak() == Some(true) {
-            let told = node.handle().allow_weak_anonymity().await;
-            told.map_err(|failure| failure::explain("share in a small circle", &failure))?;
-        }
         service.downloads.resume_downloads().await?;
         service.tunnels.resume_exposures().await?;
+        // The node has not joined yet, so nothing has used a consent.
+        service.apply_consent().await?;
         Ok((service, tasks))
     }
 
@@ -125,6 +126,9 @@ impl Service {
 
     /// Stops all downloads. They resume after the next start.
     pub async fn stop(&self) {
+        if let count @ 1.. = self.node.list_unconfirmed().len() {
+            tracing::warn!(target: "neblo", "taken back, but not confirmed, so a keeper may still show it: {count}");
+        }
         self.node.stopping.cancel();
         // Each saves the data that has arrived.
         self.downloads.wait_for_downloads().await;

@@ -1,18 +1,28 @@
 //! Ends the node when a command asks for it, and tells its user who needs it.
 
+use std::time::Duration;
+
 use super::Service;
 use crate::model::{NodeNeed, NodeUse};
 
+/// Time for finding out which publications for later are deleted.
+const CHECK_WITHIN: Duration = Duration::from_secs(3);
+
 impl Service {
     /// Asks the node to leave its network and end. Returns who needs it.
+    ///
+    /// It first delivers what its user has taken back, because a keeper would otherwise list that with the next batch.
     pub(crate) async fn request_stop(&self) -> NodeNeed {
+        let _is_slow = self.node.clock().timeout(CHECK_WITHIN, self.publications.check_those_for_later()).await;
+        self.node.wait_for_confirmations(|_| true).await;
         let need = self.describe_need().await;
         self.stop_requested.cancel();
         need
     }
 
     pub(crate) async fn describe_need(&self) -> NodeNeed {
-        NodeNeed { users: self.describe_use(), only_here: self.publications.list_only_here().await.unwrap_or_default() }
+        let only_here = self.publications.list_only_here().await.unwrap_or_default();
+        NodeNeed { users: self.describe_use(), only_here, unconfirmed: self.node.list_unconfirmed() }
     }
 
     /// Waits until a command asks the node to end.

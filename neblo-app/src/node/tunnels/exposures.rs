@@ -142,6 +142,26 @@ impl Tunnels {
         self.node.store().run(move |store| store.set_setting(SETTING, &text)).await.map_err(NodeProblem::from)
     }
 
+    pub(in crate::node) fn count_consents(&self) -> usize {
+        self.exposures.lock().values().filter(|exposed| exposed.exposure.allow_weak).count()
+    }
+
+    /// Takes back the consent to weak anonymity of all exposed addresses. A row that a leader holds stays.
+    pub(in crate::node) async fn withdraw_consent(&self) -> Result<(), NodeProblem> {
+        if self.count_consents() == 0 {
+            return Ok(());
+        }
+        for exposed in self.exposures.lock().values_mut().filter(|exposed| exposed.exposure.allow_weak) {
+            exposed.exposure.allow_weak = false;
+            (exposed.set_pause)(exposed.exposure.choose_pause());
+            // An offer keeps the consent with which it began.
+            if exposed.offer.take_if(|offer| offer.state() != OfferState::Held).is_some() {
+                exposed.offer = Some(self.node.handle().offer(exposed.announcement.clone()));
+            }
+        }
+        self.save_exposures().await
+    }
+
     /// Exposes a local address, and returns once a leader knows the service. The same address keeps its link.
     pub(crate) async fn expose(&self, request: ExposeOptions) -> Result<ListedExposure, NodeProblem> {
         let to: Endpoint = request.to.parse()?;

@@ -2,6 +2,7 @@
 //!
 //! Methods block on the disk for a short time. Async code uses [`Store::run`].
 
+mod consents;
 mod downloads;
 mod follows;
 mod kept;

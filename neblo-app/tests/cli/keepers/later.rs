@@ -109,3 +109,36 @@ fn a_publisher_who_has_lost_the_key_of_a_hidden_copy_is_told() {
     let said = circle.run(PUBLISHER, &["unpublish", album.to_str().unwrap(), "--now"]).expect(0).stdout;
     assert!(said.contains("a keeper may still serve album") && said.contains("keep --refuse"), "{said}");
 }
+
+#[test]
+fn what_is_deleted_or_replaced_is_taken_back_before_the_node_stops_or_is_named() {
+    let mut circle = Circle::start(5, "10MB");
+    circle.set_batches(7 * 86_400);
+    let [deleted, replaced, unconfirmed] = ["deleted", "replaced", "unconfirmed"].map(|name| {
+        let path = circle.write(name, name.as_bytes());
+        circle.nodes[PUBLISHER].publish(&path, &["--later"]);
+        path
+    });
+    fs::write(&replaced, "another text").unwrap();
+    circle.nodes[PUBLISHER].publish(&replaced, &[]);
+    fs::remove_file(deleted).unwrap();
+    assert!(!circle.stop(PUBLISHER).contains("not confirmed"));
+    let has_current_files = || {
+        let copies = circle.report()["copies"].as_array().unwrap().clone();
+        let mut names: Vec<_> = copies.iter().map(|copy| copy["name"].as_str().unwrap().to_owned()).collect();
+        names.sort();
+        (names == ["replaced", "unconfirmed"]).then_some(())
+    };
+    wait_until(SOON, "the keeper has only the current files", has_current_files);
+
+    circle.restart(PUBLISHER);
+    circle.wait_for_keeper(&[PUBLISHER]);
+    circle.stop(3);
+    circle.stop(4);
+    circle.wait_for_members(&[KEEPER, PUBLISHER, FRIEND]);
+    fs::remove_file(unconfirmed).unwrap();
+    circle.run(PUBLISHER, &["list"]).expect(0);
+    for said in [circle.run(PUBLISHER, &["status"]).stdout, circle.stop(PUBLISHER)] {
+        assert!(said.lines().any(|line| line.contains("unconfirmed") && line.contains("fewer than 4")), "{said}");
+    }
+}

@@ -27,6 +27,8 @@ use crate::{
 /// A probe that must not get through has this long to do so. A handover can wait 15 s for its slot.
 const WATCHED_FOR: Duration = Duration::from_secs(18);
 
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
 /// Gets the number of its round.
 type Probe<'a> = Box<dyn Fn(usize) -> LocalBoxFuture<'a, Result<()>> + 'a>;
 
@@ -61,6 +63,27 @@ async fn publish(node: &Node, name: &str, option: &str) -> Result<String> {
 
 async fn fetch(node: &Node, link: &str) -> Result<String> {
     run_command(node, &["get", link, "-o", tempdir()?.path().to_str().unwrap()]).await
+}
+
+/// Lets the publisher check its files, and waits until the friend's catalogue is as expected.
+async fn wait_for_listing(publisher: &Node, friend: &Node, name: &str, is_listed: bool) -> Result<()> {
+    run_command(publisher, &["list"]).await?;
+    while run_command(friend, &["browse", "--json"]).await?.contains(name) != is_listed {
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    Ok(())
+}
+
+/// Deletes a file that waits for its batch, and waits until its revocation is confirmed. It fails with the reason if that waits.
+async fn delete_hidden(node: &Node, name: &str) -> Result<()> {
+    fs::remove_file(node.data_dir.with_file_name(name))?;
+    run_command(node, &["list"]).await?;
+    loop {
+        let status = run_command(node, &["status"]).await?;
+        let Some(line) = status.lines().find(|line| line.contains(name)) else { return Ok(()) };
+        ensure!(!line.contains("fewer than 4"), line.to_owned());
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
 }
 
 async fn set_consent(node: &Node, agrees: bool) -> Result<()> {
@@ -153,6 +176,23 @@ fn each_call_and_command_does_what_the_table_says() {
             files.push(publish(node, &format!("file{number}"), "--no-copies").await?);
         }
         let files = &files;
+        let locate = |name: String| user.data_dir.with_file_name(name);
+        let mut hidden = Vec::new();
+        for round in 0..2 {
+            // The consent of a command must end with the node's.
+            publish(user, &format!("edited{round}"), "--allow-weak").await?;
+            run_command(user, &["publish", locate(format!("edited{round}")).to_str().unwrap(), "--wait-kept"]).await?;
+            publish(user, &format!("deleted{round}"), "--wait-kept").await?;
+            let folder = locate(format!("followed{round}"));
+            fs::create_dir(&folder)?;
+            fs::write(folder.join("first"), format!("first{round}"))?;
+            run_command(user, &["publish", folder.to_str().unwrap(), "--follow", "--allow-weak"]).await?;
+            for name in ["now", "batch", "gone"] {
+                hidden.push(publish(user, &format!("hidden-{name}{round}"), "--later").await?);
+            }
+        }
+        let hidden = &hidden;
+        assert_ne!(user.status()["saved_consents"], 0);
 
         let token = run_command(user, &["grant", "probe", "--dial", link]).await?;
         let with_token = &neblo_client::Node::open_with_token(&token).await?.dial(link).await?;
@@ -194,6 +234,21 @@ fn each_call_and_command_does_what_the_table_says() {
             "`neblo search`, `neblo browse`" => run_command(user, &["browse"]).await?,
             "a file that you have published" => fetch(friend, &files[2 + round]).await?,
             "`neblo unpublish`" => run_command(user, &["unpublish", &files[4 + round]]).await?,
+            "`neblo unpublish`" => run_command(user, &["unpublish", &hidden[3 * round], "--now"]).await?,
+            "`neblo unpublish --later`" => run_command(user, &["unpublish", &hidden[3 * round + 1], "--later"]).await?,
+            "the revocation of what waits for its batch" => delete_hidden(user, &format!("hidden-gone{round}")).await?,
+            "an edit, a new version or a renewal" => {
+                fs::write(locate(format!("edited{round}")), "another text")?;
+                wait_for_listing(user, friend, &format!("edited{round}"), false).await?;
+            },
+            "an edit, a new version or a renewal" => {
+                fs::write(locate(format!("followed{round}/added{round}")), "another text")?;
+                wait_for_listing(user, friend, &format!("added{round}"), true).await?;
+            },
+            "a deletion" => {
+                fs::remove_file(locate(format!("deleted{round}")))?;
+                wait_for_listing(user, friend, &format!("deleted{round}"), false).await?;
+            },
             "starting `neblo expose` or `neblo connect`" => run_command(user, &["expose", &start_shell()]).await?,
             "starting `neblo expose` or `neblo connect`" => run_command(user, &["connect", link, "-"]).await?,
             "an exposed port, or a running `neblo connect`" => caller.dial(exposed_port).await?,
@@ -243,6 +298,7 @@ fn each_call_and_command_does_what_the_table_says() {
         .await;
 
         set_consent(user, false).await?;
+        assert_eq!(user.status()["saved_consents"], 0);
         handle.refuse_weak_anonymity().await?;
         assert!(handle.states().any(async |state| matches!(state, State::TooFewPeople { .. })).await);
         wait_until(HANG_LIMIT, "the status names the pause", || {

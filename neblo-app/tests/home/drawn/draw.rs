@@ -121,7 +121,18 @@ const FRIENDS_HOMES: &[(Home, u32)] = &[
 ];
 
 const TIGHT_ROUTES: [Routes; 3] = [Routes::Rules, Routes::Halves, Routes::MulticastAtHome];
-const ALL_ROUTES: [Routes; 4] = [Routes::Rules, Routes::Halves, Routes::MulticastAtHome, Routes::Ipv6LeftOpen];
+/// A founder cannot have a VPN in her router, because her codes would give her home away.
+const FOUNDERS_ROUTES: [Routes; 4] = [Routes::Rules, Routes::Outline, Routes::Ipsec, Routes::Ipv6LeftOpen];
+const ALL_ROUTES: [Routes; 8] = [
+    Routes::Rules,
+    Routes::KillSwitch,
+    Routes::Halves,
+    Routes::Outline,
+    Routes::MulticastAtHome,
+    Routes::Ipsec,
+    Routes::Ipv6LeftOpen,
+    Routes::InRouter,
+];
 
 /// The required properties of a seed's circle. The rest is drawn at random.
 #[derive(Clone, Copy, Debug)]
@@ -164,6 +175,14 @@ impl Draw {
                 return draw;
             }
         }
+    }
+
+    /// Returns a circle whose friends have the VPNs that are hardest to recognise.
+    pub(super) fn with_odd_vpns() -> Self {
+        let mut members = vec![Member { home: Home::Public, extras: Vec::new() }];
+        let kinds = [Routes::KillSwitch, Routes::InRouter, Routes::Outline, Routes::Ipsec];
+        members.extend(kinds.map(|routes| create_vpn_user(Home::Opens(Protocol::Pcp), routes)));
+        Self { members, has_equal_subnets: false, has_mesh: false, change: Change::Reboot, affected: 2, sleeper: None }
     }
 
     /// Whether a friend has this home, while the founder's computer keeps nobody out.
@@ -224,7 +243,7 @@ fn deal_card(seed: u64) -> Card {
 
 fn draw_founder(rng: &mut StdRng, home: Home) -> Member {
     if matches!(home, Home::Opens(_)) && rng.random_bool(0.08) {
-        return draw_vpn_user(rng, home);
+        return create_vpn_user(home, *FOUNDERS_ROUTES.choose(rng).unwrap());
     }
     let mut founder = draw_computer(rng, home, 0.3);
     founder.add_by_chance(rng, Extra::Firewall, 0.13);
@@ -238,7 +257,7 @@ fn draw_friend(rng: &mut StdRng, founder: &Member) -> Member {
     loop {
         let friend = if rng.random_bool(0.1) {
             let protocol = *Protocol::ALL.choose(rng).unwrap();
-            draw_vpn_user(rng, Home::Opens(protocol))
+            create_vpn_user(Home::Opens(protocol), *ALL_ROUTES.choose(rng).unwrap())
         } else {
             let home = choose(rng, FRIENDS_HOMES);
             let mut friend = draw_computer(rng, home, 0.4);
@@ -255,8 +274,7 @@ fn draw_friend(rng: &mut StdRng, founder: &Member) -> Member {
 }
 
 /// Such a home has all that could give its user away: IPv6, and a router that tells its address.
-fn draw_vpn_user(rng: &mut StdRng, home: Home) -> Member {
-    let routes = *ALL_ROUTES.choose(rng).unwrap();
+fn create_vpn_user(home: Home, routes: Routes) -> Member {
     Member { home, extras: vec![Extra::Ipv6, Extra::Vpn(routes)] }
 }
 

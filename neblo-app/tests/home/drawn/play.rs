@@ -4,12 +4,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::causes::find_cause;
+use super::disclosure::{check_disclosure, watch_packets};
 use super::draw::{Draw, Extra, Home, Name};
 use super::ways::{EVENING_PORT, MORNING_PORT, Ways, forward_probes};
 use super::world::World;
 use crate::circle::share_among;
 use crate::countdown::Countdown;
-use crate::miniupnpd::count_mappings;
 use crate::nodes::do_at_once;
 use crate::person::Person;
 
@@ -49,9 +49,7 @@ pub(super) fn play(draw: &Draw, record: &mut Record) {
     // The codes lead to the founder alone.
     record.has_way_in = ways.find_way_in(draw.members.len()) == Some(0);
     record.note(if record.has_way_in { "a way in" } else { "no way in" });
-    for user in list_vpn_users(&world) {
-        user.host.watch_traffic();
-    }
+    watch_packets(&world);
 
     found_circle(&world);
     let countdown = Countdown::start(WHOLE_WITHIN);
@@ -60,14 +58,14 @@ pub(super) fn play(draw: &Draw, record: &mut Record) {
         world.circle.wait_whole(1, countdown);
         record.note_time("whole", countdown);
         thread::sleep(EVENING);
-        check_vpns(&world);
+        check_disclosure(&world);
         pass_night(&mut world);
         check_morning(&world, &ways, record);
     } else {
         check_those_inside(&world, &ways, countdown);
         check_explanations(&world, &ways, false, countdown, record);
     }
-    check_vpns(&world);
+    check_disclosure(&world);
 }
 
 /// Founds the circle, and takes those steps of the guide that the founder's home needs.
@@ -108,6 +106,7 @@ fn pass_night(world: &mut World) {
         world.circle.people[sleeper].run("neblo stop");
     }
     world.make_change();
+    world.reconnect_behind_kill_switches();
 }
 
 fn check_morning(world: &World, before: &Ways, record: &mut Record) {
@@ -203,29 +202,4 @@ fn are_connected(person: &Person, other: &Person) -> bool {
     let status = other.ask_status();
     let peers = person.run("neblo peers --json").json();
     peers.iter().any(|peer| peer["peer_id"] == status["peer_id"])
-}
-
-/// Lists those who have had a VPN from the start. Of all others, friends may remember the home's address.
-fn list_vpn_users<'a>(world: &'a World) -> impl Iterator<Item = &'a Person> {
-    let people = world.circle.people.iter().zip(&world.draw.members);
-    people.filter(|(_, member)| member.has_vpn()).map(|(person, _)| person)
-}
-
-/// No friend may dial, see or save an address of a home whose user has a VPN.
-fn check_vpns(world: &World) {
-    for user in list_vpn_users(world) {
-        let name = user.name;
-        let traffic = user.host.count_traffic();
-        assert!(traffic.from_outside == 0, "friends have sent packets to {name}'s home despite the VPN: {traffic:?}");
-        assert!(traffic.to_outside == 0, "{name}'s node has sent packets beside the VPN: {traffic:?}");
-        assert!(count_mappings(&user.host) == 0, "{name}'s node has opened a port beside the VPN");
-
-        let ipv4 = format!("/{}/", user.host.public);
-        let ipv6 = format!("/{}/", user.host.ipv6.expect("each such home has IPv6"));
-        for friend in world.circle.people.iter().filter(|friend| friend.name != name) {
-            let deadline = Countdown::start(NOTICED_WITHIN).deadline;
-            let files = friend.run_program("grep", &["-rlF", "-e", &ipv4, "-e", &ipv6, "data"], deadline).stdout;
-            assert!(files.is_empty(), "{} has saved {name}'s home address despite the VPN: {files:?}", friend.name);
-        }
-    }
 }

@@ -22,6 +22,8 @@ pub(super) const EVENING_PORT: u16 = 5100;
 pub(super) const MORNING_PORT: u16 = 5200;
 /// It stands in for the node's port 443, and passes the same filters.
 const WEB_PORT: u16 = 80;
+/// All of these ports, as `nft` writes them.
+pub(super) const PROBE_PORTS: &str = "80, 5100-5299";
 
 /// What a friend must know to connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -86,6 +86,17 @@ impl<'a> World<'a> {
         self.names = Some(NameServers::start(&self.lab, self.name(), &addresses));
     }
 
+    /// Takes each tunnel with a kill switch away for a moment.
+    pub(super) fn reconnect_behind_kill_switches(&self) {
+        for (person, equipment) in self.circle.people.iter().zip(&self.equipment) {
+            if let Some(vpn) = equipment.vpn.as_ref().filter(|vpn| vpn.has_kill_switch()) {
+                person.host.set_links(&[format!("link del {}", vpn.device)]);
+                thread::sleep(REBOOT);
+                vpn.add_device(&person.host);
+            }
+        }
+    }
+
     /// Makes the drawn change. Returns when the networks have reached their new state.
     pub(super) fn make_change(&mut self) {
         let draw = self.draw;

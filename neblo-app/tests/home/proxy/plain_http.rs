@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 
 use super::WITHIN;
 
-fn read_head(mut socket: &TcpStream) -> String {
+pub(super) fn read_head(mut socket: &TcpStream) -> String {
     socket.set_read_timeout(Some(WITHIN)).unwrap();
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
@@ -74,4 +74,27 @@ pub(super) fn check_requests(proxy: &str, host: &str, server: &TcpListener) {
     drop(near);
     let end = far.read_exact(&mut [0]).unwrap_err();
     assert!(matches!(end.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset), "{end}");
+}
+
+pub(super) fn check_interim_answers(proxy: &str, host: &str, server: &TcpListener) {
+    let ask = || {
+        let mut near = TcpStream::connect(proxy).unwrap();
+        write!(near, "PUT http://{host}/ HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 6\r\n\r\n").unwrap();
+        let far = server.accept().unwrap().0;
+        assert!(read_head(&far).contains("Expect: 100-continue"));
+        (near, far)
+    };
+    // Only the service may ask for the body.
+    let (near, mut far) = ask();
+    write!(far, "HTTP/1.1 401 Unauthorized\r\nContent-Length : 0\r\n\r\n").unwrap();
+    assert!(read_head(&near).starts_with("HTTP/1.1 401"));
+
+    let (mut near, mut far) = ask();
+    write!(far, "HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\nHTTP/1.1 100 Continue\r\n\r\n").unwrap();
+    assert_eq!(read_head(&near), "HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\n");
+    assert!(read_head(&near).starts_with("HTTP/1.1 100"));
+    write!(near, "up\r\n\r\n").unwrap();
+    assert_eq!(read_head(&far), "up\r\n\r\n");
+    write!(far, "HTTP/1.1 204 No Content\r\n\r\n").unwrap();
+    assert!(read_head(&near).starts_with("HTTP/1.1 204"));
 }

@@ -62,13 +62,15 @@ impl Host {
         let Membership { network, bootstrap, .. } = self.membership();
         let ((_, peers), sent) =
             (choose_invited_peers(self, &bootstrap, self.copy_saved()), self.address_facts().list_ways_in());
-        self.change_circle(|own| {
+        let message = self.change_circle(|own| {
             if peers.is_empty() {
                 return Err(Error::NoAddress);
             }
             own.addresses.sent = sent;
             Ok(AddressMessage::sign(self.identity(), network.name, own.read_own_chain(self.identity())?, peers))
-        })
+        })?;
+        self.record_given_out(&message.addresses());
+        Ok(message)
     }
 
     /// Remembers the addresses in a member's message, and dials them until somebody answers.

@@ -115,6 +115,7 @@ impl Host {
                 self.sign_pass(circle, options)
             })?);
         }
+        self.record_given_out(&code.bootstrap());
         Ok(Invitation { code, reach })
     }
 

@@ -58,8 +58,12 @@ pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
     if builder.interface.is_some() && (builder.uses_mdns || !builder.uses_sockets) {
         return Err(Error::Transport("neither mDNS nor a program's own transport can be tied to an interface".into()));
     }
+    if builder.hides_home && builder.uses_mdns {
+        return Err(Error::Transport("mDNS would show the addresses of a hidden home".into()));
+    }
     if builder.uses_network() {
-        builder.monitor = NetworkMonitor::start(builder.interface.clone(), builder.clock.clone());
+        let needs_vpn = builder.saved.needs_vpn && !builder.may_run_without_vpn;
+        builder.monitor = NetworkMonitor::start(builder.interface.clone(), needs_vpn, builder.clock.clone());
     }
     // The default fits libp2p's transports.
     if builder.uses_sockets && builder.protocol.max_streams_per_neighbour == Config::default().max_streams_per_neighbour
@@ -70,6 +74,7 @@ pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
     let (own_transport, own_config) = own.map(|own| (own.transport, own.config)).unzip();
     let (mut behaviour, circuits) = build_behaviour(builder)?;
     behaviour.neblo.set_network(builder.monitor.snapshot());
+    behaviour.neblo.set_disclosure(builder.describe_disclosure());
     let config = own_config.unwrap_or_else(|| {
         libp2p::swarm::Config::with_tokio_executor()
             .with_idle_connection_timeout(IDLE)

@@ -152,6 +152,10 @@ impl Shared {
         self.saved.lock().clone()
     }
 
+    pub(super) fn read_saved<T>(&self, read: impl FnOnce(&SavedState) -> T) -> T {
+        read(&self.saved.lock())
+    }
+
     pub(super) fn save_membership(&self, membership: &Membership) -> Result<(), Error> {
         self.storage.upgrade().ok_or(Error::Stopped)?.save_membership(membership)
     }

@@ -49,6 +49,8 @@ pub(super) enum Request {
     DialMembers(Vec<Multiaddr>, oneshot::Sender<()>),
     /// Record where the announced names lead.
     RecordLookups(Vec<(Multiaddr, Vec<IpAddr>)>, oneshot::Sender<()>),
+    /// Read the saved state again.
+    Review,
     /// Close the ports that the router forwards.
     ClosePorts(oneshot::Sender<()>),
     /// Close all connections.
@@ -88,6 +90,7 @@ pub(super) async fn run_swarm(
                         dial_each(swarm, &shared, addresses);
                     }
                     Request::RecordLookups(lookups, _done) => reach.record_lookups(lookups),
+                    Request::Review => {}
                     Request::ClosePorts(reply) => reach.close_ports(reply),
                     Request::Disconnect(reply) => {
                         disconnect_all(swarm);
@@ -121,7 +124,7 @@ pub(super) async fn run_swarm(
             disconnect_all(swarm);
             reach.ask_again();
         }
-        reach.maintain(swarm);
+        maintain_reach(swarm, &shared, &mut reach);
         for listener in &mut bound_listeners {
             if let Err(error) = listener.maintain(swarm, &shared, &shared.monitor.snapshot()) {
                 tracing::debug!(target: "neblo", %error, "cannot listen on the interface yet");
@@ -189,6 +192,17 @@ fn poll_swarm(
 
 fn has_backlog(swarm: &dyn AnySwarm) -> bool {
     swarm.behaviour().neblo.list_queued().any(|(_, bytes)| bytes > BACKLOG)
+}
+
+/// Keeps the node reachable within what its saved state allows, and saves what it has disclosed.
+pub(super) fn maintain_reach(swarm: &mut dyn AnySwarm, shared: &Shared, reach: &mut AddressManager) {
+    shared.read_saved(|saved| reach.read_saved(saved));
+    reach.maintain(swarm);
+    if shared.read_saved(|saved| reach.update_saved(saved).is_some()) {
+        shared.save(|saved| reach.update_saved(saved).into_iter().for_each(|updated| *saved = updated));
+        shared.read_saved(|saved| reach.read_saved(saved));
+        reach.maintain(swarm);
+    }
 }
 
 pub(super) fn record_reach(shared: &Shared, reach: &mut AddressManager) {

@@ -18,12 +18,13 @@ impl AddressManager {
         };
         let direct = peers(false);
         let far = self.connections.values().any(|connection| connection.network.is_some());
-        let on_host = self.public_addresses.iter().filter_map(ip).any(|own| self.facts.listens_at(own));
+        let public = self.list_public();
+        let on_host = public.iter().filter_map(ip).any(|own| self.facts.listens_at(own));
         let has_callers =
             self.connections.values().any(|connection| !connection.is_outbound && connection.network.is_some());
         let asks_relay =
             !self.reservations.is_empty() || self.meeting.as_ref().is_some_and(|it| !it.reservations.is_empty());
-        let state = match (self.is_public(), relays.len()) {
+        let state = match (!public.is_empty(), relays.len()) {
             (true, _) if on_host => Reached::Public,
             (true, _) => Reached::Forwarded,
             (false, 1..) => Reached::Relayed,
@@ -47,6 +48,8 @@ impl AddressManager {
             advice: match state {
                 // Its user has chosen IPFS instead of a port.
                 Reached::Relayed if self.needs_public_relays() && cut_off == 0 => None,
+                Reached::Relayed if self.facts.hides_home() => None,
+                Reached::Unreachable | Reached::Local if self.facts.hides_home() => Some(Advice::FindReachableFriend),
                 Reached::Relayed | Reached::Unreachable | Reached::Local if self.plan.vpn.is_some() => {
                     Some(Advice::LeaveVpn)
                 }
@@ -70,7 +73,8 @@ impl AddressManager {
     }
 
     fn awaits_router(&self) -> bool {
-        self.report.v4 == RouterAnswer::Awaited || self.report.v6 == RouterAnswer::Awaited && !self.is_public()
+        self.report.v4 == RouterAnswer::Awaited
+            || self.report.v6 == RouterAnswer::Awaited && self.list_public().is_empty()
     }
 
     fn find_shortage(&self, has_reservation: bool) -> Option<Shortage> {
@@ -105,6 +109,9 @@ impl AddressManager {
 
     /// Advises the user how to make this node dialable.
     fn advise(&self) -> Option<Advice> {
+        if matches!(self.report.v4, RouterAnswer::Unseen(_)) {
+            return Some(Advice::AnnounceUnseen);
+        }
         let home = self.find_home();
         // Without a private address, there is no port to forward. Only a firewall can block IPv6.
         let firewalled = self.find_firewalled().or(self.find_public().filter(|_| home.is_none()));

@@ -104,14 +104,12 @@ impl AddressManager {
     fn add_address(&mut self, address: &Multiaddr) {
         if !self.facts.listening.contains(address) {
             self.facts.listening.push(address.clone());
-            self.monitor.refresh();
         }
     }
 
     /// Removes an address that this host no longer has.
     pub(super) fn remove_address(&mut self, address: &Multiaddr) {
         if self.facts.listening.contains(address) {
-            self.monitor.refresh();
             // Another home network may use the same addresses.
             self.router.iter().for_each(Router::ask_again);
         }
@@ -166,6 +164,7 @@ impl AddressManager {
     fn on_disconnected(&mut self, peer: &PeerId, connection: &ConnectionId) {
         self.connections.remove(connection);
         if !self.has_direct(peer) {
+            self.reports.remove(peer);
             self.relay_clients.end_reservation(peer);
             self.bridges.offers.remove(peer);
             self.list_reservations().for_each(|all| all.on_disconnected(peer));
@@ -195,8 +194,14 @@ impl AddressManager {
     fn on_identified(&mut self, peer: PeerId, connection: ConnectionId, info: &identify::Info) {
         let Some(connection) = self.connections.get_mut(&connection).filter(|it| !it.is_circuit) else { return };
         // libp2p repeats the first observation with each later answer.
-        if !std::mem::replace(&mut connection.is_identified, true) || connection.observed.is_some() {
+        let is_first = !std::mem::replace(&mut connection.is_identified, true);
+        if is_first || connection.observed.is_some() {
             connection.observed = Some(info.observed_addr.clone());
+        }
+        if is_first && connection.network.is_some() {
+            self.reports.record_observed(peer, &info.observed_addr, connection.is_outbound);
+        } else if connection.network.is_none() && connection.mesh_address.is_none() {
+            self.reports.record_housemate(peer, &info.listen_addrs);
         }
         let connected_at = connection.remote;
         let dialled_in_mesh = connection.mesh_address.clone().filter(|_| connection.is_outbound);

@@ -22,6 +22,10 @@ impl Firewall {
         self.failures >= FAILURES
     }
 
+    pub(super) fn is_untested(&self) -> bool {
+        !self.is_open && self.next_test.is_none()
+    }
+
     /// Records whether another node could dial this host.
     pub(super) fn record_test(&mut self, succeeded: bool, now: Instant) {
         if succeeded {

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | records what its swarm reports | `events` |
 //! | asks the address policy what its facts mean | `plan` |
+//! | learns which of its addresses others know, and remembers that | `reports`, `privacy` |
 //! | tests whether its own firewall lets others in | `firewall` |
 //! | reserves slots at relays if nobody can dial it | `reservations` |
 //! | relays only for members, and fairly | `relay_clients` |
@@ -26,8 +27,10 @@ mod firewall;
 mod meeting;
 mod observed;
 mod plan;
+mod privacy;
 mod public_relays;
 mod relay_clients;
+mod reports;
 mod reservations;
 mod waiting;
 
@@ -49,12 +52,16 @@ use self::bridges::Bridges;
 use self::firewall::Firewall;
 use self::meeting::Meeting;
 use self::plan::Plan;
+use self::privacy::Origin;
 use self::relay_clients::RelayClients;
+use self::reports::Reports;
 use self::reservations::Reservations;
 use self::waiting::Callers;
 use crate::builder::Builder;
+use crate::membership::Membership;
 use crate::name_lookup::ResolvedNames;
 use crate::network_monitor::NetworkMonitor;
+use crate::reachability::RouterAnswer;
 use crate::router::{Report, Router};
 use crate::swarm::AnySwarm;
 
@@ -107,6 +114,8 @@ pub(crate) struct AddressManager {
     resolved_names: ResolvedNames,
     facts: Facts,
     plan: Plan,
+    reports: Reports,
+    origin: Origin,
     firewall: Firewall,
     /// Addresses at which others dial this node directly. It advertises them.
     public_addresses: BTreeSet<Multiaddr>,
@@ -129,7 +138,7 @@ pub(crate) struct AddressManager {
 }
 
 impl AddressManager {
-    pub(crate) fn new(builder: &Builder) -> Self {
+    pub(crate) fn new(builder: &Builder, membership: &Membership) -> Self {
         let clock = &builder.clock;
         let meet = |hosts: &Vec<Multiaddr>| {
             Meeting::new(&builder.protocol.network, [&hosts[..], &builder.saved.ipfs_hosts].concat(), clock.clone())
@@ -137,7 +146,9 @@ impl AddressManager {
         let mut facts = Facts::default();
         facts.network = builder.monitor.snapshot();
         facts.announced.clone_from(&builder.announce);
+        facts.disclosure = builder.describe_disclosure();
         Self {
+            origin: Origin::new(builder, membership),
             relays: builder.relays,
             router: builder.uses_network().then(|| Router::start(&builder.identity, clock.clone())),
             meeting: builder.ipfs.as_ref().map(meet),
@@ -222,8 +233,10 @@ impl AddressManager {
         let now = self.clock.now();
         self.read_network(swarm);
         self.read_connections();
+        self.read_reports(swarm);
         self.read_router();
         self.update_plan(swarm);
+        self.ask_for_reports(swarm);
         if self.firewall.take_due_test(now) {
             self.test_firewall(swarm);
         }
@@ -282,6 +295,9 @@ impl AddressManager {
         if needs_reset || network.choose_source(false) != before.choose_source(false) {
             // A QUIC connection survives a move, but its peer does not say where it sees this node now.
             self.connections.values_mut().for_each(|connection| connection.observed = None);
+            self.reports = Reports::default();
+        } else if network.choose_source(true) != before.choose_source(true) {
+            self.reports.doubt();
         }
         if needs_reset {
             self.facts.evidence = Evidence::default();
@@ -315,6 +331,10 @@ impl AddressManager {
         let report = self.router.as_ref().map(|router| router.read_report(&self.facts));
         let Some(report) = report.filter(|report| *report != self.report) else { return };
         let forwarded = report.list_forwarded();
+        let is_unseen = matches!(report.v4, RouterAnswer::Unseen(_));
+        if is_unseen || forwarded.iter().any(|address| !self.facts.may_tell(address)) {
+            self.reports.doubt();
+        }
         self.report.list_forwarded().difference(&forwarded).for_each(|lost| self.facts.evidence.expire(lost));
         forwarded.into_iter().for_each(|address| self.facts.evidence.add_forwarded(address));
         self.report = report;
@@ -331,6 +351,11 @@ impl AddressManager {
         if self.plan.firewall_probes != before.firewall_probes {
             self.firewall = Firewall::default();
             self.test_firewall(swarm);
+        } else if self.plan.told_probes != before.told_probes && self.firewall.is_untested() {
+            self.test_firewall(swarm);
+        }
+        if self.facts.disclosure != before.facts.disclosure {
+            swarm.behaviour_mut().neblo.set_disclosure(self.facts.disclosure.clone());
         }
     }
 
@@ -349,7 +374,7 @@ impl AddressManager {
 
     /// Asks another node to dial this host's public IPv4 addresses.
     fn test_firewall(&self, swarm: &mut dyn AnySwarm) {
-        swarm.behaviour_mut().autonat.restart(self.plan.firewall_probes.iter());
+        swarm.behaviour_mut().autonat.restart(self.plan.told_probes.iter());
         // Relays are dialable, so they answer. The test needs a new connection to one.
         self.ask_relay(swarm, true);
     }
@@ -372,7 +397,8 @@ impl AddressManager {
     /// Relays for others, and tells them whether they are dialable, while others can dial this node.
     fn serve(&mut self, swarm: &mut dyn AnySwarm) {
         let behaviour = swarm.behaviour_mut();
-        behaviour.dial_back.serves = self.plan.can_relay;
+        // The first caller of a node that has told nobody yet gets its handler before it has said where it has dialled.
+        behaviour.dial_back.serves = self.plan.can_relay || !self.is_public() && !self.list_public().is_empty();
         behaviour.relay.turn(self.relays_for_others());
         self.max_reservations = behaviour.relay.max_reservations;
         let connected = self.connections.values().filter(|it| !it.is_circuit).map(|it| (it.peer, it.network));
@@ -441,9 +467,11 @@ impl AddressManager {
         self.list_relays().into_iter().chain(public).collect()
     }
 
-    /// Addresses at which others dial this node directly.
+    /// Addresses at which others dial this node directly. While no peer has seen it, they include those that only a code may name.
     pub(crate) fn list_public(&self) -> Vec<Multiaddr> {
-        self.public_addresses.iter().cloned().collect()
+        let is_unseen = self.facts.disclosure.as_ref().is_some_and(|disclosure| disclosure.reported.is_empty());
+        let untold = self.plan.reachable.iter().filter(|own| is_unseen && !self.public_addresses.contains(own));
+        self.public_addresses.iter().chain(untold).cloned().collect()
     }
 }
 

@@ -8,7 +8,7 @@ use futures::future::{join_all, maybe_done};
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::Clock;
 use neblo_behaviour::swarm::address::{ip, is_link_local, is_tcp, port};
-use neblo_behaviour::swarm::address_policy::{Mapping, choose_spare_port};
+use neblo_behaviour::swarm::address_policy::{Mapping, choose_spare_port, is_public_endpoint};
 use tokio::sync::watch;
 
 use super::schedule::Schedule;
@@ -109,6 +109,8 @@ impl Forwarder {
         let version = usize::from(self.is_v6);
         let mut asked = (None, Vec::new());
         let mut asked_round = 0;
+        // The request for which the router has named an address that nobody has seen. Asking again would only open the port again.
+        let mut unseen_for: Option<MappingRequest> = None;
         let mut schedule = Schedule::new(self.clock.now());
         loop {
             let request = requests.borrow_and_update().clone();
@@ -127,13 +129,24 @@ impl Forwarder {
                 // A router refuses a port that it still forwards to another address.
                 self.close_all_but(&ports).await;
                 asked = (mapping, ports.clone());
+                unseen_for = None;
                 schedule = Schedule::new(self.clock.now());
             }
             if asked_round != request.round {
                 asked_round = request.round;
                 schedule.hurry(self.clock.now());
             }
-            let Some(mapping) = mapping.filter(|_| !ports.is_empty()) else {
+            if unseen_for
+                .take_if(|old| (&old.allowed_hosts, old.round) != (&request.allowed_hosts, request.round))
+                .is_some()
+            {
+                schedule.hurry(self.clock.now());
+            }
+            if let Some(answer) = self.close_if_unseen(&request).await {
+                tell(answer);
+                unseen_for = Some(request.clone());
+            }
+            let Some(mapping) = mapping.filter(|_| !ports.is_empty() && unseen_for.is_none()) else {
                 let Ok(()) = requests.changed().await else { return };
                 continue;
             };
@@ -144,13 +157,28 @@ impl Forwarder {
                     self.refresh(mapping, &ports, schedule.has_fresh_leases(self.clock.now()), request.is_cut_off).await
                 };
                 schedule.record(answer.as_ref(), ports.len(), request.is_cut_off, self.clock.now());
-                answer.into_iter().for_each(tell);
+                if let Some(answer) = self.close_if_unseen(&request).await {
+                    tell(answer);
+                    unseen_for = Some(request.clone());
+                } else {
+                    answer.into_iter().for_each(tell);
+                }
                 self.clock.sleep(SHORTEST_PAUSE).await;
             }
             if let Ok(Err(_closed)) = self.clock.timeout_at(schedule.next_look, requests.changed()).await {
                 return;
             }
         }
+    }
+
+    /// Closes all ports if the router forwards them at an address that is not allowed. PCP names its address only with a lease.
+    async fn close_if_unseen(&mut self, request: &MappingRequest) -> Option<RouterAnswer> {
+        let allowed = request.allowed_hosts.as_ref().filter(|_| !self.is_v6)?;
+        let is_unseen = |outside: IpAddr| is_public_endpoint(&outside.into()) && !allowed.contains(&outside);
+        let (way, _) = self.held.iter().find(|(_, lease)| is_unseen(lease.outside.ip()))?;
+        let answer = RouterAnswer::Unseen(way.name());
+        self.close().await;
+        Some(answer)
     }
 
     /// Confirms the leases, or asks for new ones. Returns `None` if the last answer still holds.

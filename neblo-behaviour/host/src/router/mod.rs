@@ -14,6 +14,7 @@ mod pcp;
 mod schedule;
 mod upnp;
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, identity::Keypair};
@@ -49,6 +50,8 @@ struct MappingRequest {
     listening: Vec<Multiaddr>,
     /// For IPv4, and for IPv6.
     mappings: [Option<Mapping>; 2],
+    /// The public IPv4 addresses at which ports may stay open. `None` allows any.
+    allowed_hosts: Option<Vec<IpAddr>>,
     /// Whether the node is tied to one interface.
     is_bound: bool,
     /// Whether the node has no peer on the internet.
@@ -102,7 +105,8 @@ impl Router {
     pub(crate) fn request_mappings(&self, facts: &Facts) {
         self.wanted.send_modify(|wanted| {
             wanted.listening.clone_from(&facts.listening);
-            wanted.mappings = [false, true].map(|is_v6| facts.network.choose_mapping(is_v6));
+            wanted.mappings = [false, true].map(|is_v6| facts.choose_mapping(is_v6));
+            wanted.allowed_hosts = facts.list_mappable_hosts();
             wanted.is_bound = facts.network.bound_interface.is_some();
         });
     }
@@ -121,7 +125,7 @@ impl Router {
     pub(crate) fn read_report(&self, facts: &Facts) -> Report {
         let answers = self.answers.borrow();
         let [v4, v6] = [false, true].map(|is_v6| match &answers[usize::from(is_v6)] {
-            (mapping, answer) if *mapping == facts.network.choose_mapping(is_v6) => answer.clone(),
+            (mapping, answer) if *mapping == facts.choose_mapping(is_v6) => answer.clone(),
             _ => RouterAnswer::Awaited,
         });
         Report { v4, v6 }

@@ -120,7 +120,8 @@ impl GuardedTransport {
     /// Whether to answer a caller. Friends remember the home's address from before a VPN, and an answer would confirm it.
     fn may_answer(&self, own: &Multiaddr, caller: &Multiaddr) -> bool {
         let Some((own, caller)) = ip(own).filter(|own| !own.is_unspecified()).zip(ip(caller)) else { return true };
-        self.has_announcements || self.monitor.snapshot().judge_route(caller, Some(own)).is_ok()
+        let verdict = self.monitor.snapshot().judge_route(caller, Some(own));
+        verdict.is_ok() || self.has_announcements && verdict == Err(Veto::BesideVpn)
     }
 }
 

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | sets up TLS, time-outs and the size of packets | `config` |
 //! | decides how fast to send | `congestion` |
-//! | accepts connections, and reports its addresses | `listener` |
+//! | accepts connections, and reports its address | `listener` |
 //! | reads and writes multiaddresses | `address` |
 //!
 //! Dials leave from a listener's port. So two nodes that dial each other at once punch a hole through both routers.

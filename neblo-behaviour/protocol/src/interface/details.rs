@@ -43,6 +43,8 @@ pub struct Details {
     /// Whether the application accepts weak anonymity for all its commands.
     #[doc(hidden)]
     pub allows_weak: bool,
+    /// Its posts and withdrawals for a batch that have a handle's consent to weak anonymity. It may repeat them among fewer than four.
+    pub weak_posts: usize,
     /// Why its circle keeps it out, or why it cannot work in its swarm.
     #[doc(hidden)]
     pub exclusion: Option<super::Failure>,

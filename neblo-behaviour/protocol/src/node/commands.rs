@@ -26,6 +26,9 @@ impl<P: Peer> Node<P> {
             Command::AddKnownPeers { known } => self.add_known_peers(step, known),
             Command::AllowWeak | Command::RefuseWeak => {
                 self.allows_weak = matches!(command, Command::AllowWeak);
+                if !self.allows_weak {
+                    part!(self, step, |ctx| self.topics.withdraw_consent(ctx));
+                }
                 self.mechanism.on_members_changed(self, step, false);
             }
             Command::Leave { token } => self.leave(step, token),

@@ -157,6 +157,7 @@ impl<P: Peer> Node<P> {
             relay_shortage: self.find_relay_shortage(),
             people: self.config.circle.as_ref().map(|_| self.subgroups.people().count(self.fellow_members.clone())),
             allows_weak: self.allows_weak,
+            weak_posts: self.topics.count_weak_records(),
             exclusion: self.find_exclusion(),
             is_behind: self.catalogue.is_behind() || self.topics.is_behind(),
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use libp2p_core::Multiaddr;
 
+use super::disclosure::Disclosure;
 use super::evidence::Evidence;
 use super::network::Network;
 
@@ -26,6 +27,8 @@ pub struct Facts {
     pub observed: Vec<Multiaddr>,
     /// Whether tests have failed to reach this machine's own public IPv4 address.
     pub is_firewalled: bool,
+    /// What others know of this node's addresses. Without it, the swarm's owner decides which addresses are told.
+    pub disclosure: Option<Disclosure>,
     /// The swarm's external addresses, with those at relays.
     pub(crate) advertised: Vec<Multiaddr>,
     /// Addresses of listeners that the swarm has stopped advertising.

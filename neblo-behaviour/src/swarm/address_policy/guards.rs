@@ -28,7 +28,7 @@ pub enum Veto {
     NoIpv6,
     /// Its route leads past the VPN.
     BesideVpn,
-    /// The node's only interface is down.
+    /// The node's only interface or its VPN is down.
     InterfaceDown,
 }
 
@@ -40,7 +40,7 @@ impl fmt::Display for Veto {
             Self::NoIpv4 => "this computer has no route over IPv4",
             Self::NoIpv6 => "this computer has no route over IPv6",
             Self::BesideVpn => "the route leads past the VPN",
-            Self::InterfaceDown => "the node's interface is down",
+            Self::InterfaceDown => "the node's interface or VPN is down",
         })
     }
 }
@@ -99,7 +99,7 @@ impl Facts {
             return Ok(());
         }
         let scope = classify_ip(host).ok_or(Veto::Undialable)?;
-        let own: Vec<_> = self.list_direct(true).iter().filter_map(ip).collect();
+        let own: Vec<_> = self.list_direct().iter().filter_map(ip).collect();
         match source {
             Source::Member if own.is_empty() || self.network.is_at_home(host) => Ok(()),
             Source::Member => judge_scope(scope, own.iter().filter_map(|own| classify_ip(*own)).min()),
@@ -110,7 +110,7 @@ impl Facts {
 
     /// False if this node and a peer with these addresses have no IP version in common. True if either has no address.
     pub(crate) fn shares_ip_version(&self, others: &[Multiaddr]) -> bool {
-        let own = self.list_direct(true);
+        let own = self.list_direct();
         let serves = |all: &[Multiaddr], is_v6| all.is_empty() || all.iter().any(|one| serves_version(one, is_v6));
         [false, true].into_iter().any(|is_v6| serves(&own, is_v6) && serves(others, is_v6))
     }

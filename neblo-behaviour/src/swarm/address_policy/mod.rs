@@ -6,8 +6,9 @@
 //! | question | in |
 //! |---|---|
 //! | From where does an address work, by its form? | `scope` |
-//! | Which interface leads to the internet? Is it a VPN? What may be mapped? | `network` |
+//! | Which interface leads to the internet? Is it a VPN? Which router is on the way? | `network` |
 //! | Which public addresses have been confirmed? | `evidence` |
+//! | Which of them do others know already, so that the node may tell and map them? | `disclosure` |
 //! | Which own addresses are there, and who hears of them? | `own`, `reason` |
 //! | Which addresses does a hole punch name? | `punching` |
 //! | Which relays does the node need, and at which address? | `relays` |
@@ -16,6 +17,7 @@
 //! | What keeps others out? | `obstacle` |
 //! | When does the node look again? | `schedule` |
 
+mod disclosure;
 mod evidence;
 mod facts;
 mod guards;
@@ -31,6 +33,7 @@ mod selection;
 #[cfg(test)]
 mod tests;
 
+pub use disclosure::Disclosure;
 pub use evidence::Evidence;
 pub use facts::Facts;
 pub(crate) use guards::Source;

@@ -22,6 +22,8 @@ pub struct Network {
     pub sources: Vec<IpAddr>,
     /// The name of the only interface that the user allows.
     pub bound_interface: Option<String>,
+    /// Whether the node has joined through a VPN, and must stay silent without one.
+    pub needs_vpn: bool,
 }
 
 /// A network interface.
@@ -87,7 +89,7 @@ pub struct Mapping {
     pub gateway: IpAddr,
     /// The index of the interface between the two.
     pub interface: u32,
-    /// Whether the node may search by multicast. Beside a VPN, the home's router could answer.
+    /// Whether the node may search by multicast. UPnP knows only IPv4.
     pub may_search: bool,
 }
 
@@ -104,6 +106,10 @@ impl Interface {
     pub(super) fn is_container_bridge(&self) -> bool {
         // OpenWrt gives this name to the home network.
         self.has_name_among(&BRIDGE_NAMES) && self.name != "br-lan"
+    }
+
+    fn has_address(&self, ip: IpAddr) -> bool {
+        self.addresses.iter().any(|own| own.ip == ip)
     }
 
     pub(super) fn is_on_link(&self, ip: IpAddr) -> bool {
@@ -125,18 +131,30 @@ impl Network {
         self.interfaces.iter().find(|interface| interface.name == *name && interface.is_up)
     }
 
-    /// Whether the node must send nothing, because its only interface is down.
-    pub fn is_silenced(&self) -> bool {
+    pub(super) fn lacks_bound_interface(&self) -> bool {
         self.bound_interface.is_some() && self.choose_source(false).or(self.choose_source(true)).is_none()
+    }
+
+    /// Whether the node must send nothing, because its only interface or its VPN is down.
+    pub fn is_silenced(&self) -> bool {
+        self.lacks_bound_interface() || self.needs_vpn && self.find_vpn().is_none()
     }
 
     /// Returns the address from which this node's packets leave for the internet.
     pub fn choose_source(&self, is_v6: bool) -> Option<IpAddr> {
         let fits = |ip: IpAddr| ip.is_ipv6() == is_v6 && classify_ip(ip).is_some();
+        let routed = self.sources.iter().copied().find(|source| fits(*source) && !source.is_loopback());
         if self.bound_interface.is_none() {
-            return self.sources.iter().copied().find(|source| fits(*source) && !source.is_loopback());
+            return routed;
         }
-        let addresses = self.find_bound_interface()?.addresses.iter().filter(|address| fits(address.ip));
+        let bound = self.find_bound_interface()?;
+        // IPsec carries only the address that the system chooses, and blocks the other IP version by its routes.
+        match routed {
+            Some(source) if bound.has_address(source) => return Some(self.find_stable(source)),
+            None if self.find_ipsec_source().is_some_and(|source| bound.has_address(source)) => return None,
+            _ => {}
+        }
+        let addresses = bound.addresses.iter().filter(|address| fits(address.ip));
         let rank = |own: &&InterfaceAddress| (own.is_deprecated, !is_on_internet(own.ip), own.is_temporary);
         addresses.min_by_key(rank).map(|address| address.ip)
     }
@@ -149,27 +167,48 @@ impl Network {
         [false, true].into_iter().any(|is_v6| self.find_uplink(is_v6) == Some(interface))
     }
 
-    /// Returns the VPN that carries this node's traffic to the internet.
+    /// Returns the address of an IPsec tunnel. It stands alone on the ordinary interface, and a route of another table chooses it.
+    fn find_ipsec_source(&self) -> Option<IpAddr> {
+        let source = self.sources.iter().copied().find(|source| source.is_ipv4() && !is_on_internet(*source))?;
+        let (interface, address) = self.locate(source)?;
+        let has_own_route = |is_default: bool| {
+            let mut routes = self.routes.iter().filter(|route| !route.is_v6 && route.interface == interface.index);
+            routes.any(|route| route.is_default == is_default)
+        };
+        let has_other_address = interface.addresses.iter().any(|other| other.ip.is_ipv4() && other.ip != source);
+        let is_ipsec = address.prefix_len == 32 && has_other_address && has_own_route(true) && has_own_route(false);
+        Some(source).filter(|_| is_ipsec)
+    }
+
+    /// Returns the VPN that carries this node's traffic to the internet. It is a guess, and only makes the node silent or warns its user.
     ///
     /// IPv4 decides where the machine has it. Many VPNs leave IPv6 alone, and a tunnel for IPv6 alone hides nobody.
     pub fn find_vpn(&self) -> Option<&Interface> {
         let is_v6 = self.choose_source(false).is_none_or(is_translator);
-        let uplink = self.find_uplink(is_v6)?;
+        let source = self.choose_source(is_v6)?;
+        let (uplink, _) = self.locate(source)?;
         let defaults = self.routes.iter().filter(|route| route.is_default && route.is_v6 == is_v6);
         let (own, others): (Vec<&Route>, Vec<&Route>) = defaults.partition(|route| route.interface == uplink.index);
+        // A DSL line uses PPP too, but has an address of its provider.
+        let is_providers = !is_v6 && is_on_internet(source) || uplink.is_ppp && is_shared_space(source);
+        let is_loopback = uplink.addresses.iter().any(|own| own.ip.is_loopback());
+        let is_routed = self.sources.iter().any(|source| uplink.has_address(*source));
         let overrides_default = !others.is_empty() && (uplink.is_ppp || own.is_empty());
-        (uplink.looks_like_tunnel() || overrides_default && self.bound_interface.is_none()).then_some(uplink)
+        let is_rerouted = overrides_default && is_routed && !is_providers && !is_loopback;
+        let is_vpn = uplink.looks_like_tunnel() || is_rerouted || self.find_ipsec_source() == Some(source);
+        Some(uplink).filter(|_| is_vpn)
     }
 
     /// Whether a VPN carries the traffic, and this own address is not one of the VPN's.
     pub(super) fn is_beside_vpn(&self, own: IpAddr) -> bool {
-        self.find_vpn().is_some_and(|vpn| vpn.addresses.iter().all(|address| address.ip != own))
+        let Some(vpn) = self.find_vpn() else { return false };
+        !vpn.has_address(own) || self.find_ipsec_source().is_some_and(|inside| inside != own)
     }
 
     /// Whether an interface belongs to a private network that spans homes.
     pub(super) fn is_overlay(&self, interface: &Interface) -> bool {
         if self.is_uplink(interface) {
-            return self.find_vpn() == Some(interface);
+            return self.find_vpn() == Some(interface) && self.find_ipsec_source().is_none();
         }
         let has_route = self.routes.iter().any(|route| route.interface == interface.index);
         interface.looks_like_tunnel() || !has_route && interface.addresses.iter().any(|own| is_shared_space(own.ip))
@@ -193,8 +232,11 @@ impl Network {
         self.choose_source(false).filter(|own| classify_ip(*own) == Some(Scope::Private) && !is_translator(*own))
     }
 
-    /// Chooses what to map for one IP version. Only the router on the way to the internet is asked, and a server asks none.
+    /// Finds the router that could forward ports for one IP version. It lies on the way to the internet, and a server has none.
     pub fn choose_mapping(&self, is_v6: bool) -> Option<Mapping> {
+        if self.is_silenced() {
+            return None;
+        }
         let host = if is_v6 {
             let is_server = self.choose_source(false).is_some_and(is_on_internet);
             self.find_stable(self.choose_source(true).filter(|own| is_on_internet(*own) && !is_server)?)
@@ -204,12 +246,13 @@ impl Network {
         let (interface, _) = self.locate(host).filter(|(_, own)| !own.is_deprecated && !self.is_beside_vpn(host))?;
         let mut routes = self.routes.iter().filter(|route| route.is_v6 == is_v6 && route.interface == interface.index);
         let gateway = routes.find_map(|route| route.gateway)?;
-        Some(Mapping { host, gateway, interface: interface.index, may_search: !is_v6 && self.find_vpn().is_none() })
+        Some(Mapping { host, gateway, interface: interface.index, may_search: !is_v6 })
     }
 
     /// Whether the node must drop its connections and its evidence. Those from before a VPN would give the home away.
     pub fn needs_reset_after(&self, before: &Self) -> bool {
-        let identify = |network: &Self| network.find_bound_interface().or(network.find_vpn()).map(|used| used.index);
+        let identify =
+            |network: &Self| [network.find_bound_interface(), network.find_vpn()].map(|used| Some(used?.index));
         identify(self) != identify(before)
     }
 }

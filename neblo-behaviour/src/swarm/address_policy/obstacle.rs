@@ -21,18 +21,23 @@ pub enum Obstacle {
     UnknownName(String),
     /// This announced name or IP address does not lead to the address that the home has now.
     StaleAnnouncement(String, IpAddr),
+    /// The node has joined through a VPN, and finds none now. It sends nothing meanwhile.
+    VpnDown,
 }
 
 impl Facts {
     /// Returns the most basic obstacle.
     pub fn find_obstacle(&self) -> Option<Obstacle> {
         let network = &self.network;
-        if network.is_silenced() {
+        if network.lacks_bound_interface() {
             return network.bound_interface.clone().map(Obstacle::InterfaceDown);
         }
         let mut addresses = network.interfaces.iter().flat_map(|interface| &interface.addresses);
         if !network.interfaces.is_empty() && addresses.all(|own| self.judge_own(own.ip) > AddressReason::Temporary) {
             return Some(Obstacle::Offline);
+        }
+        if network.is_silenced() {
+            return Some(Obstacle::VpnDown);
         }
         self.announced.iter().find_map(|announced| self.check_announced(announced))
     }

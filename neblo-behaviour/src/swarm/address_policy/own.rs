@@ -6,7 +6,9 @@ use libp2p_core::{Multiaddr, multiaddr::Protocol};
 
 use super::facts::Facts;
 use super::reason::{AddressReason, OwnAddress};
-use super::scope::{Scope, classify, classify_ip, is_on_internet, is_public_endpoint, is_translator, share_subnet};
+use super::scope::{
+    Scope, classify, classify_ip, is_benchmark_space, is_on_internet, is_public_endpoint, is_translator, share_subnet,
+};
 use super::selection::spread;
 use crate::swarm::address::{ip, is_circuit, is_tcp, is_v6, prefix};
 
@@ -37,7 +39,19 @@ impl Facts {
 
     /// Ranks all own addresses, also those that are withheld.
     pub fn rank_own(&self) -> Vec<OwnAddress> {
-        let mut ranked = self.list_external();
+        let mut ranked = self.rank_by_reach();
+        for own in ranked.iter_mut().filter(|own| !self.may_tell(&own.address)) {
+            if self.hides_home() {
+                own.reason = AddressReason::Hidden;
+            } else if own.reason.is_preferred() {
+                own.reason = AddressReason::Unseen;
+            }
+        }
+        ranked
+    }
+
+    fn rank_by_reach(&self) -> Vec<OwnAddress> {
+        let mut ranked = self.list_reachable();
         for address in self.listening.iter().filter(|address| !is_circuit(address)) {
             if ranked.iter().all(|own| own.address != *address) {
                 let reason = ip(address).map_or(AddressReason::Home, |own| self.judge_own(own));
@@ -48,17 +62,31 @@ impl Facts {
         ranked
     }
 
-    /// Lists the addresses that a user may pass on. Short-lived ones and those of containers count only if there is no other.
+    /// Lists the addresses that a user may pass on.
     pub fn list_usable(&self) -> Vec<OwnAddress> {
-        let mut usable = self.rank_own();
-        let has_better = usable.iter().any(|own| own.reason <= AddressReason::HomeBesideVpn);
-        let worst = if has_better { AddressReason::HomeBesideVpn } else { AddressReason::Container };
-        usable.retain(|own| own.reason <= worst || own.reason == AddressReason::Loopback);
+        let mut usable = self.list_working();
+        usable.retain(|own| !self.hides_home() || self.may_tell(&own.address));
         usable
+    }
+
+    /// Lists the addresses that work somewhere. Short-lived ones and those of containers count only if there is no other.
+    fn list_working(&self) -> Vec<OwnAddress> {
+        let mut working = self.rank_by_reach();
+        let has_better = working.iter().any(|own| own.reason.is_preferred());
+        let worst = if has_better { AddressReason::Secondary } else { AddressReason::Container };
+        working.retain(|own| own.reason <= worst || own.reason == AddressReason::Loopback);
+        working
     }
 
     /// Lists the addresses at which others dial this node from outside. The swarm advertises them.
     pub fn list_external(&self) -> Vec<OwnAddress> {
+        let mut external = self.list_reachable();
+        external.retain(|own| self.may_tell(&own.address));
+        external
+    }
+
+    /// Lists the addresses at which others could dial it from outside, whether or not it may tell them.
+    pub(super) fn list_reachable(&self) -> Vec<OwnAddress> {
         let mut found = self.evidence.list();
         found.extend(self.list_presumed().into_iter().map(|address| (address, AddressReason::Presumed)));
         let hosts = self.choose_external_hosts(found.iter().filter_map(|(address, _)| ip(address)).collect());
@@ -133,19 +161,14 @@ impl Facts {
     pub(super) fn judge_own(&self, own: IpAddr) -> AddressReason {
         let network = &self.network;
         let is_public = is_on_internet(own);
-        let is_beside_vpn = network.is_beside_vpn(own);
         match classify_ip(own).filter(|_| !is_translator(own)) {
             None => return AddressReason::Undialable,
             Some(Scope::Machine) => return AddressReason::Loopback,
-            Some(_) if is_public && is_beside_vpn => return AddressReason::BesideVpn,
+            Some(_) if is_public && network.is_beside_vpn(own) => return AddressReason::BesideVpn,
             Some(_) => {}
         }
         let Some((interface, address)) = network.locate(own) else {
-            return match (is_beside_vpn, is_public) {
-                (true, _) => AddressReason::BesideVpn,
-                (false, true) => AddressReason::Untested,
-                (false, false) => AddressReason::Home,
-            };
+            return if is_public { AddressReason::Untested } else { AddressReason::Home };
         };
         let is_uplink = network.is_uplink(interface);
         let stable = network.find_stable(own);
@@ -155,11 +178,8 @@ impl Facts {
             AddressReason::Deprecated
         } else if stable != own && self.listens_at(stable) {
             AddressReason::Temporary
-        } else if network.is_overlay(interface) && !(is_public && is_uplink) {
+        } else if network.is_overlay(interface) && !(is_public && is_uplink && !is_benchmark_space(own)) {
             AddressReason::Overlay
-        } else if is_beside_vpn {
-            // A private IPv6 network has a random number, by which a friend could recognise the home.
-            if own.is_ipv4() { AddressReason::HomeBesideVpn } else { AddressReason::BesideVpn }
         } else if is_public {
             AddressReason::Untested
         } else if is_uplink {
@@ -181,9 +201,9 @@ impl Facts {
         let (mesh_circuits, circuits): (Vec<_>, Vec<_>) = circuits.into_iter().partition(is_in_mesh);
         let is_blocked = self.list_public_listeners().iter().any(|own| self.withdrawn.contains(own));
         if audience == Audience::Circuit || circuits.is_empty() && !is_blocked && !told.iter().any(is_public) {
-            let has_housemate = self.neighbours.iter().any(|peer| self.network.is_at_home(*peer));
-            told = self.list_direct(audience == Audience::Members && has_housemate);
-            told.retain(|address| !self.withdrawn.contains(address));
+            let is_advertised = |own: &Multiaddr| self.advertised.iter().any(|other| without_peer(other) == *own);
+            told = self.select_direct(|own| is_advertised(own) || self.may_tell(own));
+            told.retain(|own| !self.withdrawn.contains(own));
             if audience == Audience::Members {
                 let at = told.len().min(MAX_LISTED - 2);
                 told.splice(at..at, mesh_circuits);
@@ -216,13 +236,18 @@ impl Facts {
     }
 
     /// Lists the addresses that need no relay, one of each kind first. Loopback counts only if there is no other.
-    pub(super) fn list_direct(&self, is_for_housemate: bool) -> Vec<Multiaddr> {
+    pub(super) fn list_direct(&self) -> Vec<Multiaddr> {
+        self.select_direct(|_| true)
+    }
+
+    /// Does the same among those that `is_allowed` accepts.
+    fn select_direct(&self, is_allowed: impl Fn(&Multiaddr) -> bool) -> Vec<Multiaddr> {
         let advertised = self.advertised.iter().filter(|address| !is_circuit(address));
         let advertised =
             advertised.map(|address| OwnAddress { address: without_peer(address), reason: AddressReason::Announced });
         let mut direct = Vec::<OwnAddress>::new();
-        for own in advertised.chain(self.list_usable()) {
-            if direct.iter().all(|other| other.address != own.address) {
+        for own in advertised.chain(self.list_working()) {
+            if is_allowed(&own.address) && direct.iter().all(|other| other.address != own.address) {
                 direct.push(own);
             }
         }
@@ -230,7 +255,6 @@ impl Facts {
         if !direct.iter().all(is_loopback) {
             direct.retain(|own| !is_loopback(own));
         }
-        direct.retain(|own| is_for_housemate || own.reason != AddressReason::HomeBesideVpn);
         spread(direct, |own| (own.reason, is_v6(&own.address))).into_iter().map(|own| own.address).collect()
     }
 }

@@ -18,7 +18,7 @@ impl Facts {
     pub fn lacks_observation(&self, over_tcp: bool) -> bool {
         let is_used = |address: &Multiaddr| is_v4_over(address, over_tcp);
         let is_reachable = self.list_external().iter().any(|own| serves_version(&own.address, false));
-        !is_reachable && self.listening.iter().any(is_used) && !self.observed.iter().any(is_used)
+        !self.hides_home() && !is_reachable && self.listening.iter().any(is_used) && !self.observed.iter().any(is_used)
     }
 
     /// Lists the addresses from which this node's packets may come, the most likely ones first.
@@ -36,7 +36,7 @@ impl Facts {
         candidates.extend(quic.into_iter().chain(tcp));
         let mut named = Vec::new();
         for candidate in candidates {
-            if named.len() < MAX_NAMED && !named.contains(&candidate) {
+            if named.len() < MAX_NAMED && self.may_tell(&candidate) && !named.contains(&candidate) {
                 named.push(candidate);
             }
         }

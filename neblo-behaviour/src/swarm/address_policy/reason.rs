@@ -26,7 +26,7 @@ pub enum AddressReason {
     Untested,
     /// Its interface does not lead to the internet.
     Secondary,
-    /// It works in the home network beside a VPN. It is told only for housemates.
+    /// No address has this reason. One in the home network beside a VPN is `Secondary`.
     HomeBesideVpn,
     /// It is a privacy address, and a stable one is told in its place.
     Temporary,
@@ -36,10 +36,14 @@ pub enum AddressReason {
     Container,
     /// It works on this machine.
     Loopback,
-    /// It would give the home away beside a VPN, and is never told.
+    /// It lies beside a VPN, where the node is silent.
     BesideVpn,
     /// Nobody can dial it.
     Undialable,
+    /// It is public, and no peer has seen this node there. Only the user's codes and messages name it.
+    Unseen,
+    /// The user hides the home.
+    Hidden,
 }
 
 impl AddressReason {

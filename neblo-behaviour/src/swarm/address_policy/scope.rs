@@ -71,6 +71,11 @@ pub(super) fn is_shared_space(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V4(ip) if matches!(ip.octets(), [100, 64..128, ..]))
 }
 
+/// Whether it lies in 198.18.0.0/15. Labs use that range as their internet, and proxies such as Mihomo inside their tunnels.
+pub(super) fn is_benchmark_space(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V4(ip) if matches!(ip.octets(), [198, 18 | 19, ..]))
+}
+
 /// Whether an address begins with a host name. Such an address survives a move.
 pub fn is_named(address: &Multiaddr) -> bool {
     read_name(address).is_some()

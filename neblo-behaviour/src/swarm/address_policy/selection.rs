@@ -79,8 +79,11 @@ impl Facts {
     /// Others have reached the node at the `earlier` addresses. They count while it knows no better ones.
     pub fn choose_own_for_code(&self, earlier: &[Multiaddr], room: usize) -> Option<(Scope, Vec<Multiaddr>)> {
         let mut usable = self.list_usable();
-        let may_be_home = self.network.find_vpn().is_none() && self.network.bound_interface.is_none();
-        if may_be_home && self.list_external().is_empty() {
+        let network = &self.network;
+        let may_answer_there = network.find_vpn().is_none() && network.bound_interface.is_none() && !network.needs_vpn;
+        if self.hides_home() {
+            usable.retain(|own| own.reason != AddressReason::Loopback);
+        } else if may_answer_there && self.list_reachable().is_empty() {
             let earlier = earlier.iter().cloned();
             usable.extend(earlier.map(|address| OwnAddress { address, reason: AddressReason::Tested }));
         }

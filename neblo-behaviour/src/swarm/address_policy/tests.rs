@@ -153,17 +153,16 @@ fn nothing_is_told_mapped_or_dialled_beside_a_vpn() {
         let network = facts.network.clone();
         assert!(network.needs_reset_after(&make_laptop().network) && !network.needs_reset_after(&network));
         assert!(facts.list_external().is_empty() && facts.choose_punched().is_empty());
-        assert_eq!([Audience::Members, Audience::Circuit].map(|to| facts.tell(to)).concat(), parse_all(&[TUNNEL; 2]));
-        assert_eq!(facts.choose_own_for_code(&[parse(ROUTER)], 2), Some((Scope::Private, parse_all(&[TUNNEL, HOME]))));
-        assert!(
-            network.choose_mapping(false).is_some_and(|mapping| mapping.host == host(TUNNEL) && !mapping.may_search)
+        assert_eq!(
+            [Audience::Members, Audience::Circuit].map(|to| facts.tell(to)),
+            [[HOME, TUNNEL]; 2].map(|all| parse_all(&all))
         );
+        assert_eq!(facts.choose_own_for_code(&[parse(ROUTER)], 2), Some((Scope::Private, parse_all(&[TUNNEL, HOME]))));
+        assert!(network.choose_mapping(false).is_some_and(|mapping| mapping.host == host(TUNNEL)));
         assert_eq!(network.choose_mapping(true), None);
         assert_eq!(network.judge_route(host("2001:db8:2::1"), Some(host(TEMPORARY))), Err(Veto::BesideVpn));
         assert_eq!(network.judge_route(host("192.168.1.8"), Some(host(HOME))), Ok(()));
         assert_eq!(facts.judge(&parse("192.168.1.8"), Source::Circuit), Ok(()));
-        facts.neighbours.push(host("192.168.1.8"));
-        assert_eq!(facts.tell(Audience::Members), parse_all(&[TUNNEL, HOME]));
         facts.announced.push(parse(STABLE));
         assert_eq!(facts.list_ways_in(), parse_all(&[STABLE]));
     }
@@ -174,6 +173,136 @@ fn a_cable_a_mesh_and_a_translator_are_no_vpns() {
     for facts in [make_rerouted("eth0", TUNNEL, true), make_meshed(MESH), make_rerouted("tun0", "192.0.0.4", true)] {
         assert!(facts.network.find_vpn().is_none() && facts.list_external().is_empty());
     }
+}
+
+#[test]
+fn a_dsl_line_and_an_address_on_loopback_are_no_vpns() {
+    for own in [ROUTER, "100.64.0.9"] {
+        let mut facts = make_rerouted("ppp0", own, true);
+        Arc::make_mut(&mut facts.network).interfaces.last_mut().unwrap().is_ppp = true;
+        assert_eq!(facts.network.find_vpn(), None, "{own}");
+    }
+    let mut facts = make_laptop();
+    let network = Arc::make_mut(&mut facts.network);
+    network.interfaces[0].addresses.push(InterfaceAddress::new(host(TUNNEL), 32));
+    network.sources.insert(0, host(TUNNEL));
+    assert_eq!(network.find_vpn(), None);
+    assert!(make_rerouted("tun0", "198.18.0.1", false).list_external().is_empty());
+}
+
+#[test]
+fn a_node_uses_only_the_address_that_ipsec_carries() {
+    let mut facts = make_laptop();
+    let network = Arc::make_mut(&mut facts.network);
+    network.interfaces.last_mut().unwrap().addresses.push(InterfaceAddress::new(host(TUNNEL), 32));
+    network.sources.clear();
+    add_route(&mut facts, TUNNEL, "192.168.1.1", false);
+    let network = Arc::make_mut(&mut facts.network);
+    for bound in [None, Some("wlan0".to_owned())] {
+        network.bound_interface = bound;
+        assert_eq!([false, true].map(|is_v6| network.choose_source(is_v6)), [Some(host(TUNNEL)), None]);
+        assert_eq!(network.find_vpn().unwrap().name, "wlan0");
+        assert_eq!(network.judge_route(host(ROUTER), Some(host(HOME))), Err(Veto::BesideVpn));
+    }
+}
+
+#[test]
+fn a_node_that_has_joined_through_a_vpn_is_silent_without_one() {
+    for (mut facts, obstacle) in [(make_laptop(), Some(Obstacle::VpnDown)), (make_rerouted("wg0", TUNNEL, false), None)]
+    {
+        Arc::make_mut(&mut facts.network).needs_vpn = true;
+        let source = facts.network.choose_source(false);
+        assert_eq!(facts.network.judge_route(host(ROUTER), source).is_ok(), obstacle.is_none());
+        assert_eq!(facts.choose_mapping(false).is_some(), obstacle.is_none());
+        assert_eq!(facts.find_obstacle(), obstacle);
+    }
+}
+
+/// Returns the public hosts that a machine names in any way, after its routers have granted all.
+fn list_named_hosts(mut facts: Facts, disclosure: Disclosure) -> Vec<IpAddr> {
+    facts.disclosure = Some(disclosure);
+    grant_mappings(&mut facts);
+    let named =
+        [facts.tell(Audience::Members), facts.tell(Audience::Circuit), facts.choose_punched(), facts.advertised];
+    let mut hosts: Vec<_> = named.concat().iter().filter(|own| is_public_endpoint(own)).filter_map(ip).collect();
+    hosts.sort();
+    hosts.dedup();
+    hosts
+}
+
+#[test]
+fn no_machine_names_a_public_address_at_which_nobody_has_seen_it() {
+    let elsewhere = vec![host("198.51.100.1")];
+    let home = vec![host(ROUTER), host(STABLE)];
+    for facts in list_machines() {
+        for disclosure in [
+            Disclosure::default(),
+            Disclosure { is_way_in: true, ..Disclosure::default() },
+            Disclosure { reported: elsewhere.clone(), known_to_members: home.clone(), ..Disclosure::default() },
+            Disclosure { hides_home: true, reported: home.clone(), given_out: home.clone(), ..Disclosure::default() },
+        ] {
+            assert_eq!(list_named_hosts(facts.clone(), disclosure.clone()), [] as [IpAddr; 0], "{disclosure:?}");
+        }
+    }
+}
+
+#[test]
+fn a_server_that_only_its_own_nodes_have_seen_tells_them_loopback() {
+    let mut facts = Facts { disclosure: Some(Disclosure::default()), ..Facts::default() };
+    add_interface(&mut facts, "lo", &["127.0.0.1"]);
+    add_interface(&mut facts, "eth0", &[ROUTER]);
+    add_route(&mut facts, ROUTER, "203.0.113.1", true);
+    assert_eq!(facts.tell(Audience::Members), parse_all(&["127.0.0.1"]));
+}
+
+#[test]
+fn a_node_names_the_addresses_that_others_know() {
+    let (v4, v6) = (vec![host(ROUTER)], vec![host(TEMPORARY)]);
+    for (disclosure, named) in [
+        (Disclosure { reported: v4.clone(), ..Disclosure::default() }, &[ROUTER][..]),
+        (Disclosure { reported: v6.clone(), ..Disclosure::default() }, &[STABLE, TEMPORARY]),
+        (Disclosure { known_to_members: v4.clone(), ..Disclosure::default() }, &[ROUTER]),
+        (Disclosure { given_out: v4, reported: v6, ..Disclosure::default() }, &[ROUTER, STABLE, TEMPORARY]),
+    ] {
+        assert!(list_named_hosts(make_laptop(), disclosure).into_iter().eq(named.iter().map(|text| host(text))));
+    }
+}
+
+#[test]
+fn a_router_is_asked_only_for_a_known_address_or_for_a_way_in() {
+    let seen = vec![host("198.51.100.1")];
+    for (disclosure, is_asked, hosts) in [
+        (Disclosure::default(), [false, false], Some(vec![])),
+        (Disclosure { reported: seen.clone(), ..Disclosure::default() }, [true, false], Some(seen.clone())),
+        (
+            Disclosure { reported: seen.clone(), is_way_in: true, ..Disclosure::default() },
+            [true, false],
+            Some(seen.clone()),
+        ),
+        (Disclosure { is_way_in: true, ..Disclosure::default() }, [true, true], None),
+        (Disclosure { given_out: seen.clone(), ..Disclosure::default() }, [true, true], None),
+        (Disclosure { given_out: seen, hides_home: true, ..Disclosure::default() }, [false, false], None),
+    ] {
+        let facts = Facts { disclosure: Some(disclosure), ..make_laptop() };
+        assert_eq!(
+            [false, true].map(|is_v6| facts.choose_mapping(is_v6).is_some()),
+            is_asked,
+            "{:?}",
+            facts.disclosure
+        );
+        assert_eq!(facts.list_mappable_hosts(), hosts);
+    }
+}
+
+#[test]
+fn a_hidden_home_is_in_no_code_and_still_dials_no_stranger_on_this_machine() {
+    let mut facts =
+        Facts { disclosure: Some(Disclosure { hides_home: true, ..Disclosure::default() }), ..make_laptop() };
+    assert!(facts.tell(Audience::Members).is_empty() && facts.tell(Audience::Circuit).is_empty());
+    assert_eq!(facts.choose_own_for_code(&[parse(ROUTER)], 2), None);
+    assert_eq!(facts.judge(&parse("127.0.0.1"), Source::Member), Err(Veto::Private));
+    facts.announced.push(parse(NAME));
+    assert_eq!(facts.choose_own_for_code(&[], 2), Some((Scope::Internet, parse_all(&[NAME]))));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use libp2p_swarm::FromSwarm;
 use crate::protocol::context::Contact;
 use crate::swarm::address::{find_relay, ip, is_circuit};
 use crate::swarm::address_policy::{
-    Audience, Facts, Network, Scope, Source, classify, is_public_endpoint, judge_stranger,
+    Audience, Disclosure, Facts, Network, Scope, Source, classify, is_public_endpoint, judge_stranger,
 };
 
 /// Most entries in each list. Further ones are ignored.
@@ -60,6 +60,11 @@ impl OwnAddresses {
             self.facts.neighbours.clear();
         }
         self.facts.network = network;
+        self.dirty = true;
+    }
+
+    pub(super) fn set_disclosure(&mut self, disclosure: Option<Disclosure>) {
+        self.facts.disclosure = disclosure;
         self.dirty = true;
     }
 

@@ -331,6 +331,12 @@ impl Behaviour {
         self.addresses.set_network(network);
     }
 
+    /// Tells the node which of its listeners' addresses it may name. `neblo-host` calls it.
+    #[doc(hidden)]
+    pub fn set_disclosure(&mut self, disclosure: Option<crate::swarm::address_policy::Disclosure>) {
+        self.addresses.set_disclosure(disclosure);
+    }
+
     /// Returns how often the machine has slept. Other behaviours may have dead connections when this number grows.
     pub fn count_sleeps(&self) -> u64 {
         self.sleeps

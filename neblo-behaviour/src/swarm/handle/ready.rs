@@ -55,6 +55,8 @@ impl Handle {
 
     /// Undoes [`allow_weak_anonymity`](Self::allow_weak_anonymity). Offers and streams that have begun go on.
     ///
+    /// Posts that wait for a batch lose the consent of their handles too. The node repeats them only among four people.
+    ///
     /// # Errors
     ///
     /// - [`Closed`](Failure::Closed): the node has stopped.

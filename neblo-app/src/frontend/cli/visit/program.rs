@@ -1,5 +1,7 @@
 //! Finds a browser that NEBLO can set up. Any other would ignore the settings.
 
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -19,6 +21,10 @@ const PRODUCTS: [(&str, Family); 4] = [
 /// Elsewhere, Firefox takes its time zone from the system and locks its profile in other ways. Nobody has counted its leaks there.
 const TAKES_FIREFOX: bool = matches!(SYSTEM, System::Linux);
 const VERSION_TIMEOUT: Duration = Duration::from_secs(60);
+/// Parts of the paths and commands that start a Snap or Flatpak.
+const CONFINED_MARKS: [&str; 4] = ["/snap/bin/", "snap run ", "/flatpak/exports/bin/", "flatpak run "];
+/// Bytes of a launcher that are searched for them.
+const MAX_LAUNCHER_LEN: u64 = 64 * 1024;
 
 /// Browsers that take the same settings.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -57,10 +63,51 @@ async fn find_family(program: &Path) -> Option<Family> {
         let is_known = ["chrome.exe", "msedge.exe"].iter().any(|known| name.eq_ignore_ascii_case(known));
         return (is_known && program.is_file()).then_some(Family::Chromium);
     }
+    if is_confined(program) {
+        return None;
+    }
     let asking = Command::new(program).arg("--version").stdin(Stdio::null()).kill_on_drop(true).output();
     let output = timeout(VERSION_TIMEOUT, asking).await.ok()?.ok()?;
     let version = String::from_utf8_lossy(&output.stdout);
-    // A Snap has temporary files of its own, so it would not find the profile.
     let mut lines = version.lines().filter(|line| !line.contains("snap"));
     lines.find_map(|line| PRODUCTS.into_iter().find(|(name, _)| line.starts_with(name))).map(|(_, family)| family)
+}
+
+/// Returns whether a program is a Snap or Flatpak, or a launcher of one. Those have temporary files of their own, so they would not find
+/// the profile. Ubuntu's `firefox` is such a launcher, and its `--version` does not say so.
+fn is_confined(program: &Path) -> bool {
+    let folders = std::env::var_os("PATH").unwrap_or_default();
+    let on_path = || std::env::split_paths(&folders).map(|folder| folder.join(program)).find(|path| path.is_file());
+    let Some(path) = (if program.components().count() > 1 { Some(program.to_owned()) } else { on_path() }) else {
+        return false;
+    };
+    let mut start = Vec::new();
+    if let Err(error) = File::open(&path).and_then(|file| file.take(MAX_LAUNCHER_LEN).read_to_end(&mut start)) {
+        tracing::debug!(target: "neblo", %error, "cannot read a browser's launcher");
+    }
+    let script = if start.starts_with(b"#!") { String::from_utf8_lossy(&start) } else { "".into() };
+    let target = path.canonicalize().unwrap_or_else(|_| path.clone());
+    let paths = [path.to_string_lossy(), target.to_string_lossy()];
+    let commands = script.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let mut texts = commands.chain(paths.iter().map(AsRef::as_ref));
+    target.ends_with("bin/snap") || texts.any(|text| CONFINED_MARKS.iter().any(|mark| text.contains(mark)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_launcher_of_a_snap_or_flatpak_is_recognised() {
+        let dir = tempfile::tempdir().unwrap();
+        let launcher = dir.path().join("firefox");
+        for (line, expected) in [
+            ("exec /snap/bin/firefox \"$@\"", true),
+            ("exec /usr/bin/flatpak run org.mozilla.firefox \"$@\"", true),
+            ("# Not /snap/bin/firefox\nexec /usr/lib/firefox/firefox \"$@\"", false),
+        ] {
+            std::fs::write(&launcher, format!("#!/bin/sh\n{line}\n")).unwrap();
+            assert_eq!(is_confined(&launcher), expected, "{line}");
+        }
+    }
 }

@@ -57,11 +57,17 @@ impl Step<'_> {
         }
         let holders = self.plan_visits(&lessor, round.is_first);
         if is_covered(&lessor, &holders, self.at.keepers, self.at.unix) {
+            // Among few, the end of a row or of an earlier version would name its publisher.
+            if self.record.is_among_few && self.record.row.is_some() {
+                return;
+            }
             self.record.kept = Some(Kept { trusted: Some(holders), ..Kept::default() });
             if self.record.row.is_some() {
                 self.retire_row();
             }
-            self.revoke_predecessors();
+            if !self.record.is_among_few {
+                self.revoke_predecessors();
+            }
         } else if let Some(mut kept) = self.record.kept.take() {
             let time = self.choose_return_time(&mut kept, &lessor, loaded_at);
             // A row that the node offered while it is cut off would appear when it is back.
@@ -87,7 +93,9 @@ impl Step<'_> {
             if holder.is_whole && at.keepers.present.contains(&keeper) {
                 holders.push(keeper);
                 let has_news = lessor.is_current(at.today()) && lessor.find_confirmed(&keeper) != Some(lessor.last_day);
-                let is_paused = visits.is_postponed || visits.paused_until.is_some_and(|time| !self.is_due(time));
+                let is_paused = visits.is_postponed
+                    || self.record.is_among_few
+                    || visits.paused_until.is_some_and(|time| !self.is_due(time));
                 if has_news && !lessor.is_revoked && !is_paused && !std::mem::replace(&mut visits.is_running, true) {
                     self.actions.push(Action::Start(Job::Visit(lessor.id(), keeper, Box::new(hit.clone()))));
                 }
@@ -132,7 +140,7 @@ impl Step<'_> {
 
     fn renew_when_due(&mut self) {
         let (today, planned) = (self.at.today(), self.record.renews_at.take());
-        let may_renew = self.record.may_show_news() && !self.at.keepers.present.is_empty();
+        let may_renew = self.record.may_show_news() && !self.record.is_among_few && !self.at.keepers.present.is_empty();
         let Some(lessor) = self.record.version.lessor.as_mut().filter(|it| may_renew && it.is_renewal_due(today))
         else {
             return;
@@ -155,19 +163,29 @@ impl Step<'_> {
         }
     }
 
+    /// Revokes the earlier versions of a publication for later, once a keeper holds this one.
+    pub(super) fn revoke_predecessors_if_deposited(&mut self) {
+        let is_deposited = |lessor: &Lessor| {
+            lessor.later.is_some() && !lessor.is_revoked && lessor.find_confirmed_day() == Some(lessor.last_day)
+        };
+        if self.record.version.lessor.as_ref().is_some_and(is_deposited) {
+            self.revoke_predecessors();
+        }
+    }
+
     fn plan_deposit(&mut self, lessor: &Lessor, has_holder: bool) {
         let Some(later) = lessor.later.filter(|_| !lessor.is_revoked) else {
             return self.record.deposit_problem = None;
         };
         let is_held = lessor.find_confirmed_day() == Some(lessor.last_day);
-        if is_held {
-            self.revoke_predecessors();
-        }
+        self.revoke_predecessors_if_deposited();
         let is_listed = self.at.leases.holders(lessor.id()).any(|(holder, _)| holder.is_whole);
         let is_lost = !is_listed && later.batch.unwrap_or(0).saturating_add(LOST_AFTER.as_secs()) < self.at.unix;
         let is_needed = !is_held || is_lost || lessor.is_renewal_due(self.at.window_day);
-        let may_start =
-            has_holder && self.record.may_show_news() && self.record.deposits.paused_until <= Some(self.at.now);
+        let may_start = has_holder
+            && self.record.may_show_news()
+            && !self.record.is_among_few
+            && self.record.deposits.paused_until <= Some(self.at.now);
         if is_needed && may_start && !std::mem::replace(&mut self.record.deposits.is_running, true) {
             self.record.deposits.paused_until = is_held.then(|| self.at.now + LOST_AFTER);
             self.actions.push(Action::Start(Job::Deposit));

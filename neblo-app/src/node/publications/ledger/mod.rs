@@ -38,6 +38,7 @@ pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: 
     }
     let describe = |it: &Version| (it.publication.secret_key, it.publication.state, it.lessor.clone());
     let (before, is_last) = (describe(&record.version), matches!(event, Event::Ended(_)));
+    record.is_among_few = at.is_among_few && !record.version.publication.allow_weak;
     let mut step = Step { record, at, rng, actions: Vec::new() };
     match event {
         Event::Read(_) => {}
@@ -47,6 +48,7 @@ pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: 
             step.revoke_if_removed();
             step.end_wait_if_due();
             step.review_keepers(round);
+            step.check_waiting_edits();
         }
         Event::Left => step.begin_wait(),
         Event::Looked { is_unchanged } => step.record.wait.iter_mut().for_each(|it| it.is_unchanged = is_unchanged),
@@ -73,9 +75,11 @@ pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: 
             step.actions.push(Action::PassOn(served));
         }
         Event::Inherited(served) => {
-            step.record.version.lessor.iter_mut().for_each(|it| it.predecessors.extend(&served))
+            step.record.version.lessor.iter_mut().for_each(|it| it.predecessors.extend(&served));
+            step.revoke_predecessors_if_deposited();
         }
         Event::BatchDeclined => step.record.version.lessor.iter_mut().for_each(|lessor| lessor.later = None),
+        Event::ConsentWithdrawn { is_held } => step.withdraw_consent(is_held),
         Event::Ended(ending) => step.end(ending),
     }
     if !is_last {

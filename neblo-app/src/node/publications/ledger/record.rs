@@ -14,6 +14,7 @@ const RETURNS_LATER: &str =
     "it returns at a random time within two hours, which hides that it is yours; publishing it again ends the wait";
 const RETURNS_AFTER_REFUSAL: &str = "its keeper has dropped the copy; it returns at a random time within six hours, which hides that it is yours; publishing it again ends the wait";
 const VERSION_WAITS: &str = "its changes appear at a random time within two hours, which hides that they are yours; publishing it again ends the wait";
+const EDITS_WAIT: &str = "its changes wait, because with fewer than 4 here the others could tell that it is yours";
 
 /// The row that the node announces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +80,10 @@ pub(crate) struct Record {
     /// A new key with its last day. It is saved only after a leader has it, because the node may not know the network's date before.
     pub(crate) new_key: Option<([u8; 32], u32)>,
     pub(super) wait: Option<Wait>,
+    /// Whether its edits and renewals wait for four people.
+    pub(super) is_among_few: bool,
+    /// Whether a check has found edits that wait for them.
+    pub(super) has_waiting_edits: bool,
 
     pub(super) is_checked: bool,
     pub(super) is_checking: bool,
@@ -111,6 +116,8 @@ impl Record {
             failed_row: None,
             new_key: None,
             wait: None,
+            is_among_few: false,
+            has_waiting_edits: false,
             is_checked: false,
             is_checking: false,
             source_problem: None,
@@ -132,9 +139,10 @@ impl Record {
         self.wait.is_none() && !self.version.is_unreadable
     }
 
-    /// Returns whether they may see edits and new files. Those from the node's absence must wait.
+    /// Returns whether they may see edits and new files. Those from the node's absence must wait, and all wait for four people.
     pub(crate) fn may_show_changes(&self) -> bool {
-        self.wait.is_none_or(|wait| wait.is_unchanged == Some(true)) && !self.version.is_unreadable
+        let has_waited = self.wait.is_none_or(|wait| wait.is_unchanged == Some(true));
+        has_waited && !self.is_among_few && !self.version.is_unreadable
     }
 
     pub(crate) fn wants_previews(&self) -> bool {
@@ -167,12 +175,17 @@ impl Record {
         }
     }
 
+    pub(crate) fn explain_waiting_edits(&self) -> Option<&'static str> {
+        Some(EDITS_WAIT).filter(|_| self.has_waiting_edits)
+    }
+
     /// Tells why keepers lack it, or why it has no new version.
     pub(crate) fn find_note(&self) -> Option<String> {
         let moved = self.moved_to.as_ref().map(|path| {
             format!("it has moved to {}; keepers serve their copies until you stop sharing it", path.display())
         });
         let waits = self.version.choices.follow && self.wait.is_some_and(|wait| wait.is_unchanged == Some(false));
-        self.deposit_problem.clone().or(moved).or(waits.then(|| VERSION_WAITS.to_owned())).or(self.obstacle.clone())
+        let waits = waits.then_some(VERSION_WAITS).or(self.explain_waiting_edits());
+        self.deposit_problem.clone().or(moved).or(waits.map(str::to_owned)).or(self.obstacle.clone())
     }
 }

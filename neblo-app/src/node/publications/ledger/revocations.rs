@@ -151,7 +151,8 @@ impl Step<'_> {
     /// Replaces a lease that has lost files, because the source is whole again.
     pub(super) fn reissue_lease(&mut self) {
         let before = self.record.version.lessor.as_ref().filter(|it| it.is_revoked || it.is_changed);
-        if before.is_some() && self.record.may_show_news() && *self.at.attendance != Attendance::Removed {
+        let may_show = self.record.may_show_news() && !self.record.is_among_few;
+        if before.is_some() && may_show && *self.at.attendance != Attendance::Removed {
             let mut lessor = Lessor::issue(before, self.at.today(), self.rng);
             lessor.predecessors = self.supersede(&BTreeSet::new());
             (self.record.version.lessor, self.record.kept, self.record.deposits.paused_until) =

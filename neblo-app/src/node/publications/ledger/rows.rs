@@ -137,6 +137,19 @@ impl Step<'_> {
         }
     }
 
+    pub(super) fn withdraw_consent(&mut self, is_held: bool) {
+        let Version { publication, lessor, .. } = &mut self.record.version;
+        publication.allow_weak = false;
+        lessor.iter_mut().flat_map(|lessor| &mut lessor.later).for_each(|later| later.allow_weak = false);
+        self.record.is_among_few = self.at.is_among_few;
+        // An offer keeps the consent with which it began.
+        if !is_held {
+            self.drop_row();
+        } else if self.record.new_key.take().is_some() {
+            self.actions.push(Action::DropOffers { except: Some(self.record.version.publication.secret_key) });
+        }
+    }
+
     pub(super) fn on_follow_chosen(&mut self, follow: bool) {
         let choices = self.change_choices();
         (choices.follow, choices.declined) = (choices.follow || follow, !follow);

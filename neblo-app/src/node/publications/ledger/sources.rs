@@ -14,6 +14,13 @@ impl Step<'_> {
         }
     }
 
+    /// Checks the source again once its edits may be shown.
+    pub(super) fn check_waiting_edits(&mut self) {
+        if !self.record.is_among_few && std::mem::take(&mut self.record.has_waiting_edits) {
+            self.actions.push(Action::Start(Job::Check));
+        }
+    }
+
     pub(super) fn on_checked(&mut self, edition: u64, finding: Finding) {
         self.record.is_checking = false;
         if edition != self.record.edition {
@@ -22,6 +29,9 @@ impl Step<'_> {
         self.record.is_checked = !self.record.version.is_unreadable;
         let Some(state) = finding.state.filter(|_| self.record.is_checked) else { return };
         self.record.moved_to = finding.moved_to;
+        let is_edited = matches!(state, SourceState::PartlyLost(_) | SourceState::Lost { gone: None, .. });
+        let is_shown = self.record.version.publication.state == PublicationState::Published;
+        self.record.has_waiting_edits = self.record.is_among_few && is_edited && is_shown;
         self.withdraw_losses(finding.losses);
         let problem = match state {
             SourceState::Lost { reason, gone } => {

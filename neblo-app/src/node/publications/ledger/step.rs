@@ -39,6 +39,8 @@ pub(in crate::node) struct Situation<'a> {
     /// Whether the user has left the random delays on.
     pub(crate) has_delays: bool,
     pub(crate) allows_weak: bool,
+    /// Whether too few are online to hide the node, and its user has not agreed to that for all publications.
+    pub(crate) is_among_few: bool,
 }
 
 impl Situation<'_> {
@@ -159,6 +161,10 @@ pub(crate) enum Event {
     Inherited(Vec<Predecessor>),
     /// Its user wants it to go at once.
     BatchDeclined,
+    /// Its user has taken back the consent to weak anonymity. `is_held` says that a leader has its row.
+    ConsentWithdrawn {
+        is_held: bool,
+    },
     /// The last event. Without a reason, the next version has inherited its lease.
     Ended(Option<Ending>),
 }

@@ -6,8 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use futures::stream::{self, BoxStream};
-use futures::{FutureExt, Stream, StreamExt, future};
-use if_watch::{IfEvent, tokio::IfWatcher};
+use futures::{FutureExt, Stream, StreamExt};
 use libp2p::core::transport::{ListenerId, TransportEvent};
 use noq::Endpoint;
 
@@ -21,8 +20,7 @@ pub(super) struct Listener {
     id: ListenerId,
     at: SocketAddr,
     endpoint: Endpoint,
-    /// Reports the addresses at which it listens.
-    addresses: BoxStream<'static, Event>,
+    has_reported_address: bool,
     /// `None` after the last event.
     incoming: Option<BoxStream<'static, noq::Incoming>>,
     is_open: bool,
@@ -37,8 +35,8 @@ impl Listener {
             let incoming = endpoint.accept().await?;
             Some((incoming, endpoint))
         };
-        let (addresses, incoming) = (watch_addresses(id, at)?, Some(stream::unfold(endpoint.clone(), accept).boxed()));
-        Ok(Self { id, at, endpoint, addresses, incoming, is_open: true, config: config.clone() })
+        let incoming = Some(stream::unfold(endpoint.clone(), accept).boxed());
+        Ok(Self { id, at, endpoint, has_reported_address: false, incoming, is_open: true, config: config.clone() })
     }
 
     pub(super) fn endpoint(&self) -> &Endpoint {
@@ -84,10 +82,9 @@ impl Stream for Listener {
     type Item = Event;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Event>> {
-        if self.is_open
-            && let Poll::Ready(Some(event)) = self.addresses.poll_next_unpin(cx)
-        {
-            return Poll::Ready(Some(event));
+        if self.is_open && !std::mem::replace(&mut self.has_reported_address, true) {
+            let listen_addr = write_address(self.at);
+            return Poll::Ready(Some(TransportEvent::NewAddress { listener_id: self.id, listen_addr }));
         }
         let Some(incoming) = &mut self.incoming else { return Poll::Ready(None) };
         Poll::Ready(Some(match ready!(incoming.poll_next_unpin(cx)) {
@@ -98,23 +95,4 @@ impl Stream for Listener {
             }
         }))
     }
-}
-
-/// Reports the address of a socket. A wildcard stands for all addresses of the machine, which come and go.
-fn watch_addresses(listener_id: ListenerId, at: SocketAddr) -> io::Result<BoxStream<'static, Event>> {
-    if !at.ip().is_unspecified() {
-        return Ok(stream::iter([TransportEvent::NewAddress { listener_id, listen_addr: write_address(at) }]).boxed());
-    }
-    let complete =
-        move |host: IpAddr| (host.is_ipv4() == at.is_ipv4()).then(|| write_address((host, at.port()).into()));
-    let report = move |change: io::Result<IfEvent>| {
-        Some(match change {
-            Ok(IfEvent::Up(net)) => TransportEvent::NewAddress { listener_id, listen_addr: complete(net.addr())? },
-            Ok(IfEvent::Down(net)) => {
-                TransportEvent::AddressExpired { listener_id, listen_addr: complete(net.addr())? }
-            }
-            Err(error) => TransportEvent::ListenerError { listener_id, error },
-        })
-    };
-    Ok(IfWatcher::new()?.filter_map(move |change| future::ready(report(change))).boxed())
 }

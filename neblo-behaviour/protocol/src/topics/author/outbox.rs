@@ -39,6 +39,11 @@ impl Record {
         entry
     }
 
+    fn allows_weak(&self) -> bool {
+        let (Self::Outgoing(Outgoing { allow_weak, .. }) | Self::Recall(Recall { allow_weak, .. })) = self;
+        *allow_weak
+    }
+
     /// Returns the day with whose posts it expires.
     fn find_last_day(&self) -> u32 {
         match self {
@@ -164,6 +169,26 @@ impl<P: Peer> Topics<P> {
         if let Some(record) = record {
             self.author.outbox.insert(id, record);
             self.author.outbox.unsaved.extend(number.map(|number| (id, SaveState::Pending(number))));
+        }
+    }
+
+    /// Counts the records that the node may repeat among fewer than four people.
+    pub(crate) fn count_weak_records(&self) -> usize {
+        self.author.outbox.iter().filter(|(_, record)| record.allows_weak()).count()
+    }
+
+    /// Lets all repeats wait for four people.
+    pub(crate) fn withdraw_consent(&mut self, ctx: &mut TopicCtx<'_, P>) {
+        self.author.calls.values_mut().filter(|call| call.caller.is_none()).for_each(|call| call.allow_weak = false);
+        let weak = self.author.outbox.iter().filter(|(_, record)| record.allows_weak());
+        for id in weak.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.change_outbox(ctx, id, |record| {
+                if let Some(Record::Outgoing(Outgoing { allow_weak, .. }) | Record::Recall(Recall { allow_weak, .. })) =
+                    record
+                {
+                    *allow_weak = false;
+                }
+            });
         }
     }
 

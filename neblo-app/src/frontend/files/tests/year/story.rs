@@ -263,9 +263,16 @@ impl Year<'_> {
     }
 
     async fn unpublish(&mut self, name: &str) {
-        let later = self.albums[name].is_for_later.then(|| self.rng.random());
-        let request = UnpublishOptions { target: self.albums[name].link.clone(), later };
-        let result = self.service(self.albums[name].publisher).publications.unpublish(request).await.unwrap();
+        let mut later = self.albums[name].is_for_later.then(|| self.rng.random());
+        let (publications, target) =
+            (self.service(self.albums[name].publisher).publications.clone(), self.albums[name].link.clone());
+        let mut result = publications.unpublish(UnpublishOptions { target: target.clone(), later }).await;
+        if later == Some(true) && result.is_err() && self.count_members().await < ENOUGH_MEMBERS {
+            // Among so few, the command offers `--now`.
+            later = Some(false);
+            result = publications.unpublish(UnpublishOptions { target, later }).await;
+        }
+        let result = result.unwrap();
         println!("{}: unpublish {name}, later: {later:?}: {:?}", self.now(), result.still_kept);
         self.watch(1).await;
         let is_told = result.still_kept.iter().all(|kept| kept.cause == KeptCause::NextBatch);
@@ -432,7 +439,7 @@ impl Year<'_> {
             self.start(WATCHER, 0).await;
             for node in early {
                 self.start(node, 0).await;
-                self.service(node).node.allow_weak(true).await.unwrap();
+                self.service(node).set_consent(true).await.unwrap();
                 self.watch(8).await;
             }
             for node in late {

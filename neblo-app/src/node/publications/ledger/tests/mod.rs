@@ -3,6 +3,7 @@
 //! The `story` draws what happens. The `publisher` carries out the ledger's actions in a model of its circle, and writes down facts. The
 //! `checker` reads only those.
 
+mod among_few;
 mod bad_histories;
 mod checker;
 mod publisher;

@@ -91,6 +91,7 @@ pub(super) struct Publisher {
     revocations: Vec<RevocationRow>,
 
     pub(super) attendance: Attendance,
+    pub(super) is_among_few: bool,
     /// The time of the session's first round.
     pub(super) loaded_at: Option<u64>,
     /// The rows that the circle lists, in the same form as the offers.
@@ -118,6 +119,7 @@ impl Publisher {
             offers: BTreeMap::new(),
             revocations: Vec::new(),
             attendance: Attendance::Away,
+            is_among_few: false,
             loaded_at: None,
             listed: BTreeMap::new(),
             keepers: Keepers::default(),
@@ -159,6 +161,7 @@ impl Publisher {
             is_cut_off: self.attendance.session().is_none(),
             has_delays: true,
             allows_weak: self.history.allows_weak,
+            is_among_few: self.is_among_few,
         };
         let describe =
             |version: &Version| (version.publication.secret_key, version.publication.state, version.lessor.clone());

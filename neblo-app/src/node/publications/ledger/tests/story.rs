@@ -27,7 +27,7 @@ struct Story {
     members: u8,
 }
 
-fn create_version(is_later: bool, rng: &mut StdRng) -> Version {
+pub(super) fn create_version(is_later: bool, rng: &mut StdRng) -> Version {
     let today = (START / DAY) as u32;
     let mut lessor = (is_later || rng.random_bool(0.8)).then(|| Lessor::issue(None, today, rng));
     lessor.iter_mut().for_each(|lessor| lessor.later = is_later.then_some(Later { allow_weak: false, batch: None }));

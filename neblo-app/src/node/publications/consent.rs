@@ -1,0 +1,32 @@
+//! Takes back the consent to weak anonymity that publications have from their commands.
+
+use neblo_behaviour::swarm::OfferState;
+
+use super::{executor::Slot, ledger::Event};
+use crate::{node::publications::Publications, problem::NodeProblem};
+
+fn has_consent(slot: &Slot) -> bool {
+    let version = &slot.record.version;
+    version.publication.allow_weak
+        || version.lessor.as_ref().and_then(|lessor| lessor.later).is_some_and(|later| later.allow_weak)
+}
+
+impl Publications {
+    /// Counts the publications with a consent. Previews count with their folder.
+    pub(in crate::node) fn count_consents(&self) -> usize {
+        let is_counted =
+            |slot: &Slot| has_consent(slot) && slot.record.version.publication.metadata.find_previewed().is_none();
+        self.executor.select(|slot| is_counted(slot).then_some(())).len()
+    }
+
+    /// Lets their new versions, edits and renewals wait for four people. A row that a leader holds stays.
+    pub(in crate::node) async fn withdraw_consent(&self) -> Result<(), NodeProblem> {
+        let describe = |slot: &Slot| (slot.record.version.publication.row, slot.state() == OfferState::Held);
+        let rows = self.executor.select(|slot| Some(describe(slot)).filter(|_| has_consent(slot)));
+        let withdrawing = self.executor.run(move |turn| {
+            rows.into_iter()
+                .try_for_each(|(row, is_held)| turn.apply(row, Event::ConsentWithdrawn { is_held }).map(drop))
+        });
+        withdrawing.await
+    }
+}

@@ -1,0 +1,37 @@
+//! The user's consent to weak anonymity: the answer for the whole node, and all that a command has saved with `--allow-weak`.
+//!
+//! Whatever saves that option must be named in both functions here.
+
+use super::Service;
+use crate::{problem::NodeProblem, storage::store::Store};
+
+impl Service {
+    /// Saves whether the user agrees to share among fewer than four. A no also takes back the consent of all earlier commands.
+    pub(crate) async fn set_consent(&self, agrees: bool) -> Result<(), NodeProblem> {
+        self.node.save_weak_answer(agrees).await?;
+        self.apply_consent().await
+    }
+
+    /// Brings the node in line with the user's answer. The settings may have changed while it was off.
+    pub(super) async fn apply_consent(&self) -> Result<(), NodeProblem> {
+        let Some(agrees) = self.node.allows_weak() else { return Ok(()) };
+        self.node.tell_weak_answer(agrees).await?;
+        if agrees {
+            return Ok(());
+        }
+        self.downloads.withdraw_consent();
+        self.node.withdraw_consent_of_revocations().await;
+        self.node.store().run(Store::clear_consents).await?;
+        self.publications.withdraw_consent().await?;
+        self.tunnels.withdraw_consent().await
+    }
+
+    /// Counts all for which a command's consent still holds.
+    pub(super) async fn count_saved_consents(&self) -> Result<usize, NodeProblem> {
+        let posts = self.node.handle().details().await.unwrap_or_default().weak_posts;
+        let downloads = self.node.store().run(Store::count_weak_downloads).await?;
+        let others =
+            [self.publications.count_consents(), self.tunnels.count_consents(), self.node.count_weak_revocations()];
+        Ok(others.into_iter().chain([posts, downloads]).sum())
+    }
+}
