@@ -84,6 +84,10 @@ class Connection:
         await asyncio.wait([self._end])
         self._end.result()
 
+    def _release(self) -> None:
+        """Leaves the connection to its open streams. The node closes it after the last one."""
+        self._lease.cancel()
+
     def _start_closing(self) -> asyncio.Task[None]:
         self._streams.end_writing()
         if not self._closing:
@@ -101,7 +105,7 @@ class Connection:
         finally:
             # The node reports the end on the other socket, at the same moment.
             await asyncio.wait([self._end], timeout=1)
-            self._lease.cancel()
+            self._release()
 
     async def __aenter__(self) -> "Connection":
         return self

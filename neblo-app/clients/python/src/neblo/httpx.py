@@ -2,17 +2,20 @@
 
 import asyncio
 from collections.abc import Awaitable
+from functools import partial
 from ssl import SSLContext
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 
 import httpcore
 import httpx
 
 from ._connection import Connection
+from ._dialer import Dialer
+from ._node import Node
 from ._reader import Reader
 from ._streams import Writer
 
-__all__ = ["Transport"]
+__all__ = ["ServiceTransport", "Transport"]
 
 T = TypeVar("T")
 
@@ -25,6 +28,7 @@ class Transport(httpx.AsyncHTTPTransport):
     """Sends all requests of an `httpx.AsyncClient` over one connection, whatever host they name.
 
     So no redirect leads elsewhere. It leaves out the default `User-Agent`, which has a version.
+    All requests fail once that connection has ended. `ServiceTransport` dials again.
     """
 
     def __init__(self, connection: Connection, *, verify: SSLContext | None = None) -> None:
@@ -39,15 +43,55 @@ class Transport(httpx.AsyncHTTPTransport):
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         if request.headers.get("user-agent", "").startswith("python-httpx/"):
             del request.headers["user-agent"]
-        return await super().handle_async_request(request)
+        try:
+            return await super().handle_async_request(request)
+        except httpx.TransportError as error:
+            # The pool of httpcore drops the cause, which `_run` has also put into the arguments.
+            match getattr(error.__cause__, "args", ()):
+                case [OSError() as cause]:
+                    raise error from cause
+            raise
+
+
+class ServiceTransport(Transport):
+    """Sends all requests of an `httpx.AsyncClient` to one service, whatever host they name. It repeats none of them.
+
+    It dials at the first request, and again when the connection has ended or lost its path.
+    So it outlives a restart of the service, and of either node. `pause` and `resume_timeout` are those of `Node.dial`.
+    """
+
+    def __init__(
+        self,
+        node: Node,
+        address: str,
+        *,
+        pause: Literal["new-callers", "all-traffic"] | None = None,
+        resume_timeout: float | None = None,
+        verify: SSLContext | None = None,
+    ) -> None:
+        self._dialer = Dialer(partial(node.dial, address, pause=pause, resume_timeout=resume_timeout))
+        self._pool = httpcore.AsyncConnectionPool(
+            ssl_context=verify,
+            max_connections=MAX_STREAMS,
+            # An idle stream could belong to a dead connection, and a new stream costs no round trip.
+            max_keepalive_connections=0,
+            network_backend=_Backend(self._dialer),
+        )
+
+    async def aclose(self) -> None:
+        self._dialer.close()
+        await super().aclose()
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
 
 
 class _Backend(httpcore.AsyncNetworkBackend):
-    def __init__(self, connection: Connection) -> None:
-        self._connection = connection
+    def __init__(self, source: Connection | Dialer) -> None:
+        self._source = source
 
     async def connect_tcp(self, host: str, port: int, timeout: float | None = None, *_: Any, **__: Any) -> "_Stream":
-        opening = self._connection.open_stream()
+        opening = self._source.open_stream()
         return _Stream(*await _run(opening, timeout, httpcore.ConnectTimeout, httpcore.ConnectError))
 
 
