@@ -63,7 +63,7 @@ async def test_an_app_has_its_lifespan_and_learns_nothing_of_httpx(
 
     @app.put("/")
     async def echo(request: Request) -> Response:
-        seen.append((request.state.phase, request.client, request.headers.get("user-agent")))
+        seen.append((request.state.phase, request.client.host, request.headers.get("user-agent")))
         return Response(await request.body())
 
     app.put("/away")(lambda: Response(status_code=307, headers={"location": "http://other.localhost:1/"}))
@@ -73,11 +73,11 @@ async def test_an_app_has_its_lifespan_and_learns_nothing_of_httpx(
     transport = neblo.httpx.Transport(service[1])
     async with service[1], httpx.AsyncClient(transport=transport, timeout=120, follow_redirects=True) as client:
         content = os.urandom(3_000_000)
-        assert (await client.put(URL, content=content, headers={"x-forwarded-for": "192.0.2.1"})).content == content
+        assert (await client.put(URL, content=content, headers={"x-forwarded-for": "127.0.0.1"})).content == content
         assert (await client.put(URL + "away")).url.host == "other.localhost"
     serving.cancel()
     await asyncio.wait([serving])
-    assert seen == [("started", None, None), ("started", None, None), "stopped"]
+    assert seen == [("started", "192.0.2.1", None), ("started", "192.0.2.1", None), "stopped"]
 
 
 async def test_an_app_that_fails_to_start_raises_with_its_cause(mock: MockNode) -> None:
@@ -123,11 +123,11 @@ async def test_httpx_gets_its_own_errors(ends: list[neblo.Connection]) -> None:
 
 
 async def test_aiohttp_serves_as_a_protocol(service: tuple[neblo.Listener, neblo.Connection]) -> None:
-    async def greet(request: web.BaseRequest) -> web.StreamResponse:
-        return web.FileResponse(__file__) if request.path == "/file" else web.Response(text="hello")
+    async def answer(request: web.BaseRequest) -> web.StreamResponse:
+        return web.FileResponse(__file__) if request.path == "/file" else web.Response(text=request.remote)
 
-    serving = asyncio.create_task(service[0].serve_protocol(web.Server(greet)))
+    serving = asyncio.create_task(service[0].serve_protocol(web.Server(answer)))
     async with httpx.AsyncClient(transport=neblo.httpx.Transport(service[1]), timeout=120) as client:
-        assert (await client.get(URL)).text == "hello"
+        assert (await client.get(URL)).text == "192.0.2.1"
         assert (await client.get(URL + "file")).content == Path(__file__).read_bytes()
     serving.cancel()

@@ -11,6 +11,9 @@ from ._frames import ABORT, END, REFUSE, Decoder, encode_data, encode_header
 from ._reader import ReaderProtocol
 from ._tasks import spawn
 
+# Apps expect addresses, and trust loopback or their own address. RFC 5737 reserves these two for documentation.
+PLACEHOLDER_ADDRESSES = {"peername": ("192.0.2.1", 0), "sockname": ("192.0.2.2", 80)}
+
 
 class FrameTransport(_FlowControlMixin, asyncio.Protocol):
     """The transport for the program's protocol, and the protocol for the socket to the node."""
@@ -22,7 +25,7 @@ class FrameTransport(_FlowControlMixin, asyncio.Protocol):
 
     def __init__(self, socket: asyncio.Transport, protocol: ReaderProtocol) -> None:
         self._loop = asyncio.get_running_loop()
-        super().__init__(loop=self._loop)
+        super().__init__(dict(PLACEHOLDER_ADDRESSES), self._loop)
         self._socket = socket
         self._protocol: Any = protocol
         self._first_protocol = protocol
