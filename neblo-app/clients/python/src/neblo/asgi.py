@@ -8,6 +8,7 @@ from typing import Any, NoReturn
 import uvicorn
 
 from ._listener import Listener
+from ._sigterm import defer_sigterm
 
 __all__ = ["serve"]
 
@@ -18,8 +19,11 @@ SHUTDOWN_TIMEOUT = 5
 async def serve(listener: Listener, app: Callable[..., Any]) -> NoReturn:
     """Serves HTTP and WebSockets until it is cancelled, and runs the app's lifespan. It opens no port.
 
-    It sends neither `Date` nor `Server`. The app sees no address of a caller, not even one in `X-Forwarded-For`.
+    It sends neither `Date` nor `Server`. Each caller has the address 192.0.2.1, whatever `X-Forwarded-For` says.
     If the app fails to start, it raises `RuntimeError`, whose cause is the app's exception.
+
+    SIGTERM closes the listener, runs the app's shutdown, and then ends the process.
+    If your program has its own handler for that signal, cancel this call from there.
     """
     config = uvicorn.Config(
         app,
@@ -35,12 +39,13 @@ async def serve(listener: Listener, app: Callable[..., Any]) -> NoReturn:
     config.load()
     server = uvicorn.Server(config)
     server.lifespan = config.lifespan_class(config)
-    await _start_app(server)
-    shared = {"config": config, "server_state": server.server_state, "app_state": server.lifespan.state}
-    try:
-        await listener.serve_protocol(partial(config.http_protocol_class, **shared))
-    finally:
-        await server.shutdown()
+    async with defer_sigterm(listener.close):
+        await _start_app(server)
+        shared = {"config": config, "server_state": server.server_state, "app_state": server.lifespan.state}
+        try:
+            await listener.serve_protocol(partial(config.http_protocol_class, **shared))
+        finally:
+            await server.shutdown()
 
 
 async def _start_app(server: uvicorn.Server) -> None:
