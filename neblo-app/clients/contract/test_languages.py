@@ -58,7 +58,8 @@ def test_the_examples_call_each_other(circle: list[Member], service: str, caller
             assert (call.stdout.read(), call.wait()) == (f"{answer!r}\n", 0)
 
 
-def test_what_only_javascript_has(circle: list[Member]) -> None:
-    with circle[1].start_program("node", JAVASCRIPT / "client.test.js", circle[2].data_dir) as tests:
+@pytest.mark.parametrize("file", ["client.test.js", "agent.test.js"])
+def test_what_only_javascript_has(circle: list[Member], file: str) -> None:
+    with circle[1].start_program("node", JAVASCRIPT / file, circle[2].data_dir) as tests:
         print(tests.stdout.read())
         assert tests.wait() == 0

@@ -60,7 +60,11 @@ export class Connection {
     return (await this.#accepting.wait(signal)).claim();
   }
 
-  /** Returns an agent for `node:http`. It sends each request over this connection, whatever host that names. */
+  /**
+   * Returns an agent for `node:http`. It sends each request over this connection, whatever host that names.
+   *
+   * All requests fail once the connection has ended. The agent of `Node.createAgent` dials again.
+   */
   createAgent(): Agent {
     return new StreamAgent(() => this.openStream());
   }

@@ -3,7 +3,8 @@
 import { Agent, type IncomingMessage, type RequestListener, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 
-import type { Stream } from './stream.js';
+import type { Dialer } from './dialer.js';
+import { Stream } from './stream.js';
 
 export class StreamAgent extends Agent {
   readonly #open: () => Promise<Stream>;
@@ -15,6 +16,25 @@ export class StreamAgent extends Agent {
 
   override createConnection(_options: unknown, done: (error: Error | null, stream: Duplex) => void): undefined {
     this.#open().then(stream => done(null, stream), done as (error: Error) => void);
+  }
+}
+
+/** It keeps no stream alive. An idle one could belong to a dead connection, and a new one costs no round trip. */
+export class ServiceAgent extends Agent {
+  readonly #dialer: Dialer;
+
+  constructor(dialer: Dialer) {
+    super();
+    this.#dialer = dialer;
+  }
+
+  override createConnection(): Duplex {
+    return Stream.openInBackground(signal => this.#dialer.openSocket(signal));
+  }
+
+  override destroy(): void {
+    super.destroy();
+    this.#dialer.close();
   }
 }
 

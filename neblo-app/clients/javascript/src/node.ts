@@ -1,10 +1,14 @@
 /** The entry to all calls. */
 
+import type { Agent } from 'node:http';
+
 import { ask, subscribe } from './api.js';
 import { type Connection, requestConnection } from './connection.js';
+import { Dialer } from './dialer.js';
 import { type Endpoint, findEndpoint } from './discovery.js';
 import { NebloError } from './errors.js';
 import { Events } from './events.js';
+import { ServiceAgent } from './http.js';
 import { type Listener, startListener } from './listener.js';
 import { Topic } from './topic.js';
 import { type Abortable, runAbortable } from './waiting.js';
@@ -72,6 +76,16 @@ export class Node {
   async dial(address: string, options: DialOptions = {}): Promise<Connection> {
     const { signal, ...others } = options;
     return requestConnection(this.#endpoint, '/v1/dial', { address, ...this.#writeOptions(others) }, signal);
+  }
+
+  /**
+   * Returns an agent for `node:http`. It sends each request to one service, whatever host that names, and repeats none.
+   *
+   * It dials at the first request, and again when the connection has ended or lost its path.
+   * So it outlives a restart of the service, and of either node. An idle agent does not keep your program running.
+   */
+  createAgent(address: string, options: Omit<DialOptions, 'signal'> = {}): Agent {
+    return new ServiceAgent(new Dialer(this.#endpoint, { address, ...this.#writeOptions(options) }));
   }
 
   /**

@@ -1,4 +1,4 @@
-import type { Socket } from 'node:net';
+import { type AddressInfo, Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 
 import { Call } from './api.js';
@@ -21,7 +21,18 @@ const NODE_GONE = 'your node has stopped, or has cut this stream off';
  * - Writes fail with `EPIPE` once the other end has gone. `read` still returns what had come, up to 64 KiB.
  */
 export class Stream extends Duplex {
-  readonly #socket: Socket;
+  /** A placeholder that RFC 5737 reserves for documentation. Apps expect an address, and would trust loopback. */
+  readonly remoteAddress: string = '192.0.2.1';
+  readonly remotePort: number = 0;
+  readonly remoteFamily: string = 'IPv4';
+  /** Another placeholder, because apps also trust their own address. */
+  readonly localAddress: string = '192.0.2.2';
+  readonly localPort: number = 80;
+  #socket: Socket;
+  /** It exists while the stream waits for its socket. An unconnected one keeps the time limit until then. */
+  #opening: AbortController | undefined;
+  /** The write that waits for the socket. `Duplex` starts only one at a time. */
+  #heldWrite: (() => void) | undefined;
   readonly #decoder = new Decoder();
   #lastFrame = END;
   #hasWritten = false;
@@ -40,6 +51,17 @@ export class Stream extends Duplex {
     this.#socket = socket;
     const destroyIfDone = () => this.readableEnded && this.writableFinished && this.destroy();
     this.once('end', destroyIfDone).once('finish', destroyIfDone);
+  }
+
+  /** @internal Returns a stream at once, as `net.connect` does. So a request's time limit and signal cover the dial. */
+  static openInBackground(open: (signal: AbortSignal) => Promise<Socket>): Stream {
+    const stream = new Stream(new Socket().on('timeout', () => stream.emit('timeout')));
+    stream.#opening = new AbortController();
+    open(stream.#opening.signal).then(
+      socket => stream.#attach(socket),
+      (error: Error) => stream.destroy(error),
+    );
+    return stream;
   }
 
   /** @internal Gives the stream to the program. Until then, it emits nothing. */
@@ -74,6 +96,11 @@ export class Stream extends Duplex {
     this.#socket.setTimeout(milliseconds);
     if (onTimeout) this[milliseconds ? 'once' : 'off']('timeout', onTimeout);
     return this;
+  }
+
+  /** Returns the placeholder for this end. */
+  address(): AddressInfo {
+    return { address: this.localAddress, family: this.remoteFamily, port: this.localPort };
   }
 
   /** Does nothing, because a stream never delays its bytes. */
@@ -116,13 +143,33 @@ export class Stream extends Duplex {
 
   override _destroy(error: Error | null, done: Callback): void {
     // The node closes its side of the socket once it has all bytes.
-    if (this.#hasOutputEnded) this.#socket.setTimeout(0).end().resume();
+    if (this.#hasOutputEnded && !this.#opening) this.#socket.setTimeout(0).end().resume();
     else this.#socket.destroy();
     this.#refusedWrite?.(this.#writeFailure);
+    if (this.#opening) {
+      this.#opening.abort();
+      this.#writeFailure = error ?? createError('EPIPE', 'the stream was destroyed before it was open');
+      this.#stopOpening();
+    }
     done(error);
   }
 
+  #attach(socket: Socket): void {
+    if (this.destroyed) return void socket.destroy();
+    socket.setTimeout(this.#socket.timeout ?? 0);
+    this.#socket.destroy();
+    this.#socket = socket;
+    this.claim().#stopOpening();
+  }
+
+  #stopOpening(): void {
+    const write = this.#heldWrite;
+    this.#opening = this.#heldWrite = undefined;
+    write?.();
+  }
+
   #send(parts: Buffer[], done: Callback): void {
+    if (this.#opening) return void (this.#heldWrite = () => this.#send(parts, done));
     const last = parts.pop();
     if (this.#writeFailure) return this.#refuse(done);
     if (!last) return done();
@@ -195,7 +242,16 @@ export async function requestStream(
   id: string,
   signal?: AbortSignal,
 ): Promise<Stream> {
+  return new Stream(await requestSocket(endpoint, verb, id, signal));
+}
+
+export async function requestSocket(
+  endpoint: Endpoint,
+  verb: 'open' | 'accept',
+  id: string,
+  signal?: AbortSignal,
+): Promise<Socket> {
   const call = new Call(endpoint, `/v1/streams/${verb}`, { id }, true);
   await call.waitUntilAccepted(signal);
-  return new Stream(call.socket);
+  return call.socket;
 }

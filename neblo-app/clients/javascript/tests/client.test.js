@@ -163,6 +163,33 @@ test('a connection tells its bytes and its round trip', async context => {
   assert(rtt > 0 && rtt < 60_000);
 });
 
+test('an app sees a placeholder for each address', async context => {
+  const { listener, connection } = await connect(context);
+  const app = express().set('trust proxy', 'loopback');
+  listener.serveHttp(app.get('/', (request, response) => response.json([request.ip, request.socket.address()])));
+  const options = { agent: connection.createAgent(), headers: { 'x-forwarded-for': '127.0.0.1' } };
+  const [response] = await once(http.get('http://service.localhost/', options), 'response');
+  assert.deepEqual(JSON.parse(await text(response)), ['192.0.2.1', { address: '192.0.2.2', family: 'IPv4', port: 80 }]);
+});
+
+test("the node's agent carries large bodies and WebSockets", async context => {
+  const { listener } = await connect(context);
+  const server = listener.serveHttp((request, response) => request.pipe(response));
+  new WebSocketServer({ server }).on('connection', socket => socket.on('message', data => socket.send(data)));
+  const agent = friend.createAgent(listener.address);
+  const content = randomBytes(3_000_000);
+  const request = http.request('http://service.localhost/', { agent, method: 'PUT', timeout: 120_000 });
+  assert(content.equals(await buffer((await once(request.end(content), 'response'))[0])));
+  const socket = new WebSocket('ws://service.localhost/', { agent });
+  await once(socket, 'open');
+  // This releases the connection, which an open stream must outlive.
+  agent.destroy();
+  socket.send('hello');
+  assert.equal(String((await once(socket, 'message'))[0]), 'hello');
+  socket.close(1000);
+  assert.equal((await once(socket, 'close'))[0], 1000);
+});
+
 test('http, Express and ws take the streams, and no answer has the time', async context => {
   const { listener, connection } = await connect(context);
   const server = listener.serveHttp(express().put('/', (request, response) => request.pipe(response)));
