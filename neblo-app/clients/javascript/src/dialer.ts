@@ -80,8 +80,7 @@ export class Dialer {
       const lease = (this.#lease = new Call(this.#endpoint, '/v1/dial', this.#fields));
       if (!this.#waitingRequests) lease.socket.unref();
       const { id } = await lease.readEvent<{ event: string; id: string }>(closing).catch((error: unknown) => {
-        if (!this.#waitingRequests && !closing.aborted)
-          warn('a dial has failed after its requests had given up', error);
+        if (!this.#waitingRequests && !closing.aborted) warn('a dial has failed, and no request waits for it', error);
         throw error;
       });
       held = this.#held = { id, connection: new Connection(this.#endpoint, lease, id) };

@@ -65,7 +65,7 @@ class Dialer:
                 connection = self._connection = await self._dial()
             except Error as error:
                 if not self._waiting_requests:
-                    logger.warning("a dial has failed after its requests had given up: %s", error)
+                    logger.warning("a dial has failed, and no request waits for it: %s", error)
                 raise
         if self._idle_timer:
             self._idle_timer.cancel()
